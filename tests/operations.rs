@@ -35,6 +35,7 @@ mod roles;
 mod scale;
 mod screens;
 mod seeding;
+mod stop_start;
 mod stored;
 mod stored_format_2;
 mod switchover;

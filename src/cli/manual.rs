@@ -181,7 +181,7 @@ pub const MANUAL_PAGES: &[ManualPage] = &[
     ManualPage {
         command: "start",
         examples: &[
-            ("Start a cluster that was stopped with `stop`", "start db"),
+            ("Start a stopped cluster", "start db"),
             ("Only show what would be done", "start db --dry-run"),
         ],
         exit_codes: WRITE_COMMAND_EXITS,

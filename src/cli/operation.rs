@@ -18,16 +18,13 @@ use crate::model::target_name::TargetName;
 // Commands that begin an operation.
 #[derive(Subcommand, Clone, Debug)]
 pub enum ChangeVerb {
-    /// Stop a Galera cluster, one member at a time
+    /// Stop all servers of a cluster, and keep their data
     ///
-    /// Stops the highest ordinal first, and the next member only when all others are Synced. No
-    /// data is lost. The database is down until `start`.
+    /// The database is down until `start`. With replication, the primary becomes read-only and the
+    /// replicas catch up first. Galera members stop one at a time, from the highest ordinal down,
+    /// and only while all others are Synced.
     Stop(ClusterChangeArgs),
-    /// Start a Galera cluster that was stopped with `stop`
-    ///
-    /// Bootstraps the cluster from the member that stopped last, in a separate pod, and lets the
-    /// others join. Then the StatefulSet starts that member as well.
-    Start(ClusterChangeArgs),
+    Start(StartArgs),
     /// Pause mariadb-operator for a cluster
     ///
     /// Until `unsuspend`, the operator does no failover, recovery, rollout or physical backup, and
@@ -58,6 +55,20 @@ pub struct ClusterChangeArgs {
     pub gitops_paused: bool,
     #[command(flatten)]
     pub write: ChangeFlags,
+}
+
+/// Start a stopped cluster
+///
+/// A single server or a replication cluster starts in its former roles, also after `kubectl scale
+/// --replicas=0`. A Galera cluster must have been stopped with `stop`: it is bootstrapped from the
+/// member that stopped last, in a separate pod, and the others join.
+#[derive(Args, Clone, Debug)]
+pub struct StartArgs {
+    /// Number of servers, if `stop` has not recorded it [default: one for each PVC]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), help_heading = "Changes")]
+    pub replicas: Option<u32>,
+    #[command(flatten)]
+    pub cluster_change: ClusterChangeArgs,
 }
 
 impl ChangeVerb {

@@ -204,7 +204,8 @@ impl Goal {
     #[must_use]
     pub fn needs_delayed_second_observation(self, snapshot: &Snapshot) -> bool {
         match self.effect() {
-            GoalEffect::StopsCluster | GoalEffect::StopsOrStartsPods => true,
+            GoalEffect::StopsCluster => Topology::from_snapshot(snapshot) == Topology::Galera,
+            GoalEffect::StopsOrStartsPods => true,
             GoalEffect::MovesPrimary | GoalEffect::ReplacesDatabases => {
                 !self.can_skip_delay_between_observations(snapshot)
             }

@@ -56,7 +56,11 @@ impl ListedJournals {
         let names = self.record(set, "peers");
         RecordedPeers {
             names: names
-                .filter(|_| has_key("current") || has_key("primary"))
+                .filter(|_| {
+                    has_key("current")
+                        || has_key("primary")
+                        || self.find_config_map(set).is_some_and(has_stopped_peers)
+                })
                 .unwrap_or_default(),
             promoted_at: self.record(set, "promoted"),
         }
@@ -89,9 +93,25 @@ impl ListedJournals {
 /// The StatefulSet whose journal has the unfinished operation of `named`'s cluster: a peer, if the
 /// operation was begun there, and otherwise `named` itself.
 pub async fn find_operation_target(api: &Api, named: &Target) -> Target {
+    find_journal_owner(api, named, |it| it["data"].get("current").is_some()).await
+}
+
+/// The StatefulSet whose journal records the stop of `named`'s cluster, or else `named` itself.
+pub async fn find_stop_target(api: &Api, named: &Target) -> Target {
+    find_journal_owner(api, named, has_stopped_peers).await
+}
+
+fn has_stopped_peers(journal: &Value) -> bool {
+    let record = parse_journal_key::<Value>(journal, "stopped")
+        .ok()
+        .flatten();
+    record.is_some_and(|it| it.pointer("/servers/workloads/1").is_some())
+}
+
+async fn find_journal_owner(api: &Api, named: &Target, is_wanted: fn(&Value) -> bool) -> Target {
     let journals = list_journals(api, NamespaceScope::Namespace(&named.namespace)).await;
-    let unfinished = journals.as_result().into_iter().flatten().filter_map(|it| {
-        it["data"].get("current")?;
+    let listed = journals.as_result().into_iter().flatten();
+    let wanted = listed.filter(|it| is_wanted(it)).filter_map(|it| {
         let peers: Option<Vec<String>> = parse_journal_key(it, "peers").ok()?;
         Some((
             it["metadata"]["labels"][SET_LABEL].as_str()?,
@@ -99,7 +119,7 @@ pub async fn find_operation_target(api: &Api, named: &Target) -> Target {
         ))
     });
 
-    let owner = unfinished
+    let owner = wanted
         .filter(|(set, peers)| *set == named.name || peers.contains(&named.name))
         .min_by_key(|(set, _)| *set != named.name);
     named.sibling(owner.map_or(named.name.as_str(), |(set, _)| set))

@@ -527,31 +527,17 @@ async fn pods_that_are_still_stopping_are_waited_for() {
     assert_eq!(standing(&world), runs(false), "{}", run.stderr);
 }
 
-/// Each refusal names the next command, and the last one names the command that starts them.
 #[tokio::test]
-async fn servers_without_galera_that_were_scaled_to_zero_are_scaled_up_again() {
-    for replicas in [1, 3] {
-        let mut cluster = SimCluster::replication("shop", "db", replicas).with_controller(true);
-        cluster.scale(0);
-        (0..replicas).for_each(|ordinal| cluster.member(ordinal).pod = PodState::Absent);
-        let world = World::with_clusters([cluster]);
-        let server = serve(&world, &Fates::default()).await;
-        let up = format!("kubectl scale statefulset db --replicas={replicas}");
-        let start = played(&server, &["start", "db", "-y"], 5).await;
-        if replicas == 1 {
-            assert!(start.stdout.contains(&up), "{}", start.stdout);
-            continue;
-        }
-        assert!(
-            start.stdout.contains("galera recover db --replicas 3"),
-            "{}",
-            start.stdout
-        );
-        let recover = played(&server, &[RECOVER, &["--replicas", "3"]].concat(), 5).await;
-        assert!(
-            recover.stdout.contains(&up) && !unfinished(&world),
-            "{}",
-            recover.stdout
-        );
-    }
+async fn servers_without_galera_that_were_scaled_to_zero_are_not_recovered_but_started() {
+    let mut cluster = SimCluster::replication("shop", "db", 3).with_controller(true);
+    cluster.scale(0);
+    (0..3).for_each(|ordinal| cluster.member(ordinal).pod = PodState::Absent);
+    let world = World::with_clusters([cluster]);
+    let server = serve(&world, &Fates::default()).await;
+    let recover = played(&server, &[RECOVER, &["--replicas", "3"]].concat(), 5).await;
+    assert!(
+        recover.stdout.contains("start db --replicas 3") && !unfinished(&world),
+        "{}",
+        recover.stdout
+    );
 }

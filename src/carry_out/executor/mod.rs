@@ -78,11 +78,24 @@ impl StepExecutor<'_> {
                 {
                     self.delete_pods_without_open_databases(snapshot).await;
                 }
-                self.set_ordinal_range(set, *to, dry_run).await?;
+                self.set_ordinal_range(snapshot.workload_of(to.first), *to, dry_run)
+                    .await?;
             }
             Action::SetPvcRetentionWhenScaled { deletes_pvcs } => {
                 self.set_scale_down_pvc_policy(set, *deletes_pvcs, dry_run)
                     .await?;
+            }
+            Action::SetPeerPvcRetention {
+                stateful_set,
+                deletes_pvcs,
+            } => {
+                let peer = snapshot.workloads().find(|it| it.name == *stateful_set);
+                self.set_scale_down_pvc_policy(
+                    peer.ok_or(ChangeFailure::NotFound)?,
+                    *deletes_pvcs,
+                    dry_run,
+                )
+                .await?;
             }
             Action::ReadStateFiles { ordinals } => {
                 let grastates_of_stopped_members = self

@@ -26,9 +26,11 @@ use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::action::RequiredSnapshots;
 use crate::decide::operation::plan::{Decision, Plan};
 use crate::decide::operation::primary_move::needs_binlog_start_position;
+use crate::decide::operation::stop_start::has_signs_of_galera;
 use crate::failure::{Failure, FailureKind};
 use crate::model::cluster::galera::GaleraComponents;
 use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::Topology;
 use crate::model::fact::Why;
 use crate::model::names::{Ordinal, Target};
 use crate::observe::{self, ObserveOptions};
@@ -65,11 +67,16 @@ pub async fn take_cluster_snapshot(
     observe_options: ObserveOptions,
     bootstrap_node: Option<Ordinal>,
 ) -> Result<Snapshot, Failure> {
-    let mut snapshot = if goal.spans_stateful_sets() {
+    // `stop` and `start` act on all StatefulSets, except with Galera.
+    let may_span = matches!(goal, Goal::Stop | Goal::Start) && bootstrap_node.is_none();
+    let mut snapshot = if goal.spans_stateful_sets() || may_span {
         Box::pin(observe::observe_cluster(api, target, observe_options)).await?
     } else {
         Box::pin(observe::observe_stateful_set(api, target, observe_options)).await?
     };
+    if may_span && snapshot.has_peers() && has_signs_of_galera(&snapshot, None) {
+        snapshot = Box::pin(observe::observe_stateful_set(api, target, observe_options)).await?;
+    }
     observe::add_claim_nodes(api, &mut snapshot, observe_options).await;
     if needs_binlog_start_position(&snapshot) {
         Box::pin(observe::add_binlog_starts(
@@ -131,6 +138,11 @@ pub async fn take_snapshot_for_goal(
             ))
             .await?;
         }
+        Goal::Start
+            if !snapshot.target_workload().is_stateful_set()
+                || (bootstrap_node.is_none()
+                    && !snapshot.members.is_empty()
+                    && Topology::from_snapshot(&snapshot) != Topology::Galera) => {}
         Goal::Start | Goal::Recover | Goal::Bootstrap
             if GaleraComponents::from_snapshot(&snapshot)
                 .primary_components()

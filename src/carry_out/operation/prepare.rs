@@ -314,7 +314,7 @@ pub async fn acquire_lock(
         let written = handle
             .write(|journal| {
                 journal.begin_operation(uid, operation.clone());
-                if operation.goal.spans_stateful_sets() {
+                if operation.goal.spans_stateful_sets() || !peers.is_empty() {
                     journal.peer_set_names = peers.iter().map(|peer| peer.name.clone()).collect();
                 }
             })

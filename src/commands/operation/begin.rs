@@ -58,9 +58,13 @@ pub fn run_state_change_command(
         ChangeVerb::Stop(args) => {
             begin_cluster_operation(&Intent::Stop, request, args, process, printer)
         }
-        ChangeVerb::Start(args) => {
-            begin_cluster_operation(&Intent::Start, request, args, process, printer)
-        }
+        ChangeVerb::Start(args) => begin_cluster_operation(
+            &Intent::Start(args.replicas),
+            request,
+            &args.cluster_change,
+            process,
+            printer,
+        ),
         ChangeVerb::Suspend(args) => {
             begin_cluster_operation(&Intent::Suspend, request, args, process, printer)
         }
@@ -454,7 +458,11 @@ pub(super) fn begin_cluster_operation(
         process,
         printer,
         async |context, api, target| {
-            begin_operation(context, api, target, intent, args.gitops_paused).await
+            let target = match intent {
+                Intent::Stop | Intent::Start(_) => observe::find_stop_target(api, target).await,
+                _ => target.clone(),
+            };
+            begin_operation(context, api, &target, intent, args.gitops_paused).await
         },
     )
 }

@@ -1,7 +1,7 @@
 //! What is known about a stopped cluster: the record of the stop, on which `start` relies, and the
 //! positions of its members.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -9,6 +9,7 @@ use uuid::Uuid;
 
 use crate::model::fact::Why;
 use crate::model::galera::grastate::Grastate;
+use crate::model::kubernetes::Workload;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
 use crate::model::operator::OperatorControls;
@@ -45,6 +46,60 @@ pub struct ClusterStopRecord {
     #[serde(default)]
     #[serde(rename = "steering")]
     pub original_operator_settings: Option<OperatorControls>,
+    /// Only without Galera. There is then no state UUID and no state file, and the primary counts
+    /// as the member that stopped last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub servers: Option<StoppedServers>,
+}
+
+/// How servers without Galera ran before they were stopped.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StoppedServers {
+    /// The first one has the journal.
+    pub workloads: Vec<StoppedWorkload>,
+    pub roles: ServerRoles,
+    /// The labels that pods had in addition to those of their template.
+    pub pod_labels: BTreeMap<Ordinal, BTreeMap<String, String>>,
+}
+
+impl StoppedServers {
+    pub fn members(&self) -> impl Iterator<Item = Ordinal> {
+        self.workloads.iter().flat_map(|it| it.range.ordinals())
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StoppedWorkload {
+    pub range: OrdinalRange,
+    /// Whether `whenScaled` was `Delete`.
+    pub deleted_pvcs: bool,
+    pub image: String,
+    /// `metadata.generation` after the stop.
+    pub generation: i64,
+}
+
+impl StoppedWorkload {
+    #[must_use]
+    pub fn from_workload(set: &Workload) -> Self {
+        Self {
+            range: set.ordinal_range(),
+            deleted_pvcs: set.deletes_claims_when_scaled,
+            image: set.pod_layout.image.clone(),
+            generation: set.generation,
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ServerRoles {
+    /// The primary or the single server. `None`: it is unknown, or no member.
+    pub primary: Option<Ordinal>,
+    pub writable_servers: BTreeSet<Ordinal>,
+    /// Servers that were down, or did not replicate. A start does not wait for them.
+    pub faulty_servers: BTreeSet<Ordinal>,
 }
 
 /// The member that bootstraps a Galera cluster, and the state UUID that the cluster must have

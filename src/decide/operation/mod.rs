@@ -25,6 +25,7 @@ pub mod rebuild;
 pub mod restore;
 pub mod rolling;
 pub mod scale;
+pub mod stop_start;
 pub mod switchover;
 
 #[cfg(test)]

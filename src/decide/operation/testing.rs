@@ -122,7 +122,7 @@ pub fn default_intent(goal: Goal) -> Intent {
     let ordinal = Ordinal::new(0);
     match goal {
         Goal::Stop => Intent::Stop,
-        Goal::Start => Intent::Start,
+        Goal::Start => Intent::Start(None),
         Goal::Recover => Intent::Recover(chosen_bootstrap_node::RecoveryRequest::default()),
         Goal::Bootstrap => Intent::Recover(chosen_bootstrap_node::RecoveryRequest {
             bootstrap_choice: Some(BootstrapChoice {

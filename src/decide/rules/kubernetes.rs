@@ -11,7 +11,7 @@ mariadb galera recover NAME --replicas N` with the number of members (with maria
 without `--replicas`). Do not just scale up: pod 0 would start first, even if other members have \
 newer data.
 
-Start a single server or a replicating cluster with `kubectl scale`.";
+A single server or a replication cluster: run `kubectl mariadb start NAME`.";
 
     NO_PODS = "MDB102", Error, "The cluster has no pods",
     "`replicas` is above 0, but no pod exists. Usual causes: a quota, an admission webhook or a \

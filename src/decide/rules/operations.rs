@@ -76,10 +76,7 @@ that pod by hand only when all other members are Synced or have caught up.";
 
     UNSUPPORTED_TOPOLOGY = "MDB710", Error, "The command does not support this kind of cluster",
     "The command does not apply to this cluster, and has changed nothing. The refusal says why, \
-and prints another command if there is one. Ordinals above 8 are not supported.
-
-`stop` and `start` are for Galera only. Scale a single server to 0 and back with `kubectl scale`. \
-With replication, stop the replicas before the primary, and start the primary first.";
+and prints another command if there is one. Ordinals above 8 are not supported.";
 
     UNHEALTHY_FOR_STOP = "MDB711", Error, "The cluster is not healthy, so it is not stopped",
     "`stop` requires that all members are Synced in one primary component. Otherwise the member \
@@ -108,7 +105,14 @@ Compare the members with `kubectl mariadb galera grastate NAME` before you start
 cluster was stopped in another way, or the record was deleted.
 
 For Galera, run `kubectl mariadb galera recover NAME --replicas N`, which finds the most advanced \
-member. Start a single server or a replicating cluster with `kubectl scale`.";
+member. Without Galera, give `start` the number of servers with `--replicas`.";
+
+    PVC_GONE = "MDB786", Error, "The PVC of a stopped server does not exist",
+    "The server may be the primary, and would start on a new, empty volume. Kubernetes deletes the \
+PVCs at a `kubectl scale` if `persistentVolumeClaimRetentionPolicy.whenScaled` is `Delete`.
+
+If `kubectl get pv` still shows the volume, create a PVC of the same name for it. Otherwise start \
+empty servers with the printed command, and restore a backup.";
 
     FILES_CHANGED = "MDB715", Error, "The state files have changed since the stop",
     "The member that stopped last has been started since `stop`: its `grastate.dat` differs from \

@@ -82,6 +82,7 @@ pub struct StopRecordStatus {
     #[serde(rename = "by")]
     pub stopped_by: String,
     /// The pod that was stopped last. The cluster is bootstrapped from it at the next start.
+    /// Without Galera: the primary.
     #[serde(rename = "last")]
     pub last_stopped_pod: String,
     /// The position in the `grastate.dat` of the pod that stopped last.
@@ -263,11 +264,13 @@ impl CommandOutput for JournalStatus {
         if let Some(stopped) = &self.stop_record {
             let position = stopped
                 .last_stopped_pod_position
-                .as_deref()
-                .unwrap_or("not read");
+                .as_ref()
+                .map_or_else(String::new, |position| {
+                    format!("; {} stopped last: {position}", stopped.last_stopped_pod)
+                });
             let text = format!(
-                "stopped {:.0} by {}; {} stopped last: {position}",
-                stopped.stopped_at, stopped.stopped_by, stopped.last_stopped_pod
+                "stopped {:.0} by {}{position}",
+                stopped.stopped_at, stopped.stopped_by
             );
             out.push_wrapped(Vec::new(), TextStyle::Plain, &text);
         }

@@ -422,7 +422,7 @@ pub fn make_writable_step(snapshot: &Snapshot, primary: Ordinal) -> Step {
 }
 
 /// Checks that the member has a running pod and that its server responds.
-fn verify_server_responds(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), WaitReason> {
+pub fn verify_server_responds(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), WaitReason> {
     let name = snapshot.pod_name(ordinal);
     let member = snapshot
         .members
@@ -454,7 +454,7 @@ fn verify_server_responds(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), W
         .map_err(|why| WaitReason::for_server(&name, Some(member), why))
 }
 
-fn verify_pod_ready(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), WaitReason> {
+pub fn verify_pod_ready(snapshot: &Snapshot, ordinal: Ordinal) -> Result<(), WaitReason> {
     let pod = snapshot
         .members
         .get(&ordinal)

@@ -35,6 +35,8 @@ pub struct PreflightRequest {
     pub member_count_from_user: Option<u32>,
     /// Whether the operation changes the selectors of Services to another pod.
     pub changes_service_selectors: bool,
+    /// Whether this is a `stop` or `start` without Galera, which scales all workloads of the cluster.
+    pub only_scales: bool,
     /// The command as the user types it.
     pub command_line: String,
 }
@@ -75,7 +77,8 @@ pub fn run_shared_preflight_checks(
         if !request.goal.stops_or_starts_pods() {
             return None;
         }
-        let restarts_peers = request.goal == Goal::Restart && request.target_ordinal.is_none();
+        let restarts_peers = request.only_scales
+            || (request.goal == Goal::Restart && request.target_ordinal.is_none());
         let mut peers = snapshot
             .with_each_peer_as_target()
             .filter(|_| restarts_peers);
@@ -333,12 +336,18 @@ fn refuse_unsuitable_stateful_set(
         );
     }
 
+    // No pod is removed, so nothing can be lost.
+    if request.only_scales && goal == Goal::Start {
+        return None;
+    }
+
     // A replica can keep mariadb-operator from finishing a rollout. It then has to be rebuilt, and
     // gets the newest revision.
     let may_block_rollout = goal == Goal::Rebuild
         && manager::declared_cluster_mode(snapshot) == Some(ClusterMode::Replication);
-    let completes_rollout = (goal.elects_bootstrap_node() || goal == Goal::PhysicalRestore)
-        && set.update_strategy == UNPARTITIONED_ROLLING_UPDATE;
+    let completes_rollout =
+        (goal.elects_bootstrap_node() || goal == Goal::PhysicalRestore || request.only_scales)
+            && set.update_strategy == UNPARTITIONED_ROLLING_UPDATE;
     if goal != Goal::Upgrade && is_rolling_out(snapshot) && !completes_rollout && !may_block_rollout
     {
         // Completing the rollout would delete data that is on no volume.
@@ -380,7 +389,7 @@ fn refuse_unsafe_storage(request: &PreflightRequest, snapshot: &Snapshot) -> Opt
         return Some(Refusal::new(&rules::NO_CLAIM, summary).with_evidence([evidence, advice]));
     }
 
-    let needs_pvcs = !matches!(request.goal, Goal::Restart | Goal::Upgrade);
+    let needs_pvcs = !request.only_scales && !matches!(request.goal, Goal::Restart | Goal::Upgrade);
     let folder = ordinals()
         .flat_map(|ordinal| snapshot.server_folders(ordinal))
         .find(|folder| match folder.medium {

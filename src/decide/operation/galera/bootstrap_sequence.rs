@@ -952,11 +952,7 @@ pub fn cleanup_steps(snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
         steps.push(Step::restore_pvc_retention_policy());
     }
     if !memo.is_stop_record_current {
-        steps.push(Step::new(
-            StepId::RemoveStopRecord,
-            "remove the record of the stop",
-            Action::RemoveStopRecord,
-        ));
+        steps.push(Step::remove_stop_record());
     }
     steps
 }

@@ -11,6 +11,7 @@ use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
+use crate::model::kubernetes::Workload;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
 
 use super::abort::plan_bootstrap_abort;
@@ -69,8 +70,8 @@ pub fn begin_start(
     let image = &snapshot.target_workload().pod_layout.image;
     if *image != stop_record.template_image {
         return Ok(BeginDecision::Refuse(changed_image_refusal(
-            snapshot,
-            stop_record,
+            snapshot.target_workload(),
+            &stop_record.template_image,
         )));
     }
 
@@ -105,7 +106,7 @@ pub fn begin_start(
 /// Builds the refusal to start a cluster that `kubectl mariadb stop` did not stop. The advice
 /// depends on the cluster's size. A single server can simply be started. With several Galera
 /// members, the state files must be read to find which one starts first.
-fn missing_stop_record_refusal(snapshot: &Snapshot) -> Refusal {
+pub fn missing_stop_record_refusal(snapshot: &Snapshot) -> Refusal {
     let name = &snapshot.target.name;
     let summary = format!(
         "{name} was not stopped by `kubectl mariadb stop`: there is no record of which member has to start first"
@@ -127,23 +128,19 @@ fn missing_stop_record_refusal(snapshot: &Snapshot) -> Refusal {
 
 /// The refusal if the image has changed since the stop: the data directories may need a conversion,
 /// or may be too new (safety D4, B8).
-fn changed_image_refusal(snapshot: &Snapshot, stop_record: &ClusterStopRecord) -> Refusal {
-    let set_name = &snapshot.target.name;
-    let container = &snapshot.target_workload().pod_layout.server_container;
+pub fn changed_image_refusal(set: &Workload, old_image: &str) -> Refusal {
+    let container = &set.pod_layout.server_container;
     Refusal::new(
         &rules::IMAGE_CHANGED,
-        format!("the image of {set_name} was changed while it was stopped"),
+        format!("the image of {} was changed while it was stopped", set.name),
     )
     .with_evidence([
-        format!("image at the stop: {}", stop_record.template_image),
-        format!(
-            "image in the pod template now: {}",
-            snapshot.target_workload().pod_layout.image
-        ),
+        format!("image at the stop: {old_image}"),
+        format!("image in the pod template now: {}", set.pod_layout.image),
     ])
     .suggest_kubectl(&format!(
-        "set image sts {set_name} {container}={}",
-        stop_record.template_image
+        "set image {} {container}={old_image}",
+        set.reference()
     ))
 }
 

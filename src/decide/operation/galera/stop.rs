@@ -56,19 +56,10 @@ pub fn begin_stop(
     }
 
     require_complete_snapshot(snapshot)?;
-    let topology = Topology::from_snapshot(snapshot);
-    match topology {
-        Topology::Galera => {}
-        Topology::Unknown { .. } => {
-            return Err(Why::Failed(
-                "the kind of cluster is unknown: no server responds".to_owned(),
-            ));
-        }
-        other => {
-            return Ok(BeginDecision::Refuse(unsupported_topology_refusal(
-                snapshot, &other,
-            )));
-        }
+    if Topology::from_snapshot(snapshot) != Topology::Galera {
+        return Err(Why::Failed(
+            "the kind of cluster is unknown: no server responds".to_owned(),
+        ));
     }
 
     let members: BTreeSet<Ordinal> = range.ordinals().collect();
@@ -116,29 +107,6 @@ pub fn begin_stop(
             ..memo
         }),
     )
-}
-
-fn unsupported_topology_refusal(snapshot: &Snapshot, topology: &Topology) -> Refusal {
-    let name = &snapshot.target.name;
-    let (kind, instead) = match topology {
-        Topology::Replication { .. } => (
-            "a replication cluster",
-            "`stop` and `start` support only Galera",
-        ),
-        Topology::SingleServer => (
-            "a single server",
-            "it needs no order, so scale it to 0 and back",
-        ),
-        Topology::IndependentServers | Topology::Galera | Topology::Unknown { .. } => {
-            ("no cluster", "its servers do not replicate from each other")
-        }
-    };
-
-    Refusal::new(
-        &rules::UNSUPPORTED_TOPOLOGY,
-        format!("{name} is {kind}: {instead}"),
-    )
-    .suggest_kubectl(&format!("scale sts {name} --replicas 0"))
 }
 
 /// The state of a `stop` operation, as the journal stores it.
@@ -484,6 +452,7 @@ fn build_stop_record(
         pod_images: memo.original_images_by_pod.clone(),
         template_image: snapshot.target_workload().pod_layout.image.clone(),
         original_operator_settings: memo.original_operator_settings.clone(),
+        servers: None,
     }
 }
 

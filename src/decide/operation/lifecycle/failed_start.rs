@@ -10,6 +10,7 @@ use crate::model::names::Ordinal;
 use crate::model::start_failure::{LoggedFailureCause, log_message_suffix, redact_log_line};
 
 use super::journal::Operation;
+use super::task::Task;
 
 /// After this many failures of a probe or a container, the next attempt is not awaited.
 const REPEATED_FAILURE_COUNT: u32 = 3;
@@ -54,6 +55,7 @@ impl Operation {
     fn awaits_pod(&self, snapshot: &Snapshot, ordinal: Ordinal, pod: &Pod) -> bool {
         let set = snapshot.workload_of(ordinal);
         let is_needed = match self.goal {
+            _ if self.task.tolerates_failed_start(ordinal) => false,
             _ if !set.is_stateful_set() => {
                 let is_to_be_reverted = self.is_aborting
                     && self
@@ -89,6 +91,8 @@ impl Operation {
     /// may fail until another member is up, or until the data has arrived.
     const fn expects_plain_start(&self) -> bool {
         matches!(self.goal, Goal::Restart | Goal::Upgrade)
+            || (matches!(self.task, Task::StartServers(_))
+                && self.memo.original_ordinal_range.replicas == 1)
     }
 
     fn container_fault(

@@ -92,6 +92,13 @@ pub fn plan_manual_completion(snapshot: &Snapshot, journal: Option<&Journal>) ->
             words.extend(until.as_deref());
             builder.push_plugin_command(&words);
         }
+        Some((Task::StopServers(_) | Task::StartServers(_), _)) => {
+            let is_down = snapshot.desired_member_count() == 0;
+            let stopped = snapshot.workloads().filter(|set| set.replicas == 0);
+            for set in stopped.take(if is_down { 1 } else { usize::MAX }) {
+                builder.push_plugin_command(&["start", &set.name]);
+            }
+        }
         _ => builder.push_commands_to_start_members(operation, has_stop_record),
     }
     if let Some(operation) = operation {

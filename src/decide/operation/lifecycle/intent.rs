@@ -1,5 +1,8 @@
 //! The operation that the user requests, and the decision whether it begins.
 
+use crate::decide::operation::stop_start::has_signs_of_galera;
+use crate::decide::operation::stop_start::start::{StartServers, other_size_refusal};
+use crate::decide::operation::stop_start::stop::StopServers;
 use crate::decide::refusal::loss_token::DataLossToken;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
@@ -36,7 +39,8 @@ use crate::decide::volumes::removed_replicas::replicas_without_own_data;
 #[derive(Clone, Debug)]
 pub enum Intent {
     Stop,
-    Start,
+    /// With the number of servers, if the user has given it.
+    Start(Option<u32>),
     Recover(chosen_bootstrap_node::RecoveryRequest),
     Rebuild(rebuild::RebuildRequest),
     Scale(scale::ScaleRequest),
@@ -59,7 +63,7 @@ impl Intent {
     pub const fn goal(&self) -> Goal {
         match self {
             Self::Stop => Goal::Stop,
-            Self::Start => Goal::Start,
+            Self::Start(_) => Goal::Start,
             Self::Recover(request) if request.bootstrap_choice.is_some() => Goal::Bootstrap,
             Self::Recover(_) => Goal::Recover,
             Self::Rebuild(_) => Goal::Rebuild,
@@ -88,7 +92,7 @@ impl Intent {
             Self::Rebuild(request) => Some(request.ordinal),
             Self::Restart(only) => *only,
             Self::Stop
-            | Self::Start
+            | Self::Start(_)
             | Self::Scale(_)
             | Self::Suspend
             | Self::Unsuspend
@@ -123,9 +127,10 @@ impl Intent {
         };
 
         let flags = match self {
+            Self::Start(Some(replicas)) => format!(" --replicas {replicas}"),
             Self::Rebuild(request) if request.needs_new_volume => " --new-volume".to_owned(),
             Self::Stop
-            | Self::Start
+            | Self::Start(_)
             | Self::Suspend
             | Self::Unsuspend
             | Self::Rebuild(_)
@@ -211,6 +216,7 @@ impl Intent {
         let member_count_from_user = match self {
             Self::Recover(request) => request.member_count_from_user,
             Self::PhysicalRestore(request) => request.member_count,
+            Self::Start(replicas) => *replicas,
             _ => None,
         };
         let command_line = self.command_line(&snapshot.target.name);
@@ -225,6 +231,8 @@ impl Intent {
             desired_member_count: self.desired_members(),
             member_count_from_user,
             changes_service_selectors,
+            only_scales: matches!(goal, Goal::Stop | Goal::Start)
+                && !has_signs_of_galera(snapshot, stop_record),
             command_line,
         };
 
@@ -261,11 +269,32 @@ impl Intent {
         controllers: &OtherControllers,
         stop_record: Option<&ClusterStopRecord>,
     ) -> Result<BeginDecision<Task>, Why> {
+        let is_without_galera = !has_signs_of_galera(snapshot, stop_record);
         Ok(match self {
+            Self::Stop
+                if is_without_galera
+                    && (snapshot.desired_member_count() > 0 || !snapshot.members.is_empty()) =>
+            {
+                StopServers::begin(snapshot, stop_record)?
+                    .map(|stop| Task::StopServers(Box::new(stop)))
+            }
+            Self::Start(replicas) if is_without_galera => {
+                StartServers::begin(snapshot, stop_record, *replicas)?
+                    .map(|start| Task::StartServers(Box::new(start)))
+            }
             Self::Stop => {
                 stop::begin_stop(snapshot, stop_record)?.map(|stop| Task::Stop(Box::new(stop)))
             }
-            Self::Start => {
+            Self::Start(replicas) => {
+                if let Some(refusal) = stop_record.and_then(|it| {
+                    other_size_refusal(
+                        &snapshot.target.name,
+                        it.original_ordinals.replicas,
+                        *replicas,
+                    )
+                }) {
+                    return Ok(BeginDecision::Refuse(refusal));
+                }
                 start::begin_start(snapshot, stop_record)?.map(|start| Task::Start(Box::new(start)))
             }
             Self::Recover(request) => recover::begin_recovery(request, snapshot, stop_record)?

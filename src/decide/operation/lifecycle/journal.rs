@@ -265,7 +265,9 @@ impl Operation {
             });
         }
 
-        if let Some((from, to)) = step.action.old_and_new_ordinal_range() {
+        if let Some((from, to)) = step.action.old_and_new_ordinal_range()
+            && self.memo.is_of_target(to)
+        {
             self.memo.expected_ordinal_ranges = vec![from, to];
         }
         if let Some((from, to)) = step.action.old_and_new_operator_settings() {
@@ -586,7 +588,9 @@ impl Operation {
 
         match action {
             // From now on, the previous value would mean a change by another client, too.
-            Action::SetOrdinalRange { to, .. } => self.memo.expected_ordinal_ranges = vec![*to],
+            Action::SetOrdinalRange { to, .. } if self.memo.is_of_target(*to) => {
+                self.memo.expected_ordinal_ranges = vec![*to];
+            }
             Action::SetOperatorSettings { to, .. } => {
                 self.memo.expected_operator_settings = vec![to.clone()];
             }

@@ -141,7 +141,7 @@ impl PreparedOperation {
             .task
             .bootstrap_node()
             .map_or(self.memo.original_ordinal_range.first, |node| node.ordinal);
-        let is_required = (self.goal == Goal::Stop || self.goal.elects_bootstrap_node())
+        let is_required = (matches!(self.task, Task::Stop(_)) || self.goal.elects_bootstrap_node())
             && self.memo.original_ordinal_range.replicas > 1;
 
         is_required.then_some(Action::CreateBootstrapPod {

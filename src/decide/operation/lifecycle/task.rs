@@ -24,6 +24,8 @@ use crate::decide::operation::restore::staged::StagedRestore;
 use crate::decide::operation::rolling::restart::RestartProcedure;
 use crate::decide::operation::rolling::upgrade::Upgrade;
 use crate::decide::operation::scale::ScaleProcedure;
+use crate::decide::operation::stop_start::start::StartServers;
+use crate::decide::operation::stop_start::stop::StopServers;
 use crate::decide::operation::switchover::Switchover;
 
 /// The kind of an operation, with the state that only this kind needs. State that all kinds share
@@ -33,6 +35,10 @@ use crate::decide::operation::switchover::Switchover;
 pub enum Task {
     Stop(Box<StopProcedure>),
     Start(Box<StartProcedure>),
+    /// `stop` without Galera.
+    StopServers(Box<StopServers>),
+    /// `start` without Galera.
+    StartServers(Box<StartServers>),
     /// A recovery, with a bootstrap node that is elected or chosen by the user.
     Recover(Box<RecoverProcedure>),
     Suspend(SuspendOperator),
@@ -113,6 +119,8 @@ impl Deref for Task {
         match self {
             Self::Stop(procedure) => procedure.as_ref(),
             Self::Start(procedure) => procedure.as_ref(),
+            Self::StopServers(procedure) => procedure.as_ref(),
+            Self::StartServers(procedure) => procedure.as_ref(),
             Self::Recover(procedure) => procedure.as_ref(),
             Self::Suspend(procedure) => procedure,
             Self::Unsuspend(procedure) => procedure,
@@ -137,6 +145,8 @@ impl DerefMut for Task {
         match self {
             Self::Stop(procedure) => procedure.as_mut(),
             Self::Start(procedure) => procedure.as_mut(),
+            Self::StopServers(procedure) => procedure.as_mut(),
+            Self::StartServers(procedure) => procedure.as_mut(),
             Self::Recover(procedure) => procedure.as_mut(),
             Self::Suspend(procedure) => procedure,
             Self::Unsuspend(procedure) => procedure,

@@ -74,7 +74,7 @@ pub struct SemiSyncWaitSettings {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Action {
-    /// Sets `replicas` and `ordinals.start` of the StatefulSet.
+    /// Sets `replicas` and `ordinals.start` of the workload whose members these are.
     #[serde(rename = "range")]
     SetOrdinalRange {
         from: OrdinalRange,
@@ -84,6 +84,11 @@ pub enum Action {
     #[serde(rename = "whenScaled")]
     SetPvcRetentionWhenScaled {
         #[serde(rename = "delete")]
+        deletes_pvcs: bool,
+    },
+    /// The same for another StatefulSet of the cluster.
+    SetPeerPvcRetention {
+        stateful_set: String,
         deletes_pvcs: bool,
     },
     /// Reads the state files of stopped members with helper pods.

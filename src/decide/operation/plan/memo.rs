@@ -121,6 +121,12 @@ impl OriginalSpecDetails {
 }
 
 impl Memo {
+    /// Whether `range` is one of the workload that has the journal, and not of a peer.
+    #[must_use]
+    pub fn is_of_target(&self, range: OrdinalRange) -> bool {
+        range.first.workload_name() == self.original_ordinal_range.first.workload_name()
+    }
+
     /// The initial state of a new operation: the cluster's current settings, and no results yet.
     #[must_use]
     pub fn new(snapshot: &Snapshot) -> Self {

@@ -267,6 +267,15 @@ impl Step {
     }
 
     #[must_use]
+    pub fn remove_stop_record() -> Self {
+        Self::new(
+            StepId::RemoveStopRecord,
+            "remove the record of the stop",
+            Action::RemoveStopRecord,
+        )
+    }
+
+    #[must_use]
     pub fn into_undo_step(self) -> Self {
         Self {
             undoes_earlier_step: true,

@@ -149,6 +149,8 @@ step_ids! {
     Remove(pod: String) = "remove {}",
     Replace(pod_or_pvc: String) = "replace {}",
     SetImage(image: String) = "set the image {}",
+    SetPeerRetention(stateful_set: String) = "set whenScaled of {}",
+    StopWorkload(name: String) = "stop every pod of {}",
     UseHostName(name: String) = "use the host name {}",
 }
 

@@ -72,6 +72,11 @@ pub trait Procedure {
         false
     }
 
+    /// Whether the operation can end although this member does not start.
+    fn tolerates_failed_start(&self, _member: Ordinal) -> bool {
+        false
+    }
+
     /// Decides the next step of an abort.
     fn plan_abort(
         &self,

@@ -40,6 +40,28 @@ impl PodLabelsToRestore {
     }
 
     #[must_use]
+    pub fn of_removed_pods(labels: &BTreeMap<Ordinal, LabelMap>) -> Self {
+        let pod = |labels: &LabelMap| LabelledPod {
+            uid: String::new(),
+            labels: labels.clone(),
+        };
+        Self(
+            labels
+                .iter()
+                .map(|(ordinal, it)| (*ordinal, pod(it)))
+                .collect(),
+        )
+    }
+
+    #[must_use]
+    pub fn into_labels(self) -> BTreeMap<Ordinal, LabelMap> {
+        self.0
+            .into_iter()
+            .map(|(ordinal, pod)| (ordinal, pod.labels))
+            .collect()
+    }
+
+    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

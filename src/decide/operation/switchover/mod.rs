@@ -14,7 +14,7 @@ mod galera;
 mod operator;
 pub mod outcome;
 pub mod refusals;
-mod roles;
+pub mod roles;
 pub mod scorecard;
 #[cfg(test)]
 mod tests;

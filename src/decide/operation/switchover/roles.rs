@@ -222,7 +222,7 @@ fn make_writable_step(snapshot: &Snapshot, switchover: &Switchover) -> Option<St
     })
 }
 
-fn source_in_cluster(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Ordinal> {
+pub fn source_in_cluster(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Ordinal> {
     match resolve_channel_source(snapshot, ordinal, upstream_channel(snapshot, ordinal)?) {
         ReplicationSource::Pod(source) => Some(source),
         ReplicationSource::OutsideStatefulSet { .. } | ReplicationSource::Unidentified => None,
@@ -230,7 +230,7 @@ fn source_in_cluster(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Ordinal> {
 }
 
 /// Checks that a primary that still replicates from another server has applied all its writes.
-fn ensure_source_applied(
+pub fn ensure_source_applied(
     snapshot: &Snapshot,
     primary: Ordinal,
 ) -> Result<(), PrimaryMoveWaitReason> {

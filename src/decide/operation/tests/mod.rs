@@ -120,14 +120,6 @@ fn a_range_that_another_client_wrote_ends_the_operation() {
 }
 
 #[test]
-fn replication_is_refused_before_anything_is_touched() {
-    let Err(Ok(refusal)) = try_begin_operation(&Intent::Stop, &healthy_replication()) else {
-        panic!("it begins")
-    };
-    assert_eq!(refusal.rule.code, "MDB710");
-}
-
-#[test]
 fn the_matching_range_ends_at_the_highest_remaining_pod() {
     let mut snapshot = healthy_galera();
     assert_eq!(ordinal_range_of_existing_pods(&snapshot), None);

@@ -153,6 +153,7 @@ fn stop_record_of(
         .image
         .clone();
     ClusterStopRecord {
+        servers: None,
         stopped_at: noon(),
         stopped_by: "someone".to_owned(),
         original_ordinals: full,

@@ -83,7 +83,7 @@ fn host_path_data_is_safe_only_if_the_pod_is_bound_to_its_node() {
 
     let bound = on_node(Some("node-0"));
     assert!(
-        [Goal::Restart, Goal::Upgrade]
+        [Goal::Restart, Goal::Upgrade, Goal::Stop]
             .iter()
             .all(|goal| storage_refusal(&bound, *goal).is_none())
     );
@@ -94,7 +94,6 @@ fn host_path_data_is_safe_only_if_the_pod_is_bound_to_its_node() {
             storage_refusal(snapshot, goal).unwrap().suggested_commands
         )
     };
-    assert!(suggested_commands(&bound, Goal::Stop).contains("--replicas=0"));
     let commands = suggested_commands(&on_node(None), Goal::Restart);
     assert!(
         commands.contains("nodeSelector") && commands.contains("node-0"),

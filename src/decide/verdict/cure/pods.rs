@@ -5,6 +5,7 @@ use crate::decide::data_volume::member_count_from_claims;
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::verdict::context::VerdictContext;
 use crate::decide::verdict::galera;
+use crate::model::cluster::topology::Topology;
 use crate::model::kubernetes::{Claim, PodManagement};
 use crate::model::names::Ordinal;
 use crate::model::operator::ClusterMode;
@@ -23,12 +24,22 @@ pub(super) fn commands_to_start_from_zero(context: &VerdictContext) -> Vec<NextC
         .mariadb_object()
         .map(|view| view.spec.mode);
 
+    // Otherwise `start` reads the volumes, and names the recovery if they are those of Galera.
+    let is_galera = !context
+        .snapshot
+        .target_workload()
+        .pod_layout
+        .galera_indicators
+        .is_empty()
+        || Topology::from_snapshot(context.snapshot) == Topology::Galera;
     let start = NextCommand::plugin(&match (
         declared_mode,
         member_count_from_claims(context.snapshot),
     ) {
         (Some(ClusterMode::Galera), _) => format!("galera recover {name}"),
-        (None, Some(count @ 2..)) => format!("galera recover {name} --replicas {count}"),
+        (None, Some(count @ 2..)) if is_galera => {
+            format!("galera recover {name} --replicas {count}")
+        }
         _ => format!("start {name}"),
     });
     let mut commands = Vec::new();

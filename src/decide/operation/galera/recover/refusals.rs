@@ -45,7 +45,7 @@ pub(super) fn election_impossible_refusal(
             .map(|ordinal| format!("grastate.dat of {}: missing", snapshot.pod_name(*ordinal)));
         let refusal = Refusal::new(&rules::UNSUPPORTED_TOPOLOGY, summary)
             .with_evidence(absent.collect::<Vec<_>>());
-        return refusal.suggest_kubectl(&format!("scale statefulset {name} --replicas={members}"));
+        return refusal.suggest_plugin_command(&format!("start {name} --replicas {members}"));
     }
 
     let join_pod_names = |ordinals: &mut dyn Iterator<Item = &Ordinal>| -> String {

@@ -83,6 +83,7 @@ impl Action {
         match self {
             Self::SetOrdinalRange { .. }
             | Self::SetPvcRetentionWhenScaled { .. }
+            | Self::SetPeerPvcRetention { .. }
             | Self::DeletePods { .. }
             | Self::CreateBootstrapPod { .. }
             | Self::DeletePvc { .. }

@@ -160,10 +160,9 @@ fn collect_restore_target(
         ensure_backup_fits_server(backup, snapshot.pod_name(ordinal), server)
     })?;
 
-    let (is_galera, primary) = if stopped.is_some() {
-        (true, None)
-    } else {
-        detect_is_galera_and_primary(snapshot, range)?
+    let (is_galera, primary) = match stopped.map(|it| &it.servers) {
+        Some(None) => (true, None),
+        _ => detect_is_galera_and_primary(snapshot, range)?,
     };
     let writable_servers = servers()
         .filter(|(_, server)| !server.read_only)

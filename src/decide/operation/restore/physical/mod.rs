@@ -21,6 +21,9 @@ use uuid::Uuid;
 use crate::decide::finding::NextCommand;
 use crate::decide::manager;
 use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
+use crate::decide::operation::stop_start::steps::{
+    stop_servers_steps, wait_for_free_volume, wait_until_stopped,
+};
 use crate::decide::rules::backup::ARCHIVE_AHEAD;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
@@ -487,51 +490,6 @@ fn old_data_file_name(number: u32) -> String {
     }
 }
 
-/// Returns the steps that stop all servers. They also delete any remaining pods directly, because
-/// with `OrderedReady` the StatefulSet controller does not scale down past a pod that is not Ready
-/// (safety B1).
-fn stop_all_servers_steps(
-    snapshot: &Snapshot,
-    current: OrdinalRange,
-    is_irreversible: bool,
-) -> Vec<Step> {
-    let mut steps = Vec::new();
-    if current.replicas > 0 {
-        let description = (
-            "stop all servers",
-            ": no client can read or write until they have started again",
-        );
-        steps.push(Step {
-            is_irreversible,
-            ..Step::change_ordinal_range(
-                StepId::StopAll,
-                description,
-                current,
-                current.with_replicas(0),
-            )
-        });
-    }
-
-    let ordinals: Vec<Ordinal> = snapshot
-        .members
-        .iter()
-        .filter(|(_, member)| should_delete_pod(snapshot, member))
-        .map(|(ordinal, _)| *ordinal)
-        .collect();
-    if !ordinals.is_empty() {
-        steps.push(Step {
-            skips_confirmation: true,
-            ..Step::new(
-                StepId::DeletePods,
-                "delete the remaining pods",
-                Action::DeletePods { ordinals },
-            )
-        });
-    }
-
-    steps
-}
-
 impl Procedure for PhysicalRestore {
     fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
         if let Some(decision) =
@@ -571,23 +529,17 @@ impl Procedure for PhysicalRestore {
         // A Galera cluster that served does not start again without an election.
         let steps_until_stopped = [
             self.preparation_steps(snapshot, memo),
-            stop_all_servers_steps(
+            stop_servers_steps(
                 snapshot,
-                current,
+                &[snapshot.target_workload()],
                 self.roles.is_galera && self.server_to_copy_accounts_from.is_some(),
             ),
         ]
         .concat();
-        if let Some(pod) = snapshot
-            .members
-            .values()
-            .find_map(|member| member.pod.as_ref())
-            .filter(|_| steps_until_stopped.is_empty())
+        if steps_until_stopped.is_empty()
+            && let Some(wait) = wait_until_stopped(snapshot, &[snapshot.target_workload()])
         {
-            return Ok(wait_decision(
-                format!("{} is stopping", pod.name),
-                SHUTDOWN_TIMEOUT,
-            ));
+            return Ok(wait);
         }
 
         let steps = [
@@ -628,6 +580,9 @@ impl Procedure for PhysicalRestore {
         memo: &Memo,
         started_steps: &[StartedStep],
     ) -> Decision {
+        if let Some(wait) = wait_for_free_volume(snapshot) {
+            return wait;
+        }
         let is_restarting = started_steps
             .iter()
             .any(|step| step.action.old_and_new_ordinal_range().is_some())

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::decide::galera::stop_record::BootstrapNode;
+use crate::decide::galera::stop_record::{BootstrapNode, ServerRoles};
 use crate::decide::operation::checks::expected_topology::{
     ExpectedTopology, make_writable_step, verify_replicas_follow,
 };
@@ -237,10 +237,7 @@ impl RolesBeforeRestore {
             );
         };
         if let Some(step) = self.role_correction_step(snapshot, primary) {
-            return Decision::Done.with_steps_appended([Step {
-                skips_confirmation: true,
-                ..step
-            }]);
+            return Decision::Done.with_steps_appended([step]);
         }
 
         // Clients write again, so replicas may lag.
@@ -258,53 +255,13 @@ impl RolesBeforeRestore {
     /// The next step that gives a restarted server its former role back: making a replica
     /// read-only, starting its replication, or making the primary writable.
     fn role_correction_step(&self, snapshot: &Snapshot, primary: Ordinal) -> Option<Step> {
-        let source =
-            responding_server(snapshot, primary).filter(|server| server.channels.is_empty())?;
-        let replicas = || {
-            snapshot
-                .target_workload()
-                .desired_ordinals()
-                .filter(|ordinal| *ordinal != primary)
+        let mut roles = ServerRoles {
+            primary: Some(primary),
+            writable_servers: self.writable_servers.clone(),
+            ..ServerRoles::default()
         };
-
-        for (ordinal, replica) in
-            replicas().filter_map(|ordinal| Some((ordinal, responding_server(snapshot, ordinal)?)))
-        {
-            let pod = snapshot.pod_name(ordinal);
-            let stays_writable =
-                self.writable_servers.contains(&ordinal) && starts_writable(snapshot, ordinal);
-            if !replica.read_only && !stays_writable {
-                let description = format!("make {pod} read-only");
-                return Some(Step::new(
-                    StepId::RestoreReadOnly(ordinal),
-                    description,
-                    Action::MakeReadOnly { ordinal },
-                ));
-            }
-
-            let is_idle = |channel: &ReplicationChannel| {
-                channel.is_stopped() && channel.io_error.is_none() && channel.sql_error.is_none()
-            };
-            if replica.channels.iter().all(is_idle)
-                && verify_replicas_follow(snapshot, primary).is_ok()
-            {
-                let description = format!("start replication on {pod}");
-                return Some(Step::new(
-                    StepId::StartReplication(ordinal),
-                    description,
-                    Action::RepointReplicas {
-                        ordinals: vec![ordinal],
-                        source: primary,
-                    },
-                ));
-            }
-        }
-
-        let do_all_replicate = replicas().all(|ordinal| {
-            responding_server(snapshot, ordinal).is_some()
-                && verify_replicas_follow(snapshot, primary).is_ok()
-        });
-        (source.read_only && do_all_replicate).then(|| make_writable_step(snapshot, primary))
+        roles.writable_servers.insert(primary);
+        roles.correction_step(snapshot, true)
     }
 }
 

@@ -1,0 +1,247 @@
+//! Gives servers that have all restarted their former roles. Each starts as its configuration or
+//! start script says, which knows nothing of a switchover.
+
+use super::steps::wait_for_free_volume;
+use crate::decide::galera::stop_record::{ServerRoles, StoppedServers};
+use crate::decide::operation::checks::expected_topology::{
+    make_writable_step, verify_pod_ready, verify_replicas_follow, verify_server_responds,
+};
+use crate::decide::operation::checks::writable_replicas::starts_writable;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
+use crate::decide::operation::plan::{Decision, Step, StepId};
+use crate::decide::operation::primary_move::broken_replica::fatal_replication_error;
+use crate::decide::operation::primary_move::{
+    ReplicationProgress, replication_progress, why_cannot_attach,
+};
+use crate::decide::operation::rolling::pod_labels::PodLabelsToRestore;
+use crate::decide::operation::switchover::roles::{ensure_source_applied, source_in_cluster};
+use crate::decide::refusal::Refusal;
+use crate::decide::replication::roles::replica_ahead_of_primary;
+use crate::decide::rules::primary::PRIMARY_UNWRITABLE;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::cluster::topology::{PrimaryEvidence, ReplicationPrimary, Topology};
+use crate::model::names::Ordinal;
+use crate::model::replication::replica::ReplicationChannel;
+
+impl ServerRoles {
+    /// The roles of servers that are about to stop.
+    pub(super) fn from_snapshot(snapshot: &Snapshot) -> Self {
+        let primary = match Topology::from_snapshot(snapshot) {
+            Topology::Replication {
+                primary: ReplicationPrimary::Pod(primary),
+            } => Some(primary),
+            Topology::SingleServer => snapshot.desired_ordinals().next(),
+            _ => None,
+        };
+        let is_writable = |ordinal: &Ordinal| {
+            responding_server(snapshot, *ordinal)
+                .map_or(primary == Some(*ordinal), |server| !server.read_only)
+        };
+        let is_faulty = |ordinal: &Ordinal| {
+            verify_pod_ready(snapshot, *ordinal).is_err()
+                || responding_server(snapshot, *ordinal).is_none()
+                || (primary.is_some_and(|it| it != *ordinal) && !replicates(snapshot, *ordinal))
+        };
+        Self {
+            primary,
+            writable_servers: snapshot.desired_ordinals().filter(is_writable).collect(),
+            faulty_servers: snapshot.desired_ordinals().filter(is_faulty).collect(),
+        }
+    }
+
+    /// These roles, or, if they name no primary, those that the started servers show.
+    pub(super) fn or_evident(&self, snapshot: &Snapshot) -> Self {
+        let mut roles = self.clone();
+        if self.primary.is_some() || !self.do_all_respond(snapshot) {
+            return roles;
+        }
+        if let Topology::Replication { primary } = Topology::from_snapshot(snapshot) {
+            roles.primary = match primary {
+                ReplicationPrimary::Pod(primary) => Some(primary),
+                ReplicationPrimary::Ambiguous(_) => PrimaryEvidence::from_snapshot(snapshot)
+                    .intended_primary()
+                    .filter(|intended| {
+                        responding_server(snapshot, *intended)
+                            .is_some_and(|it| it.channels.is_empty())
+                            && self.awaited(snapshot).all(|other| {
+                                other == *intended
+                                    || why_cannot_attach(snapshot, other, *intended).is_none()
+                            })
+                    }),
+                _ => None,
+            };
+            roles.writable_servers.extend(roles.primary);
+        }
+        roles
+    }
+
+    fn awaited<'a>(&'a self, snapshot: &'a Snapshot) -> impl Iterator<Item = Ordinal> + 'a {
+        snapshot
+            .desired_ordinals()
+            .filter(|it| !self.faulty_servers.contains(it))
+    }
+
+    fn do_all_respond(&self, snapshot: &Snapshot) -> bool {
+        self.awaited(snapshot)
+            .all(|it| verify_server_responds(snapshot, it).is_ok())
+    }
+
+    /// The next step that gives a server its role back. The primary becomes writable last.
+    /// With `has_equal_data`, a server is attached even if it has no GTID position.
+    #[must_use]
+    pub fn correction_step(&self, snapshot: &Snapshot, has_equal_data: bool) -> Option<Step> {
+        let primary = self.primary?;
+        let mut replicas = snapshot.desired_ordinals().filter(|it| *it != primary);
+        let step = replicas
+            .find_map(|replica| self.demotion_step(snapshot, replica))
+            .or_else(|| {
+                self.awaited(snapshot)
+                    .filter(|it| *it != primary)
+                    .find_map(|replica| {
+                        start_replication_step(snapshot, replica, primary, has_equal_data)
+                    })
+            })
+            .or_else(|| self.primary_step(snapshot, primary))?;
+        Some(Step {
+            skips_confirmation: true,
+            ..step
+        })
+    }
+
+    fn demotion_step(&self, snapshot: &Snapshot, ordinal: Ordinal) -> Option<Step> {
+        let replica = responding_server(snapshot, ordinal)?;
+        let stays_writable = self.writable_servers.contains(&ordinal)
+            && starts_writable(snapshot, ordinal)
+            && !replica.channels.is_empty();
+        (!replica.read_only && !stays_writable).then(|| {
+            Step::new(
+                StepId::RestoreReadOnly(ordinal),
+                format!("make {} read-only", snapshot.pod_name(ordinal)),
+                Action::MakeReadOnly { ordinal },
+            )
+        })
+    }
+
+    fn primary_step(&self, snapshot: &Snapshot, ordinal: Ordinal) -> Option<Step> {
+        let server = responding_server(snapshot, ordinal)?;
+        if !self.writable_servers.contains(&ordinal) || !self.do_all_respond(snapshot) {
+            return None;
+        }
+        if source_in_cluster(snapshot, ordinal).is_none() {
+            return server
+                .read_only
+                .then(|| make_writable_step(snapshot, ordinal));
+        }
+        Some(Step::new(
+            StepId::Promote(ordinal),
+            format!(
+                "end the replication of {}, and make it writable again",
+                snapshot.pod_name(ordinal)
+            ),
+            Action::PromoteReplica {
+                ordinal,
+                semi_sync_to_apply: None,
+            },
+        ))
+    }
+}
+
+pub(super) fn replicates(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
+    responding_server(snapshot, ordinal)
+        .is_some_and(|server| server.channels.iter().any(ReplicationChannel::is_running))
+}
+
+fn start_replication_step(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    primary: Ordinal,
+    has_equal_data: bool,
+) -> Option<Step> {
+    responding_server(snapshot, primary).filter(|server| server.channels.is_empty())?;
+    let channels = &responding_server(snapshot, ordinal)?.channels;
+    let is_idle = |channel: &ReplicationChannel| {
+        channel.is_stopped() && channel.io_error.is_none() && channel.sql_error.is_none()
+    };
+    let can_start = if channels.is_empty() && !has_equal_data {
+        why_cannot_attach(snapshot, ordinal, primary).is_none()
+    } else {
+        channels.iter().all(is_idle) && verify_replicas_follow(snapshot, primary).is_ok()
+    };
+    can_start.then(|| {
+        Step::new(
+            StepId::StartReplication(ordinal),
+            format!("start replication on {}", snapshot.pod_name(ordinal)),
+            Action::RepointReplicas {
+                ordinals: vec![ordinal],
+                source: primary,
+            },
+        )
+    })
+}
+
+impl StoppedServers {
+    /// Decides how the servers start, until they run in their former roles.
+    pub(super) fn decide_starting(&self, snapshot: &Snapshot) -> Decision {
+        if let Some(wait) = wait_for_free_volume(snapshot) {
+            return wait;
+        }
+        let mut steps = self.scale_up_steps(snapshot);
+        steps.extend(
+            PodLabelsToRestore::of_removed_pods(&self.pod_labels).steps_to_restore_labels(snapshot),
+        );
+        if !steps.is_empty() {
+            return Decision::Done.with_steps_appended(steps);
+        }
+
+        let roles = self.roles.or_evident(snapshot);
+        if let Some(step) = roles.correction_step(snapshot, false) {
+            let obstacle = match step.action {
+                Action::MakeWritable { ordinal } => {
+                    lost_transactions_refusal(snapshot, ordinal).map(Decision::Refuse)
+                }
+                Action::PromoteReplica { ordinal, .. } => ensure_source_applied(snapshot, ordinal)
+                    .err()
+                    .map(|why| wait_decision(why, MEMBER_JOIN_TIMEOUT)),
+                _ => None,
+            };
+            return obstacle.unwrap_or_else(|| Decision::Done.with_steps_appended([step]));
+        }
+
+        let pending = roles
+            .awaited(snapshot)
+            .filter(|it| fatal_replication_error(snapshot, *it).is_none());
+        for ordinal in pending {
+            let is_up = verify_server_responds(snapshot, ordinal)
+                .and_then(|()| verify_pod_ready(snapshot, ordinal));
+            if let Err(why) = is_up {
+                return wait_decision(why, MEMBER_JOIN_TIMEOUT);
+            }
+            if let Some(source) = source_in_cluster(snapshot, ordinal)
+                && responding_server(snapshot, source).is_some()
+                && let ReplicationProgress::ConfiguredButNotRunning(why) =
+                    replication_progress(snapshot, ordinal, source)
+            {
+                return wait_decision(why, MEMBER_JOIN_TIMEOUT);
+            }
+        }
+        Decision::Done
+    }
+}
+
+/// Refuses to let clients write on a primary that has come back with less than a replica has.
+fn lost_transactions_refusal(snapshot: &Snapshot, primary: Ordinal) -> Option<Refusal> {
+    let (replica, gtids) = replica_ahead_of_primary(snapshot, primary)?;
+    let name = &snapshot.target.name;
+    let summary = format!(
+        "{} stays read-only, because it has lost {gtids}, which {} has",
+        snapshot.pod_name(primary),
+        snapshot.pod_name(replica)
+    );
+    Some(
+        Refusal::new(&PRIMARY_UNWRITABLE, summary)
+            .suggest_plugin_command(&format!("operation abort {name} --give-up"))
+            .suggest_plugin_command(&format!("status {name}")),
+    )
+}
