@@ -159,6 +159,15 @@ pub async fn list_pvc_mounts_by_namespace(
     )
     .await;
 
+    let request = list_request("/apis/apps/v1", "deployments", scope);
+    let deployments =
+        match list_objects::<serde_json::Value>(api, &request, ListParams::default()).await {
+            Ok(deployments) => deployments,
+            // The roles for StatefulSets need not allow this.
+            Err(error) if error.kind == FailureKind::Forbidden => Vec::new(),
+            Err(error) => return Fact::Unknown(error.into()),
+        };
+
     let by_claim = |pods: Vec<raw::RawPod>| {
         let mut mounts = BTreeMap::<String, PodsByPvc>::new();
         for (namespace, pod) in pods
@@ -177,9 +186,30 @@ pub async fn list_pvc_mounts_by_namespace(
                     .insert(pod.name.clone());
             }
         }
+        for deployment in &deployments {
+            add_claims_of_deployment(&mut mounts, deployment);
+        }
         mounts
     };
     Fact::from(found.map(by_claim).map_err(Into::into))
+}
+
+/// A Deployment needs its PVCs even while it has no pod.
+fn add_claims_of_deployment(
+    mounts: &mut BTreeMap<String, PodsByPvc>,
+    deployment: &serde_json::Value,
+) {
+    let metadata = |field: &str| deployment["metadata"][field].as_str().unwrap_or_default();
+    let volumes = deployment["spec"]["template"]["spec"]["volumes"]
+        .as_array()
+        .into_iter()
+        .flatten();
+    let users = mounts.entry(metadata("namespace").to_owned()).or_default();
+    for claim in volumes.filter_map(|it| it["persistentVolumeClaim"]["claimName"].as_str()) {
+        users
+            .entry(claim.to_owned())
+            .or_insert_with(|| [format!("deployment/{}", metadata("name"))].into());
+    }
 }
 
 /// The names of the pods that mount each PVC of one namespace.

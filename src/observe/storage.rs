@@ -70,7 +70,10 @@ fn stateful_set_pvcs(snapshot: &Snapshot, in_range: bool) -> impl Iterator<Item 
     let set = snapshot.target_workload();
     let claims = snapshot.storage.pvcs.as_result().into_iter().flatten();
     claims.filter(move |claim| {
-        set.ordinal_of_claim(&claim.name)
-            .is_some_and(|ordinal| set.includes_ordinal(ordinal) == in_range)
+        let mut shared = set.pod_layout.shared_pvcs_by_volume.values();
+        (in_range && shared.any(|name| *name == claim.name))
+            || set
+                .ordinal_of_claim(&claim.name)
+                .is_some_and(|ordinal| set.includes_ordinal(ordinal) == in_range)
     })
 }

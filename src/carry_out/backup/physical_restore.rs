@@ -13,6 +13,7 @@ use uuid::Uuid;
 use crate::api::PodRef;
 use crate::api::sql::connection::SqlConnection;
 use crate::api::transfer::find_reported_value;
+use crate::api::volumes::get_storage_class;
 use crate::api::writes::{
     ChangeFailure, ResourceKind, create_object, delete_object, read_all_objects, read_object,
 };
@@ -27,12 +28,14 @@ use crate::decide::helper::{
 use crate::decide::operation::plan::physical_restore::{
     PhysicalRestoreAction, RESTORE_ID_LABEL, RestorePoint, RestoreVolumes,
 };
+use crate::decide::volumes::shared_claim::reaches_server_files;
 use crate::model::backup::place::{BackupLocation, PvcPath};
 use crate::model::backup::{
     BackupCreationMethod, BackupDescription, BackupFileInfo, BackupOrigin, Compression,
 };
 use crate::model::cluster::journal_summary::JOURNAL_LABEL;
 use crate::model::cluster::snapshot::Snapshot;
+use crate::model::fact::Fact;
 use crate::model::galera::grastate::Grastate;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
@@ -419,21 +422,23 @@ impl PhysicalRestoreStep<'_> {
         }
     }
 
-    /// Fails if a pod that does not belong to the StatefulSet mounts a data PVC. Such a pod may be
+    /// Fails if a pod that does not belong to the workload mounts the data. Such a pod may be
     /// running a server on the data; the bootstrap pod of an abandoned recovery is an example.
     async fn ensure_no_other_pod_mounts_data(&self) -> Result<(), ChangeFailure> {
         let stateful_set = self.snapshot.target_workload();
-        let is_data_volume = |volume: &Value| {
-            self.volumes
-                .data_pvc_names
-                .values()
-                .any(|claim| volume["persistentVolumeClaim"]["claimName"] == *claim)
-        };
+        let own_spec = &self.executor.workload_json["spec"]["template"]["spec"];
+        let server = &stateful_set.pod_layout.server_container;
         let is_foreign_user = |pod: &Value| {
             let is_ours = pod["metadata"]["name"]
                 .as_str()
-                .and_then(|name| Ordinal::from_pod_name(&stateful_set.name, name))
+                .and_then(|name| stateful_set.ordinal_of_pod(name))
                 .is_some()
+                || self
+                    .snapshot
+                    .members
+                    .values()
+                    .filter_map(|it| it.pod.as_ref())
+                    .any(|own| pod["metadata"]["uid"] == own.uid)
                 || !pod["metadata"]["labels"][HELPER_LABEL].is_null();
             let has_ended = matches!(
                 pod["status"]["phase"].as_str(),
@@ -441,11 +446,11 @@ impl PhysicalRestoreStep<'_> {
             );
             !is_ours
                 && !has_ended
-                && pod["spec"]["volumes"]
-                    .as_array()
-                    .into_iter()
-                    .flatten()
-                    .any(is_data_volume)
+                && self
+                    .volumes
+                    .data_pvc_names
+                    .values()
+                    .any(|claim| reaches_server_files(&pod["spec"], own_spec, server, claim))
         };
 
         let foreign_pod = read_all_objects(
@@ -575,6 +580,22 @@ impl PhysicalRestoreStep<'_> {
         .await?;
         if let Some(size) = object.pointer("/status/capacity/storage").cloned() {
             object["spec"]["resources"] = json!({"requests": {"storage": size}});
+        }
+        // A volume that was made by hand has no class that could provide another. The default does.
+        if let Some(class) = object["spec"]["storageClassName"].as_str()
+            && self
+                .snapshot
+                .target_workload()
+                .claim_template_names
+                .is_empty()
+            && (class.is_empty()
+                || matches!(
+                    get_storage_class(self.executor.api, class).await,
+                    Fact::Known(None)
+                ))
+        {
+            object["spec"]["storageClassName"] = Value::Null;
+            object["spec"]["accessModes"] = json!(["ReadWriteOnce"]);
         }
         Ok(object["spec"].take())
     }

@@ -120,7 +120,10 @@ pub fn exclusive_mount_conflict(snapshot: &Snapshot, ordinal: Ordinal) -> Option
         return None;
     }
 
-    let own_claims: Vec<String> = snapshot.claim_names(ordinal).collect();
+    let own_claims: Vec<String> = snapshot
+        .claim_names(ordinal)
+        .chain(snapshot.data_pvc_name(ordinal).ok())
+        .collect();
     let mut claims = snapshot.objects.claims.as_result().ok()?.iter();
     let claim =
         claims.find(|claim| own_claims.contains(&claim.name) && claim.is_read_write_once_pod())?;

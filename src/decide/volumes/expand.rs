@@ -31,20 +31,15 @@ pub struct ClaimExpansion {
     pub is_new_size_requested: bool,
 }
 
-/// Lists each desired member's ordinal, the name of its data PVC, and that PVC if it exists.
-fn member_data_claims<'a>(
-    snapshot: &Snapshot,
-    volumes: &'a [PvcDetails],
-    template: &str,
-) -> Vec<(Ordinal, String, Option<&'a PvcDetails>)> {
+/// The data PVC of each member, or the one that all mount. `None` if the data is on no PVC.
+fn data_claim_names(snapshot: &Snapshot) -> Option<Vec<(Ordinal, String)>> {
     let set = snapshot.target_workload();
-    set.desired_ordinals()
-        .map(|ordinal| {
-            let name = format!("{template}-{}", ordinal.name());
-            let found = volumes.iter().find(|volume| volume.name == name);
-            (ordinal, name, found)
-        })
-        .collect()
+    let Some(template) = data_claim_template(snapshot) else {
+        let shared = data_claim_in_pod_template(snapshot)?;
+        return Some(vec![(set.first_ordinal(), shared.to_owned())]);
+    };
+    let with_name = |ordinal: Ordinal| (ordinal, format!("{template}-{}", ordinal.name()));
+    Some(set.desired_ordinals().map(with_name).collect())
 }
 
 /// Decides which PVCs to expand to `size`, before anything is changed. `classes` has the
@@ -63,16 +58,18 @@ pub fn decide_expansion(
     }
 
     let name = &snapshot.target.name;
-    let Some(template) = data_claim_template(snapshot) else {
-        return Ok(ExpansionDecision::Refuse(no_claim_template_refusal(
-            snapshot, size,
+    let Some(claims) = data_claim_names(snapshot) else {
+        let summary = format!("the data of {name} is not on a PVC: there is nothing to expand");
+        return Ok(ExpansionDecision::Refuse(Refusal::new(
+            &rules::NO_CLAIM,
+            summary,
         )));
     };
 
-    let claims = member_data_claims(snapshot, volumes, template);
     let mut expandable = Vec::new();
     let mut not_expandable = Vec::new();
-    for (ordinal, name, volume) in claims {
+    for (ordinal, name) in claims {
+        let volume = volumes.iter().find(|volume| volume.name == name);
         match volume.map(|volume| (volume, expansion_obstacle(volume))) {
             None => not_expandable.push((name, "there is no PVC of this name".to_owned())),
             Some((_, Some(why))) => not_expandable.push((name, why)),
@@ -136,24 +133,6 @@ pub fn decide_expansion(
     })
 }
 
-/// Builds the refusal to expand volumes when the StatefulSet has no claim template for the data.
-/// The user has to expand a PVC that the pod template names directly.
-fn no_claim_template_refusal(snapshot: &Snapshot, size: &Quantity) -> Refusal {
-    let name = &snapshot.target.name;
-    let Some(claim) = data_claim_in_pod_template(snapshot) else {
-        let summary = format!("the data of {name} is not on a PVC: there is nothing to expand");
-        return Refusal::new(&rules::NO_CLAIM, summary);
-    };
-
-    let summary = format!(
-        "the StatefulSet {name} has no volumeClaimTemplates: its pods mount the PVC {claim}, which you expand yourself"
-    );
-    let patch =
-        format!("{{\"spec\":{{\"resources\":{{\"requests\":{{\"storage\":\"{size}\"}}}}}}}}");
-    Refusal::new(&CLAIM_NOT_EXPANDABLE, summary)
-        .suggest_kubectl(&format!("patch pvc {claim} --type=merge -p {patch}"))
-}
-
 /// Refuses if the StatefulSet is being deleted, or if its owner sets the size.
 fn stateful_set_refusal(snapshot: &Snapshot) -> Option<Refusal> {
     let set = snapshot.target_workload();
@@ -161,7 +140,7 @@ fn stateful_set_refusal(snapshot: &Snapshot) -> Option<Refusal> {
     if set.deletion_timestamp.is_some() {
         return Some(Refusal::new(
             &rules::SET_BEING_DELETED,
-            format!("the StatefulSet {name} is being deleted"),
+            format!("the {} {name} is being deleted", set.kind),
         ));
     }
 

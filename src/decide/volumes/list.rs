@@ -227,7 +227,11 @@ fn build_claim_entry(
                 .and_then(|member| member.pod.as_ref())
                 .is_some_and(|pod| pod.claim_names.contains(&volume.name))
         },
-        |pods| !pods.is_empty(),
+        |users| {
+            users
+                .iter()
+                .any(|user| cluster.is_none_or(|it| *user != it.target_workload().path()))
+        },
     );
 
     let verdict = match (

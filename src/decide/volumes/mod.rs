@@ -9,6 +9,7 @@ pub mod ownership;
 pub mod prune;
 pub mod removed_replicas;
 pub mod report;
+pub mod shared_claim;
 
 #[cfg(test)]
 mod tests;

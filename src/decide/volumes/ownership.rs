@@ -48,11 +48,22 @@ pub fn find_claim_ownership(
     mariadb_sets: &[&Workload],
     all_set_names: Option<&BTreeSet<String>>,
 ) -> Option<ClaimOwnership> {
-    if let Some(found) = mariadb_sets
-        .iter()
-        .find_map(|set| match_claim_template(claim, set).or_else(|| match_pod_template(claim, set)))
-    {
-        return Some(found);
+    // A PVC that a pod template names is no leftover, whatever it is called.
+    let by_template = |is_member: bool| {
+        mariadb_sets.iter().find_map(|set| {
+            match_claim_template(claim, set)
+                .filter(|it| set.includes_ordinal(it.ordinal) == is_member)
+        })
+    };
+    let found = by_template(true)
+        .or_else(|| {
+            mariadb_sets
+                .iter()
+                .find_map(|set| match_pod_template(claim, set))
+        })
+        .or_else(|| by_template(false));
+    if found.is_some() {
+        return found;
     }
 
     let (rest, digits) = claim.name.rsplit_once('-')?;

@@ -173,7 +173,7 @@ pub fn stateful_set_refusal(snapshot: &Snapshot) -> Result<Option<Refusal>, Why>
     if set.deletion_timestamp.is_some() {
         return Ok(Some(Refusal::new(
             &rules::SET_BEING_DELETED,
-            format!("the StatefulSet {name} is being deleted"),
+            format!("the {} {name} is being deleted", set.kind),
         )));
     }
 

@@ -79,7 +79,7 @@ impl PvcDetails {
     }
 }
 
-/// The pods that mount each PVC.
+/// The pods that mount each PVC. If there are none: `deployment/NAME`, if its pods would.
 pub type PodsByPvc = BTreeMap<String, BTreeSet<String>>;
 
 /// What must be known to delete or expand the PVCs of a StatefulSet: the PVCs, their pods, reclaim

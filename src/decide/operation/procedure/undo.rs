@@ -161,7 +161,9 @@ pub fn range_changes_to_revert(
 }
 
 fn revert_range_step(snapshot: &Snapshot, from: OrdinalRange, to: OrdinalRange) -> Step {
-    let description = if to.replicas == from.replicas + 1 {
+    let description = if (from.replicas, to.replicas) == (0, 1) {
+        format!("start {} again", snapshot.pod_name(to.first)).into()
+    } else if to.replicas == from.replicas + 1 {
         (
             format!("start {} again", snapshot.pod_name(to.nth(to.replicas - 1))),
             ", and wait until it is Synced",

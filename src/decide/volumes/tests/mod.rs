@@ -223,15 +223,32 @@ fn a_pvc_that_the_pod_template_names_is_listed_and_never_left_over() {
         matches!(list_entry_of(&stopped, &[]).2, VolumeVerdict::Keep(why) if why.contains("nowhere else"))
     );
 
-    let ExpansionDecision::Refuse(refusal) =
-        decide_expansion(&alone, &volumes, &[], &"20Gi".parse().unwrap()).unwrap()
-    else {
-        panic!("it expands")
+    let name = volumes[0].storage_class.clone().unwrap();
+    let class = StorageClass {
+        name: name.clone(),
+        allows_expansion: true,
     };
-    assert!(
-        refusal.summary.contains("mysql-pv-claim") && refusal.suggested_commands.len() == 1,
-        "{refusal:?}"
-    );
+    let classes = [(name.as_str(), Fact::Known(Some(class)))];
+    for snapshot in [&alone, &shared, &stopped] {
+        let decision = decide_expansion(snapshot, &volumes, &classes, &"20Gi".parse().unwrap());
+        assert!(
+            matches!(&decision, Ok(ExpansionDecision::Expand(all)) if all.len() == 1 && all[0].pvc == volumes[0]),
+            "{decision:?}"
+        );
+    }
+}
+
+#[test]
+fn a_pvc_that_is_named_like_a_leftover_belongs_to_the_workload_that_mounts_it() {
+    let set = single_server_snapshot().target_workload().clone();
+    let mut other = crate::model::testing::deployment_with_pods(1)
+        .target_workload()
+        .clone();
+    other.name = "blog".to_owned();
+    other.pod_layout.shared_pvcs_by_volume = [("data".to_owned(), "data-db-1".to_owned())].into();
+
+    let found = find_claim_ownership(&bound_volume("data-db-1"), &[&set, &other], None);
+    assert_eq!(found.unwrap().stateful_set, "blog");
 }
 
 fn custody_without_autoscalers() -> OtherControllers {

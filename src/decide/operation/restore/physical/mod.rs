@@ -408,7 +408,7 @@ impl PhysicalRestore {
                 "No server responds, so accounts will be as in the backup: the Secrets must have the passwords of that time."
             }
         };
-        let binlog_note = "The binary logs begin anew: replicas outside of this StatefulSet must be created again, and --to-time requires a new backup.";
+        let binlog_note = "The binary logs begin anew: replicas outside of this cluster must be created again, and --to-time requires a new backup.";
 
         let mut all_notes = vec![accounts_note.to_owned(), binlog_note.to_owned()];
         all_notes.extend(binlog_archive_warning(snapshot));

@@ -269,7 +269,11 @@ impl RolesBeforeRestore {
 fn start_all_servers_step(memo: &Memo, current: OrdinalRange) -> Step {
     let description = (
         "start all servers",
-        ", and make the primary writable when all replicas follow it",
+        if is_single_member(memo) {
+            ""
+        } else {
+            ", and make the primary writable when all replicas follow it"
+        },
     );
     Step {
         undo_action: None,
