@@ -1,32 +1,30 @@
 //! Which left-over volumes can be deleted: never the best copy, never the only one (safety D5).
 
+mod member_data;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::decide::data_volume::data_claim_template;
-use crate::decide::evidence::stability::compare_snapshots;
-use crate::decide::evidence::wait_reason::WaitReason;
-use crate::decide::finding::Severity;
-use crate::decide::galera::component::verify_component_allowing_arbitrator;
 use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::manager::refusals;
 use crate::decide::refusal::Refusal;
 use crate::decide::refusal::loss_token::DataLossToken;
 use crate::decide::rules::operations as rules;
-use crate::decide::rules::volumes::{DESIRED_MEMBERS_NOT_RUNNING, MEMBERS_UNHEALTHY};
-use crate::decide::verdict::compute_verdict_ignoring_sessions;
-use crate::model::cluster::snapshot::{Member, Snapshot};
-use crate::model::cluster::topology::Topology;
+use crate::decide::rules::volumes::DESIRED_MEMBERS_NOT_RUNNING;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::other_controllers::OtherControllers;
 use crate::model::names::Ordinal;
 use crate::model::storage::disk::DataDirState;
 use crate::model::storage::volumes::{PodsByPvc, PvcDetails, StoredData};
 
-use super::logs::BinlogHistory;
 use super::removed_replicas::{can_rely_on_record, redundant_leftovers};
+pub use member_data::{
+    DataOnAllMembers, RemainingMemberProblem, confirm_data_on_all_members, data_on_all_members,
+    is_same_history, unhealthy_cluster_refusal,
+};
 
 /// The volumes of an ordinal that the StatefulSet no longer has.
 #[derive(Clone, Debug, PartialEq)]
@@ -62,27 +60,6 @@ impl LeftoverVolumes {
     pub fn is_unused(&self) -> bool {
         self.used_by.as_result().is_ok_and(BTreeSet::is_empty)
     }
-}
-
-/// The data that every current member of the cluster has. A left-over volume can be deleted without
-/// loss if it has nothing beyond this.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
-pub enum DataOnAllMembers {
-    /// All members have every write set of `state_uuid` up to the seqno `last_committed`.
-    Galera {
-        state_uuid: Uuid,
-        #[serde(rename = "committed")]
-        last_committed: u64,
-    },
-    /// The transactions that the members have replicated.
-    Replication {
-        #[serde(rename = "logs")]
-        binlog_history: BinlogHistory,
-    },
-    /// The members' data cannot be compared with the files of a stopped server. Holds the reason.
-    #[serde(rename = "other")]
-    NotComparable(String),
 }
 
 /// Whether a left-over volume is deleted or kept.
@@ -247,206 +224,6 @@ pub fn autoscaler_refusal(name: &str, other_controllers: &OtherControllers) -> O
     Some(scalers.iter().fold(refusal, |refusal, scaler| {
         refusal.suggest_kubectl(&scaler.pause_arguments())
     }))
-}
-
-/// A problem of the current members that makes it impossible to tell which data they have.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum RemainingMemberProblem {
-    #[error("{0} has no pod")]
-    NoPod(String),
-    #[error("{0} is being deleted")]
-    Terminating(String),
-    #[error("the server of {pod} does not respond: {why}")]
-    Unresponsive { pod: String, why: Why },
-    #[error("{0} is not Ready")]
-    NotReady(String),
-    #[error("{code}: {summary}")]
-    ErrorFinding { code: &'static str, summary: String },
-    #[error("it is unknown what kind of cluster this is")]
-    UnknownTopology,
-    #[error("not every member runs with Galera")]
-    GaleraDisabled,
-    #[error("the members do not have the same state UUID")]
-    DifferentStateUuids,
-    #[error("{0}")]
-    IncompleteComponent(WaitReason),
-    #[error("a member does not report its last commit")]
-    UnknownLastCommit,
-}
-
-/// Returns the data that all members have, according to one snapshot.
-///
-/// # Errors
-/// If a member or the cluster is unhealthy, or the kind of cluster is unknown. The error lists
-/// every problem of the cluster.
-pub fn data_on_all_members(
-    snapshot: &Snapshot,
-) -> Result<DataOnAllMembers, Vec<RemainingMemberProblem>> {
-    let mut problems: Vec<RemainingMemberProblem> = snapshot
-        .expected_members()
-        .filter_map(|(ordinal, member)| member_problem(snapshot.pod_name(ordinal), member))
-        .collect();
-
-    // Failed backups do not matter for these volumes.
-    let findings = compute_verdict_ignoring_sessions(snapshot).findings;
-    let errors = findings.iter().filter(|finding| {
-        finding.rule.severity == Severity::Error && !finding.rule.is_about_missing_fact()
-    });
-    problems.extend(
-        errors
-            .filter(|finding| !finding.rule.code.starts_with("MDB6"))
-            .map(|finding| RemainingMemberProblem::ErrorFinding {
-                code: finding.rule.code,
-                summary: finding.summary.clone(),
-            }),
-    );
-
-    match Topology::from_snapshot(snapshot) {
-        _ if !problems.is_empty() => Err(problems),
-        Topology::Unknown { .. } => Err(vec![RemainingMemberProblem::UnknownTopology]),
-        Topology::Galera => data_on_all_galera_members(snapshot).map_err(|why| vec![why]),
-        Topology::Replication { .. } => Ok(match BinlogHistory::from_snapshot(snapshot) {
-            Ok(binlog_history) => DataOnAllMembers::Replication { binlog_history },
-            Err(why) => DataOnAllMembers::NotComparable(why.to_string()),
-        }),
-        Topology::SingleServer | Topology::IndependentServers => Ok(
-            DataOnAllMembers::NotComparable("they do not replicate".to_owned()),
-        ),
-    }
-}
-
-fn member_problem(name: String, member: &Member) -> Option<RemainingMemberProblem> {
-    let Some(pod) = &member.pod else {
-        return Some(RemainingMemberProblem::NoPod(name));
-    };
-
-    if pod.deletion_timestamp.is_some() {
-        return Some(RemainingMemberProblem::Terminating(name));
-    }
-
-    if let Err(why) = member.server.as_result() {
-        return Some(RemainingMemberProblem::Unresponsive {
-            pod: name,
-            why: why.clone(),
-        });
-    }
-
-    (!pod.is_ready).then_some(RemainingMemberProblem::NotReady(name))
-}
-
-fn data_on_all_galera_members(
-    snapshot: &Snapshot,
-) -> Result<DataOnAllMembers, RemainingMemberProblem> {
-    let members: BTreeSet<Ordinal> = snapshot
-        .expected_members()
-        .map(|(ordinal, _)| ordinal)
-        .collect();
-    let status = |member: &Member| {
-        Some(
-            member
-                .server
-                .as_result()
-                .ok()?
-                .galera
-                .as_ref()?
-                .status
-                .clone(),
-        )
-    };
-    let statuses: Option<Vec<_>> = snapshot
-        .expected_members()
-        .map(|(_, member)| status(member))
-        .collect();
-    let statuses = statuses
-        .filter(|statuses| !statuses.is_empty())
-        .ok_or(RemainingMemberProblem::GaleraDisabled)?;
-
-    let state_uuid = statuses[0].cluster_state_uuid;
-    if state_uuid.is_nil()
-        || statuses
-            .iter()
-            .any(|status| status.local_state_uuid != state_uuid)
-    {
-        return Err(RemainingMemberProblem::DifferentStateUuids);
-    }
-    verify_component_allowing_arbitrator(snapshot, &members, state_uuid)
-        .map_err(RemainingMemberProblem::IncompleteComponent)?;
-
-    // Use the position of the member that is furthest behind.
-    let committed = statuses
-        .iter()
-        .map(|status| status.last_committed)
-        .collect::<Option<Vec<_>>>();
-    let last_committed = committed
-        .and_then(|seqnos| seqnos.into_iter().min())
-        .ok_or(RemainingMemberProblem::UnknownLastCommit)?;
-
-    Ok(DataOnAllMembers::Galera {
-        state_uuid,
-        last_committed,
-    })
-}
-
-/// Returns the data that all current members have, confirmed by two snapshots taken some seconds
-/// apart (safety D5, G1).
-///
-/// # Errors
-/// If a member is unhealthy in either snapshot, or the cluster changed between them.
-pub fn confirm_data_on_all_members(
-    first: &Snapshot,
-    second: &Snapshot,
-) -> Result<DataOnAllMembers, Refusal> {
-    match (data_on_all_members(first), data_on_all_members(second)) {
-        // Positions only grow, so the second check counts.
-        (Ok(before), Ok(now)) => {
-            let settlement = compare_snapshots(first, second);
-            let changes = [settlement.changes, settlement.read_failures].concat();
-            if changes.is_empty() && is_same_history(&before, &now) {
-                return Ok(now);
-            }
-            Err(unhealthy_cluster_refusal(second, &changes))
-        }
-        (Err(problems), _) | (_, Err(problems)) => {
-            Err(unhealthy_cluster_refusal(second, &problems))
-        }
-    }
-}
-
-/// Whether two observations of the members' data belong to the same history: the same Galera state
-/// UUID, or binary logs of which one continues the other.
-#[must_use]
-pub fn is_same_history(one: &DataOnAllMembers, other: &DataOnAllMembers) -> bool {
-    match (one, other) {
-        (
-            DataOnAllMembers::Galera {
-                state_uuid: one, ..
-            },
-            DataOnAllMembers::Galera {
-                state_uuid: other, ..
-            },
-        ) => one == other,
-        (
-            DataOnAllMembers::Replication {
-                binlog_history: one,
-            },
-            DataOnAllMembers::Replication {
-                binlog_history: other,
-            },
-        ) => one.has_same_history(other),
-        (DataOnAllMembers::NotComparable(_), DataOnAllMembers::NotComparable(_)) => true,
-        _ => false,
-    }
-}
-
-/// The refusal to prune while members are unhealthy.
-#[must_use]
-pub fn unhealthy_cluster_refusal(snapshot: &Snapshot, problems: &[impl ToString]) -> Refusal {
-    let name = &snapshot.target.name;
-    let summary =
-        format!("{name} is not healthy: until it is, a left-over volume may be the best copy");
-    Refusal::new(&MEMBERS_UNHEALTHY, summary)
-        .with_evidence(problems.iter().map(ToString::to_string))
-        .suggest_plugin_command(&format!("status {name}"))
 }
 
 /// Finds a left-over volume of this Galera cluster whose server was alone in a primary component

@@ -162,7 +162,7 @@ pub fn range_changes_to_revert(
 
 fn revert_range_step(snapshot: &Snapshot, from: OrdinalRange, to: OrdinalRange) -> Step {
     let description = if (from.replicas, to.replicas) == (0, 1) {
-        format!("start {} again", snapshot.pod_name(to.first)).into()
+        (format!("start {} again", snapshot.pod_name(to.first)), "")
     } else if to.replicas == from.replicas + 1 {
         (
             format!("start {} again", snapshot.pod_name(to.nth(to.replicas - 1))),

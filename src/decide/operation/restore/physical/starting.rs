@@ -6,10 +6,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::decide::galera::stop_record::{BootstrapNode, ServerRoles};
-use crate::decide::operation::checks::expected_topology::{
-    ExpectedTopology, make_writable_step, verify_replicas_follow,
-};
-use crate::decide::operation::checks::writable_replicas::starts_writable;
+use crate::decide::operation::checks::expected_topology::ExpectedTopology;
 use crate::decide::operation::galera::bootstrap_sequence::{
     bootstrap_sequence_steps, cleanup_steps, decide_after_bootstrap, second_cluster_refusal,
     steps_to_repeat_election,
@@ -29,7 +26,6 @@ use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::fact::Why;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
-use crate::model::replication::replica::ReplicationChannel;
 
 /// The roles that the servers had before a physical restore, and get again afterwards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
