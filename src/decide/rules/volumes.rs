@@ -92,7 +92,7 @@ time, and then raises that field.";
 or failed expansion. One does not, so none was expanded.
 
 Correct the listed reason, and run the command again; `kubectl mariadb pvc list NAME` shows the \
-PVCs. If the StatefulSet has no `volumeClaimTemplates`, expand its PVC with the printed command.";
+PVCs.";
 
     CHANGED_MEANWHILE = "MDB762", Error, "The cluster has changed, so the remaining volumes were not touched",
     "While the command ran, another client scaled the StatefulSet, began an operation or replaced \
