@@ -3,7 +3,8 @@ use crate::decide::operation::plan::{Decision, StepId};
 use crate::decide::operation::testing::{begin_test_operation, try_begin_operation};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
-use crate::model::testing::{deployment_with_pods, healthy_galera, single_server_snapshot};
+use crate::model::testing::deployment::deployment_with_pods;
+use crate::model::testing::{healthy_galera, single_server_snapshot};
 
 fn stop_steps(snapshot: &Snapshot) -> Vec<StepId> {
     match begin_test_operation(&Intent::Stop, snapshot).decide_next(snapshot) {

@@ -243,7 +243,7 @@ fn a_pvc_that_the_pod_template_names_is_listed_and_never_left_over() {
 #[test]
 fn a_pvc_that_is_named_like_a_leftover_belongs_to_the_workload_that_mounts_it() {
     let set = single_server_snapshot().target_workload().clone();
-    let mut other = crate::model::testing::deployment_with_pods(1)
+    let mut other = crate::model::testing::deployment::deployment_with_pods(1)
         .target_workload()
         .clone();
     other.name = "blog".to_owned();

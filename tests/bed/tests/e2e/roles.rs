@@ -148,6 +148,34 @@ pub fn labels_survive_a_restart(stage: &TestStage) -> Result<()> {
     )
 }
 
+/// After a switchover, the servers are stopped by `stop`, and then by a plain scale to 0.
+pub fn stop_and_start(stage: &TestStage) -> Result<()> {
+    let run = |args: &[&str]| {
+        run_expecting_exit(
+            stage,
+            &[args, &["--yes", LONG_POD_TIMEOUT_FLAG]].concat(),
+            0,
+        )
+    };
+    let writers = start_writers(stage)?;
+    run(&["switchover", "db", "--to", "db-1"])?;
+    run(&["stop", "db"])?;
+    run(&["start", "db"])?;
+    ensure_primary_is(stage, 1)?;
+
+    stage
+        .cluster
+        .kubectl(&["scale", "statefulset/db", "--replicas=0"])?;
+    run(&["start", "db"])?;
+    let written = writers.stop()?;
+    ensure_primary_is(stage, 1)?;
+    oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
+    stage.record_message(
+        "all servers are stopped after a switchover",
+        "`start` made the same server the only writable one",
+    )
+}
+
 /// On db-1 alone, the replication account is first missing, and then lacks its
 /// privilege.
 pub fn account_is_missing(stage: &TestStage) -> Result<()> {

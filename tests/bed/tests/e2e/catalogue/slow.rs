@@ -778,6 +778,7 @@ fn switchovers(version: MariadbSeries) -> Vec<TestGroup> {
                     SPOILS,
                     roles::certificate_names_the_service,
                 ),
+                ("roles::stop_and_start", SPOILS, roles::stop_and_start),
                 ("roles::roles_by_ordinal", SPOILS, roles::roles_by_ordinal),
                 (
                     "roles::labels_survive_a_restart",
