@@ -498,3 +498,26 @@ async fn a_volume_that_is_ahead_stays_when_the_members_pass_its_seqno() {
         (0, vec!["data-db-3".to_owned()])
     );
 }
+
+#[tokio::test]
+async fn the_pvc_of_a_stopped_deployment_is_no_leftover() {
+    use crate::support::server::{FakeApiServer, FakeResponse};
+
+    let world = scaled_in();
+    let shared = world.clone();
+    let server = FakeApiServer::start(move |request| {
+        if !request.path.ends_with("/deployments") {
+            return shared.respond(request);
+        }
+        let volume = json!({"name": "v", "persistentVolumeClaim": {"claimName": "data-db-4"}});
+        FakeResponse::Json(json!({"metadata": {}, "items": [{
+            "metadata": {"name": "blog", "namespace": "shop"},
+            "spec": {"replicas": 0, "template": {"spec": {"volumes": [volume]}}},
+        }]}))
+    })
+    .await;
+
+    let run = run_quickly(&server, PRUNE).await;
+    assert!(run.stdout.contains("deployment/blog"), "{}", run.stdout);
+    assert_eq!(deleted(&world), ["data-db-3"]);
+}
