@@ -152,13 +152,18 @@ impl StartServers {
     }
 }
 
-/// The record, without the roles if servers may have run since: that takes two changes of a spec.
+/// A start and another stop take two changes of the spec.
+const fn has_not_run_since(set: &Workload, stopped: &StoppedWorkload) -> bool {
+    set.replicas == 0 && set.generation <= stopped.generation + 1
+}
+
+/// The record, without the roles if servers may have run since.
 fn still_valid_parts(snapshot: &Snapshot, recorded: &StoppedServers) -> StoppedServers {
     let sets = recorded.existing_workloads(snapshot);
     let has_stayed_down = sets.len() == recorded.workloads.len()
         && sets
             .iter()
-            .all(|(set, stopped)| set.generation <= stopped.generation + 1 && set.replicas == 0);
+            .all(|(set, stopped)| has_not_run_since(set, stopped));
     let is_single = recorded.members().count() == 1;
 
     let mut servers = recorded.clone();
@@ -235,11 +240,12 @@ pub fn other_size_refusal(name: &str, known: u32, given: Option<u32>) -> Option<
     )
 }
 
-/// Another image is accepted only for servers that did not work with the old one.
+/// Another image is accepted for servers that did not work with the old one, or may have run
+/// with the new one: the way back could then be a downgrade.
 fn image_refusal(snapshot: &Snapshot, recorded: &StoppedServers) -> Option<Refusal> {
     let mut sets = recorded.existing_workloads(snapshot).into_iter();
     let (set, stopped) = sets.find(|(set, stopped)| {
-        set.replicas == 0
+        has_not_run_since(set, stopped)
             && set.pod_layout.image != stopped.image
             && stopped
                 .range
