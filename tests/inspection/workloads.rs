@@ -78,6 +78,10 @@ async fn a_deployment_is_found_by_every_form_of_its_name() {
         );
     }
     assert_says(&server, "status db -o name", 0, "deployment.apps/db").await;
+
+    let table = run(&server, "status db").await.stdout;
+    let fits_terminal = table.lines().all(|line| line.chars().count() <= 80);
+    assert!(fits_terminal, "{table}");
 }
 
 #[tokio::test]

@@ -13,8 +13,7 @@ use serde_json::{Value, json};
 use crate::grastate::ensure_no_helpers_remain;
 use crate::mixes::is_unfinished;
 use crate::operations::{run_expecting_exit, send_signal, spawn_plugin};
-use crate::stage::TestStage;
-use crate::status;
+use crate::stage::{ExpectedStatus, TestStage};
 use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
 
 const FLAGS: [&str; 3] = ["db", "--yes", LONG_POD_TIMEOUT_FLAG];
@@ -24,7 +23,11 @@ const TIMEOUT: Duration = Duration::from_secs(180);
 const SLOW_STOP_SECONDS: u32 = 15;
 
 pub fn status_and_restart(stage: &TestStage) -> Result<()> {
-    status::healthy(stage)?;
+    let pod = stage.cluster.pod_name(0)?;
+    stage.expect_status(&ExpectedStatus {
+        table_texts: &["Healthy", pod.as_str()],
+        ..ExpectedStatus::default()
+    })?;
     check_replacement(stage, None, || run(stage, &["restart"]))
 }
 
