@@ -56,6 +56,15 @@ pub fn run(mut process: Process) -> Exit {
         ));
     }
 
+    // Only `sql` asks for the password of another account.
+    if request.connection.db_user.is_some()
+        && request.password_from.is_none()
+        && !matches!(request.verb, TopLevelCommand::Sql(_))
+    {
+        let message = "--db-user requires --password-from secret/NAME:KEY";
+        return printer.print_failure(&failure::Failure::new(failure::FailureKind::Usage, message));
+    }
+
     dispatch_command(&request, &mut process, &mut printer)
 }
 

@@ -96,6 +96,7 @@ pub async fn connect(
         request_timeout: flags.request_timeout,
         log,
         password: None,
+        db_user: flags.db_user.as_deref().map(Arc::from),
         secret_passwords: SecretPasswords::default(),
     })
 }

@@ -13,6 +13,8 @@ pub struct ConnectionFlags {
     pub context: Option<String>,
     pub cluster: Option<String>,
     pub user: Option<String>,
+    /// The database account (`--db-user`).
+    pub db_user: Option<String>,
     pub namespace: Option<String>,
     /// The user to impersonate (`--as`).
     pub as_user: Option<String>,
@@ -41,6 +43,7 @@ impl Default for ConnectionFlags {
             context: None,
             cluster: None,
             user: None,
+            db_user: None,
             namespace: None,
             as_user: None,
             as_groups: Vec::new(),

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::model::image_profile::{BITNAMI, ImageProfile, PROFILES};
+use crate::model::image_profile::{BITNAMI, ImageProfile, OFFICIAL};
 use crate::model::kubernetes::{
     Chart, ChartKind, Mount, PodLayout, Probe, ProbeHandler, ServerArguments, VolumeSource,
 };
@@ -96,6 +96,21 @@ struct HttpGetAction {
 }
 
 impl TemplateContainer {
+    fn is_datadir(&self, path: &str) -> bool {
+        let profiles = [&OFFICIAL, self.detect_profile(&self.image)];
+        profiles
+            .iter()
+            .any(|it| it.data_mounts.contains(&path.trim_end_matches('/')))
+    }
+
+    fn upgrades_system_tables(&self) -> bool {
+        let switch = self.detect_profile(&self.image).upgrade_variable;
+        let variable = switch.and_then(|(name, _)| self.env.iter().rfind(|it| it.name == name));
+        variable.is_some_and(|it| {
+            it.value_from.is_some() || !matches!(it.value.as_deref(), None | Some("" | "0"))
+        })
+    }
+
     /// The family that `image`, or the mounts and variables of this container, belong to.
     fn detect_profile(&self, image: &str) -> &'static ImageProfile {
         let paths = Vec::from_iter(self.volume_mounts.iter().map(|it| it.mount_path.as_str()));
@@ -303,7 +318,7 @@ pub(super) fn detect_layout(
         .collect();
     mounts.sort_by_key(|mount| {
         (
-            !is_datadir(&mount.path),
+            !container.is_datadir(&mount.path),
             mount.source != VolumeSource::Claim,
             mount.source == VolumeSource::Other,
         )
@@ -330,10 +345,11 @@ pub(super) fn detect_layout(
         has_subpath_per_pod: container
             .volume_mounts
             .iter()
-            .any(|mount| is_datadir(&mount.mount_path) && mount.sub_path_expr.is_some()),
+            .any(|mount| container.is_datadir(&mount.mount_path) && mount.sub_path_expr.is_some()),
         shared_pvcs_by_volume,
         server_container: container.name.clone(),
         image: container.image.clone(),
+        upgrades_system_tables: container.upgrades_system_tables(),
         profile: container.detect_profile(&container.image),
         start_scripts: bootstrap::find_start_scripts(spec, container, &mounts),
         mounts,
@@ -427,11 +443,6 @@ fn find_galera_evidence(container: &TemplateContainer) -> Vec<String> {
         .chain(in_arguments)
         .chain(in_env.map(|variable| format!("env: {}", variable.name)))
         .collect()
-}
-
-fn is_datadir(path: &str) -> bool {
-    let path = path.trim_end_matches('/');
-    PROFILES.iter().any(|it| it.data_mounts.contains(&path))
 }
 
 /// Returns the kind of the volume `name`, and the name of its PVC if the pod template names one.

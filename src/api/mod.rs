@@ -67,8 +67,9 @@ pub struct Api {
     namespace: Arc<str>,
     request_timeout: Option<Duration>,
     log: RequestLog,
-    /// The password of the database servers' root account, if the user provided one.
+    /// The password of the database account, if the user provided one.
     password: Option<Arc<Password>>,
+    db_user: Option<Arc<str>>,
     secret_passwords: SecretPasswords,
 }
 
@@ -196,6 +197,12 @@ impl Api {
             password: None,
             ..self.clone()
         }
+    }
+
+    /// The account that the user's password belongs to, unless that is root.
+    #[must_use]
+    pub fn db_user(&self) -> Option<&str> {
+        self.db_user.as_deref().filter(|_| self.password.is_some())
     }
 
     /// The database password, if the user provided one.

@@ -120,6 +120,20 @@ pub enum ChangeFailure {
     OutcomeUnknown(String),
 }
 
+impl ChangeFailure {
+    /// Whether the server has denied a statement to the database account.
+    #[must_use]
+    pub const fn is_missing_privilege(&self) -> bool {
+        matches!(
+            self,
+            Self::SqlError {
+                code: 1044 | 1142 | 1227,
+                ..
+            }
+        )
+    }
+}
+
 impl From<ApiError> for ChangeFailure {
     fn from(api_error: ApiError) -> Self {
         let message = api_error

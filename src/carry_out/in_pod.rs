@@ -77,7 +77,14 @@ pub(super) fn build_sql_script(
     let password = api.password_for(pod);
     let password = password.as_deref().map_or("", Password::reveal);
     build_plain_script(
-        &[&[("given", password), ("given_user", "")], variables].concat(),
+        &[
+            &[
+                ("given", password),
+                ("given_user", api.db_user().unwrap_or_default()),
+            ],
+            variables,
+        ]
+        .concat(),
         &[&[CLIENT_SHELL_FUNCTIONS], functions].concat(),
         call,
     )

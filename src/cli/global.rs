@@ -83,6 +83,10 @@ pub struct ConnectionArgs {
         hide_default_value = true
     )]
     pub verbosity: u8,
+    /// Database account, with the password of --password-from [default: root, or another account of
+    /// the container]
+    #[arg(long, global = true, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub db_user: Option<String>,
     /// Takes the lines that `verbosity` selects.
     #[arg(skip)]
     pub log: RequestLog,
@@ -96,6 +100,7 @@ impl From<&ConnectionArgs> for ConnectionFlags {
             context: args.context,
             cluster: args.cluster,
             user: args.user,
+            db_user: args.db_user,
             namespace: args.namespace,
             as_user: args.impersonate,
             as_groups: args.impersonate_groups,

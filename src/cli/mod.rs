@@ -58,8 +58,7 @@ pub struct CommandLine {
         help_heading = "Connection"
     )]
     pub pod_timeout: Duration,
-    /// Secret with the password of the server's root account, as secret/NAME:KEY, if the container
-    /// has none
+    /// Secret with the password of root or of --db-user, as secret/NAME:KEY
     #[arg(
         long,
         global = true,

@@ -35,10 +35,6 @@ pub struct SqlArgs {
     /// Allow statements that change something; data can be changed only on the primary
     #[arg(long)]
     pub write: bool,
-    /// Database user, instead of that of the container; asks for the password, or takes it from
-    /// --password-from
-    #[arg(long, value_name = "NAME")]
-    pub db_user: Option<String>,
     /// Database to use
     #[arg(short = 'D', long, value_name = "NAME")]
     pub database: Option<String>,

@@ -14,6 +14,7 @@ use crate::cli::CommandLine;
 use crate::cli::sessions::KillArgs;
 use crate::cli::write::DryRun;
 use crate::decide::finding::NextCommand;
+use crate::decide::limited_account::limited_account_finding;
 use crate::decide::sessions::kill::{
     KillObstacle, KillPlan, KillProgress, KillRequest, SelectedSession, kill_statement,
     members_lacking_proof, plan_kill,
@@ -89,6 +90,9 @@ async fn plan_and_kill(
     let observed = run_until_interrupted(process.signals, observe_sessions(request, args, process));
     let (api, mut snapshot, clients) = observed.await.map_err(note_state("nothing was changed"))?;
 
+    if let Some(finding) = limited_account_finding(&snapshot) {
+        printer.print_progress(&finding.summary);
+    }
     if args.blockers {
         let proving = Box::pin(add_lock_proof(&api, &mut snapshot, args, prompter, printer));
         let proven = run_until_interrupted(process.signals, proving).await;

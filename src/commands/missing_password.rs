@@ -61,3 +61,17 @@ pub fn prompt_if_password_missing(
     })?;
     Ok(Password::from_input(answer))
 }
+
+/// Whether a server denies all accounts of its container.
+#[must_use]
+pub fn is_login_denied(snapshot: &Snapshot) -> bool {
+    snapshot.members.values().any(|member| {
+        matches!(
+            member.server,
+            Fact::Unknown(Why::SqlUnavailable {
+                obstacle: SqlObstacle::NoPassword | SqlObstacle::WrongPassword,
+                ..
+            })
+        )
+    })
+}

@@ -11,6 +11,7 @@ pub mod finding;
 pub mod galera;
 pub mod goal;
 pub mod helper;
+pub mod limited_account;
 pub mod manager;
 pub mod operation;
 pub mod recover;

@@ -21,6 +21,10 @@ pub struct ImageProfile {
     pub logs_setup_of_replicas: bool,
     /// The variable that bootstraps Galera if it is `yes`, where an added option file is ignored.
     pub bootstrap_variable: Option<&'static str>,
+    /// The variable and value with which the image converts the system tables at its start.
+    pub upgrade_variable: Option<(&'static str, &'static str)>,
+    /// How to see why the server does not start, if the container's log does not show it.
+    pub hidden_error_advice: Option<&'static str>,
     /// Lists for scripts, by the name of their shell variable:
     /// - `program_folders` are searched after `PATH`, and `galera_folders` for the provider;
     /// - `option_paths` contain the configuration;
@@ -43,12 +47,15 @@ const COMMON: ImageProfile = ImageProfile {
     managed_users: &[],
     logs_setup_of_replicas: false,
     bootstrap_variable: None,
+    upgrade_variable: None,
+    hidden_error_advice: None,
     script_lists: &[],
 };
 
 /// Also stands for every image that is not recognized.
 pub const OFFICIAL: ImageProfile = ImageProfile {
     data_mounts: &["/var/lib/mysql", "/var/lib/mysql/data", "/var/lib/mariadb"],
+    upgrade_variable: Some(("MARIADB_AUTO_UPGRADE", "1")),
     server_paths: &[
         "/usr/sbin/mariadbd",
         "/usr/bin/mariadbd",
@@ -79,6 +86,8 @@ pub const BITNAMI: ImageProfile = ImageProfile {
     ignores_arguments: true,
     managed_users: &["replicator", "mariabackup"],
     logs_setup_of_replicas: true,
+    upgrade_variable: None,
+    hidden_error_advice: Some("set BITNAMI_DEBUG=true (in the chart: image.debug)"),
     bootstrap_variable: Some("MARIADB_GALERA_CLUSTER_BOOTSTRAP"),
     script_lists: &[
         (
@@ -101,7 +110,43 @@ pub const BITNAMI: ImageProfile = ImageProfile {
     ],
 };
 
-pub const PROFILES: &[ImageProfile] = &[OFFICIAL, BITNAMI];
+/// The images of OpenShift, RHEL, CentOS and Fedora.
+const SCLORG: ImageProfile = ImageProfile {
+    image_marks: &[
+        "sclorg/",
+        "openshift/mariadb",
+        "rhscl/",
+        "rhel8/",
+        "rhel9/",
+        "rhel10/",
+        "centos/mariadb",
+        "fedora/mariadb",
+    ],
+    variable_marks: &["MYSQL_DATADIR_ACTION"],
+    start_scripts: &["run-mysqld", "run-mysqld-master", "run-mysqld-slave"],
+    ignores_arguments: true,
+    upgrade_variable: Some(("MYSQL_DATADIR_ACTION", "upgrade-auto")),
+    script_lists: &[(
+        "setup_scripts",
+        "run-mysqld run-mysqld-master run-mysqld-slave",
+    )],
+    ..COMMON
+};
+
+const LINUXSERVER: ImageProfile = ImageProfile {
+    image_marks: &["linuxserver/mariadb"],
+    data_mounts: &["/config", "/config/databases"],
+    ignores_arguments: true,
+    hidden_error_advice: Some("read /config/log/mysql/mariadb-error.log on the volume"),
+    ..COMMON
+};
+
+const YOBASYSTEMS: ImageProfile = ImageProfile {
+    image_marks: &["yobasystems/"],
+    ..COMMON
+};
+
+pub const PROFILES: &[ImageProfile] = &[OFFICIAL, BITNAMI, SCLORG, LINUXSERVER, YOBASYSTEMS];
 
 impl ImageProfile {
     /// Recognizes the family of a container by its image, its paths or the names of its variables.

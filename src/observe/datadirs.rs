@@ -157,6 +157,7 @@ pub async fn sample_crash_looping_members(
         layout,
         ProbeMode::Once,
         observe_options.sessions,
+        api.db_user(),
         api.password().map(Password::reveal),
     );
 

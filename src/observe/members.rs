@@ -94,6 +94,7 @@ pub(super) async fn sample_member(
             layout,
             ProbeMode::Once,
             observe_options.sessions,
+            api.db_user(),
             password,
         );
         async move { Box::pin(sample_pod(api, pod, script.as_bytes(), observe_options)).await }

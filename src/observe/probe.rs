@@ -57,7 +57,7 @@ pub enum ProbeMode {
 /// Builds the probe script, as input for the script loader.
 #[must_use]
 pub fn probe_script(layout: &PodLayout, mode: ProbeMode) -> String {
-    probe_script_with_password(layout, mode, SessionScope::IfSlow, None)
+    probe_script_with_password(layout, mode, SessionScope::IfSlow, None, None)
 }
 
 /// Like [`probe_script`], but the script logs in with `password` instead of the container's own
@@ -68,6 +68,7 @@ pub fn probe_script_with_password(
     layout: &PodLayout,
     mode: ProbeMode,
     session_scope: SessionScope,
+    user: Option<&str>,
     password: Option<&str>,
 ) -> String {
     let mounts: Vec<&str> = layout
@@ -81,7 +82,7 @@ pub fn probe_script_with_password(
         .iter()
         .map(String::as_str)
         .collect();
-    build_probe_script(&mounts, &start_scripts, mode, session_scope, password)
+    build_probe_script(&mounts, &start_scripts, mode, session_scope, user, password)
 }
 
 /// Builds the probe script for a helper pod. `mounts` are the directories that may be or contain
@@ -94,6 +95,7 @@ pub fn helper_probe_script(mounts: &[&str]) -> String {
         ProbeMode::VolumeOnly,
         SessionScope::IfSlow,
         None,
+        None,
     )
 }
 
@@ -102,6 +104,7 @@ fn build_probe_script(
     start_scripts: &[&str],
     mode: ProbeMode,
     session_scope: SessionScope,
+    user: Option<&str>,
     password: Option<&str>,
 ) -> String {
     let mounts = mounts.join("\n");
@@ -131,7 +134,7 @@ fn build_probe_script(
                 "yes"
             },
         ),
-        ("given_user", ""),
+        ("given_user", user.unwrap_or_default()),
         ("given", password.unwrap_or_default()),
     ];
 
@@ -218,6 +221,9 @@ pub fn parse_sample(output: &[u8], requested_at: Timestamp) -> PodSample {
         sql_result_sets(&sections).and_then(|sets| {
             let mut server = server::parse_server(&sets, requested_at)
                 .map_err(|error| Why::Failed(error.to_string()))?;
+            server.limited_account = sections
+                .contains("limited-account")
+                .then(|| sections.arguments("limited-account").to_owned());
             server.sessions = parse_server_sessions(&sections, &sets, &server).into();
             Ok(server)
         })

@@ -304,9 +304,35 @@ run_client() { # run_client OPTIONS…
       --batch --unbuffered --no-auto-rehash "$@" 2>&1 >&3; echo "exit $?"; }
 }
 
+# Whether the files prove that the server is neither a replica nor a Galera member.
+is_standalone() {
+  [ -r "$datadir" ] && [ -d "$datadir/mysql" ] && [ ! -e "$datadir/gvwstate.dat" ] || return 1
+  case $configured$options in *master[-_]info[-_]file*) return 1 ;; esac
+  for f in "$datadir"/master*.info; do [ ! -s "$f" ] || return 1; done
+}
+
+# Runs the queries, with another login if the last one is denied. Each denied login is a line in the server's log, and counts towards
+# max_password_errors: once all were denied, only the 16th, 64th, 256th… sample tries one.
+query_state() {
+  if [ "$denied_samples" -gt 0 ]; then
+    denied_samples=$((denied_samples + 1)) errors=$denial
+    [ "$denied_samples" -ge "$next_attempt" ] || return 0
+    next_attempt=$((next_attempt * 4))
+    errors=$(run_client $tls)
+    is_denied "$errors" || denied_samples=0
+    return
+  fi
+  errors=$(run_client $tls)
+  is_denied "$errors" || return 0
+  denial=$errors
+  if log_in; then errors=$(run_client $tls); else denied_samples=1 next_attempt=16 tls=${socket:+--loose-skip-ssl}; fi
+}
+
 ask_server() {
   if ! find_client; then section sql-end noclient; return; fi
   find_socket
+  # A new server may have other accounts. A TLS handshake takes longer than all queries together, so a socket is first used without TLS.
+  [ "$known_server" = "$pid:$socket" ] || known_server=$pid:$socket login='' plain='' denied_samples=0 tls=${socket:+--loose-skip-ssl}
   credentials
   limit=''
   command -v timeout >/dev/null 2>&1 && limit="timeout ${client_seconds:-2.5}"
@@ -315,15 +341,16 @@ ask_server() {
   view='' no_sync_wait=''
   [ -e "$datadir/mysql/wsrep_cluster_members.frm" ] && view=$view_sql no_sync_wait='SET SESSION wsrep_sync_wait=0;'
   exec 3>&1
-  # A TLS handshake takes longer than all queries together, so a socket is first used without TLS. If that login is denied, log_in tries
-  # others. Once all were denied, the session does not try them again: each denied login is a line in the server's log. A login that was
-  # chosen while the database was being initialised may be denied later.
-  [ -n "$tls_known" ] || tls=${socket:+--loose-skip-ssl}
-  errors=$(run_client $tls)
-  if [ "$tls_known" != denied ] && is_denied "$errors"; then
-    tls_known=yes is_system_account=''
-    if log_in; then errors=$(run_client $tls); else tls_known=denied tls=${socket:+--loose-skip-ssl}; fi
-  fi
+  query_state
+  case $errors in
+    *'ERROR 1227 '*'SLAVE MONITOR'*|*'ERROR 1227 '*'SLAVE ADMIN'*)
+      if is_standalone; then
+        errors=$(run_client $tls --force)
+        section "limited-account $user"
+      else
+        case $login in application|healthcheck) errors=$denial ;; esac
+      fi ;;
+  esac
   exec 3>&-
   section "sql-end ${given:+given}"
   if [ ${#errors} -le 2000 ]; then printf '%s\n' "$errors"; else printf '%s\n' "$errors" | tail -c 2000; fi

@@ -228,6 +228,7 @@ pub fn parse_server(
         is_event_scheduler_on: variables
             .optional_value("event_scheduler")
             .is_some_and(|value| value == "ON"),
+        limited_account: None,
         sessions: unread_sessions(),
     })
 }

@@ -72,7 +72,7 @@ async fn ask_witness(
         ("mark", SECTION_MARK),
         ("suspect_ip", ip),
         ("suspect_port", &port),
-        ("given_user", ""),
+        ("given_user", api.db_user().unwrap_or_default()),
         ("given", password.as_deref().map_or("", Password::reveal)),
     ];
     let script = (&WITNESS_FUNCTIONS[..], "testify");

@@ -22,6 +22,7 @@ pub struct InheritedFlags {
     is_all_namespaces: bool,
     /// The value of `--password-from`, which only commands of the plugin accept.
     password_from: Option<String>,
+    db_user: Option<String>,
     /// The running command of the plugin, and the flag with which the user has let it pass the
     /// check for GitOps tools.
     gitops_flag: Option<(&'static str, &'static str)>,
@@ -55,6 +56,7 @@ impl InheritedFlags {
             client_key,
             request_timeout: _,
             verbosity: _,
+            db_user,
             log: _,
         } = connection;
 
@@ -91,6 +93,7 @@ impl InheritedFlags {
             namespace: namespace.clone(),
             is_all_namespaces,
             password_from,
+            db_user: db_user.clone(),
             gitops_flag: None,
         }
     }
@@ -195,6 +198,7 @@ impl InheritedFlags {
         }
         flags.extend(self.flags.iter().cloned());
         if let Some(secret) = self.password_from.as_ref().filter(|_| is_plugin) {
+            flags.extend(self.db_user.iter().map(|user| format!("--db-user={user}")));
             flags.extend(["--password-from".to_owned(), secret.clone()]);
         }
         flags

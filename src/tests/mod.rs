@@ -7,3 +7,4 @@ mod busybox;
 pub mod files;
 pub mod generated;
 mod imports;
+mod login_script;

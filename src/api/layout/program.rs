@@ -2,7 +2,7 @@
 //!
 //! Sidecars with MariaDB's tools share image, variables, socket and volumes with the server.
 
-use super::{TemplateContainer, is_datadir};
+use super::TemplateContainer;
 use crate::model::image_profile::PROFILES;
 
 /// The minimum score for a container to count as a MariaDB server. A server program or image is
@@ -56,6 +56,10 @@ fn mariadb_container_score(container: &TemplateContainer) -> u32 {
     }
 
     let program = classify_container(container);
+    if is_client(container, program) {
+        return 0;
+    }
+
     let has_variable = |prefix: &str| {
         container
             .env
@@ -88,7 +92,7 @@ fn mariadb_container_score(container: &TemplateContainer) -> u32 {
     };
 
     let writes_data =
-        |mount: &super::VolumeMount| is_datadir(&mount.mount_path) && !mount.read_only;
+        |mount: &super::VolumeMount| container.is_datadir(&mount.mount_path) && !mount.read_only;
     let evidence = [
         (container.volume_mounts.iter().any(writes_data), 2),
         (
@@ -116,6 +120,49 @@ fn mariadb_container_score(container: &TemplateContainer) -> u32 {
         } else {
             evidence_score
         }
+}
+
+/// Whether a container only uses a server, although it may have the image, the variables or the
+/// port of one.
+fn is_client(container: &TemplateContainer, program: ContainerProgram) -> bool {
+    const ADDRESS_VARIABLES: [&str; 5] = [
+        "DB_HOST",
+        "MYSQL_HOST",
+        "DATABASE_HOST",
+        "DATABASE_URL",
+        "DATASOURCE_URL",
+    ];
+    const WEB_PORTS: [u16; 6] = [80, 443, 3000, 5000, 8000, 8080];
+
+    let image = image_name(&container.image);
+    let has_variable = |part: &str| container.env.iter().any(|it| it.name.contains(part));
+    let has_port = |port: u16| container.ports.iter().any(|it| it.container_port == port);
+    let mut mounts = container.volume_mounts.iter();
+    let writes_data = mounts.any(|it| container.is_datadir(&it.mount_path) && !it.read_only);
+    let serves = !container.ports.is_empty()
+        || container.readiness_probe.is_some()
+        || container.liveness_probe.is_some();
+    let may_set_up_root = has_variable("ROOT_PASSWORD") || !container.env_from.is_empty();
+    let is_application = !has_port(3306)
+        && (ADDRESS_VARIABLES.into_iter().any(has_variable) || WEB_PORTS.into_iter().any(has_port));
+
+    match program {
+        ContainerProgram::MariaDbServer => false,
+        ContainerProgram::ImageDefault
+            if ["mariadb", "alpine-mariadb", "mysql"].contains(&image) =>
+        {
+            false
+        }
+        // The command of a server may have been replaced with `sleep` for a repair.
+        ContainerProgram::NonServerCommand => !(writes_data && (serves || may_set_up_root)),
+        _ if writes_data => false,
+        _ if is_application => true,
+        ContainerProgram::ImageDefault if image.contains("mariadb") => false,
+        ContainerProgram::UnknownProgram if image.contains("mariadb") => {
+            !(serves || may_set_up_root)
+        }
+        _ => !may_set_up_root,
+    }
 }
 
 /// Words that identify a sidecar in the name of an image, container or script. They are needed

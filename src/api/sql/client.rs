@@ -56,6 +56,7 @@ impl SqlLogin {
         let root_password = api.password_for(pod).filter(|_| self.user.is_none());
         let root_password = root_password.map(|password| password.reveal().to_owned());
         Self {
+            user: self.user.as_deref().or(api.db_user()).map(str::to_owned),
             password: self.password.clone().or(root_password),
             ..self.clone()
         }

@@ -62,25 +62,42 @@ OPTIONS
   done
 }
 
-# The password is read in the container, from its environment or from a file named there, and does not leave the container.
+# Sets `value` to the first of these variables that is not empty, or else to the content of the first file that a NAME_FILE names.
+read_setting() { # read_setting NAME…
+  for setting; do eval "value=\$$setting"; [ -z "$value" ] || return 0; done
+  for setting; do eval "f=\$${setting}_FILE"; [ ! -r "$f" ] || { value=$(cat "$f"); return 0; }; done
+  return 1
+}
+
+# Sets `user` and the password for the kind of account in `login`; fails if the container has none. A password does not leave the container.
 credentials() {
-  as=''
-  if [ -n "$given_user" ]; then
-    user=$given_user MYSQL_PWD=$given; export MYSQL_PWD
-    return
-  fi
-  [ -n "$is_system_account" ] && system_account && return
-  user=${MARIADB_ROOT_USER:-${MARIADB_MASTER_ROOT_USER:-root}}
-  secret=${given:-${MARIADB_ROOT_PASSWORD:-$MYSQL_ROOT_PASSWORD}}
-  if [ -z "$secret" ]; then
-    for f in "$MARIADB_ROOT_PASSWORD_FILE" "$MYSQL_ROOT_PASSWORD_FILE" "$MARIADB_MASTER_ROOT_PASSWORD_FILE"; do
-      [ -n "$f" ] && [ -r "$f" ] && { secret=$(cat "$f"); break; }
-    done
-    # A replica of Bitnami's chart has only the root password of its primary, from which it replicates the account.
-    [ -n "$secret" ] || secret=$MARIADB_MASTER_ROOT_PASSWORD
-  fi
+  as='' value=''
+  user=${given_user:-${MARIADB_ROOT_USER:-${MARIADB_MASTER_ROOT_USER:-root}}}
+  case ${login:-root} in
+    root)
+      value=$given
+      # A replica may have only the root password of its primary, from which it replicates the account.
+      [ -n "$given_user$given" ] || read_setting MARIADB_ROOT_PASSWORD MYSQL_ROOT_PASSWORD || read_setting MARIADB_MASTER_ROOT_PASSWORD
+      root_password=$value
+      [ -n "$given_user$value" ] || value=$inherited_password ;;
+    # Some images give the password only to root@'%'.
+    passwordless) [ -z "$given_user" ] && [ -n "$root_password" ] || return 1 ;;
+    monitor|system) system_account || return 1 ;;
+    application)
+      lacks_root_password && read_setting MARIADB_USER MYSQL_USER && user=$value && read_setting MARIADB_PASSWORD MYSQL_PASSWORD || return 1 ;;
+    healthcheck)
+      lacks_root_password || return 1
+      user=healthcheck
+      value=$(sed -n 's/^password=//p' "${datadir:-/var/lib/mysql}/.my-healthcheck.cnf" 2>/dev/null) || return 1 ;;
+  esac
   # Without a password the client falls back to its own configuration files and to socket authentication.
-  if [ -n "$secret" ]; then MYSQL_PWD=$secret; export MYSQL_PWD; fi
+  if [ -n "$value" ]; then MYSQL_PWD=$value; export MYSQL_PWD; else unset MYSQL_PWD; fi
+}
+inherited_password=$MYSQL_PWD login=''
+
+# A lesser account must not hide that the root password is wrong: the pod's Secret may have the right one.
+lacks_root_password() {
+  [ -z "$given_user$given" ] && { [ -z "$root_password" ] || [ -n "$MARIADB_RANDOM_ROOT_PASSWORD$MYSQL_RANDOM_ROOT_PASSWORD" ]; }
 }
 
 # The account that logs in by its operating system user (unix_socket): that of the current user or, if this is root, that of the user that
@@ -98,7 +115,6 @@ system_account() {
   fi
   case $own in ''|root|UNKNOWN) as=''; return 1 ;; esac
   user=$own
-  unset MYSQL_PWD
 }
 
 is_denied() { # is_denied OUTPUT: whether the server has denied the login
@@ -110,25 +126,30 @@ tries() { # tries OPTIONS…: the output of the client for a login
   echo 'DO 0' | $limit $as "$client" $plain --user="$user" ${socket:+--socket="$socket"} $tcp "$@" --batch 2>&1
 }
 
-# Finds an account that can log in, and whether it requires TLS (`tls`): some do even on a socket, where TLS protects nothing. Fails if all
-# logins are denied; the variables are then those of the first account. A password in an option file replaces the one from the environment, so that
-# such files are left out in a second attempt (`plain`).
-log_in() {
-  limit=''
-  command -v timeout >/dev/null 2>&1 && limit='timeout 2.5'
-  plain=''
-  credentials
-  while :; do
+# Whether the server accepts the account, and whether it requires TLS (`tls`): some do even on a socket, where TLS protects nothing. A
+# password in an option file replaces the one from the environment, so that such files are left out in a second attempt (`plain`).
+is_accepted() {
+  for plain in '' ${MYSQL_PWD:+--no-defaults}; do
     tls=${socket:+--loose-skip-ssl}
     is_denied "$(tries $tls)" || return 0
     tls=''
-    [ -z "$socket" ] || is_denied "$(tries)" || return 0
-    [ -z "$MYSQL_PWD" ] || [ -n "$plain" ] || { plain=--no-defaults; continue; }
-    plain=''
-    [ -z "$is_system_account" ] && system_account || break
-    is_system_account=yes
+    [ -z "$socket" ] || [ "$login" = passwordless ] || is_denied "$(tries)" || return 0
   done
-  is_system_account=''
+  return 1
+}
+
+# Finds the account with the most privileges that can log in. Fails if all are denied; the variables are then those of root.
+log_in() {
+  limit='' has_system_account=''
+  command -v timeout >/dev/null 2>&1 && limit='timeout 2.5'
+  for login in root passwordless monitor application healthcheck system; do
+    [ "$login" != system ] || [ -n "$has_system_account" ] || break
+    credentials && is_accepted || continue
+    [ "$login" = monitor ] || return 0
+    # The system account often exists only for probes, without privileges.
+    case $(tries $tls -e 'SHOW ALL SLAVES STATUS') in *'ERROR 1227 '*) lacks_root_password && has_system_account=yes ;; *) return 0 ;; esac
+  done
+  login='' plain=''
   credentials
   return 1
 }

@@ -33,6 +33,18 @@ impl SqlConnection {
         Self::connect(api, pod, true).await
     }
 
+    /// Runs `query`, or `fallback` if the account lacks a privilege for it.
+    pub async fn query_or_fall_back(
+        &mut self,
+        query: &str,
+        fallback: &str,
+    ) -> Result<Vec<Vec<Option<String>>>, ChangeFailure> {
+        match self.execute(query).await {
+            Err(error) if error.is_missing_privilege() => self.execute(fallback).await,
+            rows => rows,
+        }
+    }
+
     async fn connect(api: &Api, pod: &PodRef, read_only: bool) -> Result<Self, ChangeFailure> {
         let login = SqlLogin {
             password: api.password().map(|password| password.reveal().to_owned()),

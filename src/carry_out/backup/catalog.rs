@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
+use crate::carry_out::backup::privileges::{DUMP_PRIVILEGES, missing_privileges};
 use crate::model::backup::catalog::{
     CatalogColumn, CatalogEvent, CatalogTable, ColumnKind, DumpCatalog, Grantee, GranteeProperty,
     MyisamOrAriaTable, QualifiedName, TableKind,
@@ -24,6 +25,8 @@ pub(super) struct CatalogReader {
     connection: SqlConnection,
     /// The names of the databases to back up, as an SQL list: `('a', 'b')`.
     database_list_sql: String,
+    /// Whether the account has been denied the database `mysql`.
+    pub is_account_limited: bool,
 }
 
 impl CatalogReader {
@@ -40,6 +43,7 @@ impl CatalogReader {
 
         Ok(Self {
             connection,
+            is_account_limited: false,
             database_list_sql: format!("({})", names.join(", ")),
         })
     }
@@ -74,7 +78,17 @@ impl CatalogReader {
         let tables = self.read_tables().await?;
         let events = self
             .select("db, name, status, @@event_scheduler FROM mysql.event WHERE db IN DATABASES")
-            .await?;
+            .await;
+        self.is_account_limited = events
+            .as_ref()
+            .is_err_and(ChangeFailure::is_missing_privilege);
+        let events = if self.is_account_limited {
+            let query = "EVENT_SCHEMA, EVENT_NAME, STATUS, @@event_scheduler \
+                FROM information_schema.EVENTS WHERE EVENT_SCHEMA IN DATABASES";
+            self.select(query).await?
+        } else {
+            events?
+        };
         let history_variable: Vec<[String; 1]> = self
             .select(
                 "1 FROM information_schema.GLOBAL_VARIABLES \
@@ -99,6 +113,45 @@ impl CatalogReader {
             is_event_scheduler_disabled: events.iter().any(|[.., setting]| setting == "DISABLED"),
             can_dump_row_history: !history_variable.is_empty(),
         })
+    }
+
+    /// Whether a routine has a definition that the account may not read.
+    pub(super) async fn has_unreadable_routines(&mut self) -> Result<bool, ChangeFailure> {
+        let query = "1 FROM information_schema.ROUTINES \
+            WHERE ROUTINE_SCHEMA IN DATABASES AND ROUTINE_DEFINITION IS NULL LIMIT 1";
+        Ok(!self.select::<1>(query).await?.is_empty())
+    }
+
+    /// Describes what a limited account cannot see in `databases` and, for a backup of the whole
+    /// server, beside them.
+    pub(super) async fn describe_hidden_parts(
+        &mut self,
+        api: &Api,
+        pod: &PodRef,
+        databases: &[String],
+        is_whole_server: bool,
+    ) -> Result<Vec<String>, ChangeFailure> {
+        let mut parts = Vec::new();
+        for database in databases {
+            let missing =
+                missing_privileges(&mut self.connection, database, DUMP_PRIVILEGES).await?;
+            if !missing.is_empty() {
+                parts.push(format!(
+                    "any objects of {database} that require {}",
+                    missing.join(", ")
+                ));
+            }
+        }
+        if is_whole_server {
+            for name in
+                super::schemas::list_hidden_databases(api, pod, &mut self.connection).await?
+            {
+                parts.push(format!(
+                    "the database {name}, which the account may not read"
+                ));
+            }
+        }
+        Ok(parts)
     }
 
     async fn read_tables(&mut self) -> Result<Vec<CatalogTable>, ChangeFailure> {

@@ -70,6 +70,7 @@ pub(super) struct PreparedDump {
     pub plan: DumpPlan,
     /// The statements that create the accounts. They contain password hashes.
     accounts_sql: String,
+    skips_routines: bool,
     pub account_names: Vec<String>,
 }
 
@@ -78,6 +79,7 @@ impl PreparedDump {
         api: &Api,
         pod: &PodRef,
         databases: &[String],
+        is_whole_server: bool,
         options: &DumpOptions,
     ) -> Result<Self, ChangeFailure> {
         let mut reader = CatalogReader::open(api, pod, databases).await?;
@@ -87,7 +89,20 @@ impl PreparedDump {
             ..Self::default()
         };
 
-        if options.accounts_to_include != AccountScope::None {
+        let wants_accounts = options.accounts_to_include != AccountScope::None;
+        if reader.is_account_limited {
+            let hidden = reader.describe_hidden_parts(api, pod, databases, is_whole_server);
+            dump.plan.missing_parts.extend(hidden.await?);
+            dump.skips_routines = reader.has_unreadable_routines().await?;
+            if dump.skips_routines {
+                let note = "the routines, because the account may not read those of other definers";
+                dump.plan.missing_parts.push(note.to_owned());
+            }
+            if wants_accounts {
+                let note = "the accounts, which only an administrator may read";
+                dump.plan.omission_notes.push(note.to_owned());
+            }
+        } else if wants_accounts {
             match dump
                 .add_accounts(&mut reader, &catalog, databases, options)
                 .await
@@ -221,7 +236,12 @@ impl PreparedDump {
     fn main_mariadb_dump_flags(&self, options: &DumpOptions) -> Vec<String> {
         let plan = &self.plan;
         let switches = [
-            ("--add-drop-database", !options.is_partial),
+            // Loading the dump must not drop the routines that it lacks.
+            (
+                "--add-drop-database",
+                !options.is_partial && !self.skips_routines,
+            ),
+            ("--skip-routines", self.skips_routines),
             (
                 "--events",
                 plan.event_dump_mode == EventDumpMode::WithTables,

@@ -12,6 +12,7 @@ pub mod logs;
 pub mod operator_backup;
 pub mod operator_restore;
 mod physical_restore;
+mod privileges;
 pub mod reader;
 mod receive;
 mod recompress;

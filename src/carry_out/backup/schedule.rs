@@ -37,7 +37,7 @@ impl From<ScheduleChangeError> for Failure {
         };
         let failure = Self::new(kind, error.to_string());
         if error.resource == ResourceKind::Secrets {
-            failure.with_hint("to use an existing Secret, add --sql-password-from secret/NAME:KEY")
+            failure.with_hint("to use an existing Secret, add --password-from secret/NAME:KEY")
         } else {
             failure
         }

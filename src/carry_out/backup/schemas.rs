@@ -25,6 +25,12 @@ const LIST_NON_DATABASE_FOLDERS_SCRIPT: &str = r#"for folder in "$datadir"/*; do
 done
 echo "$done""#;
 
+const LIST_DATABASE_FOLDERS_SCRIPT: &str = r#"[ -r "$datadir" ] || fail "it cannot be read"
+for folder in "$datadir"/*; do
+  ! is_database_folder "$folder" || printf 'database %s\n' "${folder##*/}"
+done
+echo "$done""#;
+
 const LISTING_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What a server reports as its schemas.
@@ -54,7 +60,8 @@ impl ServerSchemas {
             .map(|database| database.name.clone())
             .collect();
         if !non_database_folders.is_empty() {
-            let listing = list_non_database_folders(api, pod, connection).await?;
+            let listing =
+                list_folders(api, pod, connection, LIST_NON_DATABASE_FOLDERS_SCRIPT).await?;
             non_database_folders.retain(|name| listing.lines().any(|folder| folder == name));
         }
         if !non_database_folders.is_empty() {
@@ -92,11 +99,29 @@ fn parse_schema(row: Vec<Option<String>>) -> Option<Database> {
     })
 }
 
-/// Returns the names of the folders in the data directory that are not databases, one per line.
-async fn list_non_database_folders(
+/// The folders of the databases that the server does not show to the account.
+pub(super) async fn list_hidden_databases(
     api: &Api,
     pod: &PodRef,
     connection: &mut SqlConnection,
+) -> Result<Vec<String>, ChangeFailure> {
+    let query = "SELECT CAST(BINARY CONVERT(SCHEMA_NAME USING filename) AS CHAR) FROM information_schema.SCHEMATA";
+    let visible = connection.execute(query).await?.concat();
+    let listing = list_folders(api, pod, connection, LIST_DATABASE_FOLDERS_SCRIPT).await?;
+    Ok(listing
+        .lines()
+        .filter_map(|line| line.strip_prefix("database "))
+        .filter(|name| !is_builtin_database(name) && !visible.iter().flatten().any(|it| it == name))
+        .map(str::to_owned)
+        .collect())
+}
+
+/// Returns what `script` prints about the data directory.
+async fn list_folders(
+    api: &Api,
+    pod: &PodRef,
+    connection: &mut SqlConnection,
+    script: &str,
 ) -> Result<String, ChangeFailure> {
     let datadir = connection
         .execute("SELECT @@datadir")
@@ -108,11 +133,8 @@ async fn list_non_database_folders(
         ChangeFailure::OutcomeUnknown("the server does not report its data directory".to_owned())
     })?;
 
-    let script = in_pod::build_plain_script(
-        &[("datadir", &datadir)],
-        &[SHARED_SHELL_FUNCTIONS],
-        LIST_NON_DATABASE_FOLDERS_SCRIPT,
-    );
+    let script =
+        in_pod::build_plain_script(&[("datadir", &datadir)], &[SHARED_SHELL_FUNCTIONS], script);
     let listing = in_pod::run_script(api, pod, script.as_bytes(), LISTING_TIMEOUT)
         .await
         .map_err(|error| {

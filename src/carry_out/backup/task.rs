@@ -183,7 +183,7 @@ impl<'a> BackupTask<'a> {
         };
 
         let method = BackupCreationMethod::Logical;
-        let has_binlog = server.logs_all_changes();
+        let has_binlog = server.logs_all_changes() && server.limited_account.is_none();
         Ok(Self {
             api,
             pod,
@@ -254,7 +254,15 @@ impl<'a> BackupTask<'a> {
         let mut notes = format_note_lines("missing", &self.notes_on_unreplicated_rows().await);
         notes += &format_note_lines("left out", &options.omissions_of_original_backup);
         let commands = if self.method == BackupCreationMethod::Logical {
-            let dump = Box::pin(PreparedDump::prepare(api, pod, &databases, options)).await?;
+            let is_whole_server = self.contents.has_all_databases == Some(true);
+            let dump = Box::pin(PreparedDump::prepare(
+                api,
+                pod,
+                &databases,
+                is_whole_server,
+                options,
+            ))
+            .await?;
             notes += &format_note_lines("missing", &dump.plan.missing_parts);
             notes += &format_note_lines("left out", &dump.plan.omission_notes);
             notes += &format_note_lines("account", &dump.account_names);

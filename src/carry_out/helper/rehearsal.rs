@@ -107,7 +107,10 @@ impl HelperRunner<'_> {
     async fn read_installed_plugins(&self, member: &PodRef) -> Result<Vec<String>, ChangeFailure> {
         let mut connection = SqlConnection::open_read_only(self.api, member).await?;
         let rows = connection
-            .execute("SELECT DISTINCT dl FROM mysql.plugin")
+            .query_or_fall_back(
+                "SELECT DISTINCT dl FROM mysql.plugin",
+                "SELECT DISTINCT PLUGIN_LIBRARY FROM information_schema.PLUGINS",
+            )
             .await;
         connection.close();
         Ok(rows?.into_iter().flatten().flatten().collect())

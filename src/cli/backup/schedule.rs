@@ -85,12 +85,11 @@ pub struct ScheduleSettings {
         hide_possible_values = true
     )]
     pub run_now: Option<bool>,
-    /// Account with which a CronJob logs in [default: root]
-    #[arg(long, value_name = "USER", requires = "sql_password_from")]
+    /// Like --db-user, but only for the CronJob
+    #[arg(long, hide = true, value_name = "USER", requires = "sql_password_from")]
     pub sql_user: Option<String>,
-    /// Its password, as secret/NAME:KEY [default: that of --password-from, or the Secret of the
-    /// servers]
-    #[arg(long, value_name = "SECRET")]
+    /// Like --password-from, but only for the CronJob
+    #[arg(long, hide = true, value_name = "SECRET")]
     pub sql_password_from: Option<SecretKey>,
     /// URL of the object store [default: AWS]
     #[arg(long, value_name = "URL", help_heading = BUCKET_HEADING)]

@@ -17,6 +17,7 @@ use crate::decide::backup::request::{BackupRequest, choose_backup_location};
 use crate::decide::backup::saved_accounts::AccountScope;
 use crate::decide::backup::source::{catch_up_target, choose_backup_source};
 use crate::decide::goal::Goal;
+use crate::decide::limited_account::{ADMINISTRATOR_HINT, limited_account};
 use crate::decide::unsupported::ensure_is_supported;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::backup::format::FileFormat;
@@ -28,6 +29,7 @@ use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::operator::BackupKind;
+use crate::model::sql::database_name::is_builtin_database;
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
 use crate::output::backup::OperatorBackupReport;
@@ -115,6 +117,16 @@ async fn create_and_record_backup(
 
     let snapshot = cluster.observe(request.pod_timeout).await?;
     ensure_is_supported(&snapshot)?;
+    if let Some(user) = limited_account(&snapshot) {
+        if method != BackupCreationMethod::Logical {
+            let message = format!("{user} may not lock the server to copy its files");
+            let hint = format!("use --method logical, or {ADMINISTRATOR_HINT}");
+            return Err(Failure::new(FailureKind::Refused, message).with_hint(hint));
+        }
+        printer.print_progress(&format!(
+            "logged in as {user}, which sees only its own databases (MDB910)"
+        ));
+    }
     if let Ok(journal) = snapshot.objects.journal_summary.as_result()
         && (journal.unfinished_operation.as_ref())
             .is_some_and(|it| it.name == Goal::LogicalRestore.command_name())
@@ -258,6 +270,15 @@ async fn prepare_backup_task<'a>(
         read_server_contents(&cluster.api, &task.pod, &catch_up_target(snapshot, ordinal))
             .await
             .map_err(|denied| unobserved_error(denied.into()))?;
+    if let Some(user) = limited_account(snapshot)
+        && server_contents
+            .databases
+            .iter()
+            .all(|it| is_builtin_database(&it.name))
+    {
+        let message = format!("{user} may not read any database of {}", task.pod.name);
+        return Err(Failure::new(FailureKind::Unobserved, message).with_hint(ADMINISTRATOR_HINT));
+    }
     server_contents.databases =
         select_databases(server_contents.databases, databases, &task.pod.name)?;
     server_contents.has_all_databases = Some(databases.is_empty());

@@ -195,7 +195,9 @@ fn schedule_request(
             Some(ScheduledMethod::Logical) | None => BackupKind::Logical,
         },
         binlog_copy_schedule: settings.logs_cron,
-        sql_user: settings.sql_user,
+        sql_user: settings
+            .sql_user
+            .or_else(|| request.connection.db_user.clone()),
         password_secret: settings
             .sql_password_from
             .or_else(|| request.password_from.clone()),

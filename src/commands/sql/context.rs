@@ -58,12 +58,24 @@ impl SqlContext {
         let should_query_servers = args.write || !matches!(args.server(), ServerSelector::Pod(_));
         let observe_options =
             ObserveOptions::new(request.pod_timeout, process.clock).with_exec(should_query_servers);
-        let snapshot = observe::observe_cluster(&api, &target, observe_options).await?;
+        let mut snapshot = observe::observe_cluster(&api, &target, observe_options).await?;
         if args.write {
             ensure_is_mariadb(&snapshot)?;
         }
 
         if login.user.is_some() {
+            if missing_password::is_login_denied(&snapshot)
+                && let Some(password) = login
+                    .password
+                    .clone()
+                    .and_then(crate::api::Password::from_input)
+            {
+                let api = api.clone().with_password(password);
+                snapshot = observe::observe_cluster(&api, &target, observe_options).await?;
+                if args.write {
+                    ensure_is_mariadb(&snapshot)?;
+                }
+            }
             return Ok(Self {
                 api,
                 login,
@@ -133,7 +145,7 @@ fn cluster_name(args: &cli::SqlArgs) -> Option<TargetName> {
 
 /// Determines the account and password with which the user's statements run. A password is never
 /// taken from the command line (safety G5). With `--db-user`, the given password is used only for
-/// that account. The cluster's state is still read with the container's own account.
+/// that account. The cluster's state is read with the container's own account, if that works.
 async fn resolve_login(
     api: Api,
     request: &CommandLine,
@@ -148,7 +160,7 @@ async fn resolve_login(
         .map(|password| password.reveal().to_owned());
     let database = args.database.clone();
 
-    let Some(user) = &args.db_user else {
+    let Some(user) = &request.connection.db_user else {
         return Ok((
             api_with_password,
             SqlLogin {

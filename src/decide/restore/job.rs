@@ -79,6 +79,8 @@ pub enum StagingObstacle {
     DropsDatabase(String),
     #[error("replication filters databases by name")]
     ReplicationFilters,
+    #[error("the account may not create staging databases")]
+    LimitedAccount,
     #[error("{} has {} free, and a second copy requires about {}", .0.pod, .0.available, .0.required)]
     InsufficientSpace(SpaceShortage),
 }
@@ -107,7 +109,8 @@ impl RestoreJob {
             ..
         } = situation;
 
-        let creates_accounts = selection.creates_accounts || !pre_restore_state.has_tables;
+        let creates_accounts = selection.creates_accounts
+            || (!pre_restore_state.has_tables && pre_restore_state.limited_account.is_none());
         let missing_accounts = inventory.accounts.iter().filter(|(account, form)| {
             creates_accounts
                 && **form != DumpedAccountFormat::LegacyUserTableRow
@@ -262,6 +265,55 @@ impl RestoreJob {
 }
 
 impl RestoreInputs {
+    /// Why `account`, which is not an administrator, would fail halfway through `job`.
+    #[must_use]
+    pub fn obstacles_for_account(&self, account: &Account, job: &RestoreJob) -> Vec<String> {
+        let state = &self.pre_restore_state;
+        let restricts_programs = state
+            .server_settings
+            .values()
+            .any(|it| it.rejects_unsafe_functions);
+        let mut obstacles = Vec::new();
+        for database in &self.scope.databases {
+            let name = &database.name_on_cluster;
+            obstacles.extend(
+                state
+                    .account_obstacles
+                    .get(name)
+                    .into_iter()
+                    .flatten()
+                    .cloned(),
+            );
+            let live = state
+                .databases
+                .get(name)
+                .into_iter()
+                .flat_map(|it| it.keys());
+            let mut keys = database
+                .selected_objects(&self.inventory)
+                .map(|(key, _)| key)
+                .chain(live);
+            if restricts_programs
+                && keys.any(|key| matches!(key.kind, ObjectKind::Trigger | ObjectKind::Function))
+            {
+                obstacles.push(format!(
+                    "with a binary log, it may not create the triggers and functions of {name}"
+                ));
+            }
+        }
+
+        for definer in self.definers().into_iter().filter(|it| *it != account) {
+            obstacles.push(format!("the backup has objects with the definer {definer}"));
+        }
+        for setting in &job.temporary_settings {
+            obstacles.push(format!("it may not change {}", setting.name));
+        }
+        if job.copies_system_tables || !job.accounts_to_create.is_empty() {
+            obstacles.push("it may not write to the database mysql".to_owned());
+        }
+        obstacles
+    }
+
     /// Returns why the dump cannot go through staging databases, or `None` if it can.
     #[must_use]
     pub fn obstacle_to_staging(
@@ -269,6 +321,10 @@ impl RestoreInputs {
         snapshot: &Snapshot,
         table_bytes: u64,
     ) -> Option<StagingObstacle> {
+        if self.pre_restore_state.limited_account.is_some() {
+            return Some(StagingObstacle::LimitedAccount);
+        }
+
         let has_filters = snapshot
             .members
             .values()

@@ -16,6 +16,28 @@ use super::survey::LiveDatabaseObjects;
 const MAX_LISTED_NAMES: usize = 12;
 
 impl RestoreInputs {
+    /// The definers of the views and programs that are restored.
+    pub(super) fn definers(&self) -> BTreeSet<&Account> {
+        self.inventory
+            .non_row_statements
+            .iter()
+            .filter_map(|(statement, _)| match &statement.meaning {
+                StatementMeaning::Create(creation) => {
+                    let database = self
+                        .scope
+                        .find_database(statement.database_of(&creation.name))?;
+                    let key = ObjectKey::new(creation.kind, &creation.name.name);
+                    creation
+                        .definer_and_clause_span
+                        .as_ref()
+                        .filter(|_| database.replaces_object(&key, &self.inventory))
+                }
+                _ => None,
+            })
+            .map(|(definer, _)| definer)
+            .collect()
+    }
+
     /// Returns the sentences that describe the restore to the user: one for each database, then
     /// those about accounts and settings.
     #[must_use]
@@ -169,25 +191,7 @@ impl RestoreInputs {
             accounts.map(|(account, _)| account)
         };
 
-        let definers: BTreeSet<&Account> = self
-            .inventory
-            .non_row_statements
-            .iter()
-            .filter_map(|(statement, _)| match &statement.meaning {
-                StatementMeaning::Create(creation) => {
-                    let database = self
-                        .scope
-                        .find_database(statement.database_of(&creation.name))?;
-                    let key = ObjectKey::new(creation.kind, &creation.name.name);
-                    creation
-                        .definer_and_clause_span
-                        .as_ref()
-                        .filter(|_| database.replaces_object(&key, &self.inventory))
-                }
-                _ => None,
-            })
-            .map(|(definer, _)| definer)
-            .collect();
+        let definers = self.definers();
         let is_renamed = self
             .scope
             .databases

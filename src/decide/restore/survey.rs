@@ -19,6 +19,10 @@ pub struct PreRestoreState {
     /// Plain folders in the data directory that the server reports as databases.
     pub non_database_folders: Vec<String>,
     pub accounts: BTreeSet<Account>,
+    /// The plugin's account, if it is not an administrator. `accounts` then has no other one.
+    pub limited_account: Option<Account>,
+    /// For each database, why that account cannot replace it.
+    pub account_obstacles: BTreeMap<String, Vec<String>>,
     /// Whether the server's binary log filters databases by name.
     pub has_binlog_database_filter: bool,
     /// The settings of every server that responds.

@@ -82,9 +82,11 @@ pub fn lock_probe_statement(tables: &BTreeSet<TableName>) -> String {
         .iter()
         .map(|table| format!(", {0} TO {0}", quote_table(table)))
         .collect();
+    // The account may have no privilege on any other database.
+    let database = quote_name(tables.first().map_or("mysql", |table| table.0.as_str()));
     let rename = format!(
         "SET STATEMENT lock_wait_timeout = 1 FOR \
-         RENAME TABLE mysql.kubectl_mariadb_absent TO mysql.kubectl_mariadb_unused{clauses}"
+         RENAME TABLE {database}.kubectl_mariadb_absent TO {database}.kubectl_mariadb_unused{clauses}"
     );
     ignoring_error(ER_NO_SUCH_TABLE, &rename)
 }

@@ -66,6 +66,19 @@ unknown.
 
 Read `kubectl logs POD`, and try the client yourself with `kubectl exec -it POD -- mariadb -p`.";
 
+    LIMITED_ACCOUNT = "MDB910", Info, "The plugin's account is not an administrator",
+    "The container has no root password, or `--db-user` names a lesser account. The server's state \
+is known, and the account's own databases can be queried, dumped and restored. Other databases, \
+accounts, the sessions of other users, lock holders and physical backups require an administrator.
+
+If you know the root password, put it into a Secret, and add `--password-from secret/NAME:KEY`. A \
+random one is in the log of the very first start, after `GENERATED ROOT PASSWORD`.
+
+Otherwise write the line `GRANT ALL ON *.* TO mysql@localhost IDENTIFIED VIA unix_socket WITH GRANT \
+OPTION;` to `/var/lib/mysql/admin.sql` in the pod, and add `--init-file=/var/lib/mysql/admin.sql` to \
+the container's `args`. After this restart, the plugin uses that account. Do this only if the data \
+is on a persistent volume.";
+
     FILES_UNREADABLE = "MDB911", Warning, "The files of a data directory could not be read",
     "The server responds, but its data directory was not found, or the container's user may not \
 read it. So a bootstrap switch, an incomplete copy or a full disk would go unnoticed.

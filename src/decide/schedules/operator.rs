@@ -32,7 +32,7 @@ pub fn operator_manifests(
         return Err(ScheduleError::UnsupportedByOperator("--logs-cron"));
     }
     if request.sql_user.is_some() {
-        return Err(ScheduleError::UnsupportedByOperator("--sql-user"));
+        return Err(ScheduleError::UnsupportedByOperator("--db-user"));
     }
 
     let metadata = object_metadata(request.name.as_str(), &request.name, target);

@@ -331,7 +331,7 @@ impl ScheduleError {
             }
             Self::NoLabels(_) => "add one with `kubectl label`, as `doctor` prints it",
             Self::NoPasswordSecret(_) | Self::PasswordInManifests => {
-                "put the password into a Secret, and add --sql-password-from secret/NAME:KEY"
+                "put the password into a Secret, and add --password-from secret/NAME:KEY"
             }
             Self::NoContainer(_) => "repeat the command: the pod template has just changed",
             Self::NoService { .. } => {

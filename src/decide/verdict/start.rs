@@ -52,6 +52,22 @@ pub(super) fn add_start_failure_causes(
         }
     }
 
+    for finding in &mut findings {
+        if finding.rule == &kubernetes::CRASH_LOOP
+            && finding.start_error.is_none()
+            && let Some(pod) = finding.pods.first()
+            && let Some(advice) = context
+                .snapshot
+                .layout_of_pod(pod)
+                .profile
+                .hidden_error_advice
+        {
+            finding.evidence.push(Evidence {
+                source: "to see the errors that this image hides".to_owned(),
+                value: advice.to_owned(),
+            });
+        }
+    }
     findings
 }
 

@@ -4,6 +4,7 @@
 use crate::decide::evidence::exit::missing_facts;
 use crate::decide::evidence::witnesses::proof_of_life;
 use crate::decide::finding::{Finding, Rule};
+use crate::decide::limited_account::limited_account_finding;
 use crate::decide::rules::unreadable as rule;
 use crate::decide::unsupported::{old_version_finding, other_product_finding};
 use crate::model::fact::{SqlObstacle, Why};
@@ -41,6 +42,7 @@ pub(super) fn read_failure_findings(context: &VerdictContext) -> Vec<Finding> {
         }
     }
 
+    findings.extend(limited_account_finding(context.snapshot));
     findings.extend(check_missing_optional_information(context));
     findings
 }

@@ -79,6 +79,10 @@ pub struct Server {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "eventScheduler")]
     pub is_event_scheduler_on: bool,
+    /// The user that the plugin logs in as, if it may not even read the state of replication. The
+    /// server's files have then shown that it is not a replica.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limited_account: Option<String>,
     /// The sessions. They are never stored, because their statements contain the users' data.
     #[serde(skip, default = "unread_sessions")]
     pub sessions: Fact<Box<ServerSessions>>,

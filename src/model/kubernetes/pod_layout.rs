@@ -15,6 +15,8 @@ pub struct PodLayout {
     pub server_container: String,
     pub image: String,
     pub profile: &'static ImageProfile,
+    /// Whether the container has the `upgrade_variable` of its profile.
+    pub upgrades_system_tables: bool,
     /// The images of the other containers, including init containers, by container name.
     pub other_images: BTreeMap<String, String>,
     /// The mounts of the database container, with the most likely data directory first.

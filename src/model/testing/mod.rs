@@ -476,6 +476,7 @@ pub(crate) fn writable_server(ordinal: u32) -> Server {
         client_access: ClientAccessSettings::default(),
         has_case_insensitive_names: false,
         is_event_scheduler_on: false,
+        limited_account: None,
         sessions: super::cluster::sessions::unread_sessions(),
     }
 }

@@ -81,6 +81,7 @@ pub(crate) fn test_stateful_set(replicas: u32) -> Workload {
         owner: None,
         pod_layout: PodLayout {
             profile: &crate::model::image_profile::OFFICIAL,
+            upgrades_system_tables: false,
             shared_pvcs_by_volume: BTreeMap::new(),
             has_subpath_per_pod: false,
             has_pre_stop_hook: false,

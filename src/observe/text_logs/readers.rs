@@ -102,8 +102,11 @@ impl LogReader {
         let mark = self.new_mark();
         let password = self.api.password_for(pod).filter(|_| needs_slow_log);
         let given = password.as_deref().map_or("", Password::reveal);
-        let mut script =
-            shell_assignments(&[("mark", &mark), ("given_user", ""), ("given", given)]);
+        let mut script = shell_assignments(&[
+            ("mark", &mark),
+            ("given_user", self.api.db_user().unwrap_or_default()),
+            ("given", given),
+        ]);
         append_minified(&mut script, CLIENT_SHELL_FUNCTIONS);
         append_minified(&mut script, FILE_FUNCTIONS);
         if needs_slow_log {

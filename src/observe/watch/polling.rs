@@ -146,6 +146,7 @@ impl PodPoller {
             &self.layout,
             ProbeMode::Session,
             self.observe_options.sessions,
+            api.db_user(),
             api.password_for(&self.pod).as_deref().map(Password::reveal),
         );
         let mut session = match ExecSession::open(
@@ -163,6 +164,7 @@ impl PodPoller {
         };
 
         let mut next_secret_attempt = Instant::now();
+        let mut retry_interval = SECRET_RETRY_INTERVAL;
         loop {
             let started_at = Instant::now();
             let requested_at = self.observe_options.clock.now();
@@ -175,7 +177,9 @@ impl PodPoller {
                     *samples += 1;
 
                     if sample.is_password_rejected() && started_at >= next_secret_attempt {
-                        next_secret_attempt = started_at + SECRET_RETRY_INTERVAL;
+                        next_secret_attempt = started_at + retry_interval;
+                        // Each attempt adds denied logins to the server's log.
+                        retry_interval *= 4;
                         let second_sample = self.sample_once().await;
                         if second_sample.server.as_result().is_ok() {
                             self.publish_sample(second_sample);

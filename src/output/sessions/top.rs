@@ -11,6 +11,7 @@ use super::SessionDetails;
 use super::top_screen::render_top;
 use crate::cli::global::OutputFormat;
 use crate::cli::sessions::SessionGrouping;
+use crate::decide::limited_account::limited_account_finding;
 use crate::decide::sessions::{Protection, describe_blocker, describe_session, describe_waits};
 use crate::decide::verdict::compute_verdict_ignoring_sessions;
 use crate::failure::Exit;
@@ -183,6 +184,9 @@ impl TopReport {
             ),
             grouping,
         };
+        report
+            .notes
+            .extend(limited_account_finding(snapshot).map(|it| it.summary));
 
         let verdict = compute_verdict_ignoring_sessions(snapshot);
         let status = ClusterStatusReport::new(snapshot, &verdict, None, &InheritedFlags::default());

@@ -115,3 +115,34 @@ fn a_server_is_recognized_by_the_program_that_a_command_starts() {
         assert_eq!(super::classify_container(&container), program, "{words:?}");
     }
 }
+
+#[test]
+fn clients_are_not_servers_and_do_not_hide_one_beside_them() {
+    let env = json!([{"name": "MARIADB_HOST"}, {"name": "MYSQL_ROOT_PASSWORD"}]);
+    let port = json!([{"containerPort": 3306}]);
+    let clients = [
+        json!({"image": "wordpress:6", "env": env}),
+        json!({"image": "phpmyadmin", "env": env}),
+        json!({"image": "prom/mysqld-exporter", "env": env}),
+        json!({"image": "team/flask-mariadb", "env": env}),
+        json!({"image": "team/mariadb-demo", "ports": [{"containerPort": 8080}]}),
+        json!({"image": "cloud-sql-proxy", "ports": port}),
+        json!({"image": "mariadb", "command": ["sleep", "infinity"], "ports": port, "env": env}),
+        json!({"image": "mariadb", "command": ["/jobs/migrate.sh"], "env": env}),
+        json!({"image": "busybox", "args": ["sleep", "1d"], "volumeMounts": [{"name": "data", "mountPath": "/var/lib/mysql"}]}),
+    ];
+    let servers = [
+        json!({"name": "s", "image": "mariadb", "env": env}),
+        json!({"name": "s", "image": "yobasystems/alpine-mariadb"}),
+        json!({"name": "s", "image": "quay.io/sclorg/mariadb-1011-c9s", "args": ["run-mysqld"]}),
+        json!({"name": "s", "image": "linuxserver/mariadb", "command": ["/init"], "volumeMounts": [{"name": "data", "mountPath": "/config"}]}),
+    ];
+    for mut client in clients {
+        client["name"] = json!("db");
+        assert_eq!(server_container_name(json!([client])), None, "{client}");
+        for server in &servers {
+            let found = server_container_name(json!([client, server]));
+            assert_eq!(found.as_deref(), Some("s"), "{client} beside {server}");
+        }
+    }
+}

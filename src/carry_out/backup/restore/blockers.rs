@@ -63,7 +63,10 @@ impl Blockers {
         if let Some(reason) = &self.missing_proof {
             message += &format!(", and the server cannot name them: {reason}");
         }
-        let candidates = session.query_column(CANDIDATES_QUERY).await?;
+        let candidates = match session.query_column(CANDIDATES_QUERY).await {
+            Err(error) if error.is_missing_privilege() => Vec::new(),
+            candidates => candidates?,
+        };
         if !candidates.is_empty() {
             message += &format!(". Candidates: {}", candidates.join(", "));
         }

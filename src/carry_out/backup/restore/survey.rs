@@ -6,6 +6,7 @@ use futures::future::join_all;
 
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
+use crate::carry_out::backup::privileges::obstacles_to_replacing;
 use crate::carry_out::backup::schemas::ServerSchemas;
 use crate::decide::restore::survey::{
     ExistingDatabaseObject, LiveDatabaseObjects, PreRestoreState, RestoreServerSettings,
@@ -89,7 +90,25 @@ async fn read_server_contents(
         survey.databases.insert(database.name, objects);
     }
 
-    let accounts = session.query_rows(ACCOUNTS_QUERY).await?.into_iter();
+    let accounts = match session.query_rows(ACCOUNTS_QUERY).await {
+        Err(error) if error.is_missing_privilege() => {
+            let name = session.query_value("SELECT CURRENT_USER()").await?;
+            let (user, host) = name.rsplit_once('@').unwrap_or((&name, ""));
+            survey.limited_account = Some(Account {
+                user: user.to_owned(),
+                host: host.to_owned(),
+            });
+            survey.accounts.extend(survey.limited_account.clone());
+            for database in detailed_databases {
+                let obstacles = obstacles_to_replacing(&mut session.connection, database).await?;
+                survey
+                    .account_obstacles
+                    .insert((*database).to_owned(), obstacles);
+            }
+            return Ok(survey);
+        }
+        rows => rows?.into_iter(),
+    };
     survey.accounts = accounts
         .map(|[user, host]| Account { user, host })
         .collect();
@@ -112,12 +131,19 @@ pub(super) async fn read_database_objects(
     database: &str,
 ) -> Result<LiveDatabaseObjects, ChangeFailure> {
     let name = quote_string(database);
-    let query = format!(
+    let tables = format!(
         "SELECT IF(TABLE_TYPE = 'VIEW', 'VIEW', 'TABLE'), CAST(TABLE_NAME AS CHAR), CAST(COALESCE(ENGINE, '') AS CHAR), 0 \
          FROM information_schema.TABLES WHERE TABLE_SCHEMA = {name} \
          UNION ALL SELECT 'TRIGGER', CAST(TRIGGER_NAME AS CHAR), CAST(EVENT_OBJECT_TABLE AS CHAR), ACTION_ORDER \
-         FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = {name} \
-         UNION ALL SELECT CAST(type AS CHAR), CAST(name AS CHAR), \
+         FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = {name}"
+    );
+    let unprivileged_query = format!(
+        "{tables} UNION ALL SELECT CAST(ROUTINE_TYPE AS CHAR), CAST(ROUTINE_NAME AS CHAR), '', 0 \
+         FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA = {name} \
+         UNION ALL SELECT 'EVENT', CAST(EVENT_NAME AS CHAR), '', 0 FROM information_schema.EVENTS WHERE EVENT_SCHEMA = {name}"
+    );
+    let query = format!(
+        "{tables} UNION ALL SELECT CAST(type AS CHAR), CAST(name AS CHAR), \
          IF(is_deterministic = 'NO' AND sql_data_access IN ('CONTAINS_SQL', 'MODIFIES_SQL_DATA'), 'unsafe', ''), 0 \
          FROM mysql.proc WHERE db = {name} \
          UNION ALL SELECT 'EVENT', CAST(name AS CHAR), '', 0 FROM mysql.event WHERE db = {name}"
@@ -133,8 +159,14 @@ pub(super) async fn read_database_objects(
         };
         Some((ObjectKey::new(kind, &name), object))
     };
-    let rows = session.query_rows(&query).await?.into_iter();
-    rows.map(parse_object)
+    let rows = match session.query_rows(&query).await {
+        Err(error) if error.is_missing_privilege() => {
+            session.query_rows(&unprivileged_query).await?
+        }
+        rows => rows?,
+    };
+    rows.into_iter()
+        .map(parse_object)
         .collect::<Option<_>>()
         .ok_or_else(|| unreadable_result_error(&query))
 }

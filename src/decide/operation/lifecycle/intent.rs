@@ -1,5 +1,6 @@
 //! The operation that the user requests, and the decision whether it begins.
 
+use crate::decide::limited_account::refuse_unconverted_upgrade;
 use crate::decide::operation::stop_start::has_signs_of_galera;
 use crate::decide::operation::stop_start::start::{StartServers, other_size_refusal};
 use crate::decide::operation::stop_start::stop::StopServers;
@@ -248,6 +249,12 @@ impl Intent {
         }
 
         let mut decision = self.begin_procedure(snapshot, controllers, stop_record)?;
+        if let (Self::Upgrade(request), BeginDecision::Begin(..)) = (self, &decision)
+            && let Some(image) = &request.image
+            && let Some(refusal) = refuse_unconverted_upgrade(snapshot, image)
+        {
+            return Ok(BeginDecision::Refuse(refusal));
+        }
         if goal == Goal::Scale {
             decision = decision.map_memo(|memo| Memo {
                 replicas_without_own_data: replicas_without_own_data(snapshot),

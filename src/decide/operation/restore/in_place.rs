@@ -59,7 +59,7 @@ pub struct InPlaceRestore {
     #[serde(default)]
     #[serde(rename = "saved")]
     pub pre_restore_dump: Option<PreRestoreDump>,
-    /// The servers that were writable when the restore began.
+    /// The servers that were writable when the restore began, and that it may make read-only.
     #[serde(rename = "writable")]
     pub originally_writable_servers: BTreeSet<Ordinal>,
     /// Whether a load has begun, so that the databases may be incomplete.
@@ -100,13 +100,18 @@ impl InPlaceRestore {
         reason: &StagingObstacle,
         snapshot: &Snapshot,
     ) -> Self {
+        let can_block_writes = situation.pre_restore_state.limited_account.is_none();
         let mut plan_notes = situation.plan_notes(&job);
         plan_notes.extend([
             format!("It is loaded in place, because {reason}. Nothing is tried first, not even the foreign keys of tables that stay. If the server rejects a statement, the saved databases are loaded again, unless that would lose something."),
-            "Stop your applications first, if you can: until the end they cannot write to any database, and a session that is \
+            if can_block_writes {
+                "Stop your applications first, if you can: until the end they cannot write to any database, and a session that is \
              proven to block the load for 5 s is ended. \
              Accounts that may write on a read-only server (root, or ALL PRIVILEGES) must not do so: that would be lost."
-                .to_owned(),
+            } else {
+                "Stop your applications first: the account may not make the server read-only, so what they write during the restore may be lost."
+            }
+            .to_owned(),
         ]);
 
         Self {
@@ -125,7 +130,9 @@ impl InPlaceRestore {
             closing_remarks: Vec::new(),
             pre_restore_dump_path: request.pre_restore_dump_path.clone(),
             pre_restore_dump: None,
-            originally_writable_servers: currently_writable_servers(snapshot).collect(),
+            originally_writable_servers: currently_writable_servers(snapshot)
+                .filter(|_| can_block_writes)
+                .collect(),
             has_load_begun: false,
             is_rolled_back_for_retry: false,
             is_backup_loaded: false,

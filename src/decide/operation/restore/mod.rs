@@ -9,6 +9,7 @@ pub mod staged;
 mod tests;
 
 use crate::decide::data_volume::commands_to_save_each_server;
+use crate::decide::limited_account::ADMINISTRATOR_HINT;
 use crate::decide::refusal::Refusal;
 use crate::decide::restore::job::{RestoreInputs, RestoreJob};
 use crate::decide::restore::space::SpaceShortage;
@@ -83,6 +84,15 @@ fn choose_procedure(
         .map_err(Clone::clone)?;
     let job = RestoreJob::new(situation, snapshot, target);
     ensure_dump_suits_server(request, snapshot, target)?;
+    if let Some(account) = &situation.pre_restore_state.limited_account {
+        let obstacles = situation.obstacles_for_account(account, &job);
+        if !obstacles.is_empty() {
+            let summary = format!("the account {account} may not restore this backup");
+            return Err(Refusal::new(&rules::NO_TARGET, summary)
+                .with_evidence(obstacles)
+                .with_evidence([ADMINISTRATOR_HINT.to_owned()]));
+        }
+    }
     if let Some((database, trigger, table)) = situation.find_displaced_trigger() {
         let (source, live) = (&database.name_in_dump, &database.name_on_cluster);
         let summary =

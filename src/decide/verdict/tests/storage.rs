@@ -134,6 +134,13 @@ pub(super) fn storage_cases() -> Vec<RuleCase> {
             let server = UnsupportedServer::OldMariaDb("10.4.34-MariaDB".parse().unwrap());
             make_unknown(snapshot, 1, Why::Unsupported(server.into()));
         }),
+        obstacle_case(&unreadable::LIMITED_ACCOUNT, |snapshot| {
+            for member in snapshot.members.values_mut() {
+                if let Fact::Known(server) = &mut member.server {
+                    server.limited_account = Some("shop".to_owned());
+                }
+            }
+        }),
         obstacle_case(&unreadable::NO_CLIENT, |snapshot| {
             obstruct_sql(snapshot, 1, SqlObstacle::NoClient);
         }),

@@ -5,6 +5,7 @@ use anyhow::{Context, Result, bail, ensure};
 use bed::testing::shape::{Habit, ManifestSource};
 
 use super::healthy;
+use crate::operations::run_expecting_exit;
 use crate::stage::{ExpectedStatus, TestStage, ensure_status_matches};
 
 /// Verifies the setting, and then that `status` gives the usual verdict.
@@ -101,11 +102,12 @@ fn no_password(stage: &TestStage) -> Result<()> {
         "root needs no password: {refused:?}"
     );
     stage.expect_status(&ExpectedStatus {
-        exit_code: 4,
-        required_codes: &["MDB904"],
+        exit_code: 0,
+        required_codes: &["MDB910"],
         forbidden_codes: &["MDB903"],
         table_texts: &["db-0"],
     })?;
+    back_up_and_restore_as_application(stage)?;
     let told = stage.plugin.status(
         &stage.cluster,
         &["--password-from=secret/db-passwords:root"],
@@ -115,11 +117,44 @@ fn no_password(stage: &TestStage) -> Result<()> {
         &told,
         &ExpectedStatus {
             exit_code: 0,
-            forbidden_codes: &["MDB904"],
+            forbidden_codes: &["MDB910"],
             table_texts: &[&series],
             ..ExpectedStatus::default()
         },
     )
+}
+
+/// An account with one database restores it, and its backup of the server is not called complete.
+fn back_up_and_restore_as_application(stage: &TestStage) -> Result<()> {
+    let cluster = &stage.cluster;
+    let sql = |sql: &str| cluster.sql(0, sql);
+    sql("CREATE DATABASE hidden; CREATE DATABASE own; CREATE TABLE own.t SELECT 7 AS id")?;
+    sql("GRANT ALL ON own.* TO own IDENTIFIED BY 'own-password'")?;
+    cluster.kubectl(&[
+        "create",
+        "secret",
+        "generic",
+        "own",
+        "--from-literal=key=own-password",
+    ])?;
+    let flags = [
+        "db",
+        "--db-user=own",
+        "--password-from=secret/own:key",
+        "--pod-timeout=15s",
+    ];
+    let run = |args: &[&str], exit| run_expecting_exit(stage, &[args, &flags].concat(), exit);
+    let file = stage.folder.join("own.sql").display().to_string();
+
+    let backup = run(&["backup", "create", "--to", &file], 3)?;
+    ensure!(backup.stdout.contains("the database hidden"), "{backup:?}");
+    sql("DELETE FROM own.t")?;
+    run(&["restore", "--from", &file, "--yes"], 0)?;
+    ensure!(sql("SELECT id FROM own.t")?.trim() == "7");
+
+    sql("CREATE VIEW own.of_root AS SELECT 1")?;
+    run(&["restore", "--from", &file, "--yes"], 5)?;
+    sql("DROP VIEW own.of_root; DROP DATABASE own; DROP DATABASE hidden").map(drop)
 }
 
 /// The server is healthy, and its data is lost with the pod.

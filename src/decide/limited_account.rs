@@ -1,0 +1,66 @@
+//! What the plugin cannot do with an account that is not an administrator.
+
+use super::finding::Finding;
+use super::refusal::Refusal;
+use super::rules::unreadable::LIMITED_ACCOUNT;
+use crate::model::cluster::snapshot::Snapshot;
+
+pub const ADMINISTRATOR_HINT: &str = "name the root password with --password-from secret/NAME:KEY; `kubectl mariadb explain MDB910` shows a way without it";
+
+/// The user that the plugin logs in as, if that is not an administrator.
+#[must_use]
+pub fn limited_account(snapshot: &Snapshot) -> Option<&str> {
+    let mut members = snapshot.members.values();
+    members.find_map(|member| member.server.as_result().ok()?.limited_account.as_deref())
+}
+
+#[must_use]
+pub fn limited_account_finding(snapshot: &Snapshot) -> Option<Finding> {
+    let user = limited_account(snapshot)?;
+    let summary = format!(
+        "logged in as {user}, not as an administrator: only its own databases and sessions are visible"
+    );
+    Some(Finding::new(&LIMITED_ACCOUNT, summary).suggest_plugin_command("explain MDB910"))
+}
+
+/// Refuses an upgrade that may change the series, if neither the plugin nor the image would convert
+/// the system tables afterwards.
+#[must_use]
+pub fn refuse_unconverted_upgrade(snapshot: &Snapshot, image: &str) -> Option<Refusal> {
+    let user = limited_account(snapshot)?;
+    let workload = snapshot.target_workload();
+    let layout = &workload.pod_layout;
+    let mut servers = snapshot
+        .members
+        .values()
+        .filter_map(|it| it.server.as_result().ok());
+    let keeps_series = servers.all(|server| {
+        let series = format!(":{}.{}", server.version.major, server.version.minor);
+        image
+            .split_once(&series)
+            .is_some_and(|(_, rest)| !rest.starts_with(|c: char| c.is_ascii_digit()))
+    });
+    if keeps_series || layout.upgrades_system_tables {
+        return None;
+    }
+
+    let summary = format!("{user} may not convert the system tables, as a new series requires");
+    let mut refusal =
+        Refusal::new(&LIMITED_ACCOUNT, summary).with_evidence([ADMINISTRATOR_HINT.to_owned()]);
+    let Some((variable, value)) = layout.profile.upgrade_variable else {
+        return Some(refusal);
+    };
+
+    let (path, container) = (workload.path(), &layout.server_container);
+    if workload.overlapping_strategy.is_some() {
+        let spec = serde_json::json!({});
+        refusal = refusal.suggest_kubectl(&workload.merge_patch_arguments(spec));
+    }
+    Some(refusal
+        .with_evidence(["or let the image convert them: these commands restart the server; then repeat the upgrade".to_owned()])
+        .suggest_kubectl(&format!("set env {path} -c {container} {variable}={value}"))
+        .suggest_kubectl(&format!("rollout status {path}")))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,56 @@
+//! The choice of an account, with a shell function in place of the client.
+#![cfg(target_os = "linux")]
+
+use std::process::Command;
+
+use crate::api::script::CLIENT_SHELL_FUNCTIONS;
+
+/// Accepts only the login `$accepted`, and prints each attempt to descriptor 8.
+const CLIENT: &str = r#"exec 8>&1
+tries() { echo "$user:$MYSQL_PWD" >&8; [ "$user:$MYSQL_PWD" = "$accepted" ] || echo 'ERROR 1045 '; }
+run_client() { tries; }
+datadir=. MYSQL_USER=shop MYSQL_PASSWORD_FILE=password"#;
+
+fn attempts(commands: &str) -> Vec<String> {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("password"), "a $b\n").unwrap();
+    std::fs::write(folder.path().join(".my-healthcheck.cnf"), "password=h\n").unwrap();
+    let probe = include_str!("../observe/probe.sh");
+    let script = [CLIENT_SHELL_FUNCTIONS, probe, CLIENT, commands].join("\n");
+    let output = Command::new("/bin/sh")
+        .args(["-c", &script])
+        .env_clear()
+        .current_dir(&folder)
+        .output()
+        .unwrap();
+    String::from_utf8_lossy(&output.stdout)
+        .lines()
+        .map(str::to_owned)
+        .collect()
+}
+
+#[test]
+fn lesser_accounts_are_tried_only_without_a_root_password() {
+    for (settings, expected) in [
+        ("accepted='shop:a $b'", "root:,shop:a $b"),
+        ("", "root:,shop:a $b,healthcheck:h"),
+        ("MYSQL_ROOT_PASSWORD=r", "root:r,root:"),
+        ("given_user=eve given=e", "eve:e"),
+    ] {
+        let mut logins = attempts(&format!("{settings}\nlog_in"));
+        logins.dedup();
+        assert_eq!(logins.join(","), expected, "{settings}");
+    }
+}
+
+#[test]
+fn a_watch_rarely_repeats_a_denied_login() {
+    let count = |samples: usize| {
+        attempts(&format!(
+            "denied_samples=0\n{}",
+            "query_state\n".repeat(samples)
+        ))
+        .len()
+    };
+    assert_eq!(count(1000), count(1) + 3);
+}
