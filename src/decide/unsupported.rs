@@ -41,7 +41,7 @@ pub fn old_version_finding(snapshot: &Snapshot) -> Option<Finding> {
         .find(|(_, _, server)| matches!(server, UnsupportedServer::OldMariaDb(_)))?;
     let container = &database_container(snapshot, member)?.name;
     let file = format!("{pod}.sql");
-    let restore = NextCommand::plugin(&format!("restore NEW --from {file}"));
+    let restore = NextCommand::plugin(&format!("restore new-server --from {file}"));
     let args = ["exec", &pod, "-c", container, "--", "sh", "-c", DUMP_SCRIPT]
         .map(str::to_owned)
         .to_vec();

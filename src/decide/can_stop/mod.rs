@@ -12,6 +12,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::decide::galera::bootstrap_switch::PodSwitches;
+use crate::decide::unsupported::unsupported_cluster_finding;
 use crate::model::cluster::galera::GaleraComponents;
 use crate::model::cluster::snapshot::{Member, Snapshot};
 use crate::model::cluster::topology::Topology;
@@ -213,11 +214,13 @@ pub fn decide_stop(
             ));
         }
         Topology::Unknown { .. } => {
+            let reason = match unsupported_cluster_finding(snapshot) {
+                Some(finding) => finding.summary,
+                None => "too few servers respond to tell what kind of cluster this is".to_owned(),
+            };
             decision
                 .cluster_reasons
-                .push(StopReason::missing_information(
-                    "too few servers respond to tell what kind of cluster this is",
-                ));
+                .push(StopReason::missing_information(reason));
         }
     }
 

@@ -1,5 +1,6 @@
 //! Checks the age of the last backup, and whether its schedules are up to date.
 
+use crate::decide::unsupported::ensure_can_run_schedule;
 use crate::model::cluster::topology::Topology;
 use jiff::Timestamp;
 
@@ -67,6 +68,8 @@ fn check_last_backup(context: &AuditContext) -> Result<CheckOutcome, Why> {
         let note = format!("{} ago: {location}", format_age(now, *taken_at));
         return Ok(CheckOutcome::Passed(note));
     }
+
+    ensure_can_run_schedule(context.snapshot).map_err(|_| context.why_no_server())?;
 
     // What could not be read may have a newer backup.
     let schedules = schedules?;

@@ -81,7 +81,7 @@ pub(super) fn check_end_of_life(context: &AuditContext) -> Result<CheckOutcome, 
 
     if responding_server(snapshot, oldest).is_none() {
         let fix = format!(
-            "Move the data to a new server (NEW) with the commands of {}.",
+            "Create a new server, and move the data to it with the commands of {}.",
             VERSION_TOO_OLD.code
         );
         return Ok(CheckOutcome::Found(vec![AuditFinding::new(finding, fix)]));

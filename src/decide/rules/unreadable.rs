@@ -92,15 +92,15 @@ of MariaDB. So its state is unknown, and no command changes it. While no contain
 the name of the image decides.
 
 Use the tools of that product. To move to MariaDB, dump the databases with `mysqldump`, and load \
-the file into a new server with `kubectl mariadb restore NEW --from FILE`.";
+the file into a new server with `kubectl mariadb restore new-server --from FILE`.";
 
     VERSION_TOO_OLD = "MDB913", Warning, "The server is older than the plugin supports",
     "The plugin cannot read the state of this version, which also gets no security fixes any more. \
-`logs`, `sql --on POD` and `pvc expand` do not depend on that state.
+`logs` and `pvc expand` do not depend on that state.
 
 The first printed command saves all data to a local file; with replication, run it in the \
 primary's pod. To leave this version, create a server of a maintained series, stop the \
-applications, save the data, and load it with the second command, where NEW is the new server. Its \
+applications, save the data, and load it with the second command, with its name for `new-server`. The \
 plan names the accounts that you have to create there.";
 
     EXTRAS_UNREADABLE = "MDB921", Info, "Some Kubernetes objects could not be read",

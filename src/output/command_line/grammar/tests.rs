@@ -1,5 +1,10 @@
 use std::path::{Path, PathBuf};
 
+use crate::decide::unsupported::old_version_finding;
+use crate::model::fact::{Fact, Why};
+use crate::model::testing::single_server_snapshot;
+use crate::model::unsupported::UnsupportedServer;
+
 use super::*;
 
 fn is_valid_kubectl_line(line: &str) -> bool {
@@ -128,4 +133,14 @@ fn every_command_in_a_text_can_be_typed() {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+#[test]
+fn the_commands_that_leave_an_old_server_can_be_run() {
+    let mut snapshot = single_server_snapshot();
+    let old = UnsupportedServer::OldMariaDb("10.3.39".parse().unwrap());
+    snapshot.members.values_mut().next().unwrap().server =
+        Fact::Unknown(Why::Unsupported(old.into()));
+    let commands = old_version_finding(&snapshot).unwrap().next_commands;
+    assert_eq!(commands.iter().filter(|it| is_valid_command(it)).count(), 2);
 }
