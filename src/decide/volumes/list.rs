@@ -241,10 +241,9 @@ fn build_claim_entry(
         _ if volume.deletion_timestamp.is_some() => {
             VolumeVerdict::Terminating(retention_advice(volume, observed.reclaim_policies))
         }
-        (OwnershipEvidence::PodTemplate(_), _) if replicas == 0 => VolumeVerdict::Keep(format!(
-            "{} mounts it when it is scaled up again: its data may exist nowhere else",
-            ownership.stateful_set
-        )),
+        (OwnershipEvidence::PodTemplate(_), _) if replicas == 0 => {
+            VolumeVerdict::NeededByMissingPod
+        }
         (OwnershipEvidence::ClaimTemplate(_) | OwnershipEvidence::PodTemplate(_), _)
             if is_desired =>
         {

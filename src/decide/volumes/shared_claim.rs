@@ -8,14 +8,21 @@ use serde_json::Value;
 /// the pod spec `own` mounts.
 #[must_use]
 pub fn reaches_server_files(other: &Value, own: &Value, server: &str, claim: &str) -> bool {
+    let mut volumes = other["volumes"].as_array().into_iter().flatten();
+    if !volumes.any(|it| it["persistentVolumeClaim"]["claimName"] == claim) {
+        return false;
+    }
+
     let own_folders = mounted_folders(own, claim, Some(server));
-    mounted_folders(other, claim, None).iter().any(|folder| {
-        // Without any, the PVC comes from a claim template.
-        own_folders.is_empty()
-            || own_folders
+    let other_folders = mounted_folders(other, claim, None);
+    // Only the mounts of both prove that they are apart. A claim template shows none.
+    own_folders.is_empty()
+        || other_folders.is_empty()
+        || other_folders.iter().any(|folder| {
+            own_folders
                 .iter()
                 .any(|it| it.starts_with(folder) || folder.starts_with(it))
-    })
+        })
 }
 
 /// The mounted folders of `claim`. A `subPathExpr` counts as the whole volume.

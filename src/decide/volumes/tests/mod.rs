@@ -221,8 +221,9 @@ fn a_pvc_that_the_pod_template_names_is_listed_and_never_left_over() {
     let mut stopped = alone.clone();
     stopped.target_workload_mut().replicas = 0;
     stopped.members.clear();
-    assert!(
-        matches!(list_entry_of(&stopped, &[]).2, VolumeVerdict::Keep(why) if why.contains("nowhere else"))
+    assert_eq!(
+        list_entry_of(&stopped, &[]).2,
+        VolumeVerdict::NeededByMissingPod
     );
 
     let name = volumes[0].storage_class.clone().unwrap();
