@@ -2,6 +2,7 @@
 //! share.
 
 use crate::model::image_profile::with_image_lists;
+use crate::model::quote::shell_quote;
 use crate::model::sql::session::{dialect_assignments, unlimited_session_sql};
 
 /// The command that reads a script from stdin, up to the line `--go`, and runs it. The rest of
@@ -48,10 +49,4 @@ pub fn append_minified(script: &mut String, functions: &str) {
         script.push_str(line);
         script.push('\n');
     }
-}
-
-/// Quotes any text as a single shell word.
-#[must_use]
-pub fn shell_quote(value: &str) -> String {
-    format!("'{}'", value.replace('\'', r"'\''"))
 }

@@ -4,7 +4,6 @@
 //! script waits until this side confirms that everything has arrived, by the number of bytes that
 //! the script reports.
 
-use std::fmt::Write as _;
 use std::io::{self, Read};
 use std::time::Duration;
 
@@ -12,6 +11,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::time::timeout;
 
 use crate::model::fact::Why;
+use crate::model::quote::to_hex;
 
 use super::channel::duplex::DuplexChannel;
 use super::channel::{ConnectionEnd, ExecChannel, ExecFinalStatus, ExecMessage};
@@ -252,14 +252,6 @@ pub fn size_and_sha256(file: &mut dyn Read) -> io::Result<(u64, String)> {
             }
         }
     }
-}
-
-#[must_use]
-pub fn to_hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
 }
 
 #[cfg(test)]

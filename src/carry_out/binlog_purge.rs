@@ -20,7 +20,7 @@ use crate::model::cluster::member_lookup::galera_state_of;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
-use crate::model::sql::quote_string;
+use crate::model::quote::quote_string;
 use crate::model::storage::binlog_files::BinlogFiles;
 use crate::observe::binlog_files::{list_binlog_files, read_binlog_files};
 

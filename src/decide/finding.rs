@@ -61,6 +61,8 @@ pub struct Finding {
     pub next_commands: Vec<NextCommand>,
     /// Why a container does not start, from its log.
     pub start_error: Option<LoggedStartError>,
+    /// Whether the kubelet ends the server because of its liveness probe.
+    pub is_liveness_kill: bool,
 }
 
 /// Why a container does not start: an error in its log, and the rule that explains it.
@@ -82,6 +84,7 @@ impl Finding {
             evidence: Vec::new(),
             next_commands: Vec::new(),
             start_error: None,
+            is_liveness_kill: false,
         }
     }
 
@@ -99,6 +102,13 @@ impl Finding {
             source: source.into(),
             value: value.to_string(),
         });
+        self
+    }
+
+    /// Adds a command to run next. The arguments are separated by spaces.
+    #[must_use]
+    pub fn suggest(mut self, verb: Verb, arguments: &str) -> Self {
+        self.next_commands.push(verb.command(arguments));
         self
     }
 
@@ -128,7 +138,9 @@ pub struct Evidence {
 /// A command that a finding or refusal suggests to the user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NextCommand {
-    /// A `kubectl mariadb` command, given as its arguments.
+    /// A command that decisions recognise, with the arguments after its verb.
+    Known(Verb, String),
+    /// Any other `kubectl mariadb` command, given as its arguments.
     Plugin(Vec<String>),
     /// A `kubectl` command, given as its arguments.
     Kubectl(Vec<String>),
@@ -136,8 +148,75 @@ pub enum NextCommand {
     KubectlToFile { args: Vec<String>, file: String },
 }
 
+/// The suggested commands that a decision looks for. No decision reads the words of a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verb {
+    Resume,
+    Abort,
+    GiveUp,
+    ShowOperation,
+    StopOperation,
+    Scale,
+    PurgeBinlogs,
+    Explain,
+    /// Takes all arguments of `kubectl`, because they depend on the workload.
+    ReplaceHungPod,
+}
+
+impl Verb {
+    /// The arguments are separated by spaces.
+    #[must_use]
+    pub fn command(self, arguments: &str) -> NextCommand {
+        NextCommand::Known(self, arguments.to_owned())
+    }
+}
+
 impl NextCommand {
-    /// A `kubectl mariadb` command. The arguments are separated by spaces.
+    #[must_use]
+    pub const fn verb(&self) -> Option<Verb> {
+        match self {
+            Self::Known(verb, _) => Some(*verb),
+            _ => None,
+        }
+    }
+
+    /// Whether the program is `kubectl mariadb`, and not `kubectl` itself.
+    #[must_use]
+    pub fn is_plugin(&self) -> bool {
+        matches!(self, Self::Plugin(_)) || self.verb().is_some_and(|it| it != Verb::ReplaceHungPod)
+    }
+
+    /// Whether this is one of the `operation …` commands.
+    #[must_use]
+    pub const fn is_about_operation(&self) -> bool {
+        use Verb::{Abort, GiveUp, Resume, ShowOperation, StopOperation};
+        matches!(
+            self.verb(),
+            Some(Resume | Abort | GiveUp | ShowOperation | StopOperation)
+        )
+    }
+
+    /// The words after the program.
+    #[must_use]
+    pub fn words(&self) -> Vec<String> {
+        let line = match self {
+            Self::Known(Verb::Resume, name) => format!("operation resume {name}"),
+            Self::Known(Verb::Abort, name) => format!("operation abort {name}"),
+            Self::Known(Verb::GiveUp, name) => format!("operation abort {name} --give-up"),
+            Self::Known(Verb::ShowOperation, name) => format!("operation show {name}"),
+            Self::Known(Verb::StopOperation, name) => format!("operation stop {name}"),
+            Self::Known(Verb::Scale, arguments) => format!("scale {arguments}"),
+            Self::Known(Verb::PurgeBinlogs, arguments) => format!("binlog purge {arguments}"),
+            Self::Known(Verb::Explain, code) => format!("explain {code}"),
+            Self::Known(Verb::ReplaceHungPod, arguments) => arguments.clone(),
+            Self::Plugin(args) | Self::Kubectl(args) | Self::KubectlToFile { args, .. } => {
+                return args.clone();
+            }
+        };
+        line.split(' ').map(str::to_owned).collect()
+    }
+
+    /// A `kubectl mariadb` command that has no [`Verb`]. The arguments are separated by spaces.
     #[must_use]
     pub fn plugin(arguments: &str) -> Self {
         Self::Plugin(arguments.split(' ').map(str::to_owned).collect())
@@ -161,7 +240,7 @@ impl NextCommand {
     /// Whether this is `kubectl mariadb explain`, which prints a text and talks to no API server.
     #[must_use]
     pub fn is_explain(&self) -> bool {
-        matches!(self, Self::Plugin(args) if args.first().is_some_and(|verb| verb == "explain"))
+        self.verb() == Some(Verb::Explain)
     }
 
     /// The command that runs a statement with `sql --write` on one pod of a cluster.

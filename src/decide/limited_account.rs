@@ -3,6 +3,7 @@
 use super::finding::Finding;
 use super::refusal::Refusal;
 use super::rules::unreadable::LIMITED_ACCOUNT;
+use crate::decide::finding::Verb;
 use crate::model::cluster::snapshot::Snapshot;
 
 pub const ADMINISTRATOR_HINT: &str = "name the root password with --password-from secret/NAME:KEY; `kubectl mariadb explain MDB910` shows a way without it";
@@ -20,7 +21,7 @@ pub fn limited_account_finding(snapshot: &Snapshot) -> Option<Finding> {
     let summary = format!(
         "logged in as {user}, not as an administrator: only its own databases and sessions are visible"
     );
-    Some(Finding::new(&LIMITED_ACCOUNT, summary).suggest_plugin_command("explain MDB910"))
+    Some(Finding::new(&LIMITED_ACCOUNT, summary).suggest(Verb::Explain, "MDB910"))
 }
 
 /// Refuses an upgrade that may change the series, if neither the plugin nor the image would convert

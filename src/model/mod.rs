@@ -10,6 +10,7 @@ pub mod image_profile;
 pub mod kubernetes;
 pub mod names;
 pub mod operator;
+pub mod quote;
 pub mod redaction;
 pub mod replication;
 pub mod schedule;

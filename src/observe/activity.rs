@@ -8,6 +8,7 @@ use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::model::cluster::activity::{PrimaryClientActivity, ReplicatedEvents};
 use crate::model::fact::Fact;
+use crate::model::quote::quote_qualified_name;
 
 use super::options::unknown_on_timeout;
 
@@ -179,9 +180,7 @@ async fn find_locked_table(
         let [Some(database), Some(table), ..] = &row[..] else {
             continue;
         };
-        let name = [database, table]
-            .map(|part| format!("`{}`", part.replace('`', "``")))
-            .join(".");
+        let name = quote_qualified_name(database, table);
         if probe_lock(connection, &format!("SELECT 1 FROM {name} LIMIT 0")).await?
             == LockProbeResult::Blocked
         {

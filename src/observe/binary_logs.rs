@@ -8,9 +8,9 @@ use crate::api::{Api, PodRef};
 use crate::model::cluster::server::Server;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
+use crate::model::quote::quote_string;
 use crate::model::replication::binary_log::BinlogStart;
 use crate::model::replication::gtid::GtidList;
-use crate::model::sql::quote_string;
 
 use super::options::{ObserveOptions, unknown_on_timeout};
 

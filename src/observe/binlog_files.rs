@@ -14,7 +14,7 @@ use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::kubernetes::VolumeSource;
 use crate::model::names::Ordinal;
-use crate::model::sql::quote_string;
+use crate::model::quote::quote_string;
 use crate::model::storage::binlog_files::{BinlogFile, BinlogFiles, BinlogHead, BinlogServerState};
 use crate::model::storage::file_system::{FileSystemUsage, STAT_FORMAT};
 

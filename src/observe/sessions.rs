@@ -10,7 +10,7 @@ use crate::model::cluster::sessions::{
     BACKUP_LOCK_NAME, LockedObject, MAX_SESSIONS, MetadataLock, RowLockWait, SLOW_STATEMENT_TIME,
     ServerSessions, Session, SessionScope, Transaction,
 };
-use crate::model::sql::quote_string;
+use crate::model::quote::quote_string;
 
 /// How many bytes of each statement are read.
 const STATEMENT_BYTES: usize = 200;

@@ -5,6 +5,7 @@ mod grammar;
 use crate::cli::global::ConnectionArgs;
 use crate::decide::finding::NextCommand;
 use crate::model::kubernetes::secret_key::SecretKey;
+use crate::model::quote::{shell_join, shell_quote_if_needed};
 
 const PLUGIN_COMMAND_PREFIX: &str = "kubectl mariadb";
 
@@ -112,11 +113,11 @@ impl InheritedFlags {
             "this command cannot be run: {command:?}"
         );
 
-        let (program, args) = match command {
-            NextCommand::Plugin(args) => (PLUGIN_COMMAND_PREFIX, args),
-            NextCommand::Kubectl(args) | NextCommand::KubectlToFile { args, .. } => {
-                ("kubectl", args)
-            }
+        let args = command.words();
+        let program = if command.is_plugin() {
+            PLUGIN_COMMAND_PREFIX
+        } else {
+            "kubectl"
         };
 
         // What follows `--` belongs to another program.
@@ -130,8 +131,10 @@ impl InheritedFlags {
         );
 
         match command {
-            NextCommand::KubectlToFile { file, .. } => format!("{line} > {}", shell_quote(file)),
-            NextCommand::Plugin(_) | NextCommand::Kubectl(_) => line,
+            NextCommand::KubectlToFile { file, .. } => {
+                format!("{line} > {}", shell_quote_if_needed(file))
+            }
+            _ => line,
         }
     }
 
@@ -223,26 +226,6 @@ pub(super) fn split_at_commands(mut text: &str) -> impl Iterator<Item = TextPart
     }
     parts.push(TextPart::Prose(text));
     parts.into_iter()
-}
-
-fn shell_join(words: &[String]) -> String {
-    words
-        .iter()
-        .map(|word| shell_quote(word))
-        .collect::<Vec<_>>()
-        .join(" ")
-}
-
-/// Quotes a word for a POSIX shell, if necessary.
-fn shell_quote(word: &str) -> String {
-    let is_safe = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:=@,+%".contains(&byte);
-    if !word.is_empty() && word.bytes().all(is_safe) {
-        word.to_owned()
-    } else if word.contains('\'') && !word.contains(['"', '$', '`', '\\', '!']) {
-        format!("\"{word}\"")
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
-    }
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use super::RawWorkload;
 use crate::model::kubernetes::{
     OUTDATED_REVISION, PodManagement, RESTARTED_AT_ANNOTATION, Workload, WorkloadKind,
 };
+use crate::model::quote::to_hex;
 
 /// An item of a list of Deployments or pods. Each is converted at once, because most of them do not
 /// run MariaDB.
@@ -106,10 +107,7 @@ fn template_revision(mut template: Value) -> String {
         template["spec"]
     ]);
     let digest = Sha256::digest(contents.to_string());
-    digest[..5]
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    to_hex(&digest[..5])
 }
 
 #[cfg(test)]

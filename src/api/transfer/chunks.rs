@@ -11,9 +11,10 @@ use tokio::sync::mpsc;
 use crate::api::channel::duplex::DuplexChannel;
 use crate::api::channel::{ExecFinalStatus, ExecMessage};
 use crate::api::{Api, PodRef};
+use crate::model::quote::to_hex;
 
 use super::{
-    PRINT_EXIT_CODE_TRAP, ScriptStderr, TransferError, flush_or_receive, start_script, to_hex,
+    PRINT_EXIT_CODE_TRAP, ScriptStderr, TransferError, flush_or_receive, start_script,
     with_idle_timeout,
 };
 

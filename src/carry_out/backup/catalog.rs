@@ -10,7 +10,7 @@ use crate::model::backup::catalog::{
     CatalogColumn, CatalogEvent, CatalogTable, ColumnKind, DumpCatalog, Grantee, GranteeProperty,
     MyisamOrAriaTable, QualifiedName, TableKind,
 };
-use crate::model::sql::quote_string;
+use crate::model::quote::quote_string;
 
 /// The size of the largest table that gets a checksum. `CHECKSUM TABLE` blocks the writers of a
 /// table while it reads it.

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use futures::future::try_join_all;
 
-use crate::api::script::shell_quote;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::decide::backup::dump_plan::{
@@ -17,8 +16,8 @@ use crate::decide::backup::trial_load::DumpedView;
 use crate::decide::sql::synced_members;
 use crate::model::backup::catalog::{DumpCatalog, TableKind};
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::dump::quote_name;
 use crate::model::names::Ordinal;
+use crate::model::quote::{quote_name, shell_quote};
 
 use super::catalog::CatalogReader;
 
@@ -287,9 +286,9 @@ fn sed_program_to_enable_events(events: &[String]) -> String {
         }
     };
     let command = |name: &String| {
-        let name: String = name.replace('`', "``").chars().flat_map(escape).collect();
+        let name: String = quote_name(name).chars().flat_map(escape).collect();
         format!(
-            "/^\\/\\*!50106 CREATE\\*\\/ .* EVENT `{name}` ON SCHEDULE /s/ PRESERVE DISABLE ON SLAVE / PRESERVE ENABLE /\n"
+            "/^\\/\\*!50106 CREATE\\*\\/ .* EVENT {name} ON SCHEDULE /s/ PRESERVE DISABLE ON SLAVE / PRESERVE ENABLE /\n"
         )
     };
 

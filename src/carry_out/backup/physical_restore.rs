@@ -39,7 +39,7 @@ use crate::model::fact::Fact;
 use crate::model::galera::grastate::Grastate;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
-use crate::model::sql::quote_string;
+use crate::model::quote::quote_string;
 
 use super::storage::Storage;
 use super::storage::pvc::{PvcStorage, parse_size_and_checksum};

@@ -2,7 +2,7 @@
 
 use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::ChangeFailure;
-use crate::model::sql::quote_string;
+use crate::model::quote::quote_string;
 
 /// Without one of these, a dump lacks objects, and may not even report an error.
 pub(super) const DUMP_PRIVILEGES: &[&str] = &["SELECT", "SHOW VIEW", "TRIGGER", "EVENT", "EXECUTE"];

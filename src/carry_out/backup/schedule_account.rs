@@ -11,7 +11,7 @@ use crate::api::{Api, PodRef};
 use crate::decide::schedules::{RootAccess, ScheduleAccount, ServerAccess};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::{ReplicationPrimary, Topology};
-use crate::model::sql::quote_string;
+use crate::model::quote::quote_string;
 
 /// An account without access to the database `mysql` sees only its own privileges.
 const ACCESS_QUERY: &str = "SELECT /* backup */ @@port, MAX(PRIVILEGE_TYPE = 'CREATE USER'), \

@@ -7,7 +7,7 @@ use crate::api::sql::xml::SqlValue;
 use crate::api::writes::ChangeFailure;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::sql::quote_string;
+use crate::model::quote::quote_string;
 
 use super::StepExecutor;
 use super::server::SqlConnection;

@@ -2,8 +2,8 @@
 
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
+use crate::model::quote::quote_string;
 use crate::model::replication::start_hook::may_change_data;
-use crate::model::sql::quote_string;
 
 use super::server::{SqlConnection, with_statements_timeout};
 

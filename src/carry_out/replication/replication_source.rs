@@ -23,10 +23,10 @@ use crate::model::cluster::replication_source::{
 use crate::model::cluster::server::Server;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
+use crate::model::quote::quote_string;
 use crate::model::replication::gtid::GtidList;
 use crate::model::replication::replica::IoThreadState;
 use crate::model::replication::replica_login::LoginError;
-use crate::model::sql::quote_string;
 
 use super::relay_log;
 use super::source_host::{PlannedReplicaLogin, ReplicationSourceHost};

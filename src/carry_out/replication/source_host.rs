@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use futures::future::join_all;
 
-use crate::api::script::{CLIENT_SHELL_FUNCTIONS, shell_quote};
+use crate::api::script::CLIENT_SHELL_FUNCTIONS;
 use crate::api::{Api, PodRef};
 use crate::decide::operation::primary_move::logins::{FailedReplicaLogin, pod_host_names};
 use crate::model::cluster::member_lookup::{member_pod, responding_server};
 use crate::model::cluster::replication_source::service_for_host;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
+use crate::model::quote::shell_quote;
 use crate::model::replication::replica_login::{LOGIN_TEST_STATEMENTS, LoginError, ReplicaLogin};
 
 use super::replication_source::MasterInfo;

@@ -3,7 +3,7 @@
 use crate::model::backup::catalog::{
     CatalogTable, ColumnKind, DumpCatalog, MyisamOrAriaTable, QualifiedName, TableKind,
 };
-use crate::model::dump::quote_name;
+use crate::model::quote::quote_name;
 
 /// Engines whose tables are not part of the consistent snapshot of a dump.
 const ENGINES_WITHOUT_SNAPSHOT: [&str; 5] = ["MyISAM", "Aria", "MEMORY", "CSV", "ARCHIVE"];

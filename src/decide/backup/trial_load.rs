@@ -11,7 +11,8 @@ use crate::model::dump::meaning::{
     AssignedVariable, Assignment, ObjectKind, ObjectName, StatementMeaning,
 };
 use crate::model::dump::versioning::RowEndColumn;
-use crate::model::dump::{DumpStatement, OutgoingStatement, quote_name, with_utf8_charset};
+use crate::model::dump::{DumpStatement, OutgoingStatement, with_utf8_charset};
+use crate::model::quote::quote_name;
 use crate::model::sql::database_name::{is_builtin_database, is_database_name};
 
 /// The database to load into if a dump names none.

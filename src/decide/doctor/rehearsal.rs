@@ -1,7 +1,7 @@
 //! Asks `failover`, `galera recover` and `upgrade` what they would decide. The first two are shown
 //! a copy of the snapshot in which servers have crashed.
 
-use crate::decide::finding::{Finding, NextCommand, Rule};
+use crate::decide::finding::{Finding, NextCommand, Rule, Verb};
 use crate::decide::helper::bootstrap_pod::build_bootstrap_pod;
 use crate::decide::helper::server_option::ServerOption;
 use crate::decide::operation::galera::chosen_bootstrap_node::RecoveryRequest;
@@ -230,7 +230,7 @@ fn refusal_finding(rule: &'static Rule, command: &str, refusal: &Refusal) -> Aud
             .next_commands
             .clone_from(&refusal.suggested_commands);
     }
-    let explain = NextCommand::plugin(&format!("explain {}", refusal.rule.code));
+    let explain = Verb::Explain.command(refusal.rule.code);
     AuditFinding::new(finding, remedy_for(refusal.rule)).with_commands([explain])
 }
 

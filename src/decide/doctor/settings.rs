@@ -7,7 +7,7 @@ use crate::decide::rules::audit as rules;
 use crate::model::cluster::audit::GlobalVariables;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
-use crate::model::sql::quote_string;
+use crate::model::quote::quote_string;
 
 use super::CheckOutcome;
 use super::context::AuditContext;

@@ -1,6 +1,6 @@
 //! The findings of the verdict: the present faults, and the advice that `status` leaves to `doctor`.
 
-use crate::decide::finding::{Finding, NextCommand, Severity};
+use crate::decide::finding::{Finding, NextCommand, Severity, Verb};
 use crate::decide::manager::mariadb_object;
 use crate::decide::rules::audit::is_advice;
 use crate::decide::rules::{backup, galera, managers, replication, storage, unreadable};
@@ -60,8 +60,8 @@ fn add_fix(context: &AuditContext, original: &Finding) -> AuditFinding {
     match *original.rule {
         galera::EVEN_SIZE => {
             let target = snapshot.target_workload();
-            let scale = format!("scale {} --replicas {}", target.name, target.replicas + 1);
-            AuditFinding::new(finding, "Add a member.").with_commands([NextCommand::plugin(&scale)])
+            let scale = format!("{} --replicas {}", target.name, target.replicas + 1);
+            AuditFinding::new(finding, "Add a member.").with_commands([Verb::Scale.command(&scale)])
         }
         galera::GCACHE_SHORT => {
             let place = if is_operated {

@@ -3,8 +3,8 @@
 use crate::decide::finding::{Finding, NextCommand, Rule};
 use crate::decide::rules::audit as rules;
 use crate::model::cluster::audit::{UnusualTable, UnusualTables};
-use crate::model::dump::quote_qualified_name;
 use crate::model::fact::Why;
+use crate::model::quote::quote_qualified_name;
 
 use super::CheckOutcome;
 use super::context::{AuditContext, required};

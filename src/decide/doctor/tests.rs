@@ -211,11 +211,7 @@ fn nightly_backup(hours_ago: u64) -> BackupCronJob {
 }
 
 fn commands(found: &AuditFinding) -> Vec<String> {
-    let line = |command: &NextCommand| match command {
-        NextCommand::Plugin(args)
-        | NextCommand::Kubectl(args)
-        | NextCommand::KubectlToFile { args, .. } => args.join(" "),
-    };
+    let line = |command: &NextCommand| command.words().join(" ");
     found.finding.next_commands.iter().map(line).collect()
 }
 

@@ -1,5 +1,6 @@
 //! Refusals of operations that the owner of a StatefulSet performs itself, or would revert.
 
+use crate::decide::finding::Verb;
 use crate::decide::goal::Goal;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
@@ -26,12 +27,12 @@ pub fn operator_scale_refusal(snapshot: &Snapshot, replicas: u32) -> Option<Refu
         _ => return None,
     };
 
-    let next_command = if view.spec.replicas > 2 {
-        format!("scale {name} --replicas 2")
+    let refusal = Refusal::new(&rules::OPERATOR_SCALES, summary);
+    Some(if view.spec.replicas > 2 {
+        refusal.suggest(Verb::Scale, &format!("{name} --replicas 2"))
     } else {
-        format!("status {name}")
-    };
-    Some(Refusal::new(&rules::OPERATOR_SCALES, summary).suggest_plugin_command(&next_command))
+        refusal.suggest_plugin_command(&format!("status {name}"))
+    })
 }
 
 /// Refuses if the StatefulSet has a controller that cannot be suspended, or if the owning object is

@@ -1,5 +1,6 @@
 //! The backup from which mariadb-operator creates a new replica.
 
+use crate::decide::finding::Verb;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::snapshot::Snapshot;
@@ -73,6 +74,6 @@ pub fn missing_backup_template_refusal(
         );
         Refusal::new(&rules::NO_TEMPLATE, summary)
             .with_evidence([because])
-            .suggest_plugin_command("explain MDB776")
+            .suggest(Verb::Explain, "MDB776")
     })
 }

@@ -3,7 +3,7 @@
 mod commands;
 pub mod loss_token;
 
-use crate::decide::finding::{Finding, NextCommand, Rule};
+use crate::decide::finding::{Finding, NextCommand, Rule, Verb};
 use crate::decide::rules::galera::{NOT_IN_VIEW, PRIMARY_UNCERTAIN};
 use crate::model::fact::Why;
 
@@ -79,6 +79,13 @@ impl Refusal {
     #[must_use]
     pub fn with_commands(mut self, commands: Vec<NextCommand>) -> Self {
         self.suggested_commands.extend(commands);
+        self
+    }
+
+    /// Adds a command to run next. The arguments are separated by spaces.
+    #[must_use]
+    pub fn suggest(mut self, verb: Verb, arguments: &str) -> Self {
+        self.suggested_commands.push(verb.command(arguments));
         self
     }
 

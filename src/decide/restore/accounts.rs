@@ -1,10 +1,10 @@
 //! Creates the accounts of a dump that the cluster lacks. Existing accounts are never changed.
 
+use crate::model::dump::DumpStatement;
 use crate::model::dump::inventory::{DumpInventory, DumpedAccountFormat};
 use crate::model::dump::meaning::{Account, StatementMeaning};
 use crate::model::dump::tokens::decode_text;
-use crate::model::dump::{DumpStatement, quote_name, quote_qualified_name};
-use crate::model::sql::quote_string;
+use crate::model::quote::{quote_name, quote_qualified_name, quote_string};
 
 use super::job::RestoreJob;
 use super::rewrite::StatementRewrite;

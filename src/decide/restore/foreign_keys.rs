@@ -1,6 +1,7 @@
 //! The foreign keys that a swap has to carry over to other tables.
 
-use crate::model::dump::{OutgoingStatement, quote_name, quote_qualified_name};
+use crate::model::dump::OutgoingStatement;
+use crate::model::quote::{quote_name, quote_qualified_name};
 
 use super::scope::RestoredDatabase;
 

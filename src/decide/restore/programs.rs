@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::model::dump::inventory::{DumpInventory, ObjectKey};
 use crate::model::dump::meaning::{CreateStatement, ObjectKind, StatementMeaning};
 use crate::model::dump::tokens::Tokens;
-use crate::model::dump::{DumpStatement, OutgoingStatement, quote_name};
+use crate::model::dump::{DumpStatement, OutgoingStatement};
+use crate::model::quote::quote_name;
 
 use super::rewrite::{DatabaseNameMap, StatementRewrite, use_database};
 use super::scope::{RestoreScope, RestoredDatabase};

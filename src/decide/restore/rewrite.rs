@@ -8,7 +8,8 @@ use crate::model::dump::meaning::{
 };
 use crate::model::dump::qualified_names::find_qualified_objects;
 use crate::model::dump::tokens::Token;
-use crate::model::dump::{DumpStatement, OutgoingStatement, quote_name, with_utf8_charset};
+use crate::model::dump::{DumpStatement, OutgoingStatement, with_utf8_charset};
+use crate::model::quote::quote_name;
 
 use super::scope::RestoreScope;
 

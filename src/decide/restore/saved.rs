@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::model::dump::meaning::{ObjectKind, StatementMeaning};
-use crate::model::dump::{DumpStatement, quote_name, quote_qualified_name, with_utf8_charset};
+use crate::model::dump::{DumpStatement, with_utf8_charset};
+use crate::model::quote::{quote_name, quote_qualified_name};
 
 use super::scope::RestoreScope;
 use super::swap::{DatabaseSwapRecord, replace_temporary_names_in_sql, replaced_programs};

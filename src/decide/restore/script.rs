@@ -9,10 +9,8 @@ use crate::model::dump::inventory::{
 use crate::model::dump::meaning::{
     CreateStatement, ObjectKind, ObjectName, RowChange, StatementMeaning,
 };
-use crate::model::dump::{
-    DumpError, DumpStatement, OutgoingStatement, quote_name, quote_qualified_name,
-    with_utf8_charset,
-};
+use crate::model::dump::{DumpError, DumpStatement, OutgoingStatement, with_utf8_charset};
+use crate::model::quote::{quote_name, quote_qualified_name};
 
 use super::job::RestoreJob;
 use super::rewrite::{DatabaseNameMap, RestoreDestination, StatementRewrite, use_database};

@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 use crate::model::dump::inventory::ObjectKey;
 use crate::model::dump::meaning::ObjectKind;
 use crate::model::dump::tokens::Tokens;
-use crate::model::dump::{DumpLocation, OutgoingStatement, quote_name};
+use crate::model::dump::{DumpLocation, OutgoingStatement};
+use crate::model::quote::quote_name;
 use crate::model::sql::Quoting;
 
 use super::programs::{ViewReferences, sort_views_by_dependency};

@@ -16,11 +16,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use sha2::{Digest as _, Sha256};
 
+use crate::model::dump::OutgoingStatement;
 use crate::model::dump::inventory::ObjectKey;
 use crate::model::dump::meaning::ObjectKind;
 use crate::model::dump::tokens::decode_text;
-use crate::model::dump::{OutgoingStatement, quote_name, quote_qualified_name};
-use crate::model::sql::quote_string;
+use crate::model::quote::{quote_name, quote_qualified_name, quote_string, to_hex};
 
 use super::catalog::{Renames, SequenceDefault, SwapCatalog};
 use super::foreign_keys::{ForeignKey, TableName, quote_table};
@@ -67,7 +67,7 @@ pub struct SwapScript<'a> {
 /// Derives a name that is the same in every attempt, and fits however long `name` is.
 fn temporary_name(prefix: &str, name: &str) -> String {
     let digest = Sha256::digest(name.as_bytes());
-    let hex: String = digest[..6].iter().map(|it| format!("{it:02x}")).collect();
+    let hex = to_hex(&digest[..6]);
     format!("{prefix}{hex}")
 }
 

@@ -11,6 +11,7 @@ use super::plan::{SchedulePlan, is_object_of_schedule, object_metadata, plan_cha
 use super::request::{ScheduleError, ScheduleName};
 use crate::decide::helper::variables::array_items;
 use crate::model::cluster::snapshot::Snapshot;
+use crate::model::quote::to_hex;
 use crate::model::schedule::{BackupCronJob, SCRIPT_DIGEST_ANNOTATION};
 use crate::model::sql::session::SESSION_SETUP_SQL;
 
@@ -170,10 +171,7 @@ pub(super) fn refresh_cron_job(
 
 fn script_digest() -> String {
     let digest = Sha256::digest([BACKUP_SCRIPT, SESSION_SETUP_SQL].concat());
-    digest[..8]
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    to_hex(&digest[..8])
 }
 
 fn parse_port(variable: Option<&str>) -> u16 {

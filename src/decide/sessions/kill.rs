@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::decide::finding::NextCommand;
+use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::sessions as rule;
 use crate::model::cluster::sessions::clients::ClientDirectory;
@@ -13,6 +13,7 @@ use crate::model::cluster::sessions::{MemberSessions, Session};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
+use crate::model::quote::to_hex;
 
 use super::{Protection, describe_blocker, describe_session, describe_sessions, describe_waits};
 
@@ -344,10 +345,7 @@ fn refuse_skipped_sessions(
             ]
         }
         SkipReason::Protected(Protection::UnfinishedOperation) => {
-            vec![
-                NextCommand::plugin(&format!("operation show {name}")),
-                watch,
-            ]
+            vec![Verb::ShowOperation.command(name), watch]
         }
         SkipReason::Protected(_) => vec![watch],
     };
@@ -435,11 +433,7 @@ fn kill_unchanged_statement<'a>(
 /// `--yes`, the selector is what was confirmed, and a busy session must still match it. The host
 /// with its port tells a session from one with the same id after a restart of the server.
 fn unchanged_condition(request: &KillRequest, session: &Session) -> String {
-    let host: String = session
-        .host
-        .bytes()
-        .map(|byte| format!("{byte:02x}"))
-        .collect();
+    let host = to_hex(session.host.as_bytes());
     let same_connection = format!("id={} AND host=X'{host}'", session.id);
     let same_statement = format!("query_id={}", session.query_id);
     let runs_no_ddl = format!(

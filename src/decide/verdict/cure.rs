@@ -8,7 +8,7 @@ mod pods;
 mod replication;
 
 use crate::decide::data_volume::data_claim_template;
-use crate::decide::finding::{Finding, NextCommand, Rule, Severity};
+use crate::decide::finding::{Finding, NextCommand, Rule, Severity, Verb};
 use crate::decide::rules::{galera as cluster, kubernetes, managers, sessions, start, storage};
 use crate::model::names::Ordinal;
 use crate::model::storage::quantity::Quantity;
@@ -22,7 +22,8 @@ const GIB: u128 = 1 << 30;
 pub(super) fn add_next_commands(context: &VerdictContext, findings: &mut [Finding]) {
     for finding in findings.iter_mut() {
         // A purge comes before an expansion, which not every StorageClass allows.
-        let position = usize::from(finding.next_commands.first().is_some_and(is_binlog_purge));
+        let first_verb = finding.next_commands.first().and_then(NextCommand::verb);
+        let position = usize::from(first_verb == Some(Verb::PurgeBinlogs));
         let repairs = repair_commands(context, finding);
         finding.next_commands.splice(position..position, repairs);
     }
@@ -36,7 +37,7 @@ pub(super) fn add_next_commands(context: &VerdictContext, findings: &mut [Findin
             finding.next_commands = commands_for_root_cause(finding, &with_own_commands)
                 .unwrap_or_else(|| vec![kubectl_describe_command(context, finding)]);
         }
-        let explain = NextCommand::plugin(&format!("explain {}", finding.rule.code));
+        let explain = Verb::Explain.command(finding.rule.code);
         finding.next_commands.push(explain);
     }
 
@@ -105,10 +106,6 @@ fn repair_commands(context: &VerdictContext, finding: &Finding) -> Vec<NextComma
     }
 }
 
-fn is_binlog_purge(command: &NextCommand) -> bool {
-    matches!(command, NextCommand::Plugin(args) if args[0] == "binlog")
-}
-
 fn expand_command(context: &VerdictContext, finding: &Finding) -> Option<NextCommand> {
     let name = &context.snapshot.target.name;
     let size = suggested_volume_size(context, finding)?;
@@ -118,8 +115,7 @@ fn expand_command(context: &VerdictContext, finding: &Finding) -> Option<NextCom
 }
 
 fn has_plugin_command(finding: &Finding) -> bool {
-    let mut commands = finding.next_commands.iter();
-    commands.any(|command| matches!(command, NextCommand::Plugin(_)))
+    finding.next_commands.iter().any(NextCommand::is_plugin)
 }
 
 fn rebuild_commands(pods: &[String]) -> Vec<NextCommand> {

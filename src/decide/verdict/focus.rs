@@ -88,7 +88,7 @@ impl Verdict {
             .unwrap_or(problems[0]);
 
         let command_chain = match first_command(&findings[0]) {
-            Some(command) if is_about_operation(command) => vec![command.clone()],
+            Some(command) if command.is_about_operation() => vec![command.clone()],
             _ if RULES_WITH_COMMAND_SEQUENCE.contains(&worst.rule) => worst.next_commands.clone(),
             _ => Vec::from_iter(first_command(worst).cloned()),
         };
@@ -108,10 +108,6 @@ impl Verdict {
 fn first_command(finding: &Finding) -> Option<&NextCommand> {
     let commands = &finding.next_commands;
     (commands.iter().find(|command| !command.is_explain())).or_else(|| commands.first())
-}
-
-fn is_about_operation(command: &NextCommand) -> bool {
-    matches!(command, NextCommand::Plugin(args) if args[0] == "operation")
 }
 
 /// Whether `finding` only shows an effect of another one of `findings`.
@@ -137,9 +133,8 @@ fn is_symptom(finding: &Finding, findings: &[Finding]) -> bool {
 
 /// Whether `command` is the repair of `finding` as well, which then is no problem of its own.
 fn is_solved_by(finding: &Finding, command: Option<&NextCommand>) -> bool {
-    let is_repair =
-        |command: &NextCommand| matches!(command, NextCommand::Plugin(_)) && !command.is_explain();
-    command.is_some_and(|command| is_repair(command) && !is_about_operation(command))
+    let is_repair = |command: &NextCommand| command.is_plugin() && !command.is_explain();
+    command.is_some_and(|command| is_repair(command) && !command.is_about_operation())
         && first_command(finding) == command
         && !may_borrow_commands(finding.rule)
         && rule_weight(finding.rule) != FindingWeight::Critical

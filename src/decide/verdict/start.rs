@@ -1,6 +1,6 @@
 //! Why a container does not start: the error in its log becomes the cause in the finding about it.
 
-use crate::decide::finding::{Evidence, Finding, LoggedStartError, NextCommand, Rule};
+use crate::decide::finding::{Evidence, Finding, LoggedStartError, NextCommand, Rule, Verb};
 use crate::decide::rules::{galera, kubernetes, start as rule};
 use crate::model::kubernetes::{Container, ContainerState};
 use crate::model::start_failure::{FailingContainer, LoggedFailureCause, StartFailure};
@@ -184,10 +184,9 @@ fn set_cause(
             advice,
         }) => {
             finding.summary = format!("{subject}: {}. {advice}", description.replace("LINE", line));
-            finding.next_commands.insert(
-                0,
-                NextCommand::Plugin(vec!["explain".to_owned(), rule.code.to_owned()]),
-            );
+            finding
+                .next_commands
+                .insert(0, Verb::Explain.command(rule.code));
         }
         None => finding.summary = format!("{subject}. The last error in its log: {line}"),
     }

@@ -1,6 +1,6 @@
 //! Volumes that run out of space or of inodes.
 
-use crate::decide::finding::{Finding, NextCommand, Rule};
+use crate::decide::finding::{Finding, NextCommand, Rule, Verb};
 use crate::decide::rules::storage as rule;
 use crate::model::cluster::folders::{FolderContents, StorageMedium};
 use crate::model::cluster::written_volumes::WrittenVolume;
@@ -186,7 +186,7 @@ fn purge_command(context: &VerdictContext, pods: &[String], volume_bytes: u64) -
     };
 
     let name = &context.snapshot.target.name;
-    NextCommand::plugin(&format!("binlog purge {name} --free {size}{only_pod}"))
+    Verb::PurgeBinlogs.command(&format!("{name} --free {size}{only_pod}"))
 }
 
 fn usage_command(context: &VerdictContext) -> NextCommand {

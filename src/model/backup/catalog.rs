@@ -1,8 +1,7 @@
 //! What a server reports about its tables and accounts before it is backed up.
 
+use crate::model::quote::{quote_name, quote_qualified_name};
 use std::fmt;
-
-use crate::model::dump::{quote_name, quote_qualified_name};
 
 /// The database and name of a table, a view, a routine or an event.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -1,7 +1,7 @@
 //! Tables whose rows are compared, and the queries for that. All values in them are hexadecimal or
 //! quoted by the server itself.
 
-use crate::model::dump::quote_name;
+use crate::model::quote::quote_name;
 use std::fmt::Write as _;
 
 /// A table, with the columns of its primary key.

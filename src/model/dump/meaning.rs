@@ -6,9 +6,10 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 use crate::model::sql::Quoting;
+use crate::model::sql::piece::SqlTokenKind;
 
 use super::DumpStatement;
-use super::tokens::{Token, TokenKind, Tokens};
+use super::tokens::{Token, Tokens};
 
 /// The common prefix of the statements that turn RocksDB bulk loading on or off in a Percona dump.
 const ROCKSDB_BULK_LOAD_PREFIX: &[u8] = b"/*!50112 ";
@@ -216,7 +217,7 @@ impl Account {
     fn parse_with_end_offset(tokens: &mut Tokens<'_>) -> Option<(Self, usize)> {
         let user = tokens
             .next()
-            .filter(|token| token.kind != TokenKind::Symbol)?;
+            .filter(|token| token.kind != SqlTokenKind::Symbol)?;
         let host = if tokens.consume_if_next(&["@"]) {
             tokens.next()
         } else {

@@ -123,15 +123,3 @@ pub fn with_utf8_charset(statement: String) -> Vec<OutgoingStatement> {
     .map(OutgoingStatement::from)
     .into()
 }
-
-/// Encloses a name in backquotes, and escapes those inside it.
-#[must_use]
-pub fn quote_name(name: &str) -> String {
-    format!("`{}`", name.replace('`', "``"))
-}
-
-/// Quotes both names and joins them with a dot.
-#[must_use]
-pub fn quote_qualified_name(database: &str, name: &str) -> String {
-    format!("{}.{}", quote_name(database), quote_name(name))
-}

@@ -6,13 +6,14 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::model::sql::Quoting;
+use crate::model::sql::piece::SqlTokenKind;
 
 use super::foreign_text::SkippedNotices;
 use super::meaning::{
     AssignedVariable, Assignment, ObjectName, StatementMeaning, classify_statement,
 };
 use super::split::{DumpEntry, DumpSplitter};
-use super::tokens::{TokenKind, Tokens};
+use super::tokens::Tokens;
 use super::{DumpChunks, DumpError, DumpLocation};
 
 /// How deep `source` commands may be nested.
@@ -323,7 +324,7 @@ impl DumpReader {
 
         for token in assignment.value_tokens(statement) {
             let word = token.unquoted().to_lowercase();
-            let is_text = token.kind == TokenKind::StringLiteral;
+            let is_text = token.kind == SqlTokenKind::StringLiteral;
             match (word.as_str(), calls.last_mut()) {
                 _ if is_text => {}
                 ("(", _) => calls.push(follows_replace.then_some(0)),

@@ -8,8 +8,9 @@ use crate::model::sql::Quoting;
 
 use super::foreign_text::{MAX_MESSAGE_BYTES, PASSWORD_PROMPT, ProgramMessage, excerpt};
 use super::meaning::can_contain_statements;
-use super::tokens::{allows_backslash_escapes, begins_line_comment, decode_text, is_blank};
+use super::tokens::decode_text;
 use super::{DumpChunks, DumpError, DumpLocation, MAX_STATEMENT_BYTES};
+use crate::model::sql::piece::{allows_backslash_escapes, begins_line_comment, is_blank};
 
 /// The lines with which newer dumps turn on the client's sandbox mode, which forbids client
 /// commands such as `source`.

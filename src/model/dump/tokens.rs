@@ -3,23 +3,12 @@
 
 use std::ops::Range;
 
-use memchr::{memchr, memchr2, memmem};
-
 use crate::model::sql::Quoting;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TokenKind {
-    /// A keyword, an unquoted name or a number.
-    Word,
-    QuotedName,
-    StringLiteral,
-    /// A single character, such as an operator or a parenthesis.
-    Symbol,
-}
+use crate::model::sql::piece::{SqlTokenKind, block_comment_length, scan_token};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Token<'a> {
-    pub kind: TokenKind,
+    pub kind: SqlTokenKind,
     pub bytes: &'a [u8],
     /// The token's offset in the statement.
     pub start: usize,
@@ -49,13 +38,13 @@ impl Token<'_> {
 
     #[must_use]
     pub const fn is_identifier(&self) -> bool {
-        matches!(self.kind, TokenKind::Word | TokenKind::QuotedName)
+        matches!(self.kind, SqlTokenKind::Word | SqlTokenKind::QuotedName)
     }
 
     /// The token's text without its quotes.
     #[must_use]
     pub fn unquoted(&self) -> String {
-        let (TokenKind::QuotedName | TokenKind::StringLiteral, [quote, inner @ .., _]) =
+        let (SqlTokenKind::QuotedName | SqlTokenKind::StringLiteral, [quote, inner @ .., _]) =
             (self.kind, self.bytes)
         else {
             return decode_text(self.bytes);
@@ -145,66 +134,34 @@ impl<'a> Tokens<'a> {
             span = Some(span.map_or(token.start, |span| span.start)..token.end());
         }
     }
-
-    /// The length of the whitespace or comment text at the current offset, which the server
-    /// ignores.
-    fn whitespace_or_comment_length(&mut self) -> Option<usize> {
-        let rest = &self.text[self.offset..];
-        match rest {
-            [byte, ..] if is_blank(*byte) => Some(1),
-            _ if begins_line_comment(rest) => Some(memchr(b'\n', rest).unwrap_or(rest.len())),
-            [b'*', b'/', ..] if self.is_in_version_comment => {
-                self.is_in_version_comment = false;
-                Some(2)
-            }
-            [b'/', b'*', inner @ ..] => Some(match version_comment_marker_length(rest) {
-                Some(length) => {
-                    self.is_in_version_comment = true;
-                    length
-                }
-                None => memmem::find(inner, b"*/").map_or(rest.len(), |end| end + 4),
-            }),
-            _ => None,
-        }
-    }
 }
 
 impl<'a> Iterator for Tokens<'a> {
     type Item = Token<'a>;
 
     fn next(&mut self) -> Option<Token<'a>> {
-        while let Some(length) = self.whitespace_or_comment_length() {
-            self.offset += length;
+        loop {
+            let (start, was_in_comment) = (self.offset, self.is_in_version_comment);
+            let rest = &self.text[start..];
+            let (kind, mut length) =
+                scan_token(rest, self.quoting, &mut self.is_in_version_comment)?;
+            if kind == SqlTokenKind::ExecutableCommentStart {
+                length = version_comment_marker_length(rest).or_else(|| {
+                    self.is_in_version_comment = was_in_comment;
+                    block_comment_length(rest)
+                });
+            }
+
+            let bytes = &rest[..length.unwrap_or(rest.len())];
+            self.offset += bytes.len();
+            if let SqlTokenKind::Word
+            | SqlTokenKind::QuotedName
+            | SqlTokenKind::StringLiteral
+            | SqlTokenKind::Symbol = kind
+            {
+                return Some(Token { kind, bytes, start });
+            }
         }
-
-        let rest = &self.text[self.offset..];
-        let (kind, length) = match *rest.first()? {
-            quote @ (b'\'' | b'"' | b'`') => {
-                let is_name = quote == b'`' || (quote == b'"' && self.quoting.ansi_quotes);
-                let kind = if is_name {
-                    TokenKind::QuotedName
-                } else {
-                    TokenKind::StringLiteral
-                };
-                (
-                    kind,
-                    quoted_length(rest, allows_backslash_escapes(quote, self.quoting)),
-                )
-            }
-            byte if is_word_byte(byte) => {
-                let length = rest.iter().take_while(|byte| is_word_byte(**byte)).count();
-                (TokenKind::Word, length)
-            }
-            _ => (TokenKind::Symbol, 1),
-        };
-
-        let start = self.offset;
-        self.offset += length;
-        Some(Token {
-            kind,
-            bytes: &rest[..length],
-            start,
-        })
     }
 }
 
@@ -233,41 +190,4 @@ fn version_comment_marker_length(text: &[u8]) -> Option<usize> {
     let is_ignored =
         version == 999_999 || (!is_for_mariadb && (50_700..=99_999).contains(&version));
     (!is_ignored).then_some(marker_length + digits)
-}
-
-/// The length of the quoted string at the beginning of `text`, including its quotes.
-fn quoted_length(text: &[u8], has_escapes: bool) -> usize {
-    let quote = text[0];
-    let escape = if has_escapes { b'\\' } else { quote };
-    let mut offset = 1;
-    while let Some(found) = text
-        .get(offset..)
-        .and_then(|rest| memchr2(quote, escape, rest))
-    {
-        offset += found + 1;
-        if text[offset - 1] == quote && text.get(offset) != Some(&quote) {
-            return offset;
-        }
-        offset += 1;
-    }
-    text.len()
-}
-
-/// Whether a backslash escapes the next character between quotes of this kind.
-pub(super) const fn allows_backslash_escapes(quote: u8, quoting: Quoting) -> bool {
-    !quoting.no_backslash_escapes && (quote == b'\'' || (quote == b'"' && !quoting.ansi_quotes))
-}
-
-/// Whether `text` begins with `#` or `--`. The latter begins a comment only before whitespace or a
-/// control character.
-pub(super) const fn begins_line_comment(text: &[u8]) -> bool {
-    matches!(text, [b'#', ..] | [b'-', b'-'] | [b'-', b'-', 0..=b' ', ..])
-}
-
-pub(super) const fn is_blank(byte: u8) -> bool {
-    matches!(byte, b' ' | b'\t'..=b'\r')
-}
-
-const fn is_word_byte(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'$' | 0x80..)
 }

@@ -14,9 +14,3 @@ pub use guard::ensure_read_only;
 pub use local::is_server_local;
 pub use piece::Quoting;
 pub use split::{SplitStatement, split_statements};
-
-/// Quotes a text as a string literal, for a session in which `\` escapes characters.
-#[must_use]
-pub fn quote_string(text: &str) -> String {
-    format!("'{}'", text.replace('\\', r"\\").replace('\'', "''"))
-}

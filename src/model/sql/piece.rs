@@ -1,5 +1,7 @@
 //! Splits SQL text into the tokens that a server reads: words, quoted strings and comments.
 
+use memchr::{memchr, memchr2, memmem};
+
 /// How a session reads quotes, from its `sql_mode`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Quoting {
@@ -107,33 +109,11 @@ impl<'a> Iterator for SqlTokenizer<'a> {
     type Item = SqlToken<'a>;
 
     fn next(&mut self) -> Option<SqlToken<'a>> {
-        let first = self.rest.chars().next()?;
-        let (kind, length) = match first {
-            '\'' => self.scan_quoted(
-                SqlTokenKind::StringLiteral,
-                b'\'',
-                !self.quoting.no_backslash_escapes,
-            ),
-            '"' if self.quoting.ansi_quotes => {
-                self.scan_quoted(SqlTokenKind::QuotedName, b'"', false)
-            }
-            '"' => self.scan_quoted(
-                SqlTokenKind::StringLiteral,
-                b'"',
-                !self.quoting.no_backslash_escapes,
-            ),
-            '`' => self.scan_quoted(SqlTokenKind::QuotedName, b'`', false),
-            '#' => (SqlTokenKind::Comment, self.line_length()),
-            _ if self.is_at_dash_comment() => (SqlTokenKind::Comment, self.line_length()),
-            '/' if self.rest.starts_with("/*") => self.scan_comment(),
-            '*' if self.is_in_executable_comment && self.rest.starts_with("*/") => {
-                self.is_in_executable_comment = false;
-                (SqlTokenKind::ExecutableCommentEnd, Some(2))
-            }
-            _ if is_space(first) => (SqlTokenKind::Space, self.length_while(is_space)),
-            _ if is_word_char(first) => (SqlTokenKind::Word, self.length_while(is_word_char)),
-            other => (SqlTokenKind::Symbol, Some(other.len_utf8())),
-        };
+        let (kind, length) = scan_token(
+            self.rest.as_bytes(),
+            self.quoting,
+            &mut self.is_in_executable_comment,
+        )?;
 
         let is_unterminated = length.is_none();
         let (text, rest) = self.rest.split_at(length.unwrap_or(self.rest.len()));
@@ -146,79 +126,88 @@ impl<'a> Iterator for SqlTokenizer<'a> {
     }
 }
 
-impl SqlTokenizer<'_> {
-    fn length_while(&self, predicate: impl Fn(char) -> bool) -> Option<usize> {
-        Some(self.rest.find(|c| !predicate(c)).unwrap_or(self.rest.len()))
-    }
-
-    /// The number of bytes up to the end of the current line, or of the text if this is its last
-    /// line.
-    fn line_length(&self) -> Option<usize> {
-        Some(self.rest.find('\n').unwrap_or(self.rest.len()))
-    }
-
-    /// Whether a `--` comment starts here. It does only before whitespace or a control character.
-    fn is_at_dash_comment(&self) -> bool {
-        let after = self
-            .rest
-            .strip_prefix("--")
-            .map(|after| after.chars().next());
-        after.is_some_and(|next| next.is_none_or(|c| is_space(c) || c.is_control()))
-    }
-
-    fn scan_comment(&mut self) -> (SqlTokenKind, Option<usize>) {
-        let executable_prefix = ["/*!", "/*M!"]
-            .into_iter()
-            .find(|start| self.rest.starts_with(start));
-        match executable_prefix {
-            Some(start) => {
-                self.is_in_executable_comment = true;
-                let digits = self.rest[start.len()..]
-                    .bytes()
-                    .take_while(u8::is_ascii_digit)
-                    .count();
-                (
-                    SqlTokenKind::ExecutableCommentStart,
-                    Some(start.len() + digits),
-                )
-            }
-            None => (
-                SqlTokenKind::Comment,
-                self.rest[2..].find("*/").map(|end| end + 4),
-            ),
-        }
-    }
-
-    /// Scans up to the closing quote; a doubled quote is part of the text. The length is `None` if
-    /// the quote is not closed.
-    fn scan_quoted(
-        &self,
-        kind: SqlTokenKind,
-        quote: u8,
-        has_escapes: bool,
-    ) -> (SqlTokenKind, Option<usize>) {
-        let bytes = self.rest.as_bytes();
-        let mut offset = 1;
-        while offset < bytes.len() {
-            match bytes[offset] {
-                b'\\' if has_escapes => offset += 2,
-                byte if byte == quote && bytes.get(offset + 1) == Some(&quote) => offset += 2,
-                byte if byte == quote => return (kind, Some(offset + 1)),
-                _ => offset += 1,
+/// The kind and length of the first token of `text`. A quote or comment that is not closed has no
+/// length. No token ends within a UTF-8 character.
+pub fn scan_token(
+    text: &[u8],
+    quoting: Quoting,
+    is_in_executable_comment: &mut bool,
+) -> Option<(SqlTokenKind, Option<usize>)> {
+    let length_while = |is_part: fn(u8) -> bool| text.iter().take_while(|it| is_part(**it)).count();
+    Some(match text {
+        [] => return None,
+        [quote @ (b'\'' | b'"' | b'`'), ..] => {
+            let length = quoted_length(text, allows_backslash_escapes(*quote, quoting));
+            if *quote == b'`' || (*quote == b'"' && quoting.ansi_quotes) {
+                (SqlTokenKind::QuotedName, length)
+            } else {
+                (SqlTokenKind::StringLiteral, length)
             }
         }
-        (kind, None)
+        _ if begins_line_comment(text) => (
+            SqlTokenKind::Comment,
+            memchr(b'\n', text).or(Some(text.len())),
+        ),
+        [b'/', b'*', b'!', rest @ ..] | [b'/', b'*', b'M', b'!', rest @ ..] => {
+            *is_in_executable_comment = true;
+            let digits = rest.iter().take_while(|it| it.is_ascii_digit()).count();
+            let length = text.len() - rest.len() + digits;
+            (SqlTokenKind::ExecutableCommentStart, Some(length))
+        }
+        [b'/', b'*', ..] => (SqlTokenKind::Comment, block_comment_length(text)),
+        [b'*', b'/', ..] if *is_in_executable_comment => {
+            *is_in_executable_comment = false;
+            (SqlTokenKind::ExecutableCommentEnd, Some(2))
+        }
+        [byte, ..] if is_blank(*byte) => (SqlTokenKind::Space, Some(length_while(is_blank))),
+        [byte, ..] if is_word_byte(*byte) => (SqlTokenKind::Word, Some(length_while(is_word_byte))),
+        _ => (SqlTokenKind::Symbol, Some(1)),
+    })
+}
+
+/// The length of the `/* … */` at the beginning of `text`, if it is closed.
+pub fn block_comment_length(text: &[u8]) -> Option<usize> {
+    memmem::find(text.get(2..)?, b"*/").map(|end| end + 4)
+}
+
+/// The length of the quoted string at the beginning of `text`, including its quotes.
+fn quoted_length(text: &[u8], has_escapes: bool) -> Option<usize> {
+    let quote = text[0];
+    let escape = if has_escapes { b'\\' } else { quote };
+    let mut offset = 1;
+    while let Some(found) = text
+        .get(offset..)
+        .and_then(|rest| memchr2(quote, escape, rest))
+    {
+        offset += found + 1;
+        if text[offset - 1] == quote && text.get(offset) != Some(&quote) {
+            return Some(offset);
+        }
+        offset += 1;
     }
+    None
 }
 
-/// Whether the server treats the character as whitespace.
-fn is_space(c: char) -> bool {
-    matches!(c, ' ' | '\t' | '\n' | '\r' | '\u{b}' | '\u{c}')
+/// Whether a backslash escapes the next character between quotes of this kind.
+pub const fn allows_backslash_escapes(quote: u8, quoting: Quoting) -> bool {
+    !quoting.no_backslash_escapes && (quote == b'\'' || (quote == b'"' && !quoting.ansi_quotes))
 }
 
-/// Whether the character can be part of a word. Everything beyond ASCII can.
-fn is_word_char(c: char) -> bool {
-    c.is_ascii_alphanumeric() || c == '_' || c == '$' || !c.is_ascii()
+/// Whether `text` begins with `#` or `--`. The latter begins a comment only before whitespace or a
+/// control character.
+pub const fn begins_line_comment(text: &[u8]) -> bool {
+    matches!(
+        text,
+        [b'#', ..] | [b'-', b'-'] | [b'-', b'-', 0..=b' ' | 0x7f, ..]
+    )
+}
+
+pub const fn is_blank(byte: u8) -> bool {
+    matches!(byte, b' ' | b'\t'..=b'\r')
+}
+
+const fn is_word_byte(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'$' | 0x80..)
 }
 
 #[cfg(test)]

@@ -10,10 +10,11 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use crate::api::line_stream::{LineStream, LogRange};
-use crate::api::script::{CLIENT_SHELL_FUNCTIONS, append_minified, shell_assignments, shell_quote};
+use crate::api::script::{CLIENT_SHELL_FUNCTIONS, append_minified, shell_assignments};
 use crate::api::{Api, Password, PodRef};
 use crate::model::fact::Why;
 use crate::model::names::Target;
+use crate::model::quote::shell_quote;
 use crate::model::text_log::files::LogFileSettings;
 use crate::model::text_log::operator::line_about_cluster;
 use crate::model::text_log::times::LineClock;

@@ -8,7 +8,7 @@ use crate::decide::binlog_purge::{
     ExpiryObstacle, LogAccess, PurgeGoal, PurgePlan, ServerPurge, Shortfall, expiry_obstacle,
     log_access,
 };
-use crate::decide::finding::NextCommand;
+use crate::decide::finding::{NextCommand, Verb};
 use crate::model::cluster::replication_source::external_replica_count;
 use crate::model::names::Ordinal;
 use crate::model::replication::gtid::GtidList;
@@ -215,7 +215,7 @@ impl PurgeReportContext<'_> {
 
         let name = &self.snapshot.target.name;
         let pod = self.snapshot.pod_name(owner);
-        NextCommand::plugin(&format!("binlog purge {name} {goal} --on {pod}{ignored}"))
+        Verb::PurgeBinlogs.command(&format!("{name} {goal} --on {pod}{ignored}"))
     }
 
     fn outside_replica_note(&self, purge: &ServerPurge) -> Option<PurgeNote> {

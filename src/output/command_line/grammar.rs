@@ -51,14 +51,13 @@ const FLAGS_WITH_VALUE: &[&str] = &[
 ];
 
 pub(super) fn is_valid_command(command: &NextCommand) -> bool {
-    match command {
-        NextCommand::Plugin(args) => {
-            let words = std::iter::once("kubectl-mariadb").chain(args.iter().map(String::as_str));
-            cli::parse_command_line(words.map(Into::into), None).is_ok()
-        }
-        NextCommand::Kubectl(args) | NextCommand::KubectlToFile { args, .. } => args
-            .split_first()
-            .is_some_and(|(verb, rest)| is_valid_kubectl_command(verb, rest)),
+    let args = command.words();
+    if command.is_plugin() {
+        let words = std::iter::once("kubectl-mariadb").chain(args.iter().map(String::as_str));
+        cli::parse_command_line(words.map(Into::into), None).is_ok()
+    } else {
+        args.split_first()
+            .is_some_and(|(verb, rest)| is_valid_kubectl_command(verb, rest))
     }
 }
 

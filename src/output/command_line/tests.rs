@@ -126,6 +126,6 @@ fn the_flag_for_gitops_is_repeated_where_the_same_command_accepts_it() {
 
 #[test]
 fn a_statement_with_a_string_is_in_double_quotes_unless_the_shell_would_expand_it() {
-    assert_eq!(shell_quote("SET a='b'"), r#""SET a='b'""#);
-    assert_eq!(shell_quote("SET a='$b'"), r"'SET a='\''$b'\'''");
+    assert_eq!(shell_quote_if_needed("SET a='b'"), r#""SET a='b'""#);
+    assert_eq!(shell_quote_if_needed("SET a='$b'"), r"'SET a='\''$b'\'''");
 }

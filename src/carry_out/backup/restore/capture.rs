@@ -1,13 +1,12 @@
 //! Records what the swap replaces, in the control database.
 
-use crate::api::transfer::to_hex;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::backup::read_enabled_events;
 use crate::decide::restore::scope::RestoredDatabase;
 use crate::decide::restore::swap::{DatabaseSwapRecord, StoredProgram};
 use crate::model::dump::inventory::{DumpInventory, ObjectKey};
 use crate::model::dump::meaning::ObjectKind;
-use crate::model::dump::{quote_name, quote_qualified_name};
+use crate::model::quote::{quote_name, quote_qualified_name, to_hex};
 
 use super::Restorer;
 use super::session::{RestoreSession, unreadable_result_error};

@@ -6,8 +6,7 @@ use crate::api::writes::ChangeFailure;
 use crate::decide::restore::catalog::{SequenceDefault, SwapCatalog};
 use crate::decide::restore::foreign_keys::ForeignKey;
 use crate::decide::restore::swap_script::KEY_NAMES_TABLE;
-use crate::model::dump::quote_qualified_name;
-use crate::model::sql::quote_string;
+use crate::model::quote::{quote_qualified_name, quote_string};
 
 use super::Restorer;
 use super::session::RestoreSession;

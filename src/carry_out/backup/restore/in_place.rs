@@ -24,10 +24,11 @@ use crate::decide::restore::script::LoadTask;
 use crate::decide::restore::survey::PreRestoreState;
 use crate::model::backup::BackupFileInfo;
 use crate::model::cluster::snapshot::Snapshot;
+use crate::model::dump::DumpReadOptions;
 use crate::model::dump::inventory::{DumpInventory, ObjectKey};
 use crate::model::dump::meaning::ObjectKind;
-use crate::model::dump::{DumpReadOptions, quote_name};
 use crate::model::names::Ordinal;
+use crate::model::quote::quote_name;
 use crate::model::sql::database_name::is_database_name;
 
 use super::blockers::free_tables;

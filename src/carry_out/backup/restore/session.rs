@@ -4,7 +4,7 @@ use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::decide::operation::plan::staged_restore::RestoreStepResult;
-use crate::model::sql::quote_string;
+use crate::model::quote::quote_string;
 
 /// The session settings for a restore. Foreign key checks are off, so that the restore's temporary
 /// databases can be dropped in any order.

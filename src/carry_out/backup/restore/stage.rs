@@ -14,10 +14,10 @@ use crate::decide::restore::script::LoadTask;
 use crate::decide::restore::survey::PreRestoreState;
 use crate::decide::restore::swap::RestoreProgressMarker;
 use crate::model::cluster::member_lookup::responding_server;
+use crate::model::dump::OutgoingStatement;
 use crate::model::dump::inventory::{DumpInventory, ObjectKey, ROUTINE_AND_ACCOUNT_TABLES};
 use crate::model::dump::meaning::ObjectKind;
-use crate::model::dump::{OutgoingStatement, quote_name, quote_qualified_name};
-use crate::model::sql::quote_string;
+use crate::model::quote::{quote_name, quote_qualified_name, quote_string};
 
 use super::blockers::free_tables;
 use super::session::RestoreSession;

@@ -16,8 +16,8 @@ use crate::model::dump::inventory::{ObjectKey, is_user_database};
 use crate::model::dump::meaning::{Account, ObjectKind};
 use crate::model::dump::tokens::Tokens;
 use crate::model::names::Ordinal;
+use crate::model::quote::quote_string;
 use crate::model::sql::Quoting;
-use crate::model::sql::quote_string;
 
 use super::session::{RestoreSession, unreadable_result_error};
 

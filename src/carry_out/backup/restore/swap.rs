@@ -15,8 +15,7 @@ use crate::decide::restore::swap::{
 use crate::decide::restore::swap_script::{ER_NOT_SUPPORTED_YET, SwapScript};
 use crate::model::dump::inventory::{DumpInventory, ObjectKey};
 use crate::model::dump::meaning::ObjectKind;
-use crate::model::dump::quote_name;
-use crate::model::sql::quote_string;
+use crate::model::quote::{quote_name, quote_string};
 
 use super::blockers::{Blockers, LOCK_ERROR_CODES};
 use super::session::RestoreSession;

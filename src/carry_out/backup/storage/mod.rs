@@ -17,10 +17,10 @@ use std::io::{self, Write};
 use async_trait::async_trait;
 use sha2::{Digest as _, Sha256};
 
-use crate::api::transfer::to_hex;
 use crate::model::backup::{
     BackupCreationMethod, BackupDescription, StoredBackupFile, parse_description_json,
 };
+use crate::model::quote::to_hex;
 
 pub use error::StorageError;
 

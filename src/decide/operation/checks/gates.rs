@@ -7,6 +7,7 @@ use crate::decide::can_stop::{
 };
 use crate::decide::evidence::exit::missing_facts;
 use crate::decide::evidence::wait_reason::WaitReason;
+use crate::decide::finding::Verb;
 use crate::decide::operation::plan::waiting::{STATEFUL_SET_CONTROLLER_TIMEOUT, wait_decision};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
@@ -305,7 +306,7 @@ pub fn refuse_if_ordinal_range_changed(
     } else {
         refusal
     };
-    Some(refusal.suggest_plugin_command(&format!("operation resume {name}")))
+    Some(refusal.suggest(Verb::Resume, name))
 }
 
 /// The reason why Kubernetes would not recreate this member's pod, if any. With the `OrderedReady`

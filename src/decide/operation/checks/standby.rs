@@ -6,6 +6,7 @@ use crate::decide::refusal::Refusal;
 use crate::decide::rules::restore::STANDBY;
 use crate::model::cluster::replication_source::{ReplicationSource, resolve_channel_source};
 use crate::model::cluster::snapshot::Snapshot;
+use crate::model::quote::quote_string;
 use crate::model::replication::replica::ReplicationChannel;
 
 use crate::decide::manager;
@@ -59,7 +60,7 @@ pub fn refuse_restore_into_standby(snapshot: &Snapshot) -> Option<Refusal> {
 fn sql_to_remove_channel(channel: &ReplicationChannel) -> String {
     let name = match channel.name.as_str() {
         "" => String::new(),
-        name => format!(" '{}'", name.replace('\\', "\\\\").replace('\'', "''")),
+        name => format!(" {}", quote_string(name)),
     };
     format!("STOP SLAVE{name}; RESET SLAVE{name} ALL")
 }

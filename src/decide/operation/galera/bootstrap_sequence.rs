@@ -8,6 +8,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::decide::finding::Verb;
 use crate::decide::galera::component::verify_component_allowing_external_members;
 use crate::decide::helper::BootstrapTestResult;
 use crate::decide::operation::plan::waiting::{
@@ -372,7 +373,7 @@ fn repeated_failure_refusal(snapshot: &Snapshot, pod: Option<&Pod>) -> Refusal {
             .suggest_kubectl(&format!("logs {}", pod.name)),
         None => refusal.suggest_plugin_command(&format!("status {name}")),
     };
-    refusal.suggest_plugin_command(&format!("operation resume {name}"))
+    refusal.suggest(Verb::Resume, name)
 }
 
 /// Returns the range of members that join while the bootstrap pod runs. It is the larger of the two
@@ -967,7 +968,7 @@ pub fn second_cluster_refusal(snapshot: &Snapshot, step_id: &StepId) -> Refusal 
     )
     .with_evidence([format!("step: {step_id}")])
     .suggest_plugin_command(&format!("status {name}"))
-    .suggest_plugin_command(&format!("operation resume {name}"))
+    .suggest(Verb::Resume, name)
 }
 
 /// The summary of a completed start or recovery.

@@ -5,6 +5,7 @@ use super::progress::BootstrapChoice;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::decide::finding::Verb;
 use crate::decide::galera::bootstrap_election::{
     BootstrapDataLoss, BootstrapEligibility, Disqualification, Election, ElectionCandidate,
     elect_bootstrap_node,
@@ -81,8 +82,7 @@ pub fn validate_bootstrap_choice(
     };
 
     let refuse_unusable = || {
-        unusable_data_refusal(snapshot, &pod, candidate)
-            .suggest_plugin_command(&format!("operation abort {}", snapshot.target.name))
+        unusable_data_refusal(snapshot, &pod, candidate).suggest(Verb::Abort, &snapshot.target.name)
     };
     if candidate.eligibility != BootstrapEligibility::Eligible {
         return Err(refuse_unusable());
@@ -180,7 +180,7 @@ pub fn data_loss_refusal(
                 )
                 .collect::<Vec<_>>(),
         )
-        .suggest_plugin_command(&format!("operation abort {}", snapshot.target.name))
+        .suggest(Verb::Abort, &snapshot.target.name)
         .suggest_plugin_command(&bootstrap_command_line(
             pod,
             requested_members,

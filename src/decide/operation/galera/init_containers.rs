@@ -7,6 +7,7 @@
 use super::progress::RecoveryProgress;
 use std::time::Duration;
 
+use crate::decide::finding::Verb;
 use crate::decide::helper::BootstrapTestResult;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::galera::INIT_CONTAINER_BLOCKS;
@@ -61,7 +62,7 @@ pub fn handle_failed_startup_test(
     let refusal = Refusal::new(&INIT_CONTAINER_BLOCKS, summary)
         .with_evidence([format!("trial start of {pod}: {cause}"), advice])
         .suggest_kubectl(&format!("edit statefulset {name}"))
-        .suggest_plugin_command(&format!("operation resume {name}"));
+        .suggest(Verb::Resume, name);
     is_certain.then_some(Decision::Refuse(refusal))
 }
 
@@ -100,7 +101,7 @@ pub fn handle_blocking_init_container(
         .with_evidence([advice])
         .suggest_kubectl(&format!("edit statefulset {name}"))
         .suggest_kubectl(&format!("delete pod {}", pod.name))
-        .suggest_plugin_command(&format!("operation resume {name}"));
+        .suggest(Verb::Resume, name);
     has_failed.then_some(Decision::Refuse(refusal))
 }
 

@@ -5,7 +5,7 @@ use super::progress::{BootstrapProgress, RecoveryProgress};
 use std::collections::BTreeSet;
 
 use crate::decide::data_volume::member_count_from_claims;
-use crate::decide::finding::NextCommand;
+use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::galera::bootstrap_election::outside::{
     BootstrapNodeState, ExternalMemberAssessment, ExternalMemberConflict,
     ExternalMemberConflictKind, LastPrimaryComponent, assess_external_members,
@@ -437,16 +437,10 @@ impl<'a> ExternalMembersComparison<'a> {
             let advice = format!(
                 "{name} has the PVCs of {members_with_pvcs} members: recover it with all of them."
             );
-            let commands = [
-                format!("operation abort {name} --give-up"),
-                format!("galera recover {name} --replicas {members_with_pvcs}"),
-            ];
+            let recover = format!("galera recover {name} --replicas {members_with_pvcs}");
             return (
                 advice,
-                commands
-                    .iter()
-                    .map(|command| NextCommand::plugin(command))
-                    .collect(),
+                vec![Verb::GiveUp.command(name), NextCommand::plugin(&recover)],
             );
         }
 
@@ -469,14 +463,14 @@ impl<'a> ExternalMembersComparison<'a> {
             self.snapshot.pod_name(self.bootstrap_ordinal),
             DataLossToken::join(losses.iter().map(|(loss, _)| loss)).0
         );
-        let abort = NextCommand::plugin(&format!("operation abort {name}"));
+        let abort = Verb::Abort.command(name);
         (advice, vec![abort, NextCommand::plugin(&bootstrap)])
     }
 
     /// The commands that start the pods of the StatefulSet without a bootstrap.
     fn commands_to_join(&self) -> Vec<NextCommand> {
         let name = &self.snapshot.target.name;
-        let mut commands = vec![NextCommand::plugin(&format!("operation abort {name}"))];
+        let mut commands = vec![Verb::Abort.command(name)];
         if self.was_scaled_to_zero_at_start() {
             let replicas = self.memo.original_ordinal_range.replicas;
             commands.push(NextCommand::kubectl(&format!(

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::decide::finding::Verb;
 use crate::decide::galera::component::verify_single_primary_component;
 use crate::decide::operation::plan::waiting::{
     CONVERGENCE_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision,
@@ -326,7 +327,7 @@ fn refuse_if_member_was_killed(
     Some(
         Refusal::new(&rules::KILLED_AT_STOP, summary)
             .with_evidence([format!("grastate.dat of {pod}: {}", grastate.describe())])
-            .suggest_plugin_command(&format!("operation abort {name}")),
+            .suggest(Verb::Abort, name),
     )
 }
 
@@ -498,7 +499,7 @@ fn refuse_if_last_member_may_lack_data(
         )
         .with_evidence(evidence)
         .suggest_plugin_command(&format!("galera grastate {name}"))
-        .suggest_plugin_command(&format!("operation abort {name} --give-up"))
+        .suggest(Verb::GiveUp, name)
         .suggest_plugin_command(&format!(
             "galera recover {name} --replicas {}",
             memo.original_ordinal_range.replicas

@@ -1,6 +1,6 @@
 //! Aborts an operation, as long as nothing irreversible was begun.
 
-use crate::decide::finding::NextCommand;
+use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::snapshot::Snapshot;
@@ -67,14 +67,8 @@ pub fn drop_unavailable_commands(
         _ => return refusal,
     };
 
-    let is_unavailable = |command: &NextCommand| match command {
-        NextCommand::Plugin(words) if words.iter().any(|word| word == "--give-up") => false,
-        NextCommand::Plugin(words) => {
-            words[0] == operation.goal.command_name()
-                || words.join(" ").starts_with("operation abort")
-        }
-        NextCommand::Kubectl(_) | NextCommand::KubectlToFile { .. } => false,
-    };
+    let is_unavailable =
+        |command: &NextCommand| matches!(command.verb(), Some(Verb::Scale | Verb::Abort));
 
     if refusal.suggested_commands.iter().any(is_unavailable) {
         refusal.suggested_commands.retain(|command| {
@@ -110,6 +104,6 @@ fn irreversible_refusal(snapshot: &Snapshot, operation: &Operation) -> Refusal {
     );
     refusal
         .with_evidence([format!("begun: {irreversible_step}")])
-        .suggest_plugin_command(&format!("operation resume {name}"))
-        .suggest_plugin_command(&format!("operation abort {name} --give-up"))
+        .suggest(Verb::Resume, name)
+        .suggest(Verb::GiveUp, name)
 }

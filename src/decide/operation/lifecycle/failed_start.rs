@@ -1,5 +1,6 @@
 //! Ends the wait for a pod whose fault no waiting clears.
 
+use crate::decide::finding::Verb;
 use crate::decide::goal::Goal;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
@@ -36,7 +37,11 @@ impl Operation {
                     self.probe_fault(pod, events, responding_server(snapshot, *ordinal).is_some())
                 })?;
 
-            let verb = if self.is_aborting { "abort" } else { "resume" };
+            let verb = if self.is_aborting {
+                Verb::Abort
+            } else {
+                Verb::Resume
+            };
             let advice =
                 "waiting does not help: correct this first, then delete the pod and continue";
             Some(
@@ -46,7 +51,7 @@ impl Operation {
                 )
                 .with_evidence([advice.to_owned()])
                 .suggest_kubectl(&snapshot.replace_pod_arguments(*ordinal))
-                .suggest_plugin_command(&format!("operation {verb} {}", snapshot.target.name)),
+                .suggest(verb, &snapshot.target.name),
             )
         })
     }

@@ -1,5 +1,6 @@
 //! Resumes or aborts an unfinished operation, and refuses other commands until it is finished.
 
+use crate::decide::finding::Verb;
 use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::snapshot::Snapshot;
@@ -51,14 +52,9 @@ impl Operation {
             }
             Decision::Refuse(refusal) => Err(PreconditionFailure::Refused(
                 match self.blocked_writes_warning(snapshot) {
-                    Some(warning) => {
-                        refusal
-                            .with_evidence([warning])
-                            .suggest_plugin_command(&format!(
-                                "operation abort {}",
-                                snapshot.target.name
-                            ))
-                    }
+                    Some(warning) => refusal
+                        .with_evidence([warning])
+                        .suggest(Verb::Abort, &snapshot.target.name),
                     None => refusal,
                 },
             )),
@@ -162,15 +158,14 @@ pub fn unfinished_operation_refusal(target: &Target, operation: &Operation) -> R
         operation.started_at
     );
 
-    let refusal = Refusal::new(&rules::UNFINISHED, summary)
-        .suggest_plugin_command(&format!("operation show {name}"));
-    let refusal = refusal.suggest_plugin_command(&format!("operation resume {name}"));
+    let refusal = Refusal::new(&rules::UNFINISHED, summary).suggest(Verb::ShowOperation, name);
+    let refusal = refusal.suggest(Verb::Resume, name);
     let refusal = if operation.can_abort() {
-        refusal.suggest_plugin_command(&format!("operation abort {name}"))
+        refusal.suggest(Verb::Abort, name)
     } else {
         refusal
     };
-    refusal.suggest_plugin_command(&format!("operation abort {name} --give-up"))
+    refusal.suggest(Verb::GiveUp, name)
 }
 
 /// The refusal while another client is carrying out the operation.
@@ -182,6 +177,6 @@ pub fn lock_held_refusal(target: &Target, holder: Option<&LockHolder>) -> Refusa
         &rules::RUN_BY_OTHER_CLIENT,
         format!("the operation on {name} is being carried out by {holder_name}"),
     )
-    .suggest_plugin_command(&format!("operation show {name}"))
-    .suggest_plugin_command(&format!("operation stop {name}"))
+    .suggest(Verb::ShowOperation, name)
+    .suggest(Verb::StopOperation, name)
 }

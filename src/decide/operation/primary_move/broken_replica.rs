@@ -1,6 +1,7 @@
 //! Replicas that have stopped at an error. No operation waits for them, because the server does not
 //! start a thread again that an error has ended.
 
+use crate::decide::finding::Verb;
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::waiting::wait_decision;
 use crate::decide::operation::plan::{Decision, Step, StepId};
@@ -123,10 +124,7 @@ impl PrimaryMove {
         let mut servers = self.future_replicas(snapshot);
         servers.push(self.to);
         match broken_replica_refusal(snapshot, servers) {
-            Some(refusal) => Decision::Refuse(
-                refusal
-                    .suggest_plugin_command(&format!("operation abort {}", snapshot.target.name)),
-            ),
+            Some(refusal) => Decision::Refuse(refusal.suggest(Verb::Abort, &snapshot.target.name)),
             None => wait_decision(why, WRITE_OUTAGE_TIMEOUT),
         }
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::decide::can_stop::{MemberShutdownMode, PodStopRequest, ToleratedLoad};
 use crate::decide::evidence::exit::{ServerAvailability, database_container, server_availability};
+use crate::decide::finding::Verb;
 use crate::decide::operation::checks::gates::{
     reasons_against_stop, why_pod_would_not_be_recreated,
 };
@@ -214,7 +215,7 @@ pub fn sst_login_refusal(donor: &str, error: &str) -> Refusal {
     );
     let refusal =
         Refusal::new(&TRANSFER_REFUSED, summary).with_evidence([format!("{donor}: {error}")]);
-    refusal.suggest_plugin_command(&format!("explain {}", TRANSFER_REFUSED.code))
+    refusal.suggest(Verb::Explain, TRANSFER_REFUSED.code)
 }
 
 /// The possible donors for `member` that would log in with the SST account to send their data.

@@ -1,5 +1,6 @@
 //! The data that only the rebuilt Galera member has, as far as that is known.
 
+use crate::decide::finding::Verb;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::refusal::Refusal;
 use crate::decide::refusal::loss_token::DataLossToken;
@@ -134,7 +135,7 @@ pub fn unaccepted_loss_refusal(
         .data_directories
         .contains_key(&rebuild.ordinal)
     {
-        refusal.suggest_plugin_command(&format!("operation abort {}", snapshot.target.name))
+        refusal.suggest(Verb::Abort, &snapshot.target.name)
     } else {
         refusal
     };

@@ -21,6 +21,7 @@ use uuid::Uuid;
 
 use crate::decide::can_stop::ToleratedLoad;
 use crate::decide::evidence::wait_reason::WaitReason;
+use crate::decide::finding::Verb;
 use crate::decide::galera::component::verify_member_synced;
 use crate::decide::helper::exclusive_mount_conflict;
 use crate::decide::operation::plan::StepId;
@@ -533,7 +534,7 @@ fn split_brain_refusal(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Refusal 
     Refusal::new(&rules::SECOND_CLUSTER, summary)
         .with_evidence([format!("rebuilt: {pod}")])
         .suggest_plugin_command(&format!("status {set}"))
-        .suggest_plugin_command(&format!("operation resume {set}"))
+        .suggest(Verb::Resume, set)
 }
 
 /// Returns the notes that are shown to the user before they confirm the rebuild of a Galera member.

@@ -5,6 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::decide::backup::route::MemberTrafficEncryption;
+use crate::decide::finding::Verb;
 use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::manager;
 use crate::decide::operation::checks::expected_topology::{
@@ -180,14 +181,14 @@ fn prepare_replica_rebuild(
 /// replica's old data is replaced.
 fn changed_roles_refusal(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Option<Refusal> {
     let name = &snapshot.target.name;
-    let abort = format!("operation abort {name}");
+
     if let Some(refusal) = ambiguous_primary_refusal(snapshot) {
         return Some(
             Refusal {
                 suggested_commands: Vec::new(),
                 ..refusal
             }
-            .suggest_plugin_command(&abort),
+            .suggest(Verb::Abort, name),
         );
     }
     if let Some(primary) =
@@ -197,11 +198,11 @@ fn changed_roles_refusal(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Optio
         let expected = snapshot.pod_name(rebuild.primary);
         let summary =
             format!("the primary of {name} is {current}, not {expected} as this rebuild assumed");
-        return Some(Refusal::new(&CHANGED_OUTSIDE, summary).suggest_plugin_command(&abort));
+        return Some(Refusal::new(&CHANGED_OUTSIDE, summary).suggest(Verb::Abort, name));
     }
 
     let refusal = writable_replica_refusal(snapshot, rebuild.ordinal, rebuild.primary)?;
-    Some(refusal.suggest_plugin_command(&format!("operation resume {name}")))
+    Some(refusal.suggest(Verb::Resume, name))
 }
 
 /// The step that points the replica to the current primary before its data is replaced. The new

@@ -1,6 +1,6 @@
 //! Checks whether a replica can be rebuilt, what that would lose, and which server is copied.
 
-use crate::decide::finding::NextCommand;
+use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::helper::exclusive_mount_conflict;
 use crate::decide::operation::plan::Plan;
 use crate::decide::operation::primary_move::{ReplicationProgress, replication_progress};
@@ -243,7 +243,7 @@ pub fn grown_loss_refusal(
     Some(
         Refusal::new(&SERVER_DIVERGED, summary)
             .with_evidence([format!("deleted by a rebuild: {}", loss.0)])
-            .suggest_plugin_command(&format!("operation abort {}", snapshot.target.name))
+            .suggest(Verb::Abort, &snapshot.target.name)
             .suggest_plugin_command(&format!("rebuild {pod}")),
     )
 }

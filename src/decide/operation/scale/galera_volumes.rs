@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
+use crate::decide::finding::Verb;
 use crate::decide::galera::bootstrap_election::{
     BootstrapEligibility, Disqualification, ElectionCandidate, ReportedPosition,
 };
@@ -323,9 +324,9 @@ fn existing_volumes_refusal(
     });
     let refusal = Refusal::new(&rules::STALE_VOLUME, summary).with_evidence(because);
 
-    let command_line = |existing_volume_policy| {
+    let arguments = |existing_volume_policy| {
         format!(
-            "scale {name}{}",
+            "{name}{}",
             ScaleRequest {
                 existing_volume_policy,
                 ..request.clone()
@@ -334,8 +335,8 @@ fn existing_volumes_refusal(
         )
     };
     refusal
-        .suggest_plugin_command(&command_line(ExistingVolumePolicy::Reuse))
-        .suggest_plugin_command(&command_line(ExistingVolumePolicy::Prune))
+        .suggest(Verb::Scale, &arguments(ExistingVolumePolicy::Reuse))
+        .suggest(Verb::Scale, &arguments(ExistingVolumePolicy::Prune))
 }
 
 /// Plans what to do with the volumes of earlier members before the next member starts.
@@ -364,13 +365,11 @@ pub fn plan_stale_volumes(
         let can_resume = scale.existing_volume_policy != ExistingVolumePolicy::Refuse;
         // A resumed operation reads the new volume.
         let refusal = if can_resume {
-            refusal.suggest_plugin_command(&format!("operation resume {name}"))
+            refusal.suggest(Verb::Resume, name)
         } else {
             refusal
         };
-        return Err(PlanningBlocker::Refuse(
-            refusal.suggest_plugin_command(&format!("operation abort {name}")),
-        ));
+        return Err(PlanningBlocker::Refuse(refusal.suggest(Verb::Abort, name)));
     }
 
     if let Some(claim) = claims
@@ -625,7 +624,7 @@ fn volume_ahead_refusal(
             format!("the volume of {pods} is ahead of {name}: it has rows that no member has");
         Refusal::new(&rules::VOLUME_AHEAD, summary)
             .with_evidence(because)
-            .suggest_plugin_command(&format!("operation abort {name}"))
+            .suggest(Verb::Abort, name)
     })
 }
 
@@ -695,19 +694,19 @@ fn diverged_volume_refusal(
     Some(
         Refusal::new(&rules::VOLUME_FOREIGN, summary)
             .with_evidence(because)
-            .suggest_plugin_command(&format!("operation abort {name}"))
-            .suggest_plugin_command(&accept_loss_command(name, scale, losses)),
+            .suggest(Verb::Abort, name)
+            .suggest(Verb::Scale, &accept_loss_arguments(name, scale, losses)),
     )
 }
 
 /// The arguments of the `scale` command that accepts these losses.
-pub(super) fn accept_loss_command(
+pub(super) fn accept_loss_arguments(
     name: &str,
     scale: &ScaleProcedure,
     losses: &[DataLossToken],
 ) -> String {
     format!(
-        "scale {name} --replicas {} --prune-pvcs --accept-data-loss={}",
+        "{name} --replicas {} --prune-pvcs --accept-data-loss={}",
         scale.desired_replicas,
         DataLossToken::join(losses).0
     )

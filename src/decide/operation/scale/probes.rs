@@ -3,6 +3,7 @@
 
 use serde_json::json;
 
+use crate::decide::finding::Verb;
 use crate::decide::manager::mariadb_object;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::{galera, kubernetes};
@@ -98,7 +99,7 @@ pub fn probe_kill_refusal(snapshot: &Snapshot, joiner: Ordinal, replicas: u32) -
         let failures = SUGGESTED_SST_TIME_LIMIT_SECONDS / probe.period_seconds.max(1);
         probes["startupProbe"] = json!({"failureThreshold": failures.max(probe.failure_threshold)});
     }
-    if set.pod_layout.liveness_probe.is_some() && finding.summary.contains("liveness") {
+    if set.pod_layout.liveness_probe.is_some() && finding.is_liveness_kill {
         probes["livenessProbe"] = json!({"initialDelaySeconds": SUGGESTED_SST_TIME_LIMIT_SECONDS});
     }
 
@@ -109,7 +110,7 @@ pub fn probe_kill_refusal(snapshot: &Snapshot, joiner: Ordinal, replicas: u32) -
         ..Refusal::from_finding(&finding)
     }
     .with_evidence([advice.to_owned()])
-    .suggest_plugin_command(&format!("operation abort {name}"));
+    .suggest(Verb::Abort, name);
     if let Some(view) = mariadb_object(snapshot) {
         let patch = json!({"spec": probes});
         let group = view.api_group.name();
@@ -126,7 +127,8 @@ pub fn probe_kill_refusal(snapshot: &Snapshot, joiner: Ordinal, replicas: u32) -
             refusal = refusal.suggest_kubectl(&format!("rollout status statefulset {name}"));
         }
     }
-    Some(refusal.suggest_plugin_command(&format!(
-        "scale {name} --replicas {replicas} --reuse-pvcs --timeout 3h"
-    )))
+    Some(refusal.suggest(
+        Verb::Scale,
+        &format!("{name} --replicas {replicas} --reuse-pvcs --timeout 3h"),
+    ))
 }

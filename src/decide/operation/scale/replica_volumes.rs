@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::decide::finding::Verb;
 use crate::decide::manager::mariadb_object;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
@@ -103,8 +104,8 @@ pub fn incomparable_volumes_refusal(
     );
     let refusal = Refusal::new(&rules::STALE_VOLUME, summary).with_evidence([why]);
     if mariadb_object(snapshot).is_some() {
-        let command = format!("scale {name} --replicas {} --prune-pvcs", request.replicas);
-        return Ok(Some(refusal.suggest_plugin_command(&command)));
+        let arguments = format!("{name} --replicas {} --prune-pvcs", request.replicas);
+        return Ok(Some(refusal.suggest(Verb::Scale, &arguments)));
     }
     let refusal = refusal.with_evidence([
         format!("if {pods} replicated from this primary when they stopped, Kubernetes can start them as they are"),
@@ -376,11 +377,14 @@ fn unsafe_volumes_refusal(
     // `pvc prune` and another `scale` are refused until this operation is aborted.
     let refusal = Refusal::new(&rules::STALE_VOLUME, summary)
         .with_evidence(because)
-        .suggest_plugin_command(&format!("operation abort {name}"));
+        .suggest(Verb::Abort, name);
     if losses.is_empty() {
         refusal.suggest_plugin_command(&format!("pvc prune {name}"))
     } else {
-        refusal.suggest_plugin_command(&galera_volumes::accept_loss_command(name, scale, losses))
+        refusal.suggest(
+            Verb::Scale,
+            &galera_volumes::accept_loss_arguments(name, scale, losses),
+        )
     }
 }
 

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::decide::backup::route::MemberTrafficEncryption;
 use crate::decide::evidence::wait_reason::WaitReason;
+use crate::decide::finding::Verb;
 use crate::decide::operation::checks::expected_topology::{
     ExpectedTopology, MAX_LAG_SECONDS, replica_lag_seconds, verify_lag_within,
 };
@@ -65,9 +66,9 @@ pub fn prepare_seeding(
         let summary = format!("no server of {name} can be copied for a new replica");
         let refusal = Refusal::new(&rules::NO_SEED, summary)
             .with_evidence(no_donor.describe_unfit_replicas());
-        let reuse_command = format!("scale {name} --replicas {} --reuse-pvcs", request.replicas);
+        let arguments = format!("{name} --replicas {} --reuse-pvcs", request.replicas);
         let refusal = if volumes_exist {
-            refusal.suggest_plugin_command(&reuse_command)
+            refusal.suggest(Verb::Scale, &arguments)
         } else if snapshot
             .target_workload()
             .pod_layout
@@ -360,7 +361,7 @@ pub fn decide_if_new_replica_misconfigured(
 
 fn broken_replica_refusal(snapshot: &Snapshot, summary: String, because: String) -> Refusal {
     let refusal = Refusal::new(&rules::NO_SEED, summary).with_evidence([because]);
-    refusal.suggest_plugin_command(&format!("operation abort {}", snapshot.target.name))
+    refusal.suggest(Verb::Abort, &snapshot.target.name)
 }
 
 /// Returns the notes that are shown with the plan for adding replicas. `used_donor` is the replica

@@ -1,6 +1,7 @@
 //! Refusals for clusters that cannot be scaled and for numbers that are not supported, with what to
 //! do instead.
 
+use crate::decide::finding::Verb;
 use crate::decide::operation::checks::preflight::ORDINAL_LIMIT;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
@@ -53,8 +54,8 @@ pub fn second_primary_refusal(snapshot: &Snapshot, replicas: u32) -> Option<Refu
         "another pod of {} would be a second primary: replicas belong to {}",
         set.name, replica_set.name
     );
-    let command = format!("scale {} --replicas {}", replica_set.name, replicas - 1);
-    Some(Refusal::new(&rules::NOT_SCALABLE, summary).suggest_plugin_command(&command))
+    let arguments = format!("{} --replicas {}", replica_set.name, replicas - 1);
+    Some(Refusal::new(&rules::NOT_SCALABLE, summary).suggest(Verb::Scale, &arguments))
 }
 
 pub fn too_many_members_refusal(snapshot: &Snapshot, replicas: u32) -> Refusal {
@@ -83,8 +84,8 @@ pub fn already_below_target_refusal(snapshot: &Snapshot, replicas: u32) -> Refus
             "spec.replicas: {}",
             snapshot.target_workload().replicas
         )])
-        .suggest_plugin_command(&format!("operation abort {name}"))
-        .suggest_plugin_command(&format!("scale {name} --replicas {replicas}"))
+        .suggest(Verb::Abort, name)
+        .suggest(Verb::Scale, &format!("{name} --replicas {replicas}"))
 }
 
 /// The refusal to scale a StatefulSet whose topology does not support it, such as independent
@@ -119,9 +120,10 @@ pub fn unscalable_topology_refusal(
                     .map(|pod| format!("volumes of {pod} still exist")),
             );
             match reusable_replicas {
-                Some(replicas) => refusal.suggest_plugin_command(&format!(
-                    "scale {name} --replicas {replicas} --reuse-pvcs"
-                )),
+                Some(replicas) => refusal.suggest(
+                    Verb::Scale,
+                    &format!("{name} --replicas {replicas} --reuse-pvcs"),
+                ),
                 None => refusal,
             }
         }

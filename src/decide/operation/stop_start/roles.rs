@@ -2,6 +2,7 @@
 //! start script says, which knows nothing of a switchover.
 
 use super::steps::wait_for_free_volume;
+use crate::decide::finding::Verb;
 use crate::decide::galera::stop_record::{ServerRoles, StoppedServers};
 use crate::decide::operation::checks::expected_topology::{
     make_writable_step, verify_pod_ready, verify_replicas_follow, verify_server_responds,
@@ -241,7 +242,7 @@ fn lost_transactions_refusal(snapshot: &Snapshot, primary: Ordinal) -> Option<Re
     );
     Some(
         Refusal::new(&PRIMARY_UNWRITABLE, summary)
-            .suggest_plugin_command(&format!("operation abort {name} --give-up"))
+            .suggest(Verb::GiveUp, name)
             .suggest_plugin_command(&format!("status {name}")),
     )
 }

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::roles::replicates;
 use super::steps::{decide_stopping, wait_for_controllers, wait_until_stopped};
 use crate::decide::data_volume::member_count_from_claims;
+use crate::decide::finding::Verb;
 use crate::decide::galera::stop_record::{
     ClusterStopRecord, ServerRoles, StoppedServers, StoppedWorkload,
 };
@@ -391,8 +392,7 @@ impl Procedure for StartServers {
                 "{name} is not stopped again, because its data may be deleted with its pods"
             );
             return Decision::Refuse(
-                Refusal::new(&rules::IRREVERSIBLE, summary)
-                    .suggest_plugin_command(&format!("operation abort {name} --give-up")),
+                Refusal::new(&rules::IRREVERSIBLE, summary).suggest(Verb::GiveUp, name),
             );
         }
         wait_for_controllers(snapshot)

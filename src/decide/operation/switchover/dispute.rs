@@ -4,6 +4,7 @@
 //! The other servers become read-only, and the named one is promoted, which the journal records. No
 //! data is deleted: a server with transactions of its own stays apart until it is rebuilt.
 
+use crate::decide::finding::NextCommand;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::refusal::Refusal;
 use crate::decide::replication::disputed_primary::{choosable_primaries, servers_ahead_of};
@@ -83,12 +84,12 @@ fn competing_primary_refusal(
         }));
     }
 
-    let retry_command = format!("switchover --to {chosen_pod}");
+    let retry_command = NextCommand::plugin(&format!("switchover --to {chosen_pod} {name}"));
     let unfenced_refusal = must_be_fenced(snapshot, rival).then(|| {
         let summary = format!("{rival_pod} does not respond, but runs and may accept writes");
         Refusal::new(&PRIMARY_MAY_RUN, summary)
             .suggest_kubectl(&format!("delete pod {rival_pod}"))
-            .suggest_plugin_command(&format!("{retry_command} {name}"))
+            .with_commands(vec![retry_command.clone()])
     });
     Ok(refuse_if_primary_maybe_running(snapshot, rival, &retry_command)?.or(unfenced_refusal))
 }

@@ -1,4 +1,4 @@
-use crate::decide::finding::NextCommand;
+use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::rules::all_rules;
 
 use super::Refusal;
@@ -7,9 +7,7 @@ use super::Refusal;
 fn explain_is_never_the_only_command_of_a_refusal() {
     for rule in all_rules() {
         let bare = Refusal::new(rule, "refused");
-        let explained = bare
-            .clone()
-            .suggest_plugin_command(&format!("explain {}", rule.code));
+        let explained = bare.clone().suggest(Verb::Explain, rule.code);
 
         for refusal in [bare, explained] {
             assert!(!refusal.next_commands("db")[0].is_explain(), "{refusal:?}");

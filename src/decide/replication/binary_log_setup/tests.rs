@@ -2,10 +2,9 @@ use super::*;
 use crate::model::testing::{healthy_replication, make_unresponsive, server_report_mut};
 
 fn first_command(snapshot: &Snapshot) -> String {
-    match &commands_to_enable_binary_log(snapshot, Ordinal::new(1))[0] {
-        NextCommand::Plugin(words) | NextCommand::Kubectl(words) => words.join(" "),
-        NextCommand::KubectlToFile { .. } => panic!("no command writes a file"),
-    }
+    commands_to_enable_binary_log(snapshot, Ordinal::new(1))[0]
+        .words()
+        .join(" ")
 }
 
 #[test]

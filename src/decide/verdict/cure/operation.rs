@@ -1,6 +1,6 @@
 //! The command that findings suggest first while an operation is unfinished.
 
-use crate::decide::finding::{Finding, NextCommand};
+use crate::decide::finding::{Finding, NextCommand, Verb};
 use crate::decide::goal::Goal;
 use crate::decide::rules::{galera, kubernetes, replication};
 use crate::decide::verdict::context::VerdictContext;
@@ -10,8 +10,8 @@ use crate::decide::verdict::context::VerdictContext;
 /// operations.
 pub(super) fn put_operation_command_first(context: &VerdictContext, findings: &mut [Finding]) {
     let name = &context.snapshot.target.name;
-    let resume = NextCommand::plugin(&format!("operation resume {name}"));
-    let show = NextCommand::plugin(&format!("operation show {name}"));
+    let resume = Verb::Resume.command(name);
+    let show = Verb::ShowOperation.command(name);
 
     let mut printed = findings.iter().flat_map(|finding| &finding.next_commands);
     let Some(command) = printed
@@ -24,7 +24,7 @@ pub(super) fn put_operation_command_first(context: &VerdictContext, findings: &m
     let first_command = match findings.iter().find_map(hung_pod_delete_command) {
         Some(deletion) => deletion.clone(),
         None if command == resume && would_resume_wait_forever(context, findings) => {
-            NextCommand::plugin(&format!("operation abort {name} --give-up"))
+            Verb::GiveUp.command(name)
         }
         None => command,
     };
@@ -38,7 +38,7 @@ pub(super) fn put_operation_command_first(context: &VerdictContext, findings: &m
 /// suggested even during an unfinished operation: it needs no lock, and the operation would wait
 /// for that server.
 fn hung_pod_delete_command(finding: &Finding) -> Option<&NextCommand> {
-    let is_deletion = |command: &&NextCommand| matches!(command, NextCommand::Kubectl(args) if args[0] == "delete");
+    let is_deletion = |command: &&NextCommand| command.verb() == Some(Verb::ReplaceHungPod);
     let first = finding.next_commands.first().filter(is_deletion);
     first.filter(|_| finding.rule == &kubernetes::SERVER_HANGS)
 }

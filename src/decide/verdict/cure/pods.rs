@@ -2,7 +2,7 @@
 //! 0.
 
 use crate::decide::data_volume::member_count_from_claims;
-use crate::decide::finding::{Finding, NextCommand};
+use crate::decide::finding::{Finding, NextCommand, Verb};
 use crate::decide::verdict::context::VerdictContext;
 use crate::decide::verdict::galera;
 use crate::model::cluster::topology::Topology;
@@ -76,7 +76,7 @@ pub(super) fn restart_hung_server_commands(
         let name = &context.snapshot.target.name;
         let pod = context.pod_name(ordinal);
         if can_continue_without(context, ordinal) {
-            NextCommand::kubectl(&context.snapshot.replace_pod_arguments(ordinal))
+            Verb::ReplaceHungPod.command(&context.snapshot.replace_pod_arguments(ordinal))
         } else {
             NextCommand::plugin(&format!("restart {name} --pod {pod}"))
         }

@@ -122,6 +122,7 @@ pub(super) fn check_probe_kills(
         pod.name, container.restart_count
     );
     let mut finding = with_event(context, Finding::new(&rule::PROBE_KILLS, summary), evidence);
+    finding.is_liveness_kill = probe_kind == "liveness";
     if let Some(failure) =
         newest_probe_failure(context, pod, probe_kind).filter(|failure| *failure != evidence)
     {

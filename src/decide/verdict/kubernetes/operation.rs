@@ -1,7 +1,7 @@
 //! Unfinished operations of this plugin, and clusters that it has stopped.
 
 use crate::decide::age::{format_age, seconds_since};
-use crate::decide::finding::Finding;
+use crate::decide::finding::{Finding, Verb};
 use crate::decide::goal::Goal;
 use crate::decide::rules::kubernetes as rule;
 use crate::decide::verdict::context::VerdictContext;
@@ -110,8 +110,8 @@ fn with_unfinished_operation_command(
     if operation.executing_client.is_some() && heartbeat_age < HEARTBEAT_TIMEOUT_SECS {
         return finding
             .with_evidence("last heartbeat", format!("{} s ago", heartbeat_age.max(0)))
-            .suggest_plugin_command(&format!("operation show {name}"));
+            .suggest(Verb::ShowOperation, name);
     }
 
-    finding.suggest_plugin_command(&format!("operation resume {name}"))
+    finding.suggest(Verb::Resume, name)
 }

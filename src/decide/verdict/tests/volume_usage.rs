@@ -1,7 +1,7 @@
 //! Full volumes of any directory of a server.
 
 use crate::decide::ClusterState;
-use crate::decide::finding::NextCommand;
+use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::rules::storage as rule;
 use crate::model::cluster::folders::FolderContents;
 use crate::model::kubernetes::{Mount, VolumeSource};
@@ -91,7 +91,10 @@ fn a_primary_without_space_for_its_binary_log_is_critical_and_is_purged() {
     );
     assert_eq!(
         verdict.findings[0].next_commands,
-        ["binlog purge db --free 20Gi --on db-0", "pvc usage db"].map(NextCommand::plugin)
+        [
+            Verb::PurgeBinlogs.command("db --free 20Gi --on db-0"),
+            NextCommand::plugin("pvc usage db")
+        ]
     );
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::decide::finding::NextCommand;
+use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::goal::Goal;
 use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
 use crate::decide::operation::lifecycle::events::OperationEnd;
@@ -101,7 +101,7 @@ impl OperationMessages<'_> {
             OperationEnd::Refused(mut refusal) if journal.current_operation.is_none() => {
                 refusal
                     .suggested_commands
-                    .retain(|command| !is_operation_command(command));
+                    .retain(|command| !NextCommand::is_about_operation(command));
                 return self.refusal_output(&refusal, false);
             }
             OperationEnd::Refused(refusal) => {
@@ -126,8 +126,8 @@ impl OperationMessages<'_> {
                 let summary = format!(
                     "another run has taken over the {verb} of {name}; this one changes nothing more"
                 );
-                let refusal = Refusal::new(&rules::TAKEN_OVER, summary)
-                    .suggest_plugin_command(&format!("operation show {name}"));
+                let refusal =
+                    Refusal::new(&rules::TAKEN_OVER, summary).suggest(Verb::ShowOperation, name);
                 return self.refusal_output(&refusal, true);
             }
             OperationEnd::Failed(failure) => {
@@ -172,11 +172,15 @@ impl OperationMessages<'_> {
     fn add_resume_command(&self, refusal: Refusal) -> Refusal {
         // A refusal that already suggests `resume` or `abort` knows which one helps: the other may
         // end in the same refusal.
-        if refusal.suggested_commands.iter().any(is_operation_command) {
+        if refusal
+            .suggested_commands
+            .iter()
+            .any(NextCommand::is_about_operation)
+        {
             return refusal;
         }
 
-        refusal.suggest_plugin_command(&format!("operation resume {}", self.target.name))
+        refusal.suggest(Verb::Resume, &self.target.name)
     }
 
     fn completion_report(&self, outcome: &str, completion: OperationSummary) -> OperationReport {
@@ -189,11 +193,6 @@ impl OperationMessages<'_> {
             OperationReport::with_next_command,
         )
     }
-}
-
-/// Whether `command` is one of the `operation …` commands.
-fn is_operation_command(command: &NextCommand) -> bool {
-    matches!(command, NextCommand::Plugin(words) if words.first().is_some_and(|word| word == "operation"))
 }
 
 /// Returns a note for each pod whose container image differs from the one recorded in `before`. An

@@ -1,7 +1,7 @@
 //! The results of operations on PVCs, which have a line for each PVC. Every function returns `None`
 //! for other operations.
 
-use crate::decide::finding::NextCommand;
+use crate::decide::finding::Verb;
 use crate::decide::operation::lifecycle::events::OperationEnd;
 use crate::decide::operation::plan::Plan;
 use crate::decide::refusal::Refusal;
@@ -89,9 +89,7 @@ impl OperationMessages<'_> {
         let done = self.volume_report(PvcOperationOutcome::Done, None)?;
         let unfinished = |outcome, why: &str| {
             let mut report = self.volume_report(outcome, Some(why))?;
-            report
-                .next_commands
-                .push(NextCommand::plugin(&format!("operation resume {name}")));
+            report.next_commands.push(Verb::Resume.command(name));
             Some(report)
         };
 
@@ -117,7 +115,7 @@ impl OperationMessages<'_> {
                     format!("another operation on {name} has begun since this command did"),
                 );
                 return Some(Ok(self.refused_pvc_operation_output(
-                    &refusal.suggest_plugin_command(&format!("operation show {name}")),
+                    &refusal.suggest(Verb::ShowOperation, name),
                 )));
             }
             OperationEnd::TimedOut { waiting_for } => unfinished(

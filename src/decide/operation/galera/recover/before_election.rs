@@ -1,6 +1,7 @@
 //! The steps of a recovery up to the election: stopping the pods, and reading their data
 //! directories.
 
+use crate::decide::finding::Verb;
 use crate::decide::goal::Goal;
 use crate::decide::manager;
 use crate::decide::operation::checks::gates::should_delete_pod;
@@ -142,10 +143,9 @@ pub(super) fn decide_before_election(
     }
 
     if let Some(refusal) = refuse_unsafe_recovery(snapshot, memo, &progress.recovery) {
-        return Ok(Decision::Refuse(refusal.suggest_plugin_command(&format!(
-            "operation abort {}",
-            snapshot.target.name
-        ))));
+        return Ok(Decision::Refuse(
+            refusal.suggest(Verb::Abort, &snapshot.target.name),
+        ));
     }
     if let Some(wait) = outside_members::wait_for_other_stateful_set_to_stop(snapshot) {
         return Ok(wait);

@@ -1,5 +1,6 @@
 //! The refusals of a recovery that cannot begin, or cannot elect a member.
 
+use crate::decide::finding::Verb;
 use crate::decide::galera::bootstrap_election::outside::ExternalMemberConflict;
 use crate::decide::galera::bootstrap_election::{
     BootstrapEligibility, Disqualification, Election, ElectionCandidate, NoElectionReason,
@@ -124,8 +125,8 @@ pub(super) fn election_impossible_refusal(
     let mut refusal = Refusal::new(&rules::NO_MEMBER_ELECTED, summary)
         .with_evidence(evidence.collect::<Vec<_>>())
         .suggest_plugin_command(&format!("galera grastate {name}"))
-        .suggest_plugin_command(&format!("operation resume {name}"))
-        .suggest_plugin_command(&format!("operation abort {name}"));
+        .suggest(Verb::Resume, name)
+        .suggest(Verb::Abort, name);
 
     // For a StatefulSet that is scaled to 0, this refusal ends the operation, so it has to be
     // started again.

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::decide::finding::Verb;
 use crate::decide::manager;
 use crate::decide::manager::conditions::scale_blockers;
 use crate::decide::operation::checks::gates::{pod_outside_ordinal_range, wait_for_controller};
@@ -100,9 +101,7 @@ fn remove_added_replicas(
     if let Some(refusal) =
         checks::operator_scale_in_refusal(snapshot, view, current, current.replicas - 1)
     {
-        return Decision::Refuse(
-            refusal.suggest_plugin_command(&format!("operation abort {}", snapshot.target.name)),
-        );
+        return Decision::Refuse(refusal.suggest(Verb::Abort, &snapshot.target.name));
     }
 
     // A pod that never became a replica may be removed, if the others are healthy without it.

@@ -18,6 +18,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::decide::evidence::wait_reason::WaitReason;
+use crate::decide::finding::Verb;
 use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::manager;
 use crate::decide::manager::conditions::{operator_busy_reasons, scale_blockers};
@@ -340,8 +341,7 @@ fn decide_operator_scale(
     if view.spec.is_suspended {
         let name = &snapshot.target.name;
         return Ok(Decision::Refuse(
-            suspended_operator_refusal(snapshot, view)
-                .suggest_plugin_command(&format!("operation abort {name}")),
+            suspended_operator_refusal(snapshot, view).suggest(Verb::Abort, name),
         ));
     }
 
@@ -390,8 +390,8 @@ fn failed_scale_out_refusal(snapshot: &Snapshot, reason: &str) -> Refusal {
     );
     Refusal::new(&rules::NOT_SEEDED, summary)
         .with_evidence([reason.to_owned()])
-        .suggest_plugin_command(&format!("operation abort {name}"))
-        .suggest_plugin_command(&format!("operation resume {name}"))
+        .suggest(Verb::Abort, name)
+        .suggest(Verb::Resume, name)
 }
 
 /// Decides the next step while mariadb-operator prepares a new replica and the StatefulSet has not
@@ -617,12 +617,12 @@ fn plan_operator_scale_out(
 fn with_resume_or_abort_command(snapshot: &Snapshot, refusal: Refusal) -> Refusal {
     let name = &snapshot.target.name;
     if refusal.rule != &rules::OPERATOR_LEFTOVERS {
-        return refusal.suggest_plugin_command(&format!("operation resume {name}"));
+        return refusal.suggest(Verb::Resume, name);
     }
 
     let with_abort = Refusal::new(refusal.rule, refusal.summary)
         .with_evidence(refusal.evidence)
-        .suggest_plugin_command(&format!("operation abort {name}"));
+        .suggest(Verb::Abort, name);
     Refusal {
         suggested_commands: [with_abort.suggested_commands, refusal.suggested_commands].concat(),
         ..with_abort

@@ -7,6 +7,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::decide::finding::Verb;
 use crate::decide::manager::conditions::operator_busy_reasons;
 use crate::decide::manager::mariadb_object;
 use crate::decide::manager::rollout::{is_rolling_out, operator_restarts_outdated_pods};
@@ -156,7 +157,7 @@ fn wait_before_scaling(
         let summary = format!("mariadb-operator has just made {pod} the primary of {name}");
         return Some(Decision::Refuse(
             Refusal::new(&rules::SERVER_NEEDED, summary)
-                .suggest_plugin_command(&format!("scale {name} --replicas {replicas}")),
+                .suggest(Verb::Scale, &format!("{name} --replicas {replicas}")),
         ));
     }
     (view.spec.primary_index != Some(primary)).then(|| {

@@ -4,6 +4,7 @@ use uuid::Uuid;
 
 use crate::decide::backup::logs::ReplayStartPoint;
 use crate::decide::backup::route::MemberTrafficEncryption;
+use crate::decide::finding::Verb;
 use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::manager;
 use crate::decide::operation::checks::standby::refuse_restore_into_standby;
@@ -242,7 +243,7 @@ pub(super) fn wrong_datadir_refusal(
     let used_datadir = snapshot.server_folders(*ordinal).swap_remove(0).path;
     (!is_same_path(&used_datadir, replaced_datadir)).then(|| {
         let summary = format!("the servers use {used_datadir}, but the backup was restored to {replaced_datadir}: give up, and restore it again");
-        Refusal::new(&rules::NOT_REPLACEABLE, summary).suggest_plugin_command(&format!("operation abort {} --give-up", snapshot.target.name))
+        Refusal::new(&rules::NOT_REPLACEABLE, summary).suggest(Verb::GiveUp, &snapshot.target.name)
     })
 }
 

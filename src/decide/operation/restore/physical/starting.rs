@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::decide::finding::Verb;
 use crate::decide::galera::stop_record::{BootstrapNode, ServerRoles};
 use crate::decide::operation::checks::expected_topology::ExpectedTopology;
 use crate::decide::operation::galera::bootstrap_sequence::{
@@ -202,8 +203,7 @@ impl RolesBeforeRestore {
             snapshot.pod_name(current_primary)
         );
         (self.primary? != current_primary).then(|| {
-            Refusal::new(&CHANGED_OUTSIDE, summary)
-                .suggest_plugin_command(&format!("operation abort {}", snapshot.target.name))
+            Refusal::new(&CHANGED_OUTSIDE, summary).suggest(Verb::Abort, &snapshot.target.name)
         })
     }
 

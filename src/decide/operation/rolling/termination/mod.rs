@@ -7,6 +7,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::decide::finding::Verb;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::snapshot::Snapshot;
@@ -147,7 +148,7 @@ fn grace_period_exceeded_refusal(
         ])
         .with_evidence(duration_evidence)
         .with_evidence([exit_evidence])
-        .suggest_plugin_command(&format!("operation resume {name}"))
+        .suggest(Verb::Resume, name)
 }
 
 /// A note for the plan about how long the remaining pods may take to stop, and how long the pods

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::decide::data_volume::node_holding_data;
 use crate::decide::evidence::exit::database_container;
-use crate::decide::finding::Severity;
+use crate::decide::finding::{Severity, Verb};
 use crate::decide::manager::rollout::RolloutSettings;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
@@ -343,7 +343,7 @@ pub fn faulty_upgraded_pod_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Op
             .suggest_kubectl(&format!("logs {pod} --previous"));
         let can_abort = *old_image != upgrade.to.image && !upgrade.is_irreversible();
         let refusal = if can_abort {
-            refusal.suggest_plugin_command(&format!("operation abort {name}"))
+            refusal.suggest(Verb::Abort, name)
         } else {
             refusal
         };

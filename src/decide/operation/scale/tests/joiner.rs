@@ -1,7 +1,7 @@
 //! A new Galera member whose SST takes longer than its probe allows.
 
 use super::*;
-use crate::decide::finding::NextCommand;
+use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::operation::plan::action::Action;
 use crate::model::kubernetes::{Event, Probe, ProbeHandler};
 use crate::model::testing::running_member;
@@ -122,10 +122,7 @@ fn a_kill_by_the_probe_ends_the_wait() {
         panic!("{decision:?}")
     };
     assert!(refusal.summary.contains("liveness probe"), "{refusal:?}");
-    assert_eq!(
-        refusal.suggested_commands[0],
-        NextCommand::plugin("operation abort db")
-    );
+    assert_eq!(refusal.suggested_commands[0], Verb::Abort.command("db"));
     assert!(format!("{:?}", refusal.suggested_commands[1]).contains("initialDelaySeconds"));
 }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::decide::evidence::exit::{ServerAvailability, database_container, server_availability};
+use crate::decide::finding::NextCommand;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::{Step, StepId};
 use crate::decide::recover::find_server_down_proof;
@@ -24,7 +25,7 @@ use crate::model::replication::replica::{IoThreadState, ReplicationChannel, Serv
 pub fn refuse_if_primary_maybe_running(
     snapshot: &Snapshot,
     from: Ordinal,
-    next_command: &str,
+    next_command: &NextCommand,
 ) -> Result<Option<Refusal>, Why> {
     if let ServerAvailability::Unknown(why @ (Why::Forbidden(_) | Why::NotRequested)) =
         server_availability(snapshot, from)
@@ -52,7 +53,7 @@ pub fn refuse_if_primary_node_unresponsive(
     snapshot: &Snapshot,
     from: Ordinal,
     node_name: Option<&String>,
-    next_command: &str,
+    next_command: &NextCommand,
 ) -> Result<Option<Refusal>, Why> {
     let Some(node_name) = node_name else {
         return Ok(None);
@@ -76,7 +77,10 @@ pub fn refuse_if_any_node_unresponsive(
     nodes
         .iter()
         .find(|node| is_node_unresponsive(node))
-        .map(|node| unresponsive_node_refusal(snapshot, from, node, "failover"))
+        .map(|node| {
+            let retry = NextCommand::plugin(&format!("failover {}", snapshot.target.name));
+            unresponsive_node_refusal(snapshot, from, node, &retry)
+        })
 }
 
 fn is_node_unresponsive(node: &Node) -> bool {
@@ -87,7 +91,7 @@ fn unresponsive_node_refusal(
     snapshot: &Snapshot,
     from: Ordinal,
     node: &Node,
-    next_command: &str,
+    next_command: &NextCommand,
 ) -> Refusal {
     let node = &node.name;
     let pod = snapshot.pod_name(from);
@@ -100,7 +104,7 @@ fn unresponsive_node_refusal(
         .suggest_kubectl(&format!(
             "taint node {node} {OUT_OF_SERVICE_TAINT}=nodeshutdown:NoExecute"
         ))
-        .suggest_plugin_command(&format!("{next_command} {}", snapshot.target.name))
+        .with_commands(vec![next_command.clone()])
 }
 
 /// Whether the primary responds, but a network partition keeps all replicas from connecting to it:

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use crate::decide::evidence::exit::{ServerAvailability, server_availability};
 use crate::decide::evidence::witnesses::proof_of_life;
-use crate::decide::finding::{NextCommand, Rule};
+use crate::decide::finding::{NextCommand, Rule, Verb};
 use crate::decide::goal::Goal;
 use crate::decide::operation::checks::expected_topology::permanent_start_failure;
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
@@ -150,7 +150,8 @@ pub fn begin_failover(
     {
         return Ok(BeginDecision::Refuse(refusal));
     }
-    if let Some(refusal) = refuse_if_primary_maybe_running(snapshot, from, "failover")? {
+    let retry = NextCommand::plugin(&format!("failover {}", snapshot.target.name));
+    if let Some(refusal) = refuse_if_primary_maybe_running(snapshot, from, &retry)? {
         return Ok(BeginDecision::Refuse(refusal));
     }
 
@@ -313,8 +314,11 @@ pub fn decide_failover(
         }) {
             return Ok(Decision::Refuse(refusal));
         }
-        if let Some(refusal) = refuse_if_primary_maybe_running(snapshot, from, "operation resume")?
-        {
+        if let Some(refusal) = refuse_if_primary_maybe_running(
+            snapshot,
+            from,
+            &Verb::Resume.command(&snapshot.target.name),
+        )? {
             return Ok(Decision::Refuse(refusal));
         }
         if !failed_primary.may_respond_to_replicas
@@ -335,7 +339,7 @@ pub fn decide_failover(
         snapshot,
         from,
         failed_primary.node.as_ref(),
-        "operation resume",
+        &Verb::Resume.command(&snapshot.target.name),
     )? {
         // A pod that was deleted by force leaves its server running.
         return Ok(Decision::Refuse(refusal));

@@ -11,6 +11,7 @@ use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::replication_source::upstream_channel;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
+use crate::model::quote::shell_join;
 use crate::model::replication::gtid::GtidList;
 
 use super::InterruptedOperation;
@@ -102,22 +103,11 @@ fn incomplete_binary_log_note(snapshot: &Snapshot, primary: Ordinal) -> Option<S
 /// Says that the failover ends an unfinished operation, and how to complete that one afterwards.
 pub fn interrupted_operation_note(operation: &InterruptedOperation) -> String {
     let quote = |command: &NextCommand| match command {
-        NextCommand::Plugin(words) => Some(format!("`kubectl mariadb {}`", words.join(" "))),
-        NextCommand::Kubectl(words) => {
-            let quoted = words.iter().map(|word| {
-                let is_json = word.starts_with('{');
-                if is_json {
-                    format!("'{word}'")
-                } else {
-                    word.clone()
-                }
-            });
-            Some(format!(
-                "`kubectl {}`",
-                quoted.collect::<Vec<_>>().join(" ")
-            ))
-        }
         NextCommand::KubectlToFile { .. } => None,
+        _ if command.is_plugin() => {
+            Some(format!("`kubectl mariadb {}`", command.words().join(" ")))
+        }
+        _ => Some(format!("`kubectl {}`", shell_join(&command.words()))),
     };
     let commands: Vec<String> = operation
         .remaining_commands

@@ -1,0 +1,54 @@
+//! Turns any text into an SQL name, an SQL string or a shell word.
+
+use std::fmt::Write;
+
+/// Quotes a text as a string literal, for a session in which `\` escapes characters.
+#[must_use]
+pub fn quote_string(text: &str) -> String {
+    format!("'{}'", text.replace('\\', r"\\").replace('\'', "''"))
+}
+
+/// Encloses a name in backquotes, and escapes those inside it.
+#[must_use]
+pub fn quote_name(name: &str) -> String {
+    format!("`{}`", name.replace('`', "``"))
+}
+
+/// Quotes both names and joins them with a dot.
+#[must_use]
+pub fn quote_qualified_name(database: &str, name: &str) -> String {
+    format!("{}.{}", quote_name(database), quote_name(name))
+}
+
+/// Quotes any text as a single shell word.
+#[must_use]
+pub fn shell_quote(value: &str) -> String {
+    format!("'{}'", value.replace('\'', r"'\''"))
+}
+
+#[must_use]
+pub fn to_hex(bytes: &[u8]) -> String {
+    bytes.iter().fold(String::new(), |mut text, byte| {
+        let _ = write!(text, "{byte:02x}");
+        text
+    })
+}
+
+/// Quotes a word for a POSIX shell, if necessary.
+#[must_use]
+pub fn shell_quote_if_needed(word: &str) -> String {
+    let is_safe = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:=@,+%".contains(&byte);
+    if !word.is_empty() && word.bytes().all(is_safe) {
+        word.to_owned()
+    } else if word.contains('\'') && !word.contains(['"', '$', '`', '\\', '!']) {
+        format!("\"{word}\"")
+    } else {
+        shell_quote(word)
+    }
+}
+
+/// A command line for users to read and copy.
+#[must_use]
+pub fn shell_join(words: &[String]) -> String {
+    Vec::from_iter(words.iter().map(|word| shell_quote_if_needed(word))).join(" ")
+}
