@@ -18,7 +18,7 @@ use crate::decide::sessions::kill::kill_holder_statement;
 use crate::model::cluster::sessions::{LockedObject, ServerSessions, Session};
 use crate::observe::sessions::{
     HAS_LOCK_PLUGIN_SQL, LOCKS_RESULT_SET, PLUGIN_LOCKS_QUERY, available_locks_statements,
-    named_queries, parse_session_lists, session_list_queries,
+    parse_session_lists, session_list_queries,
 };
 
 const PROOF_TIMEOUT: Duration = Duration::from_secs(30);
@@ -74,19 +74,32 @@ fn locks_with_plugin_statement() -> String {
     )
 }
 
+/// The name of each result set, and its statements, of which the last returns the rows.
+///
+/// The sessions come first: one that begins another transaction after its locks were read then
+/// counts as changed, and is not killed.
+fn proof_reads() -> Vec<(&'static str, Vec<String>)> {
+    let sessions = session_list_queries("1", STATEMENT_BYTES).map(|(name, it)| (name, vec![it]));
+    let mut locks = ENSURE_CAN_INSTALL_SQL.map(str::to_owned).to_vec();
+    locks.push(locks_with_plugin_statement());
+    [&sessions[..], &[(LOCKS_RESULT_SET, locks)]].concat()
+}
+
 /// Returns the other sessions that hold a lock of any mode on one of `tables`, which are given as
 /// database and name. The connection must have no open transaction and no locked tables.
 pub async fn find_lock_holders(
     connection: &mut SqlConnection,
     tables: &[(String, String)],
 ) -> Result<Vec<LockHolder>, LockProofError> {
-    // The sessions come first: one that begins another transaction after its locks were read
-    // then counts as changed, and is not killed.
     let mut sets = BTreeMap::new();
-    for (name, query) in session_list_queries("1", STATEMENT_BYTES) {
-        sets.insert(name.to_owned(), connection.query_named_rows(&query).await?);
+    for (name, statements) in proof_reads() {
+        let rows = if name == LOCKS_RESULT_SET {
+            read_locks(connection, &statements).await?
+        } else {
+            query_rows(connection, &statements).await?
+        };
+        sets.insert(name.to_owned(), rows);
     }
-    sets.insert(LOCKS_RESULT_SET.to_owned(), read_locks(connection).await?);
     let list = parse_session_lists(&sets).ok_or_else(unreadable_list)?;
 
     let mut tables_by_session: BTreeMap<u64, Vec<String>> = BTreeMap::new();
@@ -119,13 +132,16 @@ pub async fn kill_lock_holder(
     Ok(!connection.execute(&statement).await?.is_empty())
 }
 
-async fn read_locks(connection: &mut SqlConnection) -> Result<Vec<NamedRow>, LockProofError> {
+async fn read_locks(
+    connection: &mut SqlConnection,
+    statements: &[String],
+) -> Result<Vec<NamedRow>, LockProofError> {
     let galera_setting = "SHOW SESSION VARIABLES WHERE variable_name='wsrep_on' AND value='ON'";
     let is_galera = !connection.execute(galera_setting).await?.is_empty();
     if is_galera {
         connection.execute("SET SESSION wsrep_on=0").await?;
     }
-    let with_plugin = read_locks_with_plugin(connection).await;
+    let with_plugin = query_rows(connection, statements).await;
     if is_galera {
         connection.execute("SET SESSION wsrep_on=1").await?;
     }
@@ -142,14 +158,27 @@ async fn read_locks(connection: &mut SqlConnection) -> Result<Vec<NamedRow>, Loc
     Ok(locks)
 }
 
-async fn read_locks_with_plugin(
+async fn query_rows(
     connection: &mut SqlConnection,
+    statements: &[String],
 ) -> Result<Vec<NamedRow>, ChangeFailure> {
-    for statement in ENSURE_CAN_INSTALL_SQL {
+    let Some((query, preparations)) = statements.split_last() else {
+        return Ok(Vec::new());
+    };
+    for statement in preparations {
         connection.execute(statement).await?;
     }
-    let statement = locks_with_plugin_statement();
-    connection.query_named_rows(&statement).await
+    connection.query_named_rows(query).await
+}
+
+fn proof_client_input(is_galera: bool) -> String {
+    let local_session = is_galera.then(|| "SET SESSION wsrep_sync_wait=0, wsrep_on=0".to_owned());
+    let mut all = Vec::from_iter(local_session);
+    for (name, statements) in proof_reads().into_iter().chain([("end", Vec::new())]) {
+        all.push(format!("SELECT '{name}' `{RESULT_SET_MARK}`"));
+        all.extend(statements);
+    }
+    format!("DELIMITER //\n{}//", all.join("//\n"))
 }
 
 /// Reads the sessions of a server together with all metadata locks. It is a script for the same
@@ -159,18 +188,7 @@ pub async fn read_sessions_with_locks(
     pod: &PodRef,
     is_galera: bool,
 ) -> Result<ServerSessions, LockProofError> {
-    let local_session = if is_galera {
-        "SET SESSION wsrep_sync_wait=0, wsrep_on=0;\n"
-    } else {
-        ""
-    };
-    let statements = format!(
-        "{local_session}{};\nSELECT '{LOCKS_RESULT_SET}' `{RESULT_SET_MARK}`;\n\
-         DELIMITER //\n{}//\nDELIMITER ;\n{}SELECT 'end' `{RESULT_SET_MARK}`;",
-        ENSURE_CAN_INSTALL_SQL.join(";\n"),
-        locks_with_plugin_statement(),
-        named_queries(RESULT_SET_MARK, &session_list_queries("1", STATEMENT_BYTES)),
-    );
+    let statements = proof_client_input(is_galera);
     let script = build_sql_script(api, pod, &[("statements", &statements)], &[], PROOF_COMMAND);
 
     match run_script_for_text(api, pod, &script, PROOF_TIMEOUT).await {
@@ -188,3 +206,6 @@ pub async fn read_sessions_with_locks(
 fn unreadable_list() -> LockProofError {
     LockProofError::Unavailable("the list of sessions is not readable".to_owned())
 }
+
+#[cfg(test)]
+mod tests;
