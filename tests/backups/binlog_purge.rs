@@ -2,6 +2,7 @@
 
 use crate::interface::permissions::{controlled, replicating};
 use crate::support::program::{run_plugin, run_quickly};
+use crate::support::server::{FakeApiServer, FakeResponse};
 use crate::support::world::{ExecBehavior, SharedWorld};
 
 /// A Galera cluster with a member that does not start on its full volume.
@@ -87,4 +88,24 @@ async fn the_usage_of_the_other_pods_is_shown_beside_one_that_cannot_be_read() {
     assert_eq!(ran.exit_code, 4);
     assert_eq!(document["unread"][0]["pod"], "db-2");
     assert_eq!(document["volumes"][1]["contents"][1]["kind"], "binaryLogs");
+}
+
+#[tokio::test]
+async fn an_unreadable_journal_keeps_the_logs_unless_only_the_permission_is_missing() {
+    for (status, expected) in [(500, (5, [0; 3])), (403, (0, [2; 3]))] {
+        let world = replicating();
+        let served = world.clone();
+        let server = FakeApiServer::start(move |request| {
+            if request.path.contains("/configmaps") {
+                return FakeResponse::error(status, "cannot list configmaps".to_owned());
+            }
+            served.respond(request)
+        })
+        .await;
+
+        let ran = run_plugin(&server, &["binlog", "purge", "db", "--keep", "3d", "-y"]).await;
+        let text = format!("{}{}", ran.stdout, ran.stderr);
+        assert_eq!((ran.exit_code, purged_counts(&world)), expected, "{text}");
+        assert!(text.contains("journal"), "{text}");
+    }
 }

@@ -11,6 +11,7 @@ use jiff::Timestamp;
 
 use super::evidence::exit::{ServerAvailability, database_container, server_availability};
 use crate::model::backup::LastBackup;
+use crate::model::cluster::journal_summary::UnfinishedOperation;
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::replication_source::external_replica_count;
 use crate::model::cluster::snapshot::Snapshot;
@@ -82,6 +83,8 @@ pub enum Shortfall {
     Replicas(Vec<(Ordinal, Option<GtidList>)>),
     /// An unfinished operation of this name may attach a replica to the logs since its start.
     Operation(String),
+    /// Whether an operation is unfinished is unknown.
+    UnreadJournal(Why),
     /// A replica outside of the cluster is reading an unknown file, and only the server can tell
     /// which. The server has no space to purge.
     OutsideReader,
@@ -180,12 +183,14 @@ fn purge_limits(
     let of_replicas = replicas_by_limit.into_iter();
     limits.extend(of_replicas.map(|(limit, replicas)| (limit, Shortfall::Replicas(replicas))));
 
-    let journal = snapshot.objects.journal_summary.as_result().ok();
-    if let Some(operation) = journal.and_then(|it| it.unfinished_operation.as_ref())
-        && Topology::from_snapshot(snapshot) != Topology::Galera
-    {
-        let limit = count_written_before(files, operation.started_at);
-        limits.push((limit, Shortfall::Operation(operation.name.clone())));
+    match operation_needing_logs(snapshot) {
+        Ok(Some(operation)) => {
+            let limit = count_written_before(files, operation.started_at);
+            limits.push((limit, Shortfall::Operation(operation.name.clone())));
+        }
+        // The permission is optional, so the plan warns instead.
+        Ok(None) | Err(Why::Forbidden(_)) => {}
+        Err(why) => limits.push((0, Shortfall::UnreadJournal(why.clone()))),
     }
 
     if has_no_room_to_purge(own) && is_outside_replica_reading(snapshot, owner, own) {
@@ -193,6 +198,15 @@ fn purge_limits(
     }
 
     limits
+}
+
+/// The unfinished operation, if it may attach a replica to the logs since its start.
+pub fn operation_needing_logs(snapshot: &Snapshot) -> Result<Option<&UnfinishedOperation>, &Why> {
+    if Topology::from_snapshot(snapshot) == Topology::Galera {
+        return Ok(None);
+    }
+    let journal = snapshot.objects.journal_summary.as_result()?;
+    Ok(journal.unfinished_operation.as_ref())
 }
 
 /// Whether a replica outside of the cluster may be reading an old file. Only the server knows which.

@@ -6,7 +6,7 @@ use serde::Serialize;
 use super::{PurgeOutcomes, PurgeReportContext};
 use crate::decide::binlog_purge::{
     ExpiryObstacle, LogAccess, PurgeGoal, PurgePlan, ServerPurge, Shortfall, expiry_obstacle,
-    log_access,
+    log_access, operation_needing_logs,
 };
 use crate::decide::finding::{NextCommand, Verb};
 use crate::model::cluster::replication_source::external_replica_count;
@@ -86,6 +86,13 @@ pub(super) fn purge_notes(
     notes.extend(purges().filter_map(|purge| context.outside_replica_note(purge)));
     if purges().any(|purge| purge.purged_until().is_some()) {
         notes.extend(context.ignored_replica_notes());
+        if let Err(why) = operation_needing_logs(context.snapshot) {
+            let text = format!(
+                "The journal cannot be read ({why}). If an operation is unfinished, no logs are \
+                 kept for the replica that it adds or rebuilds."
+            );
+            notes.push(context.note(NoteSubject::Replicas, text, &[]));
+        }
     }
     notes.extend(context.restore_note(plan));
     notes.extend(context.expiry_notes(plan));
@@ -162,6 +169,13 @@ impl PurgeReportContext<'_> {
             ),
             Shortfall::Operation(name) => (
                 format!("{kept}: the unfinished operation {name} may need them."),
+                vec![self.cluster_command("operation show")],
+            ),
+            Shortfall::UnreadJournal(why) => (
+                format!(
+                    "{kept}: an unfinished operation may need them, and the journal cannot be \
+                     read ({why}). Repeat the command when it can."
+                ),
                 vec![self.cluster_command("operation show")],
             ),
             Shortfall::OutsideReader => (
