@@ -35,7 +35,8 @@ use crate::carry_out::executor::events::disable_events;
 use crate::carry_out::executor::server::{
     SqlConnection, execute_idempotent, with_statements_timeout,
 };
-use crate::carry_out::in_pod::{self, DONE_LINE, run_script};
+use crate::carry_out::in_pod::{self, run_script};
+pub use master_info::{MasterInfo, master_info_file_name, read_master_info};
 
 /// Shell functions for a server's `master.info`: `follows` prints the file, and `keep` saves a copy
 /// of it.
@@ -49,140 +50,9 @@ const GTID_POSITIONS_QUERY: &str = "SELECT @@GLOBAL.gtid_binlog_pos, @@GLOBAL.gt
 const SEMI_SYNC_REPLICA_SQL: &str =
     "SET GLOBAL rpl_semi_sync_master_enabled = OFF, GLOBAL rpl_semi_sync_slave_enabled = ON";
 
-/// The `mariadb` client's TLS options, each with the index of the line in `master.info` that holds
-/// its value.
-const TLS_CLIENT_OPTIONS: [(&str, usize); 3] = [("cert", 11), ("cipher", 12), ("key", 13)];
-const TLS_CA_OPTIONS: [(&str, usize); 2] = [("ca", 9), ("capath", 10)];
 /// How long a node may take to route a Service to its new endpoint.
 const SERVICE_ROUTING_TIMEOUT: Duration = Duration::from_secs(3);
 const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
-
-/// The content of a server's `master.info`: its replication source and account. It contains the
-/// password, so it is never shown or logged.
-pub struct MasterInfo(Vec<u8>);
-
-impl MasterInfo {
-    pub fn as_bytes(&self) -> &[u8] {
-        &self.0
-    }
-
-    fn line(&self, index: usize) -> Option<&str> {
-        std::str::from_utf8(&self.0).ok()?.lines().nth(index)
-    }
-
-    /// Returns the host and port of the replication source.
-    pub fn host_and_port(&self) -> Option<(&str, u16)> {
-        Some((self.line(3)?, self.line(6)?.parse().ok()?))
-    }
-
-    fn verifies_certificate(&self) -> bool {
-        self.line(8) == Some("1") && self.line(14) == Some("1")
-    }
-
-    /// Returns the command-line options and the password for the `mariadb` client to log in to
-    /// `host` with the replication account. If `verify` is false, any server certificate is
-    /// accepted.
-    pub fn client_options(&self, host: &str, verify: bool) -> Option<(Vec<String>, &str)> {
-        let (_, port) = self.host_and_port()?;
-        let mut options: Vec<String> = [
-            "--protocol=tcp",
-            "--connect-timeout=3",
-            "--batch",
-            "--skip-column-names",
-        ]
-        .map(str::to_owned)
-        .into();
-        options.extend([
-            format!("--host={host}"),
-            format!("--port={port}"),
-            format!("--user={}", self.line(4)?),
-        ]);
-
-        // With a CA, some clients verify the certificate whatever the other options say.
-        let (tls_flags, files) = if self.line(8) != Some("1") {
-            (["--skip-ssl", "--skip-ssl-verify-server-cert"], Vec::new())
-        } else if verify && self.verifies_certificate() {
-            (
-                ["--ssl", "--ssl-verify-server-cert"],
-                [&TLS_CLIENT_OPTIONS[..], &TLS_CA_OPTIONS].concat(),
-            )
-        } else {
-            (
-                ["--ssl", "--skip-ssl-verify-server-cert"],
-                TLS_CLIENT_OPTIONS.to_vec(),
-            )
-        };
-        options.extend(files.into_iter().filter_map(|(name, index)| {
-            let value = self.line(index).filter(|value| !value.is_empty())?;
-            Some(format!("--ssl-{name}={value}"))
-        }));
-        options.extend(tls_flags.map(str::to_owned));
-        Some((options, self.line(5)?))
-    }
-
-    /// Builds the `CHANGE MASTER TO` statement by which another server replicates from `host` with
-    /// this account.
-    fn change_master_statement(&self, host: &str, port: u16) -> Option<String> {
-        let line = |index: usize| self.line(index).filter(|line| !line.is_empty());
-        let number =
-            |index| line(index).filter(|value| value.bytes().all(|byte| byte.is_ascii_digit()));
-        let mut options = vec![
-            format!("MASTER_HOST={}", quote_string(host)),
-            format!("MASTER_PORT={port}"),
-            format!("MASTER_USER={}", quote_string(line(4)?)),
-            format!("MASTER_PASSWORD={}", quote_string(self.line(5)?)),
-        ];
-
-        // The line numbers are those of `flush_master_info` in sql/rpl_mi.cc; seen on 10.11.
-        let numbers = [
-            ("MASTER_CONNECT_RETRY", 7),
-            ("MASTER_SSL", 8),
-            ("MASTER_SSL_VERIFY_SERVER_CERT", 14),
-        ];
-        options.extend(
-            numbers
-                .iter()
-                .filter_map(|(name, index)| Some(format!("{name}={}", number(*index)?))),
-        );
-
-        let files = [
-            ("CA", 9),
-            ("CAPATH", 10),
-            ("CERT", 11),
-            ("CIPHER", 12),
-            ("KEY", 13),
-        ];
-        options.extend(files.iter().filter_map(|(name, index)| {
-            Some(format!("MASTER_SSL_{name}={}", quote_string(line(*index)?)))
-        }));
-
-        options.push("MASTER_USE_GTID=slave_pos".to_owned());
-        Some(format!("CHANGE MASTER TO {}", options.join(", ")))
-    }
-}
-
-/// Reads a server's `master.info` by running `script` in its container. The script must end by
-/// calling the shell function `follows`, which prints that file.
-pub async fn read_master_info(
-    api: &Api,
-    pod: &PodRef,
-    script: &str,
-) -> Result<MasterInfo, ChangeFailure> {
-    let result = run_script(api, pod, script.as_bytes(), MASTER_INFO_TIMEOUT).await;
-    let stdout = result.map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
-
-    let end_marker = format!("\n{DONE_LINE}\n");
-    let file = stdout
-        .strip_suffix(end_marker.as_bytes())
-        .filter(|file| !file.is_empty());
-    let file = file.ok_or_else(|| {
-        ChangeFailure::OutcomeUnknown(format!(
-            "{} did not report its replication source",
-            pod.name
-        ))
-    })?;
-    Ok(MasterInfo(file.to_vec()))
-}
 
 /// Reads `gtid_binlog_pos` and `gtid_slave_pos` of a server.
 pub async fn read_gtid_positions(
@@ -734,26 +604,6 @@ fn service_as_only_host(
         })
 }
 
-/// Returns the name of a server's `master.info` file. For a named replication channel, the file
-/// name contains the channel's name, encoded as MariaDB encodes table names.
-pub fn master_info_file_name(snapshot: &Snapshot, ordinal: Ordinal) -> String {
-    let channel = upstream_channel(snapshot, ordinal).map_or("", |channel| &channel.name);
-    let encoded = |letter: char| {
-        if letter.is_ascii_alphanumeric() || letter == '_' {
-            letter.to_string()
-        } else {
-            format!("@{:04x}", u32::from(letter))
-        }
-    };
-
-    let name: String = channel.to_lowercase().chars().map(encoded).collect();
-    if name.is_empty() {
-        "master.info".to_owned()
-    } else {
-        format!("master-{name}.info")
-    }
-}
-
 fn host_name_of_source(
     snapshot: &Snapshot,
     host: &str,
@@ -779,5 +629,6 @@ fn explain_unknown_account(pod: &str, source: &str, failure: ChangeFailure) -> C
     }
 }
 
+mod master_info;
 #[cfg(test)]
 mod tests;

@@ -25,5 +25,5 @@ macro_rules! dialect_assignments {
 
 pub(crate) use {dialect_assignments, unlimited_session_sql};
 
-/// The first statement of each session of the plugin. [`quote_string`] relies on it.
+/// The first statement of each session of the plugin. `quote_string` relies on it.
 pub const SESSION_SETUP_SQL: &str = concat!(unlimited_session_sql!(), dialect_assignments!());

@@ -2,6 +2,7 @@
 
 pub mod abort;
 pub mod bootstrap_sequence;
+mod bootstrap_steps;
 pub mod chosen_bootstrap_node;
 pub mod hold_traffic;
 pub mod init_containers;

@@ -7,6 +7,7 @@
 //! server is the primary already, the roles of all servers are restored ([`roles`]).
 
 mod attach;
+mod begin;
 mod candidates;
 mod dispute;
 pub mod failover;
@@ -26,12 +27,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
 use crate::decide::refusal::loss_token::DataLossToken;
-use crate::decide::refusal::{PreconditionFailure, Refusal};
-use crate::decide::rules::primary as rules;
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::replication_source::upstream_channel;
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::cluster::topology::{ReplicationPrimary, Topology};
+use crate::model::cluster::topology::Topology;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::replication::gtid::GtidList;
@@ -39,8 +38,8 @@ use crate::model::replication::gtid::GtidList;
 use super::primary_move::broken_replica::broken_replica_refusal;
 use super::primary_move::declared_source::declared_source_note;
 use super::primary_move::{
-    PrimaryMoveError, WRITE_OUTAGE_TIMEOUT, down_replicas_note, find_down_replicas,
-    own_errant_transactions, restart_forecast_notes, routing,
+    PrimaryMoveError, WRITE_OUTAGE_TIMEOUT, down_replicas_note, own_errant_transactions,
+    restart_forecast_notes, routing,
 };
 use crate::decide::evidence::wait_reason::WaitReason;
 use crate::decide::galera::stop_record::ClusterStopRecord;
@@ -49,11 +48,12 @@ use crate::decide::manager;
 use crate::decide::operation::checks::expected_topology::{ExpectedTopology, verify_still_primary};
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::action_results::ActionResults;
-use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step};
 use crate::decide::operation::procedure::{OperationSummary, PreflightQuery, Procedure};
 use crate::decide::replication::binary_log_setup::lacks_binary_log;
+pub use begin::begin_switchover;
+use begin::resolve_requested_pod;
 use refusals::{no_primary_refusal, promotion_refusal};
 
 /// What the user requests with `switchover`.
@@ -233,174 +233,6 @@ pub enum SwitchoverMethod {
     AttachReplicas,
 }
 
-pub fn begin_switchover(
-    request: &SwitchoverRequest,
-    snapshot: &Snapshot,
-) -> Result<BeginDecision<Switchover>, Why> {
-    let name = &snapshot.target.name;
-    let to = match resolve_requested_pod(snapshot, request.to.as_ref()) {
-        Ok(to) => to,
-        Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
-    };
-
-    // With `--expected-primary`, the user relies on a primary that is certain.
-    if let Some(chosen) = to
-        .filter(|_| is_replication_without_operator(snapshot) && request.expected_primary.is_none())
-        && let Some(beginning) = dispute::begin_resolving_primary_conflict(
-            snapshot,
-            chosen,
-            request.has_external_routing,
-        )?
-    {
-        return Ok(beginning);
-    }
-
-    let from = match find_current_primary(snapshot, to) {
-        Ok(from) => from,
-        Err(failure) => return failure.into_refusal().map(BeginDecision::Refuse),
-    };
-    let pod = snapshot.pod_name(from);
-    if let Some(expected) = request
-        .expected_primary
-        .as_ref()
-        .filter(|expected| **expected != pod)
-    {
-        let refusal = Refusal::new(
-            &rules::OTHER_PRIMARY,
-            format!("the primary of {name} is {pod}, not {expected}"),
-        );
-        return Ok(BeginDecision::Refuse(
-            refusal.suggest_plugin_command(&format!("status {name}")),
-        ));
-    }
-
-    if to == Some(from) {
-        return Ok(roles::begin_restoring_roles(snapshot, from, request));
-    }
-
-    if let Err(why) = ensure_all_caught_up(
-        snapshot,
-        from,
-        &replicas_to_skip(snapshot, from, to),
-        request.max_lag_seconds,
-    ) {
-        let summary =
-            format!("{pod} stays the primary of {name}: not every server has caught up with it");
-        let refusal = Refusal::new(&rules::REPLICAS_BEHIND, summary)
-            .mark_as_transient()
-            .with_evidence([why.into()])
-            .suggest_plugin_command(&format!("status {name}"));
-        return Ok(BeginDecision::Refuse(refusal));
-    }
-
-    let mut switchover = match choose_new_primary_and_method(snapshot, from, to, request) {
-        Ok(switchover) => switchover,
-        Err(failure) => return failure.into_refusal().map(BeginDecision::Refuse),
-    };
-    if Topology::from_snapshot(snapshot) == Topology::Galera {
-        switchover.connection_drain = request.drain_seconds.map(|timeout_seconds| ClientDrain {
-            timeout_seconds,
-            is_done: false,
-        });
-    }
-
-    Ok(BeginDecision::begin_from_snapshot(snapshot, switchover))
-}
-
-/// Chooses the new primary, and the method that suits the cluster.
-fn choose_new_primary_and_method(
-    snapshot: &Snapshot,
-    from: Ordinal,
-    to: Option<Ordinal>,
-    request: &SwitchoverRequest,
-) -> Result<Switchover, PreconditionFailure> {
-    if manager::operator_manages_replication_roles(snapshot) {
-        // An unknown fact is reported first, then the operator's refusal, then the candidate's.
-        let chosen = candidates::choose_new_primary(snapshot, from, to, request);
-        if !matches!(chosen, Err(PreconditionFailure::MissingInformation(_))) {
-            operator::ensure_operator_can_switch(snapshot, chosen.as_ref().ok().copied())?;
-        }
-        Ok(Switchover::new(
-            from,
-            chosen?,
-            SwitchoverMethod::DelegateToOperator {},
-        ))
-    } else if is_replication_without_operator(snapshot) {
-        let to = candidates::choose_new_primary(snapshot, from, to, request)?;
-        let method = SwitchoverMethod::ReconfigureServers {
-            has_external_routing: request.has_external_routing,
-        };
-        Ok(Switchover::new(from, to, method))
-    } else {
-        Ok(galera::begin_galera_switchover(snapshot, from, to)?)
-    }
-}
-
-/// The ordinal of the pod that the user names.
-fn resolve_requested_pod(
-    snapshot: &Snapshot,
-    pod: Option<&String>,
-) -> Result<Option<Ordinal>, Refusal> {
-    let Some(pod) = pod else { return Ok(None) };
-    if let Some(ordinal) = snapshot
-        .ordinal_of_pod(pod)
-        .filter(|ordinal| snapshot.is_desired(*ordinal))
-    {
-        return Ok(Some(ordinal));
-    }
-
-    let pods: Vec<String> = snapshot
-        .desired_ordinals()
-        .map(|ordinal| snapshot.pod_name(ordinal))
-        .collect();
-    let refusal = Refusal::new(
-        &rules::NO_PROMOTABLE_REPLICA,
-        format!("{pod} is not a pod of {}", snapshot.target.name),
-    );
-    Err(refusal.with_evidence([format!("its pods: {}", pods.join(", "))]))
-}
-
-/// Finds the current primary. If the servers are independent of each other, `requested` counts as
-/// the primary provided that it is writable.
-///
-/// # Errors
-/// There is no primary, or required information about the cluster could not be read.
-fn find_current_primary(
-    snapshot: &Snapshot,
-    requested: Option<Ordinal>,
-) -> Result<Ordinal, PreconditionFailure> {
-    let topology = Topology::from_snapshot(snapshot);
-    let is_eligible = |ordinal: &Ordinal| {
-        let is_writable_source = responding_server(snapshot, *ordinal)
-            .is_some_and(|server| !server.read_only && server.channels.is_empty());
-        is_writable_source && !manager::operator_manages_replication_roles(snapshot)
-    };
-
-    match topology {
-        Topology::Replication {
-            primary: ReplicationPrimary::Pod(primary),
-        } => Ok(primary),
-        Topology::Galera => match operator::operator_reported_primary(snapshot) {
-            Some(primary) => Ok(primary),
-            None => galera::find_writer_member(snapshot),
-        },
-        Topology::Unknown { .. }
-        | Topology::Replication {
-            primary: ReplicationPrimary::Unidentified,
-        } => Err(PreconditionFailure::MissingInformation(Why::Failed(
-            "it is unknown which server is the primary: too few servers respond".to_owned(),
-        ))),
-        Topology::IndependentServers => requested
-            .filter(is_eligible)
-            .ok_or_else(|| no_primary_refusal(snapshot, &topology).into()),
-        Topology::SingleServer
-        | Topology::Replication {
-            primary:
-                ReplicationPrimary::OutsideStatefulSet { .. } | ReplicationPrimary::Ambiguous(_),
-        } => Err(no_primary_refusal(snapshot, &topology).into()),
-    }
-}
-
 impl Switchover {
     #[must_use]
     pub const fn new(from: Ordinal, to: Ordinal, method: SwitchoverMethod) -> Self {
@@ -457,16 +289,6 @@ impl Switchover {
     /// How the servers replicate once the switchover is complete.
     pub fn target_topology(&self, snapshot: &Snapshot) -> Result<ExpectedTopology, WaitReason> {
         topology_with_primary(snapshot, self.to, true)
-    }
-}
-
-/// Returns the replicas that a switchover does not wait for because they are down. Empty for Galera
-/// clusters and for clusters with an operator.
-fn replicas_to_skip(snapshot: &Snapshot, from: Ordinal, to: Option<Ordinal>) -> BTreeSet<Ordinal> {
-    if is_replication_without_operator(snapshot) {
-        find_down_replicas(snapshot, from, to)
-    } else {
-        BTreeSet::new()
     }
 }
 

@@ -1,6 +1,8 @@
 //! `upgrade` and `restart` while writers write: by partition, to the next series, back again, and
 //! with an image that does not work.
 
+mod failures;
+
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -19,6 +21,7 @@ use crate::operations::{
 };
 use crate::permissions::run_with_documented_roles;
 use crate::stage::{DEFAULT_WAIT_TIMEOUT, ExpectedStatus, TestStage};
+pub use failures::{does_not_come_up, killed};
 
 /// With this label a Service selects one pod.
 const POD_LABEL: &str = "statefulset.kubernetes.io/pod-name";
@@ -585,131 +588,6 @@ pub fn next_series(stage: &TestStage) -> Result<()> {
             gap(&written)
         ),
         duration: Some(Duration::from_secs_f32(took)),
-        acknowledged_rows: Some(written.acknowledged.row_count()),
-    })
-}
-
-/// An image that cannot be pulled, or has no server, changes nothing; if a server does not start,
-/// no further pod is replaced.
-pub fn does_not_come_up(stage: &TestStage) -> Result<()> {
-    let UpgradePair { newest, other } = &stage.upgrade_images;
-    for image in ["bed.local/mariadb:nope", "bed.local/coredns:1"] {
-        let ended = run_expecting_exit(
-            stage,
-            &[
-                "upgrade",
-                "db",
-                "--image",
-                image,
-                "--yes",
-                LONG_POD_TIMEOUT_FLAG,
-            ],
-            5,
-        )?;
-        ensure!(
-            stdout_contains(&ended, "MDB738") && stdout_contains(&ended, "Nothing was changed"),
-            "{}",
-            describe_output(&ended)
-        );
-    }
-    let config = stage.cluster.get_object("configmap/db")?["data"]["db.cnf"]
-        .as_str()
-        .unwrap_or_default()
-        .to_owned();
-    let configure = |text: &str| {
-        let patch = serde_json::json!({"data": {"db.cnf": text}}).to_string();
-        stage
-            .cluster
-            .kubectl(&["patch", "configmap", "db", "--type=merge", "-p", &patch])
-            .map(drop)
-    };
-    let written = run_under_load(stage, || {
-        configure(&format!("{config}no_such_option=1\n"))?;
-        let ended = run_expecting_exit(
-            stage,
-            &[
-                "upgrade",
-                "db",
-                "--skip-rehearsal",
-                "--image",
-                &other.image,
-                "--yes",
-                LONG_POD_TIMEOUT_FLAG,
-            ],
-            5,
-        )?;
-        ensure!(
-            stdout_contains(&ended, "MDB737") && stdout_contains(&ended, "db-2"),
-            "{}",
-            describe_output(&ended)
-        );
-        (0..2).try_for_each(|ordinal| ensure_member_image(stage, ordinal, newest))?;
-        configure(&config)?;
-        run_expecting_exit(
-            stage,
-            &["operation", "abort", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
-            0,
-        )
-        .map(drop)
-    })?;
-    ensure_member_images(stage, [newest; 3])?;
-    ensure_cluster_intact(stage, &written, 0)?;
-    print_write_report(&written);
-    stage.record_result(TrialRecord {
-        fault: "an image that is no server; a server that does not start with its configuration, under an upgrade".to_owned(),
-        plugin_actions: "changed nothing for the first; stopped at the first pod with the partition closed, and `operation abort` brought the old image back"
-            .to_owned(),
-        duration: None,
-        acknowledged_rows: Some(written.acknowledged.row_count()),
-    })
-}
-
-/// The plugin is killed during two upgrades: one is resumed, one is aborted.
-pub fn killed(stage: &TestStage) -> Result<()> {
-    let UpgradePair { newest, other } = &stage.upgrade_images;
-    let began = Instant::now();
-    let written = run_under_load(stage, || {
-        let args = [
-            "upgrade",
-            "db",
-            "--image",
-            &other.image,
-            "--yes",
-            LONG_POD_TIMEOUT_FLAG,
-        ];
-        run_and_kill_on_cluster_state(stage, &args, |set, _| update_partition(set) == 2)?;
-        run_expecting_exit(
-            stage,
-            &["operation", "resume", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
-            0,
-        )?;
-        ensure_member_images(stage, [other; 3])?;
-        run_and_kill_on_cluster_state(
-            stage,
-            &[
-                "upgrade",
-                "db",
-                "--image",
-                &newest.image,
-                "--yes",
-                LONG_POD_TIMEOUT_FLAG,
-            ],
-            |set, _| update_partition(set) == 1,
-        )?;
-        run_expecting_exit(
-            stage,
-            &["operation", "abort", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
-            0,
-        )?;
-        ensure_member_images(stage, [other; 3])
-    })?;
-    ensure_cluster_intact(stage, &written, 0)?;
-    print_write_report(&written);
-    stage.record_result(TrialRecord {
-        fault: "the plugin is killed in the middle of two upgrades".to_owned(),
-        plugin_actions:
-            "`operation resume` finished the one, `operation abort` took the other back".to_owned(),
-        duration: Some(began.elapsed()),
         acknowledged_rows: Some(written.acknowledged.row_count()),
     })
 }

@@ -6,6 +6,7 @@
 
 mod abort;
 mod checks;
+mod steps;
 pub mod suspended;
 #[cfg(test)]
 mod tests;
@@ -22,9 +23,7 @@ use crate::decide::finding::Verb;
 use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::manager;
 use crate::decide::manager::conditions::{operator_busy_reasons, scale_blockers};
-use crate::decide::manager::replica_backup::{
-    scale_out_backup, scale_out_backup_claim, scale_out_backup_name,
-};
+use crate::decide::manager::replica_backup::{scale_out_backup, scale_out_backup_claim};
 use crate::decide::operation::checks::expected_topology::permanent_start_failure;
 use crate::decide::operation::checks::gates::{
     pod_outside_ordinal_range, require_complete_snapshot, wait_for_controller,
@@ -38,17 +37,18 @@ use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{
     CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, PlanningBlocker, SHUTDOWN_TIMEOUT, wait_decision,
 };
-use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step, StepId, StepText};
+use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step, StepId};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::operation::scale::ScaleRequest;
 use crate::decide::operation::scale::completion;
-use crate::decide::operation::scale::steps::{format_member_count, format_pod_names};
+use crate::decide::operation::scale::steps::format_member_count;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::operator::MariaDbObject;
+use steps::{plan_operator_scale_in, plan_operator_scale_out};
 
 /// How long to wait while mariadb-operator is busy, for example with a rollout or a switchover, or
 /// has not processed the latest spec yet.
@@ -574,181 +574,4 @@ fn delete_backup_claim_step(
         skips_confirmation: true,
         ..Step::new(StepId::Delete(claim.name.clone()), description, action)
     }))
-}
-
-fn plan_operator_scale_out(
-    snapshot: &Snapshot,
-    view: &MariaDbObject,
-    scale: &OperatorScale,
-    current: OrdinalRange,
-) -> Result<Decision, Why> {
-    if let Some(refusal) =
-        checks::operator_scale_out_refusal(snapshot, view, current, scale.desired_replicas)?
-    {
-        return Ok(Decision::Refuse(with_resume_or_abort_command(
-            snapshot, refusal,
-        )));
-    }
-
-    let steps = (current.replicas..scale.desired_replicas).map(|replicas| {
-        let pod = snapshot.pod_name(current.nth(replicas));
-        let description = (
-            format!("let mariadb-operator copy the data for {pod} and start it"),
-            ", and wait until it replicates from the primary, has caught up and is read-only",
-        );
-        set_replicas_step(
-            StepId::Add(current.nth(replicas)),
-            description,
-            replicas,
-            replicas + 1,
-        )
-    });
-
-    Ok(Decision::Proceed(Plan {
-        steps: steps.collect(),
-        notes: operator_scale_out_notes(snapshot, view, scale, current),
-        ..Plan::default()
-    }))
-}
-
-/// Suggests how to continue after a refusal has interrupted a scaling operation. That is normally
-/// `operation resume`. If the refusal requires `pvc prune`, it is `operation abort`, because `pvc
-/// prune` cannot run during an operation.
-fn with_resume_or_abort_command(snapshot: &Snapshot, refusal: Refusal) -> Refusal {
-    let name = &snapshot.target.name;
-    if refusal.rule != &rules::OPERATOR_LEFTOVERS {
-        return refusal.suggest(Verb::Resume, name);
-    }
-
-    let with_abort = Refusal::new(refusal.rule, refusal.summary)
-        .with_evidence(refusal.evidence)
-        .suggest(Verb::Abort, name);
-    Refusal {
-        suggested_commands: [with_abort.suggested_commands, refusal.suggested_commands].concat(),
-        ..with_abort
-    }
-}
-
-fn plan_operator_scale_in(
-    snapshot: &Snapshot,
-    view: &MariaDbObject,
-    scale: &OperatorScale,
-    current: OrdinalRange,
-) -> Result<Decision, Why> {
-    if let Some(refusal) =
-        checks::operator_scale_in_refusal(snapshot, view, current, scale.desired_replicas)
-    {
-        return Ok(Decision::Refuse(with_resume_or_abort_command(
-            snapshot, refusal,
-        )));
-    }
-    let reasons = checks::reasons_against_removal(snapshot, current, scale.desired_replicas)?;
-    if !reasons.is_empty() {
-        return Ok(wait_decision(reasons.join("; "), CONVERGENCE_TIMEOUT));
-    }
-
-    let steps = (scale.desired_replicas..current.replicas)
-        .rev()
-        .map(|remaining| {
-            let pod = snapshot.pod_name(current.nth(remaining));
-            let description = (
-                format!("let mariadb-operator remove {pod}"),
-                ", and wait until it is gone and the others are healthy",
-            );
-            set_replicas_step(
-                StepId::Remove(current.nth(remaining).name()),
-                description,
-                remaining + 1,
-                remaining,
-            )
-        });
-
-    Ok(Decision::Proceed(Plan {
-        steps: steps.collect(),
-        notes: operator_scale_in_notes(snapshot, scale, current),
-        ..Plan::default()
-    }))
-}
-
-/// A reversible step that changes `spec.replicas` by one.
-fn set_replicas_step(id: StepId, description: impl Into<StepText>, from: u32, to: u32) -> Step {
-    let undo_action = Some(Action::SetOperatorReplicaCount {
-        from: to,
-        to: from,
-        scale_out_failure_reason: None,
-    });
-    Step {
-        undo_action,
-        ..Step::new(
-            id,
-            description,
-            Action::SetOperatorReplicaCount {
-                from,
-                to,
-                scale_out_failure_reason: None,
-            },
-        )
-    }
-}
-
-fn operator_scale_out_notes(
-    snapshot: &Snapshot,
-    view: &MariaDbObject,
-    scale: &OperatorScale,
-    current: OrdinalRange,
-) -> Vec<String> {
-    let name = &snapshot.target.name;
-    let temporary = scale_out_backup_name(view);
-    let new_pods = format_pod_names(
-        snapshot,
-        current
-            .with_replicas(scale.desired_replicas)
-            .ordinals()
-            .skip(current.replicas as usize),
-    );
-    let template = view
-        .spec
-        .replica_bootstrap_backup
-        .as_deref()
-        .unwrap_or_default();
-
-    vec![
-        format!(
-            "For each new replica, mariadb-operator takes a physical backup of a replica (PhysicalBackup {temporary}, template {template}) \
-             and restores it into the new volume. The PVC {temporary} that it leaves is deleted: it could keep the next backup from \
-             being scheduled."
-        ),
-        format!(
-            "`operation abort` cancels what is not complete, and removes {new_pods} again. The volumes stay, and mariadb-operator adds no \
-             replica there until you delete them (`kubectl mariadb pvc prune {name}`)."
-        ),
-    ]
-}
-
-fn operator_scale_in_notes(
-    snapshot: &Snapshot,
-    scale: &OperatorScale,
-    current: OrdinalRange,
-) -> Vec<String> {
-    let name = &snapshot.target.name;
-    let removed = format_pod_names(
-        snapshot,
-        current.ordinals().skip(scale.desired_replicas as usize),
-    );
-    let volumes = if snapshot.target_workload().deletes_claims_when_scaled {
-        format!(
-            "whenScaled is Delete: Kubernetes deletes the volumes of {removed} with their pods."
-        )
-    } else {
-        format!(
-            "The volumes of {removed} stay, and mariadb-operator adds no replica there until you delete them (`kubectl mariadb pvc prune \
-             {name}`)."
-        )
-    };
-
-    vec![
-        volumes,
-        "`operation abort` does not bring back a removed replica: it returns only as a new one."
-            .to_owned(),
-    ]
 }

@@ -1,7 +1,7 @@
 //! A new Galera member whose SST takes longer than its probe allows.
 
 use super::*;
-use crate::decide::finding::{NextCommand, Verb};
+use crate::decide::finding::Verb;
 use crate::decide::operation::plan::action::Action;
 use crate::model::kubernetes::{Event, Probe, ProbeHandler};
 use crate::model::testing::running_member;

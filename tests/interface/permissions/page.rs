@@ -1,0 +1,232 @@
+//! The page of permissions, and the roles on it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Write as _;
+use std::path::Path;
+
+use futures::stream::{self, StreamExt as _};
+
+use super::{COMMANDS, NEEDS_NOTHING, NOT_GRANTED, RBAC, table, unmeasured_operator_permissions};
+use crate::support::permission::Permission;
+
+#[tokio::test]
+async fn the_page_has_the_measured_permissions() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/rbac.md");
+    let before = std::fs::read_to_string(&path).unwrap_or_default();
+    let mut page = String::from(HEAD);
+    let mut all = unmeasured_operator_permissions();
+    // For the schedule of a server that has no Service.
+    all.extend(["create", "delete"].map(|verb| Permission {
+        group: String::new(),
+        resource: "services".to_owned(),
+        verb,
+        is_namespaced: true,
+    }));
+    // Two or three of them wait for second checks.
+    let mut tables = stream::iter(COMMANDS)
+        .map(async |command| (command, table(command, &before).await))
+        .buffered(4);
+    while let Some((command, permissions)) = tables.next().await {
+        let needs_nothing = NEEDS_NOTHING
+            .iter()
+            .any(|name| command.name.starts_with(name));
+        assert_eq!(
+            permissions.values().any(|needed| *needed),
+            !needs_nothing,
+            "{}: {permissions:?}",
+            command.name
+        );
+        let in_all = |permission: &Permission| {
+            permissions.contains_key(&Permission {
+                is_namespaced: false,
+                ..permission.clone()
+            })
+        };
+        let named = |needed: bool| {
+            let own = permissions.iter().filter(|(permission, is)| {
+                **is == needed && !(permission.is_namespaced && in_all(permission))
+            });
+            let names: Vec<String> = own
+                .map(|(permission, _)| format!("`{}`", place(permission)))
+                .collect();
+            if names.is_empty() {
+                "–".to_owned()
+            } else {
+                names.join(", ")
+            }
+        };
+        writeln!(
+            page,
+            "| `{}` | {} | {} |",
+            command.name,
+            named(true),
+            named(false)
+        )
+        .unwrap();
+        all.extend(
+            permissions
+                .into_keys()
+                .filter(|permission| !NOT_GRANTED.contains(&permission.resource.as_str())),
+        );
+    }
+    let on_stateful_sets = all
+        .clone()
+        .into_iter()
+        .filter(|it| it.resource == "statefulsets");
+    all.extend(on_stateful_sets.map(|it| Permission {
+        resource: "deployments".to_owned(),
+        ..it
+    }));
+    page.push_str(MIDDLE);
+    page.push_str(&roles(&all));
+    if is_written_anew() {
+        std::fs::write(&path, &page).unwrap();
+        return;
+    }
+    assert!(
+        before == page,
+        "docs/rbac.md is outdated; run: UPDATE_DOCS=1 cargo test --test hermetic permissions"
+    );
+}
+
+fn is_written_anew() -> bool {
+    std::env::var_os("UPDATE_DOCS").is_some()
+}
+
+pub(super) fn place(permission: &Permission) -> String {
+    let cluster_wide = !permission.is_namespaced && !has_no_namespace(permission);
+    format!(
+        "{}{}",
+        permission.name(),
+        if cluster_wide {
+            " (all namespaces)"
+        } else {
+            ""
+        }
+    )
+}
+
+/// Objects of the whole cluster: a Role cannot grant them.
+fn has_no_namespace(permission: &Permission) -> bool {
+    matches!(
+        permission.resource.as_str(),
+        "namespaces" | "nodes" | "persistentvolumes" | "storageclasses"
+    )
+}
+
+/// A Role for one namespace, one for commands that change something (safety.md), and a
+/// `ClusterRole` for what is in no namespace; each with its binding.
+fn roles(all: &BTreeSet<Permission>) -> String {
+    let is_change =
+        |permission: &Permission| matches!(permission.verb, "create" | "delete" | "patch");
+    let outside: BTreeSet<&Permission> = all
+        .iter()
+        .filter(|permission| has_no_namespace(permission))
+        .collect();
+    let (changes, inside): (BTreeSet<&Permission>, BTreeSet<&Permission>) = all
+        .iter()
+        .filter(|permission| !has_no_namespace(permission))
+        .partition(|permission| is_change(permission));
+    let parts = [
+        role("Role", "kubectl-mariadb-reader", &inside),
+        binding("Role", "kubectl-mariadb-reader"),
+        role("Role", "kubectl-mariadb-operations", &changes),
+        binding("Role", "kubectl-mariadb-operations"),
+        role("ClusterRole", "kubectl-mariadb-cluster-scoped", &outside),
+        binding("ClusterRole", "kubectl-mariadb-cluster-scoped"),
+    ];
+    format!("```yaml\n{}```\n", parts.join("---\n"))
+}
+
+fn binding(kind: &str, name: &str) -> String {
+    format!(
+        "apiVersion: {RBAC}/v1
+kind: {kind}Binding
+metadata:
+  name: {name}
+roleRef: {{apiGroup: {RBAC}, kind: {kind}, name: {name}}}
+subjects:
+  - {{apiGroup: {RBAC}, kind: Group, name: mariadb-on-call}}
+"
+    )
+}
+
+fn role(kind: &str, name: &str, permissions: &BTreeSet<&Permission>) -> String {
+    let mut by_resource: BTreeMap<(&str, &str), BTreeSet<&str>> = BTreeMap::new();
+    for permission in permissions {
+        by_resource
+            .entry((&permission.group, &permission.resource))
+            .or_default()
+            .insert(permission.verb);
+    }
+    for (_, verbs) in by_resource
+        .iter_mut()
+        .filter(|((_, resource), _)| *resource == "pods/exec")
+    {
+        // From Kubernetes 1.35 on a websocket exec needs `create` beside `get`.
+        verbs.insert("create");
+    }
+    // Resources with the same verbs are one rule.
+    let mut rules: BTreeMap<(&str, Vec<&str>), Vec<&str>> = BTreeMap::new();
+    for ((group, resource), verbs) in by_resource {
+        rules
+            .entry((group, verbs.into_iter().collect()))
+            .or_default()
+            .push(resource);
+    }
+    let mut text =
+        format!("apiVersion: {RBAC}/v1\nkind: {kind}\nmetadata:\n  name: {name}\nrules:\n");
+    for ((group, verbs), resources) in rules {
+        writeln!(text, "  - apiGroups: [{group:?}]").unwrap();
+        writeln!(text, "    resources: [{}]", resources.join(", ")).unwrap();
+        writeln!(text, "    verbs: [{}]", verbs.join(", ")).unwrap();
+    }
+    text
+}
+
+const HEAD: &str = "<!-- Written by a test from what was seen: UPDATE_DOCS=1 cargo test --test hermetic permissions -->
+# Permissions
+
+The permissions that each command requires. Without a *needed* permission the command fails with exit code 8 and names it. Without an
+*extra* permission the command works, shows `?` for what it could not read, and names the permission in its last line.
+
+A test writes this table: it runs each command, records every request, and then denies one permission at a time. The roles below were tried
+on a real API server.
+
+| command | needed | extra |
+|---|---|---|
+";
+
+const MIDDLE: &str = "
+`explain`, `completion` of commands and flags, and `version --client` send no request.
+
+For a Deployment, read `deployments.apps` in place of `statefulsets.apps`. Its `restart` needs `patch deployments.apps`, and evicts nothing.
+A pod without either needs `get pods`.
+
+`status --watch` requires the same as `wait`, `--settled` the same as `status`. Without the verb `watch` they list every ten seconds.
+
+With mariadb-operator, `backup create --to backup/NAME` and `backup schedule` get, create, patch and delete its `backups` and
+`physicalbackups`, and `restore --method operator` gets, lists, creates and deletes `restores`. `scale`, `pvc expand` and `failover` need
+what they need without the operator, and patch `mariadbs`; `failover` also patches `mariadbs/status`. The roles below grant that.
+
+Who may exec into a database pod can do anything in it: grant that only to those who are on call. Passwords stay in the container. A
+command reads a Secret only if `--password-from` names it, if a server rejects its container's outdated copy of it, or for the bucket of a
+`backup/NAME` that is read. The roles below leave Secrets out: grant `get` on this one Secret
+(`resourceNames`), not on all.
+
+`backup schedule` gets, creates, patches and deletes a Service and a Secret of its own [if the server has no suitable
+ones](backup-schedules.md#login-and-network). The roles grant that for the Service only.
+
+`version` and `status` show the version of mariadb-operator only to users who may list Deployments in all namespaces. The roles leave that
+out.
+
+## Roles
+
+Replace `mariadb-on-call` by your own group, or by users and service accounts, and `k8s.mariadb.com` by the API group of your operator
+(`enterprise.mariadb.com`, `mariadb.mmontes.io`, `database.mmontes.io`). `kubectl apply -n NAMESPACE -f FILE` then grants all of the above in
+one namespace. Omit `kubectl-mariadb-operations` for users who only read; `pods/exec` still lets them run
+any command in every container of the namespace. For all namespaces (`-A`, `can-stop --node` without `-n`), write
+ClusterRole and ClusterRoleBinding instead of Role and RoleBinding. Kubernetes 1.35 requires `create` on `pods/exec` as well as `get`, so
+both are listed.
+
+";
