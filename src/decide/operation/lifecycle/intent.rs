@@ -182,7 +182,7 @@ impl Intent {
         let mut intent = self.clone();
         if let Self::Upgrade(request) = &mut intent {
             request.attempted_version =
-                unfinished.and_then(|(_, it)| it.as_upgrade()?.target_version());
+                unfinished.and_then(|(_, it)| it.as_upgrade()?.newest_version());
         }
         if let Self::Failover(request) = &mut intent
             && let Some((set, operation)) = unfinished

@@ -138,11 +138,21 @@ impl Upgrade {
 
     /// Returns the MariaDB version of the new image. Uses the version that the image's server
     /// reported, and falls back to the image tag.
-    pub fn target_version(&self) -> Option<Version> {
+    fn target_version(&self) -> Option<Version> {
         match &self.image_test_result {
             Some(ImageTestResult::ReportedVersion(version)) => Some(version.clone()),
             _ => version_from_image_tag(&self.to.image),
         }
+    }
+
+    /// The newest version that may have opened the data.
+    #[must_use]
+    pub fn newest_version(&self) -> Option<Version> {
+        self.original_versions
+            .values()
+            .cloned()
+            .chain(self.target_version())
+            .max()
     }
 
     /// Whether upgraded pods must not be rolled back to the old image, for example because the
@@ -168,7 +178,7 @@ pub struct UpgradeRequest {
     pub partition: Option<u32>,
     /// Whether a long-term series may be skipped.
     pub allows_lts_skip: bool,
-    /// The new version of an unfinished upgrade that this one replaces. It may have opened the data.
+    /// The newest version of an unfinished upgrade that this one replaces.
     pub attempted_version: Option<Version>,
 }
 
