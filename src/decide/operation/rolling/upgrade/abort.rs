@@ -12,7 +12,6 @@ use crate::decide::operation::operator_settings::{
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, StepId};
 use crate::decide::operation::primary_move::WRITE_OUTAGE_TIMEOUT;
-use crate::decide::operation::procedure::Procedure;
 use crate::decide::operation::rolling::termination::refuse_if_pod_was_killed;
 
 use super::Upgrade;

@@ -5,7 +5,6 @@ use std::time::Instant;
 use anyhow::{Result, ensure};
 use bed::images::UpgradePair;
 use bed::testing::reliability::TrialRecord;
-use bed::testing::shape::CLIENT_SERVICE;
 
 use super::{
     LONG_POD_TIMEOUT_FLAG, ensure_cluster_intact, ensure_member_image, ensure_member_images,
@@ -14,7 +13,7 @@ use super::{
 use crate::operations::{
     describe_output, run_and_kill_on_cluster_state, run_expecting_exit, stdout_contains,
 };
-use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
+use crate::stage::TestStage;
 
 /// An image that cannot be pulled, or has no server, changes nothing; if a server does not start,
 /// no further pod is replaced.
