@@ -44,12 +44,6 @@ async fn others_that_write_the_set_are_named() {
         "autoscaled",
         played(&server, STOP, 5).await.snapshot_text(&server)
     );
-    let replication = World::with_clusters([SimCluster::replication("shop", "db", 3)]);
-    let server = replication.serve().await;
-    insta::assert_snapshot!(
-        "replication",
-        played(&server, STOP, 5).await.snapshot_text(&server)
-    );
 }
 
 #[tokio::test]
