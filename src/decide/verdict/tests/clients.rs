@@ -99,10 +99,7 @@ fn unfinished_recovery(holder: Option<&str>) -> JournalSummary {
 /// The headline, and the first command of the first finding.
 fn headline_and_command(snapshot: &Snapshot) -> (String, String) {
     let result = compute_verdict(snapshot);
-    let crate::decide::finding::NextCommand::Plugin(words) = &result.findings[0].next_commands[0]
-    else {
-        panic!("{result:#?}")
-    };
+    let words = result.findings[0].next_commands[0].words();
     (result.headline, words.join(" "))
 }
 

@@ -332,18 +332,17 @@ fn after_an_irreversible_step_a_refusal_names_resume_and_not_abort() {
         &operation.memo,
     ) {
         Ok(Decision::Refuse(refusal)) => {
-            let commands = format!(
+            format!(
                 "{:?}",
                 drop_unavailable_commands(snapshot, operation, refusal).suggested_commands
-            );
-            commands.replace(r#""abort", "db", "--give-up""#, "(give up)")
+            )
         }
         other => panic!("{other:?}"),
     };
 
     let before = suggested_commands(&snapshot, &operation);
     assert!(
-        before.contains("\"abort\"") && before.contains("--accept-data-loss"),
+        before.contains("Known(Abort") && before.contains("--accept-data-loss"),
         "{before}"
     );
 
@@ -353,14 +352,16 @@ fn after_an_irreversible_step_a_refusal_names_resume_and_not_abort() {
     );
     let after = suggested_commands(&snapshot, &operation);
     assert!(
-        after.contains("\"resume\"") && !after.contains("\"abort\"") && !after.contains("--accept"),
+        after.contains("Known(Resume")
+            && !after.contains("Known(Abort")
+            && !after.contains("--accept"),
         "{after}"
     );
 
     claims_mut(&mut snapshot)[4].uid = "another".to_owned();
     let another = suggested_commands(&snapshot, &operation);
     assert!(
-        another.contains("\"resume\"") && !another.contains("\"abort\""),
+        another.contains("Known(Resume") && !another.contains("Known(Abort"),
         "{another}"
     );
 }
