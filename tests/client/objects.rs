@@ -555,5 +555,6 @@ async fn a_set_by_name_is_found_missing_or_something_else() {
         .await
         .unwrap_err();
     assert_eq!(odd.kind, FailureKind::Usage);
-    assert_eq!(server.log().len(), 3);
+    // A name that no StatefulSet has is looked up as a Deployment and as a pod.
+    assert_eq!(server.log().len(), 1 + 2 * 3);
 }

@@ -111,7 +111,7 @@ async fn what_can_never_be_is_refused_at_once() {
         (
             &["wait", "--for=healthy"],
             2,
-            "namespace shop has 2 clusters: db, one",
+            "namespace shop has several clusters: db, one",
         ),
         (
             &["wait", "db", "--for=ready"],

@@ -110,7 +110,7 @@ fn the_source_has_standard_terms() {
     );
     assert!(all.len() > 100, "the source was not found");
     // Names in stored journals cannot change.
-    let is_stored = |line: &str| line.contains("serde(") || line.contains("format!(\"hand over to");
+    let is_stored = |line: &str| line.contains("serde(") || line.contains("= \"hand over to");
     let mut wrong = Vec::new();
     for file in &all {
         let text = fs::read_to_string(file).unwrap();

@@ -370,7 +370,7 @@ pub(crate) fn make_unresponsive(snapshot: &mut Snapshot, ordinal: u32) {
 pub(crate) fn server_report_mut(snapshot: &mut Snapshot, ordinal: u32) -> &mut Server {
     match &mut snapshot
         .members
-        .get_mut(&Ordinal::new(ordinal))
+        .get_mut(&Ordinal::of(&snapshot.target.name, ordinal))
         .unwrap()
         .server
     {

@@ -8,13 +8,15 @@ fn every_task_is_found_in_a_journal() {
         .unwrap_err()
         .to_string();
     let has_data = |name: &&str| serde_json::from_value::<Task>(json!({*name: null})).is_err();
-    let variants: Vec<&str> = message
+    let mut variants: Vec<&str> = message
         .split('`')
         .skip(3)
         .step_by(2)
         .filter(has_data)
         .collect();
 
-    let listed = [FLATTENED_TASK_KEYS.as_slice(), NESTED_TASK_KEYS.as_slice()].concat();
+    let mut listed = [FLATTENED_TASK_KEYS.as_slice(), NESTED_TASK_KEYS.as_slice()].concat();
+    variants.sort_unstable();
+    listed.sort_unstable();
     assert_eq!(variants, listed, "{message}");
 }

@@ -40,7 +40,13 @@ fn the_strategy_returns_only_when_the_old_pod_is_gone() {
     assert_eq!(
         forward_and_abort(&snapshot),
         [
-            Some(vec![Action::RecreatePod, restore.clone()]),
+            Some(vec![
+                Action::RecreatePod,
+                Action::MakeWritable {
+                    ordinal: original.first_ordinal()
+                },
+                restore.clone()
+            ]),
             Some(vec![])
         ]
     );
