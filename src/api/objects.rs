@@ -13,8 +13,9 @@ use serde::de::DeserializeOwned;
 use crate::failure::{Failure, FailureKind};
 use crate::model::cluster::journal_summary::JOURNAL_LABEL;
 use crate::model::fact::{Fact, Why};
-use crate::model::kubernetes::WorkloadKind;
-use crate::model::kubernetes::{Claim, EndpointSlice, Event, Node, Pod, Service, Workload};
+use crate::model::kubernetes::{
+    Claim, EndpointSlice, Event, Node, Pod, Service, Workload, WorkloadKind,
+};
 use crate::model::names::Ordinal;
 use crate::model::operator::{
     BackupKind, BackupRun, MariaDbObject, OperatorApiGroup, OperatorBackup,

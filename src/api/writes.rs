@@ -9,8 +9,7 @@ use serde_json::{Value, json};
 
 use crate::failure::FailureKind;
 use crate::model::fact::Why;
-use crate::model::kubernetes::Pod;
-use crate::model::kubernetes::WorkloadKind;
+use crate::model::kubernetes::{Pod, WorkloadKind};
 use crate::model::operator::{BackupKind, MariaDbObject, OperatorApiGroup};
 
 use super::error::ApiError;

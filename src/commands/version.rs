@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 
 use futures::future::join3;
 
-use crate::api::Api;
 use crate::api::connect::connect;
 use crate::api::objects::NamespaceScope;
 use crate::api::secret::with_password_from_secret;
-use crate::api::versions;
+use crate::api::{Api, versions};
 use crate::cli::{self, CommandLine};
 use crate::decide::versions::VersionGroup;
 use crate::failure::{Exit, Failure};

@@ -22,8 +22,7 @@ use crate::output::Printer;
 use crate::output::command_line::InheritedFlags;
 use crate::output::status::ClusterStatusReport;
 use crate::output::waited::{WaitReport, WaitReporter};
-use crate::process::Terminal;
-use crate::process::{Process, run_async};
+use crate::process::{Process, Terminal, run_async};
 
 use super::watch::watch_forbidden_failure;
 

@@ -1,19 +1,15 @@
 //! Why a container ended, according to the end of its log.
 
-use serde::{Deserialize, Serialize};
-
 use super::fact::Fact;
 use super::redaction::find_secret_start;
 use super::sql::values::error_without_values;
 
 /// A container that should be running but is not, or whose last start failed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailingContainer {
     pub pod: String,
     pub container: String,
     /// The Job that created the pod. `None` if the pod belongs to the StatefulSet.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job: Option<String>,
     /// Why the container failed, according to the end of its log. `None` if no line there shows the
     /// cause.
@@ -21,22 +17,17 @@ pub struct FailingContainer {
 }
 
 /// Why a start failed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StartFailure {
     /// The recognized cause of the failure. `None` if the log matches none of the known causes.
     pub cause: Option<LoggedFailureCause>,
     /// The line of the log that shows the cause, without secrets.
-    #[serde(rename = "line")]
     pub log_line: String,
     /// The pod whose log contains `log_line`. `None` if that is the failing pod itself.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(rename = "seenBy")]
     pub logged_by_pod: Option<String>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum LoggedFailureCause {
     DiskFull,
     InitScriptFailed,
@@ -46,7 +37,6 @@ pub enum LoggedFailureCause {
     UnknownSetting,
     ConfigUnreadable,
     NoRootPassword,
-    #[serde(rename = "dataInUse")]
     DataDirInUse,
     PortInUse,
     NoMemory,
@@ -57,14 +47,11 @@ pub enum LoggedFailureCause {
     BootstrapRefused,
     /// The host in `wsrep_node_address` cannot be resolved, so the member cannot listen for the
     /// state transfer.
-    #[serde(rename = "ownNameNotResolved")]
     NodeAddressNotResolved,
     /// No name in `wsrep_cluster_address` could be resolved.
     PeersNotResolved,
     /// The donor's log shows that its server rejects the SST account.
-    #[serde(rename = "transferRefused")]
     SstLoginRejected,
-    #[serde(rename = "transferFailed")]
     SstFailed,
     NoPrimaryComponent,
 }

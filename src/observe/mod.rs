@@ -47,8 +47,7 @@ use crate::model::cluster::manager::ClusterManager;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::needs_journal_to_find_primary;
 use crate::model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
-use crate::model::kubernetes::VolumeSource;
-use crate::model::kubernetes::WorkloadKind;
+use crate::model::kubernetes::{VolumeSource, WorkloadKind};
 use crate::model::names::Target;
 use crate::model::target_name::TargetName;
 

@@ -15,8 +15,9 @@ use tokio::sync::Notify;
 
 use crate::api::workloads::{workloads_request, workloads_selector};
 use crate::model::fact::{Fact, WatchInterruption, Why};
-use crate::model::kubernetes::WorkloadKind;
-use crate::model::kubernetes::{Claim, EndpointSlice, Event, Node, Service, Workload};
+use crate::model::kubernetes::{
+    Claim, EndpointSlice, Event, Node, Service, Workload, WorkloadKind,
+};
 use crate::model::operator::{MariaDbObject, OperatorApiGroup};
 use crate::process::Clock;
 

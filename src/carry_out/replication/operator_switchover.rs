@@ -15,9 +15,8 @@ use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
 use crate::model::operator::{ClusterMode, MariaDbObject};
 
-use crate::carry_out::executor::StepExecutor;
 use crate::carry_out::executor::server::{SqlConnection, set_semi_sync_timeout};
-use crate::carry_out::executor::spec;
+use crate::carry_out::executor::{StepExecutor, spec};
 
 /// How long the operator may take to move the primary: it waits 10 s for a replica, and makes two
 /// attempts.

@@ -20,11 +20,10 @@ use crate::cli::write::DryRun;
 use crate::commands::cluster::select_target_to_change;
 use crate::commands::confirm::ensure_confirmed;
 use crate::decide::helper::HelperBuilder;
-use crate::decide::schedules::object_reference;
 use crate::decide::schedules::{
     NewPvcSpec, S3BucketAccess, ScheduleError, ScheduleManifests, ScheduleName,
     ScheduleObjectChange, SchedulePlan, ScheduleRequest, ScheduleStorage, cron_job_manifests,
-    operator_manifests, plan_changes, plan_pvc, plan_refresh, uses_own_account,
+    object_reference, operator_manifests, plan_changes, plan_pvc, plan_refresh, uses_own_account,
 };
 use crate::decide::unsupported::ensure_can_run_schedule;
 use crate::failure::{Exit, Failure};

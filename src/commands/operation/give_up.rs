@@ -16,9 +16,8 @@ use crate::decide::operation::switchover::outcome::describe_writable_servers;
 use crate::failure::{Exit, Failure};
 use crate::model::names::Target;
 use crate::observe::find_operation_target;
-use crate::output::Printer;
 use crate::output::operation::{OperationMessages, OperationOutput};
-use crate::output::prompt;
+use crate::output::{Printer, prompt};
 use crate::process::{Pace, Process, run_until_interrupted};
 
 use super::context::{OperationContext, add_nothing_changed_note, run_with_context};

@@ -19,7 +19,9 @@ use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::Topology;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::other_controllers::OtherControllers;
-use crate::model::kubernetes::{ContainerState, ContainerTermination, POD_NAME_LABEL};
+use crate::model::kubernetes::{
+    ContainerState, ContainerTermination, POD_NAME_LABEL, WorkloadKind,
+};
 use crate::model::names::Ordinal;
 use crate::model::storage::disk::ServerProcess;
 
@@ -27,7 +29,6 @@ use super::CheckOutcome;
 use super::context::AuditContext;
 use super::fix::{AuditFinding, commands_to_await_pod};
 use super::pods::EXEC_THE_SERVER;
-use crate::model::kubernetes::WorkloadKind;
 
 /// Stands for any other image. It has no version, so no check of versions applies.
 const ANY_IMAGE: &str = "IMAGE";

@@ -9,11 +9,12 @@ use crate::decide::finding::{NextCommand, Rule, Severity};
 use crate::decide::rules::audit::{self as rules, ADVICE_RULES};
 use crate::model::cluster::audit::{GlobalVariables, SetDefinition, UnusualTable, UnusualTables};
 use crate::model::fact::Fact;
-use crate::model::kubernetes::WorkloadKind;
 use crate::model::kubernetes::disruption::DisruptionBudget;
 use crate::model::kubernetes::gitops::GitOpsOwner;
 use crate::model::kubernetes::other_controllers::{Autoscaler, OtherControllers};
-use crate::model::kubernetes::{Chart, ChartKind, Pod, Probe, ProbeHandler, UpdateStrategy};
+use crate::model::kubernetes::{
+    Chart, ChartKind, Pod, Probe, ProbeHandler, UpdateStrategy, WorkloadKind,
+};
 use crate::model::names::Ordinal;
 use crate::model::schedule::{BackupCronJob, InstalledSchedule};
 use crate::model::testing::{

@@ -22,8 +22,7 @@ use super::rebuild::replica::ReplicaRebuild;
 use super::restore::in_place::InPlaceRestore;
 use super::rolling::upgrade;
 use super::scale::ScaleProcedure;
-use super::switchover::failover;
-use super::switchover::{Switchover, SwitchoverRequest};
+use super::switchover::{Switchover, SwitchoverRequest, failover};
 use super::{rebuild, scale};
 use crate::decide::goal::Goal;
 

@@ -11,8 +11,7 @@ use crate::model::names::Ordinal;
 
 use super::roles::restore_roles_arguments;
 use crate::decide::finding::{Finding, NextCommand};
-use crate::decide::manager;
-use crate::decide::rules;
+use crate::decide::{manager, rules};
 
 /// Returns the candidates if several servers could be the replication primary. `None` if there is
 /// no such conflict, or if the servers replicate in a ring in which all or none accept writes.

@@ -1,7 +1,7 @@
 //! What could not be read. These findings show why the verdict is not complete; they never make a
 //! cluster unhealthy.
 
-use crate::decide::evidence::exit::missing_facts;
+use crate::decide::evidence::exit::{ServerAvailability, missing_facts};
 use crate::decide::evidence::witnesses::proof_of_life;
 use crate::decide::finding::{Finding, Rule};
 use crate::decide::limited_account::limited_account_finding;
@@ -11,7 +11,6 @@ use crate::model::fact::{SqlObstacle, Why};
 use crate::model::names::Ordinal;
 
 use super::clients;
-use crate::decide::evidence::exit::ServerAvailability;
 use crate::decide::verdict::context::{VerdictContext, join_with_and};
 
 pub(super) fn read_failure_findings(context: &VerdictContext) -> Vec<Finding> {

@@ -6,7 +6,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::server::{GaleraState, Server};
@@ -19,71 +18,57 @@ use crate::model::names::Ordinal;
 use crate::model::storage::disk::ServerProcess;
 
 /// The components of a Galera cluster, derived from the views that its servers report.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GaleraComponents {
     /// The components: Primary ones first, then the largest first.
     pub components: Vec<Component>,
     /// The ordinals that are in no component, each with the reason.
-    #[serde(rename = "apart")]
     pub members_without_component: BTreeMap<Ordinal, NoComponentReason>,
 }
 
 /// A Galera component: servers that see the same members.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Component {
-    #[serde(rename = "primary")]
     pub is_primary: bool,
     pub state_uuid: Uuid,
     /// The `wsrep_gcomm_uuid` of every member of the view.
-    #[serde(rename = "members")]
     pub member_uuids: BTreeSet<Uuid>,
     /// The pods that respond and see exactly these members.
     pub ordinals: BTreeSet<Ordinal>,
     /// The members that this component's view lists, but that did not report the same view
     /// themselves.
-    #[serde(rename = "others")]
     pub unconfirmed_members: Vec<UnconfirmedViewMember>,
 }
 
 /// A member that is listed in a Galera view, but did not report that view itself.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UnconfirmedViewMember {
     pub uuid: Uuid,
     /// The member's name in Galera (`wsrep_node_name`).
     pub name: String,
     pub address: String,
-    #[serde(rename = "who")]
     pub kind: UnconfirmedMemberKind,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UnconfirmedMemberKind {
     /// A Galera arbitrator (garbd), which has a vote but no data.
     Arbitrator,
     /// A pod of the StatefulSet whose server does not respond: a joiner, a server that hangs, or
     /// one that died in the last seconds.
-    #[serde(rename = "silent")]
     Unresponsive(Ordinal),
     /// A pod of the StatefulSet whose entry in the view is outdated: its server now reports another
     /// view, or has another id.
-    #[serde(rename = "elsewhere")]
     InOtherView(Ordinal),
     /// Not a pod of this StatefulSet.
-    #[serde(rename = "stranger")]
     External,
 }
 
 /// Why a member of the StatefulSet belongs to no Galera component.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoComponentReason {
     NoPod,
     /// The server does not respond. [`Member::server`] has the reason.
-    #[serde(rename = "silent")]
     Unresponsive,
     /// The server responds, but has no Galera provider or `wsrep_on` is OFF.
     NotGalera,

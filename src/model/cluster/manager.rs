@@ -1,7 +1,5 @@
 //! The manager of a StatefulSet: mariadb-operator, or only Kubernetes.
 
-use serde::{Deserialize, Serialize};
-
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::Workload;
 use crate::model::operator::operator_version::{self, OperatorDeployment};
@@ -10,8 +8,7 @@ use crate::model::operator::{MariaDbObject, OperatorApiGroup, OperatorBackup, Op
 /// What manages the StatefulSet: mariadb-operator, or only Kubernetes. The Bitnami chart and
 /// hand-written manifests both count as [`ClusterManager::StatefulSet`], and differ only in their
 /// [`PodLayout`](crate::model::kubernetes::PodLayout).
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClusterManager {
     Operator(Box<OperatorObjects>),
     StatefulSet,
@@ -19,21 +16,17 @@ pub enum ClusterManager {
 
 /// The mariadb-operator objects of a cluster: its `MariaDB` object, its backups and the operator's
 /// Deployments.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OperatorObjects {
     /// The API group of the `MariaDB` object.
-    #[serde(rename = "group")]
     pub api_group: OperatorApiGroup,
     /// The name of the `MariaDB` object, which is also that of the StatefulSet.
     pub name: String,
     /// Whether the `MariaDB` object owns the StatefulSet (`ownerReferences`). If not, the two only
     /// have the same name.
-    #[serde(rename = "owns")]
     pub owns_stateful_set: bool,
     /// The spec and status of the `MariaDB` object. Unknown if the user may not read it; commands
     /// still work then.
-    #[serde(rename = "view")]
     pub mariadb_object: Fact<MariaDbObject>,
     /// The cluster's `Backup` and `PhysicalBackup` objects, each with the Jobs that were observed
     /// for it.

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use super::journal_summary::RecordedPeers;
-use super::journal_summary::{JournalSummary, RemovedReplicas};
+use super::journal_summary::{JournalSummary, RecordedPeers, RemovedReplicas};
 use super::manager::ClusterManager;
 use super::outside::MembersOutsideStatefulSet;
 use super::replication_source::ip_in_dns_name;

@@ -2,11 +2,8 @@
 
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
-
 /// What one member has seen of another server, from the weakest sign to the strongest.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SignOfLife {
     Absent,
     /// It responds to a new connection, or sends heartbeats. Its commits may still hang.
@@ -15,8 +12,7 @@ pub enum SignOfLife {
 }
 
 /// The strongest sign of life that a member has seen of a server.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Testimony {
     /// The pod that was asked.
     pub witness: String,

@@ -31,22 +31,14 @@ pub enum RecoveredBy {
 }
 
 /// How the latest run of a crash-looping member ended, according to its log.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LastStartOutcome {
     /// The server started from the given Galera position, and applied no write set.
-    #[serde(rename = "rested")]
     NoWriteSetsApplied(GaleraPosition),
     /// The server exited with "Reversing history", because it was ahead of the group that it tried
     /// to join (same state UUID, lower seqno). The exit erases its saved state, so its next start
     /// requests an SST (observed on 10.11).
-    #[serde(rename = "turnedAway")]
-    AheadOfGroup {
-        #[serde(rename = "own")]
-        own_seqno: u64,
-        #[serde(rename = "group")]
-        group_seqno: u64,
-    },
+    AheadOfGroup { own_seqno: u64, group_seqno: u64 },
 }
 
 /// Reads from a container's log how its latest run ended.

@@ -3,37 +3,28 @@
 
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
-
 /// A `PodDisruptionBudget`, and the pods that it covers.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DisruptionBudget {
     pub name: String,
     pub namespace: String,
     /// `status.disruptionsAllowed`: how many evictions it allows now.
-    #[serde(rename = "allowed")]
     pub disruptions_allowed: u32,
     /// Whether the budget requires all of its pods, so that it allows no eviction even while all
     /// are Ready.
-    #[serde(skip)]
     pub requires_all_pods: bool,
     /// Whether the budget's controller has observed the newest spec, so that `disruptions_allowed`
     /// is up to date.
-    #[serde(rename = "current")]
     pub is_status_up_to_date: bool,
     /// The names of the pods that the budget's selector matches.
-    #[serde(rename = "pods")]
     pub covered_pods: BTreeSet<String>,
 }
 
 /// A `PersistentVolume` that only some nodes can mount, because it is on their disks.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LocalVolume {
     pub name: String,
     /// The volume's source type, such as `local` or `hostPath`.
-    #[serde(rename = "kind")]
     pub source_type: String,
     /// The names of the nodes that can mount the volume, from its node affinity. Empty if the
     /// affinity does not name them.

@@ -1,9 +1,6 @@
 //! GitOps tools, which apply objects from a repository.
 
-use serde::{Deserialize, Serialize};
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GitOpsOwner {
     /// An Argo CD Application, by name.
     Argo(String),

@@ -186,15 +186,12 @@ pub enum ContainerState {
     Unreported,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ContainerTermination {
     pub exit_code: i32,
     pub signal: Option<i32>,
     /// Why the container terminated, such as `OOMKilled`, `Error` or `Completed`.
     pub reason: String,
-    #[serde(rename = "started")]
     pub started_at: Option<Timestamp>,
-    #[serde(rename = "at")]
     pub finished_at: Option<Timestamp>,
 }

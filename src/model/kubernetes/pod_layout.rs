@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
-
 use super::secret_key::SecretKey;
 use crate::model::galera::bootstrap_switch::StartScripts;
 use crate::model::image_profile::ImageProfile;
@@ -143,21 +141,17 @@ impl Probe {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mount {
     pub path: String,
     pub volume: String,
     pub source: VolumeSource,
     /// The PVC that the pod template refers to by `claimName`. `None` if each pod gets its own PVC
     /// from a claim template.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(rename = "claim")]
     pub shared_pvc_name: Option<String>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum VolumeSource {
     /// A PVC, either from a claim template or named by the pod.
     Claim,

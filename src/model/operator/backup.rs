@@ -1,51 +1,40 @@
 //! `Backup` and `PhysicalBackup` objects, and the jobs they have run.
 
 use jiff::Timestamp;
-use serde::{Deserialize, Serialize};
 
 use super::Condition;
 use crate::model::fact::Fact;
 use crate::model::schedule::is_overdue;
 
 /// A `Backup` or `PhysicalBackup` object of mariadb-operator.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OperatorBackup {
     pub kind: BackupKind,
     pub name: String,
     pub uid: String,
-    #[serde(rename = "created")]
     pub created_at: Option<Timestamp>,
     /// The backup's cron schedule (`spec.schedule.cron`). `None` if the backup runs once.
     pub schedule: Option<String>,
     /// Whether `spec.schedule.suspend` is set: the object is only a template, or its schedule is
     /// switched off.
-    #[serde(rename = "suspended")]
     pub is_suspended: bool,
     /// Where the backup's files are stored, in the form that `backup list` accepts.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(rename = "storage")]
     pub storage_location: Option<String>,
     /// The object's `Complete` condition. Up to operator version 26.6, it is `True` even if the Job
     /// failed, and only its reason shows the failure.
-    #[serde(rename = "complete")]
     pub complete_condition: Option<Condition>,
     /// `status.lastScheduleTime` of a `PhysicalBackup`: when the last run began, not when it
     /// finished.
-    #[serde(rename = "lastScheduled")]
     pub last_scheduled_at: Option<Timestamp>,
     /// When a one-off backup with this object's settings last succeeded. Such a backup runs as a
     /// temporary copy of the object, which is deleted together with its Job.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(rename = "copySucceeded")]
     pub last_one_off_success_at: Option<Timestamp>,
     /// The backup's Jobs that still exist; Kubernetes keeps only the last few. Empty for a volume
     /// snapshot, which needs no Job.
     pub runs: Fact<Vec<BackupRun>>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum BackupKind {
     /// An SQL dump, made by a `Backup` object.
     Logical,
@@ -74,19 +63,15 @@ impl BackupKind {
 }
 
 /// One job of a backup.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupRun {
     pub job: String,
-    #[serde(rename = "started")]
     pub started_at: Option<Timestamp>,
-    #[serde(rename = "end")]
     pub state: BackupRunState,
 }
 
 /// Whether a backup Job is running, has succeeded or has failed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BackupRunState {
     Running,
     Succeeded {
@@ -94,7 +79,6 @@ pub enum BackupRunState {
     },
     Failed {
         at: Option<Timestamp>,
-        #[serde(rename = "why")]
         reason: String,
     },
 }

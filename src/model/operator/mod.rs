@@ -23,8 +23,7 @@ use super::names::Ordinal;
 use super::replication::gtid::Gtid;
 
 /// The API groups that serve `mariadbs`, all in version `v1alpha1`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum OperatorApiGroup {
     /// The API group `k8s.mariadb.com`, used since operator v0.0.26.
     MariaDb,
@@ -33,7 +32,6 @@ pub enum OperatorApiGroup {
     /// The API group `mariadb.mmontes.io`, used by operator v0.0.6 to v0.0.25.
     Mmontes,
     /// The API group `database.mmontes.io`, used up to operator v0.0.5.
-    #[serde(rename = "firstMmontes")]
     MmontesDatabase,
 }
 
@@ -65,39 +63,32 @@ impl OperatorApiGroup {
 }
 
 /// A `MariaDB` object of mariadb-operator, reduced to the fields that this program uses.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MariaDbObject {
-    #[serde(rename = "group")]
     pub api_group: OperatorApiGroup,
     pub name: String,
     pub namespace: String,
     pub uid: String,
     /// `metadata.generation`, which counts changes of the spec.
-    #[serde(default)]
     pub generation: i64,
-    #[serde(rename = "deletion")]
     pub deletion_timestamp: Option<Timestamp>,
     pub spec: MariaDbSpec,
     pub status: MariaDbStatus,
 }
 
 /// The spec of a `MariaDB` object.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MariaDbSpec {
     /// The server image. `None` for the operator's default.
     pub image: Option<String>,
     pub replicas: u32,
     /// `spec.suspend`: the operator does nothing, failover and recovery included.
-    #[serde(rename = "suspended")]
     pub is_suspended: bool,
     /// `spec.updateStrategy.type`: `ReplicasFirstPrimaryLast` (the default), `RollingUpdate`,
     /// `OnDelete`, `Never`.
     pub update_strategy: Option<String>,
     /// `spec.updateStrategy.rollingUpdate.partition`. It applies only if the strategy is
     /// `RollingUpdate`.
-    #[serde(default)]
     pub partition: Option<u32>,
     pub mode: ClusterMode,
     /// The ordinal of the desired primary: `primary.podIndex` under `spec.galera` or
@@ -110,50 +101,37 @@ pub struct MariaDbSpec {
     pub recovery_enabled: Option<bool>,
     /// `galera.recovery.forceClusterBootstrapInPod`: the next recovery bootstraps that pod,
     /// whatever data it has. The operator never clears it.
-    #[serde(rename = "forceBootstrapIn")]
     pub force_bootstrap_pod: Option<String>,
     /// The cluster size below which the operator starts a recovery
     /// (`galera.recovery.minClusterSize`), as a number or a percentage.
     pub min_cluster_size: Option<String>,
     /// `spec.maxScaleRef.name`. If it is set, the operator does no failover of its own.
-    #[serde(rename = "maxScale")]
     pub max_scale_ref: Option<String>,
     /// The image of the init or agent container that the operator adds to the pods. It is an image
     /// of the operator itself.
     pub data_plane_image: Option<String>,
     /// `replication.replica.bootstrapFrom`: the `PhysicalBackup` that the operator uses as a
     /// template when it copies the data for a new replica.
-    #[serde(default)]
-    #[serde(rename = "seedsFrom")]
     pub replica_bootstrap_backup: Option<String>,
     /// `replication.replica.recovery.enabled`: the operator replaces the data of replicas whose
     /// replication has failed.
-    #[serde(default)]
-    #[serde(rename = "recoversReplicas")]
     pub is_replica_recovery_enabled: bool,
     /// `spec.maintenance`, while it is enabled (26.6 and later).
-    #[serde(default)]
     pub maintenance: Option<MaintenanceMode>,
     /// `spec.multiCluster.primary`: the cluster from which the other clusters replicate. `None`
     /// unless multi-cluster mode is enabled.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub primary_cluster: Option<String>,
     /// `spec.pointInTimeRecoveryRef.name`. If it is set, the operator archives the primary's binary
     /// logs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(rename = "binaryLogArchive")]
     pub point_in_time_recovery_ref: Option<String>,
 }
 
 /// What the operator's maintenance mode does. The operator enforces it every 10 s.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MaintenanceMode {
     /// Whether the cluster's Services select no pod during maintenance.
-    #[serde(rename = "cordon")]
     pub is_cordoned: bool,
     /// Whether the operator closes existing connections during maintenance.
-    #[serde(rename = "drains")]
     pub drains_connections: bool,
     /// Whether the operator makes every server read-only during maintenance.
     pub read_only: bool,
@@ -187,8 +165,7 @@ impl fmt::Display for MaintenanceMode {
 }
 
 /// The requested kind of cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClusterMode {
     Galera,
     Replication,
@@ -197,8 +174,7 @@ pub enum ClusterMode {
 }
 
 /// The status of a `MariaDB` object.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MariaDbStatus {
     pub conditions: Vec<Condition>,
     pub current_primary: Option<String>,
@@ -214,49 +190,38 @@ pub struct MariaDbStatus {
     pub recovery: Option<GaleraRecovery>,
     /// The first ordinal that a running replication scale-out adds (`status.scaleOutInitialIndex`).
     /// `None` if no scale-out runs.
-    #[serde(rename = "scaleOutFrom")]
     pub scale_out_initial_index: Option<Ordinal>,
-    #[serde(rename = "serverCertificateEnds")]
     pub server_certificate_not_after: Option<Timestamp>,
     /// The last GTID that the operator has archived
     /// (`status.pointInTimeRecovery.lastArchivedGtid`).
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(rename = "lastArchived")]
     pub last_archived_gtid: Option<Gtid>,
 }
 
 /// The state of the operator's Galera recovery (`status.galeraRecovery`).
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GaleraRecovery {
     /// The `grastate.dat` of each pod, as the operator's agents read it.
-    #[serde(rename = "states")]
     pub grastates: BTreeMap<String, RecordedGrastate>,
     /// The position of each pod, as the operator's recovery Jobs found it with `--wsrep-recover`.
-    #[serde(rename = "recovered")]
     pub recovered_positions: BTreeMap<String, GaleraPosition>,
     pub bootstrap_pod: Option<String>,
     pub bootstrap_at: Option<Timestamp>,
-    #[serde(rename = "podsRestarted")]
     pub has_restarted_pods: bool,
 }
 
 /// The `grastate.dat` of one pod, as the operator recorded it in `status.galeraRecovery.state`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordedGrastate {
     pub position: GaleraPosition,
     pub safe_to_bootstrap: bool,
 }
 
 /// One condition of an object of the operator.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
     /// The condition's type, such as `Ready`, `GaleraReady`, `Updated` or `Complete`.
     pub name: String,
     /// Whether the condition is `True` or `False`; `None` if it is `Unknown`.
-    #[serde(rename = "holds")]
     pub status: Option<bool>,
     pub reason: String,
     pub message: String,

@@ -1,13 +1,10 @@
 //! The version of the running mariadb-operator.
 
-use serde::{Deserialize, Serialize};
-
 use super::OperatorVersion;
 use crate::model::fact::{Fact, Why};
 
 /// The Deployment of an operator.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OperatorDeployment {
     pub namespace: String,
     pub name: String,

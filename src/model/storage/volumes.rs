@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use jiff::Timestamp;
-use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::disk::{DataDirState, ServerProcess, StateFile};
@@ -13,36 +12,28 @@ use crate::model::fact::{Fact, Why};
 use crate::model::replication::gtid::GtidState;
 
 /// A `PersistentVolumeClaim`, with the fields that its expansion and deletion depend on.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PvcDetails {
     pub name: String,
     pub uid: String,
     pub labels: BTreeMap<String, String>,
-    #[serde(rename = "deletion")]
     pub deletion_timestamp: Option<Timestamp>,
     /// The pod among the PVC's `ownerReferences`. The PVC is deleted together with it (safety B2).
-    #[serde(rename = "deletedWith")]
     pub owner_pod: Option<String>,
     pub phase: String,
     /// The size that the PVC requests (`spec.resources.requests.storage`).
-    #[serde(rename = "requested")]
     pub requested_size: Option<String>,
     /// The actual size of the PVC's volume (`status.capacity.storage`).
     pub capacity: Option<String>,
-    #[serde(rename = "class")]
     pub storage_class: Option<String>,
     /// The `PersistentVolume` that the PVC is bound to.
-    #[serde(rename = "volume")]
     pub volume_name: Option<String>,
     /// Whether the PVC never had a volume, and names no source of data for one.
-    #[serde(skip)]
     pub is_blank: bool,
     /// The types of the conditions that are true, such as `Resizing` or `FileSystemResizePending`.
     pub conditions: Vec<String>,
     /// `status.allocatedResourceStatuses.storage`: how far an expansion is, in the words of
     /// Kubernetes.
-    #[serde(rename = "resize")]
     pub resize_status: Option<String>,
 }
 
@@ -109,12 +100,10 @@ impl Default for StorageDetails {
 }
 
 /// A Kubernetes `StorageClass`, reduced to what matters for expanding a PVC.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StorageClass {
     pub name: String,
     /// Whether PVCs of this class can be expanded (`allowVolumeExpansion`).
-    #[serde(rename = "expands")]
     pub allows_expansion: bool,
 }
 

@@ -10,8 +10,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::backup as backups;
-use super::cluster::journal_summary::JournalSummary;
-use super::cluster::journal_summary::RecordedPeers;
+use super::cluster::journal_summary::{JournalSummary, RecordedPeers};
 use super::cluster::manager::ClusterManager;
 use super::cluster::server::{
     Binlog, ClientAccessSettings, ConnectionCounts, GaleraState, GtidVariables, Server,

@@ -6,10 +6,9 @@ use uuid::Uuid;
 
 use super::{TEST_SET_NAME, noon};
 use crate::model::galera::bootstrap_switch::StartScripts;
-use crate::model::kubernetes::WorkloadKind;
 use crate::model::kubernetes::{
     Claim, Container, ContainerState, Mount, Node, NodeReady, OmittedSpecFields, Pod, PodLayout,
-    PodManagement, UpdateStrategy, VolumeSource, Workload,
+    PodManagement, UpdateStrategy, VolumeSource, Workload, WorkloadKind,
 };
 use crate::model::names::Ordinal;
 use crate::model::operator::{

@@ -24,8 +24,8 @@ use crate::model::cluster::snapshot::{Member, Snapshot};
 use crate::model::fact::{Fact, WatchInterruption, Why};
 use crate::model::kubernetes::{
     Claim, ContainerState, ControllerRef, EndpointSlice, Event, Node, Service, Workload,
+    WorkloadKind, give_aliases_to_namesakes,
 };
-use crate::model::kubernetes::{WorkloadKind, give_aliases_to_namesakes};
 use crate::model::names::Target;
 use crate::model::operator::{MariaDbObject, OperatorApiGroup};
 

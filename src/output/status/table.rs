@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use super::pod::{PodStatus, ServerStatus};
 use super::{ClusterStatusReport, FindingStatus, Role, TopologyStatus, UnreadFact, blocks};
-use crate::decide::ClusterState;
-use crate::decide::rules;
+use crate::decide::{ClusterState, rules};
 use crate::model::fact::Why;
 use crate::output::age::{format_age, format_duration};
 use crate::output::style::TextStyle;

@@ -16,8 +16,7 @@ use crate::model::names::Target;
 
 use super::CommandOutput;
 use super::grastate;
-use super::status::UnknownReason;
-use super::status::value_or_unknown_reason;
+use super::status::{UnknownReason, value_or_unknown_reason};
 use super::style::TextStyle;
 use super::styled::{Column, Span, StyledText};
 

@@ -7,11 +7,10 @@ use flate2::write::GzEncoder;
 
 use crate::api::transfer::size_and_sha256;
 use crate::api::writes::ChangeFailure;
-use crate::carry_out::backup::BackupTask;
 use crate::carry_out::backup::reader::read_dump;
-use crate::carry_out::backup::run_in_thread;
 use crate::carry_out::backup::storage::Storage as _;
 use crate::carry_out::backup::storage::local::{LocalStorage, PartialFile, remove_local_backup};
+use crate::carry_out::backup::{BackupTask, run_in_thread};
 use crate::decide::operation::plan::staged_restore::RestoreStepResult;
 use crate::decide::restore::saved::{SAVED_DUMP_HEADER, ScratchDumpTranslator};
 use crate::decide::restore::swap::DatabaseSwapRecord;

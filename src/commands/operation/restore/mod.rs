@@ -7,8 +7,7 @@ use std::path::Path;
 
 use crate::cli::CommandLine;
 use crate::cli::backup::HelperPodArgs;
-use crate::cli::operation::RestoreArgs;
-use crate::cli::operation::RestoreMethod;
+use crate::cli::operation::{RestoreArgs, RestoreMethod};
 use crate::cli::write::DryRun;
 use crate::commands::backup::{AccessibleBackup, ClusterHandle, restore_by_operator};
 use crate::decide::operation::lifecycle::intent::Intent;

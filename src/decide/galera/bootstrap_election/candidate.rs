@@ -7,8 +7,7 @@ use uuid::Uuid;
 
 use crate::decide::evidence::exit::ServerAvailability;
 use crate::model::cluster::folders::is_within_folder;
-use crate::model::cluster::server::GaleraState;
-use crate::model::cluster::server::Server;
+use crate::model::cluster::server::{GaleraState, Server};
 use crate::model::fact::{Fact, Why};
 use crate::model::galera::recovered::{RecoveredBy, RecoveredPosition};
 use crate::model::kubernetes::PodLayout;

@@ -25,8 +25,7 @@ use crate::model::cluster::topology::{ReplicationPrimary, Topology, all_replicas
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::ContainerState;
 use crate::model::names::Ordinal;
-use crate::model::start_failure::log_message_suffix;
-use crate::model::start_failure::redact_log_line;
+use crate::model::start_failure::{log_message_suffix, redact_log_line};
 
 use super::writable_replicas::starts_writable;
 use crate::decide::evidence::wait_reason::WaitReason;

@@ -22,8 +22,7 @@ use crate::model::names::Ordinal;
 
 use super::single_member::is_single_member;
 use super::trial_start;
-use crate::decide::galera::stop_record::StoppedGrastate;
-use crate::decide::galera::stop_record::{BootstrapNode, ClusterStopRecord};
+use crate::decide::galera::stop_record::{BootstrapNode, ClusterStopRecord, StoppedGrastate};
 use crate::decide::goal::Goal;
 use crate::decide::helper::BootstrapTestResult;
 use crate::decide::operation::checks::gates::{

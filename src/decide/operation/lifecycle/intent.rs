@@ -23,17 +23,14 @@ use crate::decide::operation::operator::failover::begin_failover_around_operator
 use crate::decide::operation::operator::scale::begin_operator_scale;
 use crate::decide::operation::operator::scale::suspended::begin_suspended_scale;
 use crate::decide::operation::operator::suspension;
-use crate::decide::operation::operator_settings;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::pvc::{expand, prune};
 use crate::decide::operation::restore::physical::{PhysicalRestore, PhysicalRestoreRequest};
 use crate::decide::operation::rolling::{restart, upgrade};
-use crate::decide::operation::switchover;
-use crate::decide::operation::switchover::SwitchoverRequest;
-use crate::decide::operation::switchover::failover;
-use crate::decide::operation::{rebuild, restore, scale};
+use crate::decide::operation::switchover::{SwitchoverRequest, failover};
+use crate::decide::operation::{operator_settings, rebuild, restore, scale, switchover};
 use crate::decide::volumes::removed_replicas::replicas_without_own_data;
 
 /// A command that begins an operation, with its arguments.

@@ -1,9 +1,8 @@
 //! Aborts a switchover: the old primary is made writable again, unless the new one has been
 //! promoted.
 
-use crate::decide::operation::plan::StartedStep;
-use crate::decide::operation::plan::Step;
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
+use crate::decide::operation::plan::{StartedStep, Step};
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;

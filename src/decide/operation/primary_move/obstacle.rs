@@ -11,8 +11,7 @@ use crate::model::cluster::replication_source::{
 };
 use crate::model::cluster::server::Server;
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::fact::Fact;
-use crate::model::fact::Why;
+use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::POD_NAME_LABEL;
 use crate::model::names::Ordinal;
 

@@ -6,8 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::decide::evidence::exit::{ServerAvailability, server_availability};
-use crate::decide::manager::is_mariadb_object_unreadable;
-use crate::decide::manager::max_scale;
+use crate::decide::manager::{is_mariadb_object_unreadable, max_scale};
 use crate::decide::operation::plan::waiting::wait_decision;
 use crate::decide::operation::rolling::recreate::{decide_around_recreation, strategy_clause};
 use crate::decide::refusal::Refusal;

@@ -7,7 +7,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::decide::manager::conditions::operator_busy_reasons;
-use crate::decide::manager::max_scale;
+use crate::decide::manager::{
+    mariadb_object, max_scale, point_in_time_recovery_name, resets_binary_logs,
+};
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Plan, Step, StepId};
@@ -19,7 +21,6 @@ use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
 use crate::model::operator::{ClusterMode, MariaDbObject};
 
-use crate::decide::manager::{mariadb_object, point_in_time_recovery_name, resets_binary_logs};
 use crate::decide::operation::checks::operator_primary::restore_semi_sync_timeout_step;
 use crate::decide::operation::operator_settings::wait_for_operator_object;
 

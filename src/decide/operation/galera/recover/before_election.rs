@@ -25,8 +25,7 @@ use crate::model::names::Ordinal;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::after_election::plan_bootstrap_of_chosen_member;
-use super::after_election::plan_bootstrap_of_elected_member;
+use super::after_election::{plan_bootstrap_of_chosen_member, plan_bootstrap_of_elected_member};
 use super::decide_after_primary_component_returned;
 use super::refusals::recovery_impossible_refusal;
 use super::run_election;

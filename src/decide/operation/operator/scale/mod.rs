@@ -39,9 +39,8 @@ use crate::decide::operation::plan::waiting::{
 };
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step, StepId};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
-use crate::decide::operation::scale::ScaleRequest;
-use crate::decide::operation::scale::completion;
 use crate::decide::operation::scale::steps::format_member_count;
+use crate::decide::operation::scale::{ScaleRequest, completion};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::snapshot::Snapshot;

@@ -11,8 +11,7 @@ use crate::decide::operation::plan::waiting::{
     CONVERGENCE_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision,
 };
 use crate::decide::operation::plan::{Decision, Plan, Step, StepId, StepText};
-use crate::decide::operation::primary_move::PrimaryMoveError;
-use crate::decide::operation::primary_move::PromotionObstacle;
+use crate::decide::operation::primary_move::{PrimaryMoveError, PromotionObstacle};
 use crate::decide::operation::rolling::recreate::strategy_clause;
 use crate::decide::operation::rolling::restarted_replicas::refuse_if_replica_is_broken;
 use crate::decide::refusal::Refusal;

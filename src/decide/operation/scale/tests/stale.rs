@@ -11,11 +11,10 @@ use crate::decide::operation::lifecycle::abort::drop_unavailable_commands;
 use crate::decide::operation::lifecycle::journal::Operation;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::{Decision, Step, StepId};
-use crate::decide::operation::scale::ExistingVolumePolicy;
-use crate::decide::operation::scale::ScaleProcedure;
 use crate::decide::operation::scale::galera_volumes::{
     RunningGaleraMembers, VolumeComparison, compare_volume, delete_claim_step,
 };
+use crate::decide::operation::scale::{ExistingVolumePolicy, ScaleProcedure};
 use crate::decide::recover::elect_among_stopped_members;
 use crate::decide::refusal::loss_token::DataLossToken;
 use crate::model::cluster::snapshot::Snapshot;

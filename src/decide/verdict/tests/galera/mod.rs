@@ -7,8 +7,9 @@ use crate::model::galera::grastate::Grastate;
 use crate::model::galera::position::GaleraPosition;
 use crate::model::galera::recovered::LastStartOutcome;
 use crate::model::galera::wsrep::{ClusterStatus, LocalState};
-use crate::model::kubernetes::{ContainerState, Event, PodManagement, Probe, ProbeHandler};
-use crate::model::kubernetes::{Mount, VolumeSource};
+use crate::model::kubernetes::{
+    ContainerState, Event, Mount, PodManagement, Probe, ProbeHandler, VolumeSource,
+};
 use crate::model::names::Ordinal;
 use crate::model::storage::disk::{ServerProcess, SstProcess, StateFile, TransferSide};
 use crate::model::testing::{
