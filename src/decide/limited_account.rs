@@ -21,7 +21,11 @@ pub fn limited_account_finding(snapshot: &Snapshot) -> Option<Finding> {
     let summary = format!(
         "logged in as {user}, not as an administrator: only its own databases and sessions are visible"
     );
-    Some(Finding::new(&LIMITED_ACCOUNT, summary).suggest(Verb::Explain, "MDB910"))
+    Some(
+        Finding::new(&LIMITED_ACCOUNT, summary)
+            .with_evidence("CURRENT_USER()", user)
+            .suggest(Verb::Explain, "MDB910"),
+    )
 }
 
 /// Refuses an upgrade that may change the series, if neither the plugin nor the image would convert

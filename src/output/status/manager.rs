@@ -29,7 +29,7 @@ pub struct ManagerStatus {
 pub enum ManagerKind {
     /// The cluster is managed by mariadb-operator.
     Operator,
-    /// No operator manages the cluster. Its StatefulSet comes from a chart, or was written by hand.
+    /// No operator manages the cluster. `workloadKind` says what runs its servers.
     StatefulSet,
 }
 
