@@ -144,7 +144,7 @@ fn back_up_and_restore_as_application(stage: &TestStage) -> Result<()> {
         "--pod-timeout=15s",
     ];
     let run = |args: &[&str], exit| run_expecting_exit(stage, &[args, &flags].concat(), exit);
-    let file = stage.results_folder.join("own.sql").display().to_string();
+    let file = stage.artifacts_folder.join("own.sql").display().to_string();
 
     let backup = run(&["backup", "create", "--to", &file], 3)?;
     ensure!(backup.stdout.contains("the database hidden"), "{backup:?}");
