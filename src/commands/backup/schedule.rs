@@ -230,8 +230,15 @@ async fn plan_schedule(
         });
     };
 
-    let mut wanted =
-        build_schedule_manifests(objects, snapshot, &request, scheduler, pod_timeout).await?;
+    let mut wanted = build_schedule_manifests(
+        objects,
+        snapshot,
+        &request,
+        scheduler,
+        account.is_some(),
+        pod_timeout,
+    )
+    .await?;
     let mut changes = plan_changes(name, target, &existing, &wanted.objects)?;
     for change in changes
         .iter()
@@ -269,6 +276,7 @@ async fn build_schedule_manifests(
     snapshot: &Snapshot,
     request: &ScheduleRequest,
     scheduler: Option<Scheduler>,
+    has_own_account: bool,
     pod_timeout: Duration,
 ) -> Result<ScheduleManifests, Failure> {
     let api = objects.job_client.api;
@@ -295,6 +303,9 @@ async fn build_schedule_manifests(
             };
             // A new session takes longer than a check.
             let access = read_server_access(api, snapshot, 5 * pod_timeout).await;
+            if has_own_account && access.is_none() && request.sql_user.is_none() {
+                return Err(ScheduleError::AccessUnknown.into());
+            }
             Ok(cron_job_manifests(
                 request,
                 snapshot,

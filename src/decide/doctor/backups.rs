@@ -163,6 +163,12 @@ fn fix_by_schedule(context: &AuditContext, finding: Finding) -> AuditFinding {
         Err(ScheduleError::NoLabels(pod)) => Some(NextCommand::kubectl(&format!(
             "label pod {pod} kubectl-mariadb/server={schedule}"
         ))),
+        Err(ScheduleError::LabelsOfOtherPod(pod)) => {
+            return backup_alone(
+                finding,
+                &format!("a label in the pod template that {pod} lacks"),
+            );
+        }
         Err(ScheduleError::NoService { service, .. }) => {
             return backup_alone(finding, &format!("the headless Service {service}"));
         }

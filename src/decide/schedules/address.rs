@@ -138,6 +138,17 @@ fn build_own_service(
     if selector.is_empty() {
         return Err(ScheduleError::NoLabels(set.object_name.clone()));
     }
+    // What a narrower selector matches, this one matches too.
+    let services = snapshot.objects.services.as_result().into_iter().flatten();
+    let narrower = services.filter(|it| {
+        selector
+            .iter()
+            .all(|(key, value)| it.selector.get(key) == Some(value))
+    });
+    let mut selected_pods = narrower.flat_map(|it| endpoint_pods(snapshot, it));
+    if let Some(pod) = selected_pods.find(|pod| snapshot.ordinal_of_pod(pod).is_none()) {
+        return Err(ScheduleError::LabelsOfOtherPod(pod.clone()));
+    }
 
     Ok(json!({
         "apiVersion": "v1",

@@ -287,7 +287,14 @@ print_accounts() {
 
 # Without these privileges, the server hides databases and triggers, and reports no error.
 print_hidden_objects() {
-  is_privileged || return 0
+  if ! is_privileged; then
+    ask "SELECT JSON_QUOTE(CONCAT('what the account may not read in ', SCHEMA_NAME))
+      FROM information_schema.SCHEMATA WHERE SCHEMA_NAME $user_schemas AND 5 >
+        (SELECT COUNT(DISTINCT PRIVILEGE_TYPE) FROM information_schema.SCHEMA_PRIVILEGES
+          WHERE BINARY SCHEMA_NAME LIKE TABLE_SCHEMA
+          AND PRIVILEGE_TYPE IN ('SELECT', 'SHOW VIEW', 'TRIGGER', 'EVENT', 'EXECUTE'))"
+    return
+  fi
   grants=$(ask 'SHOW GRANTS') || return 1
   for privilege in SELECT TRIGGER; do
     echo "$grants" | grep -qE "^GRANT [A-Z_, ]*(ALL PRIVILEGES|$privilege)[A-Z_, ]* ON \*\.\* " ||

@@ -171,7 +171,10 @@ pub fn plan_pvc(
     let ScheduleStorage::Pvc { name, new_pvc, .. } = storage else {
         return Ok(None);
     };
-    if stateful_set.ordinal_of_claim(name).is_some() {
+    let data_mount = stateful_set.pod_layout.mounts.first();
+    if stateful_set.ordinal_of_claim(name).is_some()
+        || data_mount.is_some_and(|it| it.shared_pvc_name.as_ref() == Some(name))
+    {
         return Err(ScheduleError::PvcHoldsClusterData(name.clone()));
     }
 

@@ -267,6 +267,12 @@ pub enum ScheduleError {
     SeveralPodsOfDeployment(String),
     #[error("the pod {0} has no label by which a Service could select it")]
     NoLabels(String),
+    #[error("the pod {0} has all labels of this server, so a Job could back it up instead")]
+    LabelsOfOtherPod(String),
+    #[error(
+        "the server cannot be queried, so it is unknown whether the schedule still needs its own account"
+    )]
+    AccessUnknown,
     #[error("the pod template has no container {0}")]
     NoContainer(String),
     #[error(
@@ -304,6 +310,8 @@ impl ScheduleError {
             Self::MissingPvc(_) | Self::NoSchedule { .. } => FailureKind::NotFound,
             Self::PvcHoldsClusterData(_)
             | Self::NameTaken(_)
+            | Self::LabelsOfOtherPod(_)
+            | Self::AccessUnknown
             | Self::SeveralPodsOfDeployment(_) => FailureKind::Refused,
             Self::NoContainer(_) | Self::NoLabels(_) | Self::NoService { .. } => FailureKind::Other,
             _ => FailureKind::Usage,
@@ -329,6 +337,8 @@ impl ScheduleError {
             Self::SeveralPodsOfDeployment(_) => {
                 "`status` shows how to save their data, before you scale to one"
             }
+            Self::LabelsOfOtherPod(_) => "give the pod template a label that no other pod has",
+            Self::AccessUnknown => "repeat the command when `status` shows the server",
             Self::NoLabels(_) => "add one with `kubectl label`, as `doctor` prints it",
             Self::NoPasswordSecret(_) | Self::PasswordInManifests => {
                 "put the password into a Secret, and add --password-from secret/NAME:KEY"
