@@ -62,6 +62,9 @@ pub struct InPlaceRestore {
     /// The servers that were writable when the restore began, and that it may make read-only.
     #[serde(rename = "writable")]
     pub originally_writable_servers: BTreeSet<Ordinal>,
+    /// Whether the account may not make servers read-only, so that clients can always write.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stays_writable: bool,
     /// Whether a load has begun, so that the databases may be incomplete.
     #[serde(default)]
     #[serde(rename = "loading")]
@@ -133,6 +136,7 @@ impl InPlaceRestore {
             originally_writable_servers: currently_writable_servers(snapshot)
                 .filter(|_| can_block_writes)
                 .collect(),
+            stays_writable: !can_block_writes,
             has_load_begun: false,
             is_rolled_back_for_retry: false,
             is_backup_loaded: false,
@@ -394,6 +398,7 @@ impl Procedure for InPlaceRestore {
     fn record_step_start(&mut self, step: &Step, _at: Timestamp) {
         if matches!(step.action, Action::LoadDump { .. }) {
             self.has_load_begun = true;
+            self.may_have_unsaved_client_writes |= self.stays_writable;
             self.is_backup_loaded = false;
             self.is_rolled_back_for_retry = false;
         }
@@ -401,6 +406,19 @@ impl Procedure for InPlaceRestore {
         if matches!(step.action, Action::SetReadOnly { .. }) {
             self.may_have_unsaved_client_writes |= self.has_load_begun;
         }
+    }
+
+    fn adopt_external_changes(
+        &mut self,
+        _snapshot: &Snapshot,
+        _started_steps: &[StartedStep],
+    ) -> bool {
+        // What was saved before the interruption may be outdated.
+        if self.stays_writable {
+            self.may_have_unsaved_client_writes = self.has_load_begun;
+            self.pre_restore_dump.take_if(|_| !self.has_load_begun);
+        }
+        false
     }
 
     fn record_result(&mut self, action: &Action, results: &ActionResults, aborting: bool) {

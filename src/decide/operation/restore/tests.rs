@@ -362,6 +362,30 @@ fn an_abort_after_the_load_first_saves_what_clients_have_written_since() {
 }
 
 #[test]
+fn an_account_that_cannot_block_writes_saves_them_before_an_abort() {
+    let snapshot = healthy_replication();
+    let mut restore = begin_test_restore(&snapshot, UNSTAGEABLE_SCRIPT, "10.11.6");
+    restore.restoring().stays_writable = true;
+    restore.restoring().originally_writable_servers.clear();
+    restore.restoring().pre_restore_dump = Some(PreRestoreDump {
+        file_info: None,
+        databases: Vec::new(),
+        omissions: Vec::new(),
+    });
+    let Ok(Decision::Proceed(plan)) = restore.task.decide(&snapshot, &restore.memo) else {
+        panic!("no plan");
+    };
+    restore
+        .task
+        .record_step_start(&plan.steps[0], snapshot.taken_at);
+
+    let Decision::Proceed(plan) = restore.task.plan_abort(&snapshot, &restore.memo, &[]) else {
+        panic!("no plan");
+    };
+    assert_eq!(plan.steps[0].id, "save later writes");
+}
+
+#[test]
 fn a_renamed_table_does_not_lose_its_trigger_to_the_restored_one() {
     let begin = |table: &str| {
         let file = format!(

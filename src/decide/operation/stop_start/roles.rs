@@ -16,7 +16,7 @@ use crate::decide::operation::primary_move::{
     ReplicationProgress, replication_progress, why_cannot_attach,
 };
 use crate::decide::operation::rolling::pod_labels::PodLabelsToRestore;
-use crate::decide::operation::switchover::roles::{ensure_source_applied, source_in_cluster};
+use crate::decide::operation::switchover::roles::source_in_cluster;
 use crate::decide::refusal::Refusal;
 use crate::decide::replication::roles::replica_ahead_of_primary;
 use crate::decide::rules::primary::PRIMARY_UNWRITABLE;
@@ -202,9 +202,10 @@ impl StoppedServers {
                 Action::MakeWritable { ordinal } => {
                     lost_transactions_refusal(snapshot, ordinal).map(Decision::Refuse)
                 }
-                Action::PromoteReplica { ordinal, .. } => ensure_source_applied(snapshot, ordinal)
-                    .err()
-                    .map(|why| wait_decision(why, MEMBER_JOIN_TIMEOUT)),
+                Action::PromoteReplica { ordinal, .. } => {
+                    unapplied_writes_of_source(snapshot, ordinal)
+                        .map(|why| wait_decision(why, MEMBER_JOIN_TIMEOUT))
+                }
                 _ => None,
             };
             return obstacle.unwrap_or_else(|| Decision::Done.with_steps_appended([step]));
@@ -229,6 +230,25 @@ impl StoppedServers {
         }
         Decision::Done
     }
+}
+
+/// What a primary that has started as a replica still lacks. Clients may have written to its source,
+/// whether the replication works or not.
+fn unapplied_writes_of_source(snapshot: &Snapshot, primary: Ordinal) -> Option<String> {
+    let source = source_in_cluster(snapshot, primary)?;
+    let written = &responding_server(snapshot, source)?
+        .gtid_variables
+        .binlog_pos;
+    let applied = responding_server(snapshot, primary)?
+        .gtid_variables
+        .applied_position();
+    (!applied.covers(written)).then(|| {
+        format!(
+            "{} has not applied {written} of {} yet",
+            snapshot.pod_name(primary),
+            snapshot.pod_name(source)
+        )
+    })
 }
 
 /// Refuses to let clients write on a primary that has come back with less than a replica has.

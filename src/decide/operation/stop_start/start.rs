@@ -20,6 +20,7 @@ use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, StartedStep, Step, StepId};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::refusal::Refusal;
+use crate::decide::replication::errant::transactions_missing_on_primary;
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
@@ -87,7 +88,7 @@ impl StartServers {
 
         let is_unknown = recorded.is_none()
             && manager::declared_cluster_mode(snapshot).is_none()
-            && servers.members().count() > 1;
+            && (servers.members().count() > 1 || member_count_from_claims(snapshot) > Some(1));
         let range = servers
             .workloads
             .first()
@@ -149,6 +150,11 @@ impl StartServers {
                     .to_owned(),
             });
         }
+        if self.servers.members().count() > 1
+            && !manager::operator_manages_replication_roles(snapshot)
+        {
+            notes.push("Keep clients away from the replicas until the end: one that is configured as writable accepts writes at first, and no other server gets them.".to_owned());
+        }
         notes
     }
 }
@@ -170,6 +176,7 @@ fn still_valid_parts(snapshot: &Snapshot, recorded: &StoppedServers) -> StoppedS
     let mut servers = recorded.clone();
     if !has_stayed_down && !is_single {
         servers.roles = ServerRoles::default();
+        servers.pod_labels.clear();
     }
     // The start has succeeded only if clients have a server.
     let primary = servers.roles.primary;
@@ -342,7 +349,15 @@ impl Procedure for StartServers {
         let fault = |ordinal: Ordinal| {
             let takes_writes = is_single || primary == Some(ordinal);
             let state = match responding_server(snapshot, ordinal) {
-                None => "does not respond",
+                None => "does not respond yet",
+                Some(_)
+                    if primary
+                        .filter(|it| *it != ordinal)
+                        .and_then(|it| transactions_missing_on_primary(snapshot, ordinal, it))
+                        .is_some_and(|it| !it.is_empty()) =>
+                {
+                    "has transactions that the primary lacks"
+                }
                 Some(server) if takes_writes && server.read_only => "is read-only",
                 Some(_) if !takes_writes && !replicates(snapshot, ordinal) => "does not replicate",
                 Some(_) => return None,

@@ -15,6 +15,7 @@ use crate::decide::galera::stop_record::{
 use crate::decide::manager;
 use crate::decide::operation::checks::gates::{check_external_changes, require_complete_snapshot};
 use crate::decide::operation::checks::preflight::refuse_pending_pvc_deletion;
+use crate::decide::operation::checks::writable_replicas::starts_writable;
 use crate::decide::operation::operator_settings::{
     revert_operator_settings_steps, wait_for_operator_object,
 };
@@ -193,6 +194,21 @@ impl StopServers {
                     .to_owned(),
             ),
             None => {}
+        }
+        let primary = self.servers.roles.primary;
+        for replica in snapshot
+            .desired_ordinals()
+            .filter(|it| primary.is_some_and(|primary| primary != *it))
+        {
+            let pod = snapshot.pod_name(replica);
+            if self.servers.roles.faulty_servers.contains(&replica) {
+                notes.push(format!(
+                    "{pod} does not work, and is stopped without catching up."
+                ));
+            }
+            if starts_writable(snapshot, replica) {
+                notes.push(format!("{pod} is configured to start writable. Set read_only there, or keep clients away from it until `start` has ended."));
+            }
         }
         let is_killed = snapshot.members.iter().any(|(ordinal, member)| {
             !snapshot.layout_of(*ordinal).has_pre_stop_hook

@@ -7,7 +7,9 @@ use uuid::Uuid;
 
 use crate::decide::finding::Verb;
 use crate::decide::galera::stop_record::{BootstrapNode, ServerRoles};
-use crate::decide::operation::checks::expected_topology::ExpectedTopology;
+use crate::decide::operation::checks::expected_topology::{
+    ExpectedTopology, verify_replicas_follow,
+};
 use crate::decide::operation::galera::bootstrap_sequence::{
     bootstrap_sequence_steps, cleanup_steps, decide_after_bootstrap, second_cluster_refusal,
     steps_to_repeat_election,
@@ -251,13 +253,17 @@ impl RolesBeforeRestore {
     /// The next step that gives a restarted server its former role back: making a replica
     /// read-only, starting its replication, or making the primary writable.
     fn role_correction_step(&self, snapshot: &Snapshot, primary: Ordinal) -> Option<Step> {
+        responding_server(snapshot, primary).filter(|server| server.channels.is_empty())?;
         let mut roles = ServerRoles {
             primary: Some(primary),
             writable_servers: self.writable_servers.clone(),
             ..ServerRoles::default()
         };
         roles.writable_servers.insert(primary);
-        roles.correction_step(snapshot, true)
+        roles.correction_step(snapshot, true).filter(|step| {
+            !matches!(step.action, Action::MakeWritable { .. })
+                || verify_replicas_follow(snapshot, primary).is_ok()
+        })
     }
 }
 
