@@ -204,7 +204,7 @@ pub async fn list_workloads(
     for (kind, listed) in [deployments, pods] {
         match listed {
             Err(error) if error.kind == FailureKind::Forbidden => {
-                unlisted.push((kind, error.into()))
+                unlisted.push((kind, error.into()));
             }
             listed => found.extend(listed?.into_iter().filter_map(|it| it.0)),
         }

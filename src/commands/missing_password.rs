@@ -2,7 +2,9 @@
 
 use crate::api::Password;
 use crate::cli::CommandLine;
+use crate::cli::TopLevelCommand;
 use crate::cli::global::OutputFormat;
+use crate::decide::limited_account::limited_account;
 use crate::failure::{Failure, FailureKind};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, SqlObstacle, Why};
@@ -40,11 +42,15 @@ pub fn prompt_if_password_missing(
             })
         )
     };
+    // Statements may need more than the account that suffices for a check.
+    let wants_administrator =
+        matches!(request.verb, TopLevelCommand::Sql(_)) && limited_account(snapshot).is_some();
     if !can_prompt_for_password(request, process)
-        || !snapshot
-            .members
-            .values()
-            .any(|member| lacks_password(&member.server))
+        || !wants_administrator
+            && !snapshot
+                .members
+                .values()
+                .any(|member| lacks_password(&member.server))
     {
         return Ok(None);
     }

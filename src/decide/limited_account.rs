@@ -62,7 +62,7 @@ pub fn refuse_unconverted_upgrade(snapshot: &Snapshot, image: &str) -> Option<Re
         refusal = refusal.suggest_kubectl(&workload.merge_patch_arguments(spec));
     }
     Some(refusal
-        .with_evidence(["or let the image convert them: these commands restart the server; then repeat the upgrade".to_owned()])
+        .with_evidence([format!("or let the image convert them: set {variable}={value}, which restarts the server, and repeat the upgrade")])
         .suggest_kubectl(&format!("set env {path} -c {container} {variable}={value}"))
         .suggest_kubectl(&format!("rollout status {path}")))
 }

@@ -70,7 +70,10 @@ impl StepExecutor<'_> {
         let set = snapshot.target_workload();
         let server = &set.pod_layout.server_container;
         let change = |spec: &mut Value| {
-            if !set.is_stateful_set() {
+            if set.has_stalled_rollout() && from.image == to.image {
+                // The second pod may wait for minutes until its next start.
+                spec::request_recreation(spec, snapshot.taken_at)?;
+            } else if !set.is_stateful_set() {
                 spec::set_recreate_strategy(spec)?;
             }
             spec::set_stateful_set_rollout(spec, server, &self.original_spec, from, to)

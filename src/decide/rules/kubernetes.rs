@@ -276,9 +276,9 @@ repair those. Or run `kubectl mariadb can-stop POD` and delete the pod; it is no
 fail. Where file locks do not work, as on some network storage, two servers destroy the data.
 
 With `replicas` above 1, scale the Deployment to 1. With one replica, the strategy `RollingUpdate` \
-keeps the old pod until the new one is ready, which it never becomes. Take the change back with \
-`kubectl rollout undo`, set the strategy to `Recreate`, and make the change again; for another \
-image, use `kubectl mariadb upgrade`.";
+keeps the old pod until the new one is ready, which it never becomes. `kubectl mariadb upgrade NAME` \
+rehearses the new template, and completes the rollout. `kubectl rollout undo` takes it back; after \
+several changes, add `--to-revision`. The strategy `Recreate` prevents this.";
 
     SERVERS_DIVERGE = "MDB149", Error, "Each pod of a Deployment has its own data",
     "The replicas of a Deployment are independent servers. A Service sends each connection to any of \

@@ -174,6 +174,15 @@ impl Workload {
         }
     }
 
+    /// Whether a Deployment of one server keeps its old pod until a new one is ready, which needs the
+    /// old pod's volume.
+    #[must_use]
+    pub fn has_stalled_rollout(&self) -> bool {
+        self.replicas == 1
+            && self.overlapping_strategy.is_some()
+            && self.current_revision != self.update_revision
+    }
+
     /// `KIND NAME`, for the arguments of kubectl.
     #[must_use]
     pub fn reference(&self) -> String {

@@ -195,10 +195,10 @@ impl ExpectedTopology {
         excluded: &BTreeSet<Ordinal>,
         max_lag_seconds: u64,
     ) -> Result<(), WaitReason> {
-        let mut leftovers = snapshot
-            .members
-            .iter()
-            .filter(|(ordinal, _)| !snapshot.is_desired(**ordinal));
+        let mut leftovers = snapshot.members.iter().filter(|(ordinal, _)| {
+            !snapshot.is_desired(**ordinal)
+                && !snapshot.workload_of(**ordinal).has_stalled_rollout()
+        });
         if let Some(pod) = leftovers.find_map(|(_, member)| member.pod.as_ref()) {
             return Err(WaitReason::new(format!(
                 "{} still exists, but its ordinal is not in the {} any more",

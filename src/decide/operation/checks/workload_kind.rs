@@ -34,7 +34,11 @@ pub(super) fn refuse_for_workload_kind(
         kubernetes::SERVERS_DIVERGE.code,
     ];
     let mut findings = compute_verdict(snapshot).findings.into_iter();
-    if let Some(finding) = findings.find(|it| several_servers.contains(&it.rule.code)) {
+    let completes_rollout =
+        goal == Goal::Upgrade && set.has_stalled_rollout() && snapshot.do_pods_share_data();
+    if let Some(finding) = findings.find(|it| several_servers.contains(&it.rule.code))
+        && !completes_rollout
+    {
         return Some(Refusal::from_finding(&finding));
     }
 

@@ -66,7 +66,8 @@ impl Operation {
                     && self
                         .as_upgrade()
                         .is_some_and(|it| it.from.image != set.pod_layout.image);
-                set.observed_generation >= set.generation
+                set.includes_ordinal(ordinal)
+                    && set.observed_generation >= set.generation
                     && pod.revision.as_ref() == Some(&set.update_revision)
                     && !is_to_be_reverted
             }

@@ -27,7 +27,7 @@ pub enum OperationPreview {
     NothingToDo(String),
     /// The goal of the operation is already reached.
     GoalAlreadyReached {
-        task: Task,
+        task: Box<Task>,
         /// Whether the unfinished operation in the journal can be closed as well, because it was
         /// interrupted only after its last step.
         ends_current_operation: bool,
@@ -97,7 +97,7 @@ impl OperationPreview {
                         unfinished.decide_next(&snapshot) == Ok(Decision::Done)
                     });
                 Self::GoalAlreadyReached {
-                    task,
+                    task: Box::new(task),
                     ends_current_operation,
                 }
             }

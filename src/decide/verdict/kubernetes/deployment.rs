@@ -57,9 +57,10 @@ pub(super) fn check_several_servers(context: &VerdictContext, set: &Workload) ->
         return Some(finding.suggest_kubectl(&format!("scale {reference} --replicas=1")));
     }
 
-    // The new pod may have a fault of its own, so a server that works is not stopped for it.
+    // The new pod may have a fault of its own, and `upgrade` finds it before the server stops.
     if context.availability(set.first_ordinal()) != ServerAvailability::Down {
-        finding = finding.suggest_kubectl(&format!("rollout undo {reference}"));
+        let finding = finding.suggest_plugin_command(&format!("upgrade {name}"));
+        return Some(finding.suggest_kubectl(&format!("rollout undo {reference}")));
     }
     Some(finding.suggest_kubectl(&set.merge_patch_arguments(serde_json::json!({}))))
 }

@@ -57,6 +57,6 @@ fn the_server_that_works_during_a_stuck_rollout_is_used_and_not_stopped() {
         .find(|it| it.rule == &rule::SERVERS_SHARE_DATA);
     assert_eq!(
         finding.unwrap().next_commands[0],
-        NextCommand::kubectl("rollout undo deployment db")
+        NextCommand::plugin("upgrade db")
     );
 }

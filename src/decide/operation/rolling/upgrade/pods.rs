@@ -182,9 +182,17 @@ fn is_rollback_to_old_image(snapshot: &Snapshot, target: &RolloutSettings) -> bo
 /// bootstrap. Missing facts and independent servers do not count.
 pub fn status_error_refusal(snapshot: &Snapshot) -> Option<Refusal> {
     let verdict = compute_verdict_ignoring_sessions(snapshot);
+    // The upgrade removes the second pod of a stalled rollout.
+    let set = snapshot.target_workload();
+    let second_pod = set
+        .has_stalled_rollout()
+        .then(|| snapshot.pod_name(set.ordinal(1)));
     let mut errors = verdict.findings.iter().filter(|finding| {
         finding.rule.severity == Severity::Error
             && *finding.rule != INDEPENDENT
+            && second_pod
+                .as_ref()
+                .is_none_or(|pod| !finding.pods.contains(pod))
             && !finding.rule.is_about_missing_fact()
     });
     let worst = errors.next()?;
