@@ -7,6 +7,7 @@ use crate::decide::data_volume::member_count_from_claims;
 use crate::decide::galera::bootstrap_election::outside::{
     BootstrapNodeState, LastPrimaryComponent,
 };
+use crate::decide::manager::mariadb_object;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::snapshot::Snapshot;
@@ -67,12 +68,12 @@ pub fn begin_start(
         ));
     }
 
-    let image = &snapshot.target_workload().pod_layout.image;
-    if *image != stop_record.template_image {
-        return Ok(BeginDecision::Refuse(changed_image_refusal(
-            snapshot.target_workload(),
-            &stop_record.template_image,
-        )));
+    if let Some(refusal) = changed_image_refusal(
+        snapshot,
+        snapshot.target_workload(),
+        &stop_record.template_image,
+    ) {
+        return Ok(BeginDecision::Refuse(refusal));
     }
 
     // The state files of the other members show whether they can join at the same time. Those of
@@ -128,20 +129,49 @@ pub fn missing_stop_record_refusal(snapshot: &Snapshot) -> Refusal {
 
 /// The refusal if the image has changed since the stop: the data directories may need a conversion,
 /// or may be too new (safety D4, B8).
-pub fn changed_image_refusal(set: &Workload, old_image: &str) -> Refusal {
-    let container = &set.pod_layout.server_container;
-    Refusal::new(
-        &rules::IMAGE_CHANGED,
-        format!("the image of {} was changed while it was stopped", set.name),
-    )
-    .with_evidence([
+pub fn changed_image_refusal(
+    snapshot: &Snapshot,
+    set: &Workload,
+    old_image: &str,
+) -> Option<Refusal> {
+    let layout = &set.pod_layout;
+    let (place, image, way_back) = if layout.image == old_image {
+        // The operator rolls its image out as soon as it is resumed.
+        let object = mariadb_object(snapshot)
+            .filter(|it| it.spec.update_strategy.as_deref() != Some("Never"))?;
+        let image = object.spec.image.as_ref().filter(|it| *it != old_image)?;
+        let patch = serde_json::json!({"spec": {"image": old_image}});
+        (
+            "MariaDB object",
+            image,
+            format!(
+                "patch mariadbs.{} {} --type=merge -p {patch}",
+                object.api_group.name(),
+                object.name
+            ),
+        )
+    } else {
+        (
+            "pod template",
+            &layout.image,
+            format!(
+                "set image {} {}={old_image}",
+                set.reference(),
+                layout.server_container
+            ),
+        )
+    };
+
+    let summary = format!("the image of {} was changed while it was stopped", set.name);
+    let evidence = [
         format!("image at the stop: {old_image}"),
-        format!("image in the pod template now: {}", set.pod_layout.image),
-    ])
-    .suggest_kubectl(&format!(
-        "set image {} {container}={old_image}",
-        set.reference()
-    ))
+        format!("image in the {place} now: {image}"),
+    ];
+    Some(
+        Refusal::new(&rules::IMAGE_CHANGED, summary)
+            .with_evidence(evidence)
+            .suggest_kubectl(&way_back),
+    )
 }
 
 /// The state of a `start` operation, as the journal stores it.

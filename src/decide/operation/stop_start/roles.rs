@@ -4,9 +4,11 @@
 use super::steps::wait_for_free_volume;
 use crate::decide::finding::Verb;
 use crate::decide::galera::stop_record::{ServerRoles, StoppedServers};
+use crate::decide::operation::checks::expected_topology::permanent_start_failure;
 use crate::decide::operation::checks::expected_topology::{
     make_writable_step, verify_pod_ready, verify_replicas_follow, verify_server_responds,
 };
+use crate::decide::operation::checks::gates::why_pod_would_not_be_recreated;
 use crate::decide::operation::checks::writable_replicas::starts_writable;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
@@ -79,9 +81,28 @@ impl ServerRoles {
     }
 
     fn awaited<'a>(&'a self, snapshot: &'a Snapshot) -> impl Iterator<Item = Ordinal> + 'a {
-        snapshot
+        snapshot.desired_ordinals().filter(|it| {
+            !self.faulty_servers.contains(it) && !self.is_failing_replica(snapshot, *it)
+        })
+    }
+
+    /// Whether a replica does not come up, or waits for one that does not. Clients must not wait for it.
+    fn is_failing_replica(&self, snapshot: &Snapshot, ordinal: Ordinal) -> bool {
+        let fails = |it: Ordinal| {
+            let pod = snapshot.members.get(&it).and_then(|it| it.pod.as_ref());
+            let keeps_exiting = pod.is_some_and(|pod| {
+                !pod.is_ready && pod.all_containers().any(|it| it.restart_count >= 2)
+            });
+            keeps_exiting || permanent_start_failure(snapshot, it).is_some()
+        };
+        let mut lower = snapshot
+            .workload_of(ordinal)
             .desired_ordinals()
-            .filter(|it| !self.faulty_servers.contains(it))
+            .filter(|it| *it < ordinal);
+        self.primary.is_some_and(|primary| primary != ordinal)
+            && responding_server(snapshot, ordinal).is_none()
+            && (fails(ordinal)
+                || why_pod_would_not_be_recreated(snapshot, ordinal).is_some() && lower.any(fails))
     }
 
     fn do_all_respond(&self, snapshot: &Snapshot) -> bool {
@@ -228,7 +249,31 @@ impl StoppedServers {
                 return wait_decision(why, MEMBER_JOIN_TIMEOUT);
             }
         }
-        Decision::Done
+
+        // A replica that did not work before may start writable too, and is corrected once it responds.
+        let is_starting = |it: &&Ordinal| {
+            let pod = snapshot.members.get(it).and_then(|it| it.pod.as_ref());
+            roles.primary.is_some_and(|primary| primary != **it)
+                && pod.map_or_else(
+                    || {
+                        snapshot.is_desired(**it)
+                            && why_pod_would_not_be_recreated(snapshot, **it).is_none()
+                    },
+                    |pod| pod.unscheduled_reason.is_none(),
+                )
+                && responding_server(snapshot, **it).is_none()
+                && !roles.is_failing_replica(snapshot, **it)
+        };
+        roles
+            .faulty_servers
+            .iter()
+            .find(is_starting)
+            .map_or(Decision::Done, |it| {
+                wait_decision(
+                    format!("{} is starting", snapshot.pod_name(*it)),
+                    MEMBER_JOIN_TIMEOUT,
+                )
+            })
     }
 }
 

@@ -251,16 +251,15 @@ pub fn other_size_refusal(name: &str, known: u32, given: Option<u32>) -> Option<
 /// Another image is accepted for servers that did not work with the old one, or may have run
 /// with the new one: the way back could then be a downgrade.
 fn image_refusal(snapshot: &Snapshot, recorded: &StoppedServers) -> Option<Refusal> {
-    let mut sets = recorded.existing_workloads(snapshot).into_iter();
-    let (set, stopped) = sets.find(|(set, stopped)| {
+    let sets = recorded.existing_workloads(snapshot).into_iter();
+    sets.filter(|(set, stopped)| {
         has_not_run_since(set, stopped)
-            && set.pod_layout.image != stopped.image
             && stopped
                 .range
                 .ordinals()
                 .any(|it| !recorded.roles.faulty_servers.contains(&it))
-    })?;
-    Some(changed_image_refusal(set, &stopped.image))
+    })
+    .find_map(|(set, stopped)| changed_image_refusal(snapshot, set, &stopped.image))
 }
 
 /// Refuses if a server that may be the primary would start on a new, empty volume.

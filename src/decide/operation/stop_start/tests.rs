@@ -1,10 +1,14 @@
+use crate::decide::galera::stop_record::ServerRoles;
 use crate::decide::operation::lifecycle::intent::Intent;
+use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::{Decision, StepId};
 use crate::decide::operation::testing::{begin_test_operation, try_begin_operation};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::testing::deployment::deployment_with_pods;
-use crate::model::testing::{healthy_galera, single_server_snapshot};
+use crate::model::testing::{
+    healthy_galera, healthy_replication, server_report_mut, single_server_snapshot,
+};
 
 fn stop_steps(snapshot: &Snapshot) -> Vec<StepId> {
     match begin_test_operation(&Intent::Stop, snapshot).decide_next(snapshot) {
@@ -83,4 +87,24 @@ fn galera_that_only_its_volumes_reveal_is_not_scaled_up() {
     }
     let second = start.decide_next(&snapshot);
     assert!(matches!(second, Ok(Decision::Refuse(refusal)) if refusal.rule.code == "MDB714"));
+}
+
+#[test]
+fn the_primary_waits_for_a_starting_replica_but_not_for_a_crashing_one() {
+    let mut snapshot = healthy_replication();
+    let roles = ServerRoles::from_snapshot(&snapshot);
+    server_report_mut(&mut snapshot, 0).read_only = true;
+
+    for (restart_count, is_opened) in [(0, false), (2, true)] {
+        let replica = snapshot.members.values_mut().next_back().unwrap();
+        replica.server = Fact::Unknown(Why::NotRunning("waiting".to_owned()));
+        let pod = replica.pod.as_mut().unwrap();
+        (pod.is_ready, pod.containers[0].restart_count) = (false, restart_count);
+
+        let action = roles.correction_step(&snapshot, false).map(|it| it.action);
+        assert_eq!(
+            matches!(action, Some(Action::MakeWritable { .. })),
+            is_opened
+        );
+    }
 }

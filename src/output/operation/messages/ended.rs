@@ -70,6 +70,11 @@ impl OperationMessages<'_> {
                     .fold(done, OperationReport::with_note)
             }
             OperationEnd::Stopped { after_step } => {
+                let verb = if operation.is_aborting {
+                    format!("abort of the {verb}")
+                } else {
+                    verb.to_string()
+                };
                 let step = after_step.as_ref().map(|id| operation.describe_step(id));
                 let after = step.map_or_else(
                     || "before the first step".to_owned(),
@@ -86,6 +91,11 @@ impl OperationMessages<'_> {
                 container,
             } => self.paused_after_bootstrap_report(bootstrap_node, &container),
             OperationEnd::TimedOut { waiting_for } => {
+                let verb = if operation.is_aborting {
+                    format!("abort of the {verb}")
+                } else {
+                    verb.to_string()
+                };
                 let message = format!(
                     "Time limit exceeded: {waiting_for}. The {verb} of {name} is unfinished."
                 );

@@ -172,6 +172,11 @@ impl PhysicalRestore {
         let split_words = |line: String| line.split(' ').map(str::to_owned).collect();
 
         let mut next_commands = Vec::new();
+        // Only the user knows which of several archives has the rows that matter.
+        if self.old_data_archive_count > 1 {
+            let list = |pvc| NextCommand::plugin(&format!("backup list pvc/{pvc}"));
+            return self.old_data_pvc_names().into_iter().map(list).collect();
+        }
         if let Some(ordinal) = self.most_advanced_server {
             next_commands.push(NextCommand::Plugin(split_words(format!(
                 "restore {} --method physical --from {}",

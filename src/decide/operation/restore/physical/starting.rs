@@ -262,7 +262,10 @@ impl RolesBeforeRestore {
         roles.writable_servers.insert(primary);
         roles.correction_step(snapshot, true).filter(|step| {
             !matches!(step.action, Action::MakeWritable { .. })
-                || verify_replicas_follow(snapshot, primary).is_ok()
+                || snapshot
+                    .desired_ordinals()
+                    .all(|it| responding_server(snapshot, it).is_some())
+                    && verify_replicas_follow(snapshot, primary).is_ok()
         })
     }
 }
