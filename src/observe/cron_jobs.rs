@@ -12,8 +12,8 @@ use crate::model::backup::{BackupCreationMethod, LastBackup};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::schedule::{
-    BINLOG_COPY_JOB_ANNOTATION, BackupCronJob, CLUSTER_LABEL, InstalledSchedule, SCHEDULE_LABEL,
-    SCRIPT_DIGEST_ANNOTATION, STORAGE_ANNOTATION,
+    BINLOG_COPY_JOB_ANNOTATION, BackupCronJob, CLUSTER_LABEL, InstalledSchedule, KIND_LABEL,
+    SCHEDULE_LABEL, SCRIPT_DIGEST_ANNOTATION, STORAGE_ANNOTATION,
 };
 
 /// Lists the CronJobs that back up a cluster. CronJobs of mariadb-operator are omitted, because
@@ -26,11 +26,11 @@ pub async fn list_backup_cron_jobs(api: &Api, snapshot: &Snapshot) -> Fact<Vec<B
         .into_iter()
         .flatten()
         .map(|service| service.name.clone());
-    let sets = set_names(snapshot);
+    let sets = snapshot.workloads().map(|set| set.name.clone());
     let pods = snapshot
         .workloads()
         .flat_map(|set| (set.desired_ordinals()).map(|ordinal| ordinal.name()));
-    let names: Vec<String> = services.chain(pods).chain(sets.clone()).collect();
+    let names: Vec<String> = services.chain(pods).chain(sets).collect();
 
     let found = read_all_objects(api, ResourceKind::CronJobs, &snapshot.target.namespace)
         .await
@@ -38,7 +38,7 @@ pub async fn list_backup_cron_jobs(api: &Api, snapshot: &Snapshot) -> Fact<Vec<B
     found
         .map(|all| {
             let backs_up_cluster = |object: &&Value| {
-                is_scheduled_for(object, &sets)
+                is_scheduled_for(object, snapshot)
                     .unwrap_or_else(|| looks_like_backup_of(object, &names))
             };
             all.iter()
@@ -62,13 +62,12 @@ impl ScheduleCronJobs {
 
     /// Adds the latest successful backup of the cluster.
     pub fn add_to_snapshot(&self, snapshot: &mut Snapshot) {
-        snapshot.objects.last_scheduled_backup =
-            self.last_backup(&set_names(snapshot)).map(Box::new);
+        snapshot.objects.last_scheduled_backup = self.last_backup(snapshot).map(Box::new);
     }
 
-    fn last_backup(&self, sets: &[String]) -> Option<LastBackup> {
+    fn last_backup(&self, snapshot: &Snapshot) -> Option<LastBackup> {
         let backups = (self.0.iter())
-            .filter(|object| is_scheduled_for(object, sets) == Some(true))
+            .filter(|object| is_scheduled_for(object, snapshot) == Some(true))
             .filter_map(parse_cron_job)
             .filter(|it| !it.copies_binlogs)
             .filter_map(|cron_job| {
@@ -85,14 +84,15 @@ impl ScheduleCronJobs {
     }
 }
 
-fn set_names(snapshot: &Snapshot) -> Vec<String> {
-    snapshot.workloads().map(|set| set.name.clone()).collect()
-}
-
-/// Whether `backup schedule` created the CronJob for one of `sets`. `None`: another tool created it.
-fn is_scheduled_for(object: &Value, sets: &[String]) -> Option<bool> {
+/// Whether `backup schedule` created the CronJob for this cluster. `None`: another tool created it.
+fn is_scheduled_for(object: &Value, snapshot: &Snapshot) -> Option<bool> {
     let name = object["metadata"]["labels"].get(CLUSTER_LABEL)?;
-    Some(sets.iter().any(|set| name == set))
+    let kind = object["metadata"]["labels"][KIND_LABEL].as_str();
+    Some(
+        snapshot.workloads().any(|set| {
+            kind == set.recorded_kind() && (*name == set.name || *name == set.object_name)
+        }),
+    )
 }
 
 fn pod_spec(cron_job: &Value) -> &Value {

@@ -69,7 +69,7 @@ impl ListedJournals {
         self.0.as_result().map_err(Clone::clone)?;
         self.find_config_map(set)
             .map_or(Ok(JournalSummary::default()), |config_map| {
-                parse_summary(config_map, config_map["data"]["setUid"] == set.uid.as_str())
+                parse_summary(config_map, set)
             })
     }
 
@@ -124,9 +124,11 @@ async fn find_journal_owner(api: &Api, named: &Target, is_wanted: fn(&Value) -> 
     named.sibling(owner.map_or(named.name.as_str(), |(set, _)| set))
 }
 
-fn parse_summary(config_map: &Value, is_of_this_set: bool) -> Result<JournalSummary, Why> {
-    let last_backup = parse_journal_key(config_map, "backup")?;
-    if !is_of_this_set {
+fn parse_summary(config_map: &Value, set: &Workload) -> Result<JournalSummary, Why> {
+    let data = &config_map["data"];
+    let last_backup = parse_journal_key(config_map, "backup")?
+        .filter(|_| data["backupOf"].as_str() == set.recorded_kind());
+    if data["setUid"] != set.uid.as_str() {
         return Ok(JournalSummary {
             last_backup,
             ..JournalSummary::default()

@@ -20,6 +20,7 @@ use crate::decide::operation::lifecycle::stored_form;
 use crate::failure::{Failure, FailureKind};
 use crate::model::backup::LastBackup;
 use crate::model::cluster::journal_summary::JOURNAL_LABEL as LABEL;
+use crate::model::kubernetes::Workload;
 use crate::model::names::{Target, in_journal_of};
 use crate::process::Clock;
 
@@ -362,12 +363,13 @@ impl<'a> JournalHandle<'a> {
 pub async fn record_backup(
     api: &Api,
     target: &Target,
-    set_uid: &str,
+    workload: &Workload,
     backup: &LastBackup,
 ) -> Result<(), ChangeFailure> {
     let name = journal_name(&target.name);
     let text = json!(backup).to_string();
-    let patch = json!({"data": {"backup": text}});
+    let kind = workload.recorded_kind();
+    let patch = json!({"data": {"backup": text, "backupOf": kind}});
     let merged = apply_merge_patch(
         api,
         ResourceKind::ConfigMaps,
@@ -380,7 +382,11 @@ pub async fn record_backup(
         return merged.map(drop);
     }
 
-    let data = json!({"format": FORMAT_VERSION.to_string(), "setUid": set_uid, "backup": text});
+    let mut data =
+        json!({"format": FORMAT_VERSION.to_string(), "setUid": workload.uid, "backup": text});
+    if let Some(kind) = kind {
+        data["backupOf"] = json!(kind);
+    }
     create_object(
         api,
         ResourceKind::ConfigMaps,

@@ -256,7 +256,7 @@ impl<'a> ClusterHandle<'a> {
             size_bytes: backup.file.known_size(),
             description: Some(Box::new(backup.without_databases())),
         };
-        record_backup(&self.api, &self.target, &self.stateful_set.uid, &last).await
+        record_backup(&self.api, &self.target, &self.stateful_set, &last).await
     }
 
     /// Runs `work` with the pod of a helper, which is always removed afterwards.

@@ -15,6 +15,7 @@ use crate::decide::helper::{BACKUPS_MOUNT_PATH, HelperBuilder, metadata_without_
 use crate::model::cluster::server::Server;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::operator::BackupKind;
+use crate::model::schedule::KIND_LABEL;
 use crate::model::schedule::cron::Cron;
 use crate::model::schedule::retention::Retention;
 use crate::model::schedule::{BINLOG_COPY_JOB_ANNOTATION, STORAGE_ANNOTATION};
@@ -176,7 +177,11 @@ struct CronJobBuilder<'a> {
 
 impl CronJobBuilder<'_> {
     fn metadata(&self, name: &str) -> Value {
-        object_metadata(name, &self.request.name, &self.snapshot.target)
+        let mut metadata = object_metadata(name, &self.request.name, &self.snapshot.target);
+        if let Some(kind) = self.snapshot.target_workload().recorded_kind() {
+            metadata["labels"][KIND_LABEL] = json!(kind);
+        }
+        metadata
     }
 
     fn backup_cron_job(&self) -> Value {

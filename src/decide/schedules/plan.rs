@@ -7,6 +7,7 @@ use super::operator::changes_immutable_field;
 use super::request::{NewPvcSpec, ScheduleError, ScheduleName, ScheduleRequest, ScheduleStorage};
 use crate::model::kubernetes::Workload;
 use crate::model::names::Target;
+use crate::model::schedule::KIND_LABEL;
 use crate::model::schedule::cron::Cron;
 use crate::model::schedule::{CLUSTER_LABEL, SCHEDULE_LABEL};
 
@@ -231,6 +232,10 @@ pub fn plan_changes(
         let existing = existing
             .iter()
             .find(|it| is_same(it, &wanted) && is_own(it));
+        let kind = |object: &Value| object["metadata"]["labels"][KIND_LABEL].clone();
+        if wanted["kind"] == "CronJob" && existing.is_some_and(|it| kind(it) != kind(&wanted)) {
+            return Err(ScheduleError::OfNamesake(object_reference(&wanted)));
+        }
         changes.push(match existing.cloned() {
             None => ScheduleObjectChange::Create(wanted),
             Some(existing) if changes_immutable_field(&existing, &wanted) => {

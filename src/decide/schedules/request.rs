@@ -287,6 +287,10 @@ pub enum ScheduleError {
     PvcHoldsClusterData(String),
     #[error("{0} exists already, and is not part of this schedule of this cluster")]
     NameTaken(String),
+    #[error(
+        "{0} was made for another kind of workload of the same name, whose backups it would prune"
+    )]
+    OfNamesake(String),
     #[error("{cluster} has no schedule {name} that `backup schedule` has created")]
     NoSchedule { cluster: String, name: String },
 }
@@ -310,6 +314,7 @@ impl ScheduleError {
             Self::MissingPvc(_) | Self::NoSchedule { .. } => FailureKind::NotFound,
             Self::PvcHoldsClusterData(_)
             | Self::NameTaken(_)
+            | Self::OfNamesake(_)
             | Self::LabelsOfOtherPod(_)
             | Self::AccessUnknown
             | Self::SeveralPodsOfDeployment(_) => FailureKind::Refused,
@@ -350,7 +355,7 @@ impl ScheduleError {
             Self::CannotCopyBinlogs(_) => "change that setting, or leave out --logs-cron",
             Self::MissingPvc(_) => "add a size to create it, such as --size 20Gi",
             Self::PvcHoldsClusterData(_) => "name a new PVC, such as --to pvc/backups --size 20Gi",
-            Self::NameTaken(_) => "choose another name with --name",
+            Self::NameTaken(_) | Self::OfNamesake(_) => "choose another name with --name",
             Self::NoSchedule { .. } => "`backup show` lists the schedules, and --name selects one",
         }
     }

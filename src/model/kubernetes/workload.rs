@@ -183,6 +183,12 @@ impl Workload {
             && self.current_revision != self.update_revision
     }
 
+    /// The kind as records of backups state it. They state none for a StatefulSet.
+    #[must_use]
+    pub fn recorded_kind(&self) -> Option<&'static str> {
+        (!self.is_stateful_set()).then(|| self.kind.argument())
+    }
+
     /// `KIND NAME`, for the arguments of kubectl.
     #[must_use]
     pub fn reference(&self) -> String {

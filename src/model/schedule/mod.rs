@@ -11,6 +11,9 @@ use jiff::Timestamp;
 pub const SCHEDULE_LABEL: &str = "kubectl-mariadb/backup-schedule";
 /// The label with the cluster's name, on the objects that `backup schedule` creates.
 pub const CLUSTER_LABEL: &str = "kubectl-mariadb/backup-of";
+/// The kind of workload that a schedule backs up, unless that is a StatefulSet. A StatefulSet that
+/// takes the name of a Deployment must not take over its schedule.
+pub const KIND_LABEL: &str = "kubectl-mariadb/kind";
 /// The annotation on a backup CronJob that says where its backups are stored, in the form that
 /// `backup list` accepts.
 pub const STORAGE_ANNOTATION: &str = "kubectl-mariadb/storage";
