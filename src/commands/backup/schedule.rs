@@ -215,7 +215,14 @@ async fn plan_schedule(
     let mut existing = objects.read_existing().await?;
     // A Secret that the user names must not be deleted as obsolete.
     let named_secret = request.as_ref().and_then(|it| it.password_secret.as_ref());
-    if named_secret.is_none_or(|secret| secret.name != name.secret_name()) {
+    let may_own_secret = named_secret.is_none_or(|secret| secret.name != name.secret_name());
+    let uses_secret = |objects: &[Value]| {
+        may_own_secret
+            && objects
+                .iter()
+                .any(|it| it["spec"].to_string().contains(&name.secret_name()))
+    };
+    if uses_secret(&existing) {
         objects
             .add_optional_object(&mut existing, ResourceKind::Secrets, &name.secret_name())
             .await?;
@@ -239,6 +246,12 @@ async fn plan_schedule(
         pod_timeout,
     )
     .await?;
+    // An interrupted command may have created it already.
+    if uses_secret(&wanted.objects) && !uses_secret(&existing) {
+        objects
+            .add_optional_object(&mut existing, ResourceKind::Secrets, &name.secret_name())
+            .await?;
+    }
     let mut changes = plan_changes(name, target, &existing, &wanted.objects)?;
     for change in changes
         .iter()

@@ -9,6 +9,7 @@ mod abort;
 mod external_changes;
 mod planner;
 mod pods;
+mod request;
 pub mod stages;
 #[cfg(test)]
 mod tests;
@@ -52,6 +53,7 @@ use abort::{partition_change_after_timeout, plan_upgrade_abort};
 use external_changes::halt_if_stateful_set_changed;
 use planner::UpgradePlanner;
 use pods::{has_newest_pod_template, outdated_pods, pods_failing_to_start, template_image};
+pub use request::UpgradeRequest;
 pub use versions::image_repository;
 
 /// The state of a rolling upgrade, as the journal stores it. Holds only what cannot be read from
@@ -166,38 +168,6 @@ impl Upgrade {
                 .original_versions
                 .values()
                 .any(|original| original.series() != version.series())
-    }
-}
-
-/// What the user requests with `upgrade`.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct UpgradeRequest {
-    /// The image to upgrade to. `None` uses the image in the pod template.
-    pub image: Option<String>,
-    /// The lowest ordinal that gets the new image. `None`: all pods get it.
-    pub partition: Option<u32>,
-    /// Whether a long-term series may be skipped.
-    pub allows_lts_skip: bool,
-    /// The newest version of an unfinished upgrade that this one replaces.
-    pub attempted_version: Option<Version>,
-}
-
-impl UpgradeRequest {
-    pub fn command_line_flags(&self) -> String {
-        let image = self
-            .image
-            .as_ref()
-            .map_or_else(String::new, |image| format!(" --image {image}"));
-        let partition = self
-            .partition
-            .map_or_else(String::new, |partition| format!(" --partition {partition}"));
-        let lts_flag = if self.allows_lts_skip {
-            " --allow-lts-skip"
-        } else {
-            ""
-        };
-
-        format!("{image}{partition}{lts_flag}")
     }
 }
 
