@@ -27,7 +27,7 @@ const DESCRIPTIONS: &str = r"  shortDescription: Diagnose, repair and back up Ma
     * Back up: backup (also on a schedule), restore (also to a point in time)
 
     Works with Galera, replication and single servers, run by
-    mariadb-operator, by a chart or by a StatefulSet of your own. Not a product
+    mariadb-operator, a chart, a StatefulSet or a Deployment. Not a product
     of MariaDB plc or of the MariaDB Foundation.
   caveats: |
     Most commands require the permission to exec into the database pods.
