@@ -48,7 +48,11 @@ impl ConfigMapStore {
 
         // The record of the last backup depends on nothing else in the ConfigMap, so it needs no
         // version.
-        let is_backup = patch["data"].as_object().unwrap().keys().eq(["backup"]);
+        let is_backup = patch["data"]
+            .as_object()
+            .unwrap()
+            .keys()
+            .eq(["backup", "backupOf"]);
         assert!(
             is_backup || patch["metadata"]["resourceVersion"].is_string(),
             "every change names the version it is made for"

@@ -132,7 +132,7 @@ fn pod(owner: &Value, ordinal: u32) -> Value {
         "apiVersion": "v1", "kind": "Pod",
         "metadata": {
             "name": name, "namespace": NAMESPACE,
-            "labels": {"app": set, "statefulset.kubernetes.io/pod-name": name},
+            "labels": {"app": set, "controller-revision-hash": "1", "statefulset.kubernetes.io/pod-name": name},
             "ownerReferences": [{
                 "apiVersion": "apps/v1", "kind": "StatefulSet", "name": set, "uid": owner["metadata"]["uid"], "controller": true,
             }],
