@@ -178,7 +178,7 @@ fn is_rule_id(word: &str) -> bool {
     let mut letters = word.chars();
     letters
         .next()
-        .is_some_and(|first| ('A'..='G').contains(&first))
+        .is_some_and(|first| ('A'..='I').contains(&first))
         && letters.next().is_some_and(|second| second.is_ascii_digit())
 }
 
@@ -201,7 +201,7 @@ fn every_cited_safety_rule_is_on_its_page() {
         for rule in cited_rules(&text) {
             rules += 1;
             assert!(
-                page.contains(&format!("| {rule} |")),
+                page.contains(&format!("**{rule}**")),
                 "{} cites safety {rule}, which is not in docs/safety-rules.md",
                 path.display()
             );
