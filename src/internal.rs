@@ -19,6 +19,7 @@ pub mod api {
 }
 
 pub mod cli {
+    pub use crate::cli::command_groups::COMMAND_GROUPS;
     pub use crate::cli::manual::{COMMON_EXITS, MANUAL_PAGES, ManualPage, command_with_manual};
 }
 

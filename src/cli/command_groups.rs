@@ -4,7 +4,7 @@ use clap::Command;
 use clap::builder::StyledStr;
 
 /// The headings with their commands. Any other command is listed last.
-const COMMAND_GROUPS: [(&str, &[&str]); 4] = [
+pub const COMMAND_GROUPS: [(&str, &[&str]); 4] = [
     (
         "Inspection Commands",
         &[

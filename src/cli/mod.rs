@@ -3,7 +3,7 @@
 pub mod backup;
 pub mod binlog;
 pub mod can_stop;
-mod command_groups;
+pub mod command_groups;
 pub mod complete;
 mod completion;
 pub mod doctor;

@@ -398,7 +398,8 @@ pub enum OperationVerb {
     /// Complete an unfinished operation
     ///
     /// An operation that is still being carried out cannot be resumed: its heartbeat must not
-    /// change for 60 seconds.
+    /// change for 60 seconds. You can resume on another machine, unless a remaining step uses a
+    /// local file, such as the dump of a `restore`.
     ///
     /// After an operation with a lasting change, this ends the pause of Argo CD or Flux.
     Resume(ContinueArgs),

@@ -3,6 +3,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use bed::testing::markdown::link_finding_codes;
+
+use super::generated::assert_doc_is_current;
 use crate::decide::rules::all_rules;
 
 pub(super) fn repository_path(path: &str) -> PathBuf {
@@ -25,7 +28,7 @@ pub const RULE_FAMILIES: &[(char, &str)] = &[
     ('9', "What could not be read"),
 ];
 
-/// The text of `docs/findings.md`.
+/// The text of `docs/findings.md`. A heading is only the code, so that its anchor never changes.
 fn catalog_markdown() -> String {
     let mut page = String::from(
         "<!-- Generated from src/decide/rules; a test fails when they differ. UPDATE_DOCS=1 cargo test rewrites it. -->\n\
@@ -49,7 +52,7 @@ fn catalog_markdown() -> String {
         {
             let severity = rule.severity.name();
             page.push_str(&format!(
-                "\n### {} {}\n\n*{severity}*\n\n{}\n",
+                "\n### {}\n\n**{}** (*{severity}*)\n\n{}\n",
                 rule.code, rule.title, rule.explanation
             ));
         }
@@ -60,17 +63,7 @@ fn catalog_markdown() -> String {
 
 #[test]
 fn the_page_of_findings_is_the_catalog() {
-    let path = repository_path("docs/findings.md");
-    let page = catalog_markdown();
-    if std::env::var_os("UPDATE_DOCS").is_some() {
-        fs::write(&path, &page).expect("docs/findings.md can be written");
-    }
-
-    let written = fs::read_to_string(&path).unwrap_or_default();
-    assert!(
-        written == page,
-        "docs/findings.md is not up to date: run UPDATE_DOCS=1 cargo test --lib files"
-    );
+    assert_doc_is_current("findings.md", &link_finding_codes(&catalog_markdown()));
 }
 
 /// What `model/` and `decide/` must not use: the clock, the network, the disk, the environment, the

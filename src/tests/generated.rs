@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use bed::testing::markdown::link_finding_codes;
 use clap::{Arg, Command, CommandFactory as _};
 
 use crate::cli::{CommandLine, manual};
@@ -23,7 +24,7 @@ pub fn assert_doc_is_current(file: &str, expected: &str) {
     let actual = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
         actual == expected,
-        "docs/{file} is not what the code says; run: UPDATE_DOCS=1 cargo test --lib generated"
+        "docs/{file} is not what the code says; run: UPDATE_DOCS=1 cargo quick"
     );
 }
 
@@ -58,7 +59,7 @@ fn exit_codes_page_is_current() {
          On Windows, kubectl may turn every code but 0 into 1. `kubectl-mariadb`, called directly, returns the real one.\n",
     );
 
-    assert_doc_is_current("exit-codes.md", &text);
+    assert_doc_is_current("exit-codes.md", &link_finding_codes(&text));
 }
 
 /// Checks `docs/man/`, which has one page for each command.

@@ -1,11 +1,18 @@
 //! `docs/commands.md`: the manual of each command, from its help. The output of the examples is
 //! taken over from the page itself, where the trials `examples::` write it.
 
+mod shared;
+
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
+use bed::testing::markdown::{link_finding_codes, render_table};
 use clap::Command;
-use kubectl_mariadb::internal::cli::{COMMON_EXITS, MANUAL_PAGES, ManualPage, command_with_manual};
+use kubectl_mariadb::internal::cli::{
+    COMMAND_GROUPS, COMMON_EXITS, MANUAL_PAGES, ManualPage, command_with_manual,
+};
+
+use shared::SharedArguments;
 
 /// The commands that have no example with output.
 const WITHOUT_OUTPUT: [&str; 3] = ["galera bootstrap", "completion", "options"];
@@ -60,34 +67,29 @@ fn recorded_output<'p>(written: &'p str, typed: &str) -> &'p str {
     block.map_or("", |(output, _)| output)
 }
 
-/// Options that many commands have; the head of the page explains them.
-const COMMON: [&str; 4] = ["help", "yes", "dry_run", "show_requests"];
-
 /// Its text, its own options, examples and exit codes.
-fn section(whole: &Command, page: &ManualPage, written: &str) -> String {
+fn section(whole: &Command, page: &ManualPage, shared: &SharedArguments, written: &str) -> String {
     let mut command = command_of(whole, &words(page.command)).clone();
     let about = command
         .get_long_about()
         .or(command.get_about())
         .unwrap()
         .to_string();
-    let name = format!("kubectl mariadb {}", page.command);
-    command = command.mut_args(|arg| {
-        if COMMON.contains(&arg.get_id().as_str()) {
-            arg.hide(true)
-        } else {
-            arg
-        }
-    });
+    let shared_options = shared.render_reference(&command);
+    command = command.bin_name(format!("kubectl mariadb {}", page.command));
+    let usage = command.render_usage();
     command = command
-        .bin_name(&name)
-        .help_template("{usage-heading} {usage}\n\n{all-args}")
+        .mut_args(|arg| {
+            let is_hidden = arg.is_hide_set() || arg.get_id() == "help" || shared.contains(&arg);
+            arg.hide(is_hidden)
+        })
+        .help_template(format!("{usage}\n\n{{all-args}}"))
         .after_help("")
         .after_long_help("");
     let help = command.render_help().to_string();
     let help: Vec<&str> = help.lines().map(str::trim_end).collect();
     let mut text = format!(
-        "\n## {}\n\n{about}\n\n```\n{}\n```\n",
+        "\n## {}\n\n{about}\n\n```\n{}\n```\n{shared_options}",
         page.command,
         help.join("\n").trim_matches('\n')
     );
@@ -114,45 +116,59 @@ fn section(whole: &Command, page: &ManualPage, written: &str) -> String {
 const HEAD: &str = "<!-- Generated. The text: UPDATE_DOCS=1 cargo quick manual::  The output of the examples: cargo bed test --all examples:: -->
 # Commands
 
-Commands take the name of a cluster (`db`, `sts/db` or `mariadb/db`) or, if they are about one pod, of a pod (`db-2`). Without a name,
-`status` shows every cluster of the namespace; other commands use the only cluster there is, or let you choose from a list.
+The output of the examples is that of real servers in the [test bed](../tests/bed/README.md), with `--pod-timeout 10s`: Galera and replication
+clusters, and single servers with and without mariadb-operator, each with a generated database. The progress of each step and the registry of
+the images are left out. [Shared options](#shared-options) are explained once.
+";
+
+const SHARED_OPTIONS: &str = "
+## Shared options
+
+Commands take the name of a cluster (`db`, `sts/db` or `mariadb/db`) or, if they are about one pod, of a pod (`db-2`). Without a name, most
+use the only cluster of the namespace, or let you choose from a list.
 
 Commands that change something show their plan and ask first ([how operations work](operations.md), [what each command checks and
-refuses](safety.md)). All of them accept these options:
+refuses](safety.md)). The examples answer with `-y`.
 
-| option | what it does |
-|---|---|
-| `-y`, `--yes` | answers yes to all questions, as in the examples below |
-| `--dry-run` | only shows the plan; `--dry-run=server` also asks the API server whether it would accept each request |
-| `--show-requests` | shows each request that changes something before it is sent, without secrets |
-
-The output is that of real servers in the [test bed](../tests/bed/README.md), with `--pod-timeout 10s`: a Galera cluster, a replication
-cluster, and a single server of mariadb-operator, each with a generated database. The progress of each step and the registry of the images
-are left out.
+All commands accept the [options for connection and output](#options). Each command names those of the following that it accepts:
 
 ";
 
+/// The pages in the groups and the order of `kubectl mariadb --help`.
+fn pages_by_task() -> Vec<(&'static str, Vec<&'static ManualPage>)> {
+    let mut remaining: Vec<&ManualPage> = MANUAL_PAGES.iter().collect();
+    let mut groups = Vec::new();
+    for (heading, names) in COMMAND_GROUPS {
+        let mut pages = Vec::new();
+        for name in names {
+            pages.extend(remaining.extract_if(.., |page| words(page.command)[0] == *name));
+        }
+        groups.push((heading, pages));
+    }
+    groups.push(("Other Commands", remaining));
+    groups
+}
+
 fn render_page(written: &str) -> String {
     let whole = built_command();
+    let command = |page: &ManualPage| command_of(&whole, &words(page.command));
+    let shared = SharedArguments::find(MANUAL_PAGES.iter().map(|it| (it.command, command(it))));
+    let groups = pages_by_task();
+
     let mut text = String::from(HEAD);
-    text.push_str("| command | what it does |\n|---|---|\n");
-    for page in MANUAL_PAGES {
-        let about = command_of(&whole, &words(page.command))
-            .get_about()
-            .unwrap()
-            .to_string();
-        writeln!(
-            text,
-            "| [`{}`](#{}) | {about} |",
-            page.command,
-            page.command.replace(' ', "-")
-        )
-        .unwrap();
+    for (heading, pages) in &groups {
+        let lines = pages.iter().map(|page| {
+            let link = format!("[`{}`](#{})", page.command, page.command.replace(' ', "-"));
+            vec![link, command(page).get_about().unwrap().to_string()]
+        });
+        write!(text, "\n{}", render_table(&[heading, ""], lines)).unwrap();
     }
-    for page in MANUAL_PAGES {
-        text.push_str(&section(&whole, page, written));
+    text.push_str(SHARED_OPTIONS);
+    text.push_str(&shared.render_table());
+    for page in groups.iter().flat_map(|(_, pages)| pages) {
+        text.push_str(&section(&whole, page, &shared, written));
     }
-    text
+    link_finding_codes(&text)
 }
 
 #[test]

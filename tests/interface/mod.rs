@@ -2,6 +2,7 @@
 
 pub mod complete;
 pub mod contract;
+pub mod links;
 pub mod manual;
 pub mod permissions;
 pub mod prompts;

@@ -1,5 +1,7 @@
 //! Operations under imitations of Argo CD and Flux, which revert changes after every request.
 
+mod role;
+
 use std::collections::BTreeMap;
 
 use futures::stream::{self, StreamExt as _};
@@ -99,14 +101,18 @@ impl Site {
                 return FakeResponse::error(401, "Unauthorized");
             }
             counted.dead = counted.fate_of(request).is_some();
-            let mut tool = site.tool();
-            let response = tool
-                .respond(request)
-                .unwrap_or_else(|| site.world.respond(request));
-            tool.sync(&site.world);
-            response
+            site.respond(request)
         })
         .await
+    }
+
+    fn respond(&self, request: &Request) -> FakeResponse {
+        let mut tool = self.tool();
+        let response = tool
+            .respond(request)
+            .unwrap_or_else(|| self.world.respond(request));
+        tool.sync(&self.world);
+        response
     }
 
     fn commit(&self, image: &'static str) {

@@ -7,9 +7,12 @@ use crate::model::backup::place::BackupLocation;
 
 /// Check that a backup is complete, or that a server starts on it
 ///
-/// Snapshots have no checksum, nor have the files of mariadb-operator and other programs (a dump,
-/// or a stream, folder or tar archive of mariadb-backup, also compressed): they require `--level
-/// start`.
+/// The files of mariadb-operator and other programs have no checksum. Such a dump is read to its
+/// end instead: the closing line of mariadb-dump or mysqldump, or the row counts of mydumper, show
+/// that it is complete.
+///
+/// Other dumps, snapshots, and other programs' physical backups (a stream, folder or tar archive of
+/// mariadb-backup, also compressed) end with exit code 4: test them with `--level start`.
 #[derive(Args, Clone, Debug)]
 pub struct BackupVerifyArgs {
     /// The backup: a local file, pvc/NAME/FILE, s3://BUCKET/KEY (also gs:// and az://),

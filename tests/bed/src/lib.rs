@@ -1,6 +1,6 @@
 //! A real Kubernetes on one Linux machine, for the tests of `kubectl mariadb`.
 //!
-//! Other systems get only [`testing::shape`], which the hermetic tests use.
+//! Other systems get only the parts of [`testing`] that the hermetic tests use.
 
 #[cfg(target_os = "linux")]
 mod bed;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::path::Path;
 
+use bed::testing::markdown::link_finding_codes;
 use futures::stream::{self, StreamExt as _};
 
 use super::{COMMANDS, NEEDS_NOTHING, NOT_GRANTED, RBAC, table, unmeasured_operator_permissions};
@@ -13,7 +14,7 @@ use crate::support::permission::Permission;
 async fn the_page_has_the_measured_permissions() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/rbac.md");
     let before = std::fs::read_to_string(&path).unwrap_or_default();
-    let mut page = String::from(HEAD);
+    let mut rows = String::new();
     let mut all = unmeasured_operator_permissions();
     // For the schedule of a server that has no Service.
     all.extend(["create", "delete"].map(|verb| Permission {
@@ -70,7 +71,7 @@ async fn the_page_has_the_measured_permissions() {
             }
         };
         writeln!(
-            page,
+            rows,
             "| `{}` | {} | {} |",
             command.name,
             named(true),
@@ -91,8 +92,7 @@ async fn the_page_has_the_measured_permissions() {
         resource: "deployments".to_owned(),
         ..it
     }));
-    page.push_str(MIDDLE);
-    page.push_str(&roles(&all));
+    let page = link_finding_codes(&[HEAD, &roles(&all), MIDDLE, &rows, TAIL].concat());
     if is_written_anew() {
         std::fs::write(&path, &page).unwrap();
         return;
@@ -201,17 +201,74 @@ fn role(kind: &str, name: &str, permissions: &BTreeSet<&Permission>) -> String {
 const HEAD: &str = "<!-- Written by a test from what was seen: UPDATE_DOCS=1 cargo test --test hermetic permissions -->
 # Permissions
 
-The permissions that each command requires. Without a *needed* permission the command fails with exit code 8 and names it. Without an
-*extra* permission the command works, shows `?` for what it could not read, and names the permission in its last line.
+## Roles
 
-A test writes this table: it runs each command, records every request, and then denies one permission at a time. The roles below were tried
-on a real API server.
+| to | bind |
+|---|---|
+| inspect clusters: `status`, `doctor`, `top`, `logs`, `sql` | `kubectl-mariadb-reader` |
+| change, repair, back up and restore them | also `kubectl-mariadb-operations` |
+| see nodes, PersistentVolumes and storage classes | also `kubectl-mariadb-cluster-scoped` |
+| let operations pause Argo CD or Flux | also [`kubectl-mariadb-gitops`](#argo-cd-and-flux) |
+| check, reset or rotate passwords | also a rule for [their Secrets](#secrets) |
+
+**Even the reader has `pods/exec`**, and so can run any command in every container of the namespace. Grant it only to those who are on call.
+
+Save the YAML, replace `mariadb-on-call` by your own group, users or service accounts, and run `kubectl apply -n NAMESPACE -f FILE`.
+
+";
+
+const MIDDLE: &str = "
+For all namespaces (`-A`, `can-stop --node` without `-n`), write ClusterRole and ClusterRoleBinding instead of Role and RoleBinding. Replace
+`k8s.mariadb.com` if your operator has another API group (`enterprise.mariadb.com`, `mariadb.mmontes.io`, `database.mmontes.io`). Kubernetes
+1.35 requires `create` on `pods/exec` as well as `get`, so both are listed. The test suite tries these roles on a real API server.
+
+### Argo CD and Flux
+
+Operations [pause the sync](gitops.md) with this role. It lets its holder change what these tools deploy. Without it, the command prints how
+to pause and to resume (MDB703).
+
+```yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: kubectl-mariadb-gitops}
+rules:
+- apiGroups: [argoproj.io, kustomize.toolkit.fluxcd.io, helm.toolkit.fluxcd.io]
+  resources: [applications, applicationsets, kustomizations, helmreleases]
+  verbs: [get, list, patch]
+- apiGroups: [source.toolkit.fluxcd.io]
+  resources: [gitrepositories, ocirepositories, buckets]
+  verbs: [get]
+```
+
+Bind it in the namespaces of the Applications, Kustomizations, HelmReleases and Flux sources:
+
+```
+kubectl create rolebinding kubectl-mariadb-gitops --clusterrole kubectl-mariadb-gitops --group mariadb-on-call -n NAMESPACE
+```
+
+To find an Argo CD outside the namespace `argocd`, the plugin lists Applications in all namespaces, which requires a ClusterRoleBinding. The
+test suite tries this role on imitations of both tools.
+
+### Secrets
+
+The roles leave Secrets out: grant `get` on single ones (`resourceNames`), not on all. `password rotate` also needs `patch`.
+
+Passwords stay in the container. A command reads a Secret only if `--password-from` names it, if a server rejects its container's outdated
+copy of it, or for the bucket of a `backup/NAME` or `cronjob/NAME` that is read. `password check`, `doctor` and the operations that lead to
+new pods also read the Secrets with the pods' [passwords](runbooks/access-denied.md), and say what is unknown if they may not.
+
+## By command
+
+Without a *needed* permission the command fails with exit code 8 and names it. Without an *extra* permission the command works, shows `?` for
+what it could not read, and names the permission in its last line.
+
+A test writes this table: it runs each command, records every request, and then denies one permission at a time.
 
 | command | needed | extra |
 |---|---|---|
 ";
 
-const MIDDLE: &str = "
+const TAIL: &str = "
 `explain`, `completion` of commands and flags, and `version --client` send no request.
 
 For a Deployment, read `deployments.apps` in place of `statefulsets.apps`. Its `restart` needs `patch deployments.apps`, and evicts nothing.
@@ -221,15 +278,7 @@ A pod without either needs `get pods`.
 
 With mariadb-operator, `backup create --to backup/NAME` and `backup schedule` get, create, patch and delete its `backups` and
 `physicalbackups`, and `restore --method operator` gets, lists, creates and deletes `restores`. `scale`, `pvc expand` and `failover` need
-what they need without the operator, and patch `mariadbs`; `failover` also patches `mariadbs/status`. The roles below grant that.
-
-Who may exec into a database pod can do anything in it: grant that only to those who are on call. Passwords stay in the container. A
-command reads a Secret only if `--password-from` names it, if a server rejects its container's outdated copy of it, or for the bucket of a
-`backup/NAME` or `cronjob/NAME` that is read. `password check`, `doctor` and the operations that lead to new pods also read the Secrets with the pods'
-[passwords](passwords.md), and say what is unknown if they may not. The roles below leave Secrets out: grant `get` on this one Secret
-(`resourceNames`), not on all.
-
-Pausing Argo CD or Flux needs [a role of its own](gitops.md#permissions).
+what they need without the operator, and patch `mariadbs`; `failover` also patches `mariadbs/status`. The roles grant that.
 
 `repair` needs what `rebuild POD (a replica)` needs, and patches the workload, `MariaDB` object or ConfigMap that its plan names. It lists
 `controllerrevisions` or `replicasets` to find an earlier image or template. `password reset` needs the same, and `get` on the Secrets of the
@@ -241,14 +290,4 @@ ones](backup-schedules.md#login-and-network). The roles grant that for the Servi
 
 `version` and `status` show the version of mariadb-operator only to users who may list Deployments in all namespaces. The roles leave that
 out.
-
-## Roles
-
-Replace `mariadb-on-call` by your own group, or by users and service accounts, and `k8s.mariadb.com` by the API group of your operator
-(`enterprise.mariadb.com`, `mariadb.mmontes.io`, `database.mmontes.io`). `kubectl apply -n NAMESPACE -f FILE` then grants all of the above in
-one namespace. Omit `kubectl-mariadb-operations` for users who only read; `pods/exec` still lets them run
-any command in every container of the namespace. For all namespaces (`-A`, `can-stop --node` without `-n`), write
-ClusterRole and ClusterRoleBinding instead of Role and RoleBinding. Kubernetes 1.35 requires `create` on `pods/exec` as well as `get`, so
-both are listed.
-
 ";

@@ -10,6 +10,7 @@ pub mod cluster;
 pub mod faults;
 #[cfg(target_os = "linux")]
 pub mod ledger;
+pub mod markdown;
 #[cfg(target_os = "linux")]
 pub mod oracle;
 pub mod overlap;

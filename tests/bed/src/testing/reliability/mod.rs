@@ -15,6 +15,8 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
+use super::markdown::link_finding_codes;
+use super::support::describe_trials;
 use rows::{ROWS, ReliabilityRow};
 
 /// The record of one trial that passed.
@@ -149,7 +151,7 @@ fn render_page(data: &str) -> Result<String> {
             heading = row.heading;
             write!(
                 page,
-                "\n## {heading}\n\n| what happens | what the plugin does | tried on | rows checked |\n|---|---|---|---:|\n"
+                "\n## {heading}\n\n| what happens | what the plugin does | tried on | rows checked |\n|---|---|---|---|\n"
             )?;
         }
 
@@ -161,7 +163,8 @@ fn render_page(data: &str) -> Result<String> {
             writeln!(page, "{}", render_row(row, &row_records))?;
         }
     }
-    Ok(page)
+    write!(page, "\n{}", describe_trials())?;
+    Ok(link_finding_codes(&page))
 }
 
 fn render_row(row: &ReliabilityRow, records: &[&StoredRecord]) -> String {
@@ -171,14 +174,12 @@ fn render_row(row: &ReliabilityRow, records: &[&StoredRecord]) -> String {
         .join(", ")
         .replace("Bitnami chart", "Bitnami imitation");
 
-    let acknowledged_rows = records
+    let checks_rows = records
         .iter()
-        .filter_map(|record| record.acknowledged_rows)
-        .reduce(usize::saturating_add)
-        .map(|rows| rows.to_string())
-        .unwrap_or_default();
+        .any(|record| record.acknowledged_rows.is_some());
+    let rows_checked = if checks_rows { "yes" } else { "–" };
     format!(
-        "| {} | {} | {tried_on} | {acknowledged_rows} |",
+        "| {} | {} | {tried_on} | {rows_checked} |",
         row.scenario, row.plugin_behavior
     )
 }
@@ -187,16 +188,16 @@ const PAGE_HEADER: &str = "<!-- Written by `cargo bed test --all` from what its 
 # Reliability
 
 What the plugin does when something goes wrong, as tried on real servers with MariaDB 10.11 and 11.8. `cargo bed test --all` repeats all
-trials. \"Bitnami imitation\" is [not the real chart](support.md#helm-charts).
+trials. \"Bitnami imitation\" is [not the real chart](clusters.md#what-was-tested).
 
-The last column counts the rows that were acknowledged to clients before or during the fault. Afterwards the trial looks for them on every
-server. Acknowledged rows were missing only in these cases:
+\"Rows checked\" means that a trial looks on every server for the rows that were acknowledged to clients before or during the
+fault. Acknowledged rows were missing only in these cases:
 
 * `innodb_flush_log_at_trx_commit` was not 1.
 * After a `failover`, no replica had received them. The plugin saved them to a file.
 * The user accepted their loss, or chose one side of a split brain or an earlier backup.
 
-[Performance](performance.md) has the times. The duration of each trial, on a busy machine, is in `tests/bed/reliability.json`.
+[Performance](performance.md) has the times.
 ";
 
 #[cfg(test)]

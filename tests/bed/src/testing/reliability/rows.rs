@@ -62,7 +62,7 @@ pub const ROWS: &[ReliabilityRow] = &[
     ReliabilityRow {
         heading: OUTAGE_HEADING,
         scenario: "The servers ran with `innodb_flush_log_at_trx_commit` 0 or 2",
-        plugin_behavior: "`galera recover` announces that up to one second of writes may be lost; at most 79 of 4712 acknowledged rows were missing",
+        plugin_behavior: "`galera recover` announces that up to one second of writes may be lost, and some acknowledged rows can be missing",
         trials: &["recover::not_flushed"],
     },
     ReliabilityRow {
@@ -291,8 +291,8 @@ pub const ROWS: &[ReliabilityRow] = &[
     },
     ReliabilityRow {
         heading: PLANNED_WORK_HEADING,
-        scenario: "`switchover`, fifty times in a row under load",
-        plugin_behavior: "moves the primary and its clients and keeps every acknowledged row; writes [pause briefly](performance.md#moving-the-primary)",
+        scenario: "`switchover`, repeatedly under load",
+        plugin_behavior: "moves the primary and its clients and keeps every acknowledged row; writes [pause briefly](performance.md)",
         trials: &["switchover::in_turn", "switchover::fifty_times"],
     },
     ReliabilityRow {
@@ -364,7 +364,7 @@ pub const ROWS: &[ReliabilityRow] = &[
     ReliabilityRow {
         heading: BACKUPS_HEADING,
         scenario: "A database is restored while clients write to it, and a transaction is open",
-        plugin_behavior: "every acknowledged row is in use or in the saved file; no writer waited longer than a second",
+        plugin_behavior: "every acknowledged row is in use or in the saved file; writers wait briefly for the swap",
         trials: &["dumps::under_writers"],
     },
     ReliabilityRow {

@@ -44,17 +44,14 @@ pub fn support_rows() -> Vec<SupportRow> {
             ClusterShape::new(Galera, V11_8),
         ),
         row(
-            "textbook replication",
+            "replication, roles by ordinal",
             "a StatefulSet of three servers, in which the ordinal decides the role at every start. \
-             Only ordinal 0 has a binary log, and no Service selects it, so the commands get \
-             `--routing external`. **`switchover` requires a binary log on the \
-             replicas**, and was tried after it was enabled: without one, the new primary could \
-             have no replicas",
+             Only ordinal 0 has a binary log, and no Service selects it",
             ClusterShape::textbook(V11_8),
         ),
         row(
-            "two StatefulSets",
-            "one for the primary and one for two replicas, with roles as flags and random server \
+            "Bitnami replication (imitation)",
+            "a StatefulSet for the primary and one for two replicas, with roles as flags and random server \
              ids: an imitation of Bitnami's chart `mariadb` and its image",
             ClusterShape::two_sets(V10_11),
         ),
@@ -71,8 +68,7 @@ pub fn support_rows() -> Vec<SupportRow> {
         ),
         row(
             "operator: replication",
-            "the same with three servers, without `bootstrapFrom`. `autoFailover` is off during \
-             the failover",
+            "the same with three servers, without `bootstrapFrom`",
             ClusterShape::operator(Replication, V11_8),
         ),
         row(
@@ -105,7 +101,7 @@ pub enum SupportColumn {
 }
 
 impl SupportColumn {
-    /// The order of the page and of a run: each cell finds what it requires, and those that change
+    /// The order of a run: each cell finds what it requires, and those that change
     /// a cluster for good come last.
     pub const ALL: [Self; 16] = [
         Self::Status,
@@ -186,7 +182,7 @@ impl SupportColumn {
             ),
             Self::Bootstrap => (
                 "`galera bootstrap`",
-                "all pods are stopped at once, and `galera grastate` elects the member from their \
+                "the set is scaled to 0, all pods stop at once, and `galera grastate` elects the member from their \
                  volumes. The state UUID stays",
             ),
             Self::Upgrade => (
@@ -203,26 +199,16 @@ impl SupportColumn {
         }
     }
 
-    /// Why the command has no meaning for this kind of cluster, or `None` if it has to work.
+    /// Whether the command has to work on this kind of cluster.
     #[must_use]
-    pub const fn reason_not_applicable(self, kind: ClusterKind) -> Option<&'static str> {
-        use ClusterKind::{Galera, Replication, Single};
-
-        match (self, kind) {
-            (Self::Grastate | Self::Recover | Self::Bootstrap, Single | Replication) => {
-                Some("The cluster does not use Galera.")
+    pub fn applies_to(self, kind: ClusterKind) -> bool {
+        match self {
+            Self::Grastate | Self::Recover | Self::Bootstrap => kind == ClusterKind::Galera,
+            Self::ScaleOut | Self::ScaleIn | Self::PvcPrune | Self::Rebuild | Self::Switchover => {
+                kind != ClusterKind::Single
             }
-            (Self::ScaleOut | Self::ScaleIn | Self::PvcPrune, Single) => Some(
-                "A single server does not replicate, so no member is added or removed, and none \
-                 leaves a PVC.",
-            ),
-            (Self::Rebuild | Self::Switchover | Self::Failover, Single) => {
-                Some("There is no other server to copy from or to promote.")
-            }
-            (Self::Failover, Galera) => {
-                Some("Every Galera member accepts writes, so none has to be promoted.")
-            }
-            _ => None,
+            Self::Failover => kind == ClusterKind::Replication,
+            _ => true,
         }
     }
 }

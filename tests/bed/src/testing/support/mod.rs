@@ -3,6 +3,7 @@
 //! Each trial `support::ROW` stores the results of its cells in `support.json`, which is kept with
 //! the sources, and writes the page from that file.
 
+mod condition;
 mod matrix;
 mod page;
 #[cfg(test)]
@@ -16,7 +17,9 @@ use std::sync::{Mutex, PoisonError};
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
+pub use condition::SupportCondition;
 pub use matrix::{SupportColumn, SupportRow, support_rows};
+pub(super) use page::describe_trials;
 
 const RESULTS_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/support.json");
 const PAGE_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/support.md");
@@ -25,8 +28,7 @@ const PAGE_PATH: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/support
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum CellResult {
-    /// With the number of rows that were acknowledged meanwhile, and found on every member.
-    Works(usize),
+    Works,
     /// With the code of the refusal, the exit code, or what else was wrong.
     Fails(String),
 }

@@ -1,38 +1,106 @@
-//! Renders `docs/support.md`.
+//! Renders `docs/support.md`, and the description of its trials in `docs/reliability.md`.
 
-use super::{CellResult, SupportColumn, SupportResults, support_rows};
+use super::SupportColumn::{
+    Backup, Bootstrap, Failover, Grastate, PvcExpand, PvcPrune, Rebuild, Recover, Restart, Restore,
+    ScaleIn, ScaleOut, Sql, Status, Switchover, Upgrade,
+};
+use super::{CellResult, SupportColumn, SupportCondition, SupportResults, support_rows};
+use crate::testing::markdown::{link_finding_codes, render_table};
+use crate::testing::shape::ClusterShape;
 
 const PAGE_HEADER: &str = "\
 <!-- Written by `cargo bed test --all support::` from what its trials saw. -->
-# Supported clusters
+# What works on which cluster
 
-Each command ran on real servers in the [test bed](../tests/bed/README.md), while clients were writing. \"works\" means that it did its job,
-that the cluster was healthy and writable afterwards, and that every acknowledged row was on every server. A refusal counts as a failure.
+[Tried on real servers](reliability.md#every-command-on-each-kind-of-cluster) while clients wrote.
+**works**: on the cluster as installed. **if**: tried only as the note says. **–**: does not apply.
 ";
 
-const HELM_CHARTS: &str = "\
-## Helm charts
+const LEGEND: &str = "\
+*Basics* are `status`, `sql`, `backup create`, `restore`, `restart` and `pvc expand`. *Members* are
+`scale`, `rebuild` and `pvc prune`. *Recover* (with `grastate`) and *bootstrap* belong to `galera`.
+For real Helm charts, see [what was tested](clusters.md#what-was-tested).
+";
 
-The trials use imitations of Bitnami's charts and images. These real charts were installed with Helm, and tried by hand only:
+/// The headings of the page, each with the commands that it sums up.
+pub(super) const COLUMN_GROUPS: [(&str, &[SupportColumn]); 7] = [
+    (
+        "basics",
+        &[Status, Sql, Backup, Restore, Restart, PvcExpand],
+    ),
+    ("`upgrade`", &[Upgrade]),
+    ("members", &[ScaleOut, ScaleIn, Rebuild, PvcPrune]),
+    ("`switchover`", &[Switchover]),
+    ("`failover`", &[Failover]),
+    ("recover", &[Grastate, Recover]),
+    ("bootstrap", &[Bootstrap]),
+];
 
-| chart | version |
-|---|---|
-| Bitnami `mariadb` | 23.0.1 |
-| Bitnami `mariadb-galera` | 16.0.2 |
-| CloudPirates `mariadb` | 0.16.11 |
+const TRIALS_HEADER: &str = "\
+## Every command on each kind of cluster
 
-They ran on our own images, for Bitnami's charts with Bitnami's start scripts of 2021. Bitnami's current images were not tested.
+These trials are behind [the table of what works](support.md). A command passes if it does its job, the cluster is healthy and writable
+afterwards, and every acknowledged row is on every server. A refusal counts as a failure. All clusters have expandable volumes and no
+required anti-affinity, and all commands get a longer `--pod-timeout`.
 ";
 
 pub(super) fn render_page(results: &SupportResults) -> String {
-    let acknowledged_rows: usize = results
-        .values()
-        .flat_map(|cells| cells.values())
-        .map(|result| match result {
-            CellResult::Works(rows) => *rows,
-            CellResult::Fails(_) => 0,
-        })
-        .sum();
+    let mut headings = vec!["cluster"];
+    headings.extend(COLUMN_GROUPS.map(|(heading, _)| heading));
+    let lines = support_rows().into_iter().map(|row| {
+        let mut line = vec![row.title.to_owned()];
+        line.extend(COLUMN_GROUPS.map(|(_, columns)| render_cell(results, &row.shape, columns)));
+        line
+    });
+    let notes: Vec<String> = (1..)
+        .zip(SupportCondition::NOTES)
+        .map(|(number, (_, note))| format!("{number}. {note}\n"))
+        .collect();
+
+    link_finding_codes(&format!(
+        "{PAGE_HEADER}\n{}\n{LEGEND}\n{}",
+        render_table(&headings, lines),
+        notes.concat()
+    ))
+}
+
+/// The worst result of these commands.
+fn render_cell(
+    results: &SupportResults,
+    shape: &ClusterShape,
+    columns: &[SupportColumn],
+) -> String {
+    let mut columns = columns.to_vec();
+    columns.retain(|column| column.applies_to(shape.kind));
+    if columns.is_empty() {
+        return "–".to_owned();
+    }
+
+    let result_of = |column: &SupportColumn| results.get(&shape.name())?.get(column.key());
+    for column in &columns {
+        if let Some(CellResult::Fails(cause)) = result_of(column) {
+            let (command, _) = column.heading_and_description();
+            return format!("{command} **fails**: {cause}");
+        }
+    }
+    if columns.iter().any(|column| result_of(column).is_none()) {
+        return "not tried".to_owned();
+    }
+
+    let note_numbers: Vec<String> = (1_u32..)
+        .zip(SupportCondition::NOTES)
+        .filter(|(_, (condition, _))| columns.iter().any(|it| condition.applies_to(shape, *it)))
+        .map(|(number, _)| number.to_string())
+        .collect();
+    if note_numbers.is_empty() {
+        "works".to_owned()
+    } else {
+        format!("if {}", note_numbers.join(", "))
+    }
+}
+
+/// The section that says what the clusters are, and what is tried with each command.
+pub(crate) fn describe_trials() -> String {
     let clusters = support_rows()
         .into_iter()
         .map(|row| vec![row.title.to_owned(), row.description.to_owned()]);
@@ -42,64 +110,8 @@ pub(super) fn render_page(results: &SupportResults) -> String {
     });
 
     format!(
-        "{PAGE_HEADER}\n{}\n{acknowledged_rows} acknowledged rows were compared.\n\n\
-         ## The clusters\n\n{}\n{HELM_CHARTS}\n## The commands\n\n{}",
-        render_matrix(results),
+        "{TRIALS_HEADER}\n{}\n{}",
         render_table(&["cluster", "what it is"], clusters),
         render_table(&["command", "what is tried"], commands),
-    )
-}
-
-/// The table of results, followed by the numbered reasons why commands do not apply.
-fn render_matrix(results: &SupportResults) -> String {
-    let mut reasons = Vec::new();
-    let mut lines = Vec::new();
-    for row in support_rows() {
-        let cells = results.get(&row.shape.name());
-        let mut line = vec![row.title.to_owned()];
-        for column in SupportColumn::ALL {
-            let result = cells.and_then(|cells| cells.get(column.key()));
-            line.push(
-                match (column.reason_not_applicable(row.shape.kind), result) {
-                    (Some(reason), _) => {
-                        format!("does not apply ({})", note_number(&mut reasons, reason))
-                    }
-                    (None, Some(CellResult::Works(_))) => "works".to_owned(),
-                    (None, Some(CellResult::Fails(cause))) => format!("**fails**: {cause}"),
-                    (None, None) => "not tried".to_owned(),
-                },
-            );
-        }
-        lines.push(line);
-    }
-
-    let mut headings = vec!["cluster"];
-    headings.extend(SupportColumn::ALL.map(|column| column.heading_and_description().0));
-    let notes: Vec<String> = (1..)
-        .zip(reasons)
-        .map(|(number, reason)| format!("{number}. {reason}\n"))
-        .collect();
-    format!("{}\n{}", render_table(&headings, lines), notes.concat())
-}
-
-/// The number of `note` in `notes`, counted from 1. A new note is appended.
-fn note_number(notes: &mut Vec<&'static str>, note: &'static str) -> usize {
-    if let Some(index) = notes.iter().position(|known| *known == note) {
-        return index + 1;
-    }
-    notes.push(note);
-    notes.len()
-}
-
-fn render_table(headings: &[&str], lines: impl IntoIterator<Item = Vec<String>>) -> String {
-    let lines: Vec<String> = lines
-        .into_iter()
-        .map(|cells| format!("| {} |\n", cells.join(" | ")))
-        .collect();
-    format!(
-        "| {} |\n|{}\n{}",
-        headings.join(" | "),
-        "---|".repeat(headings.len()),
-        lines.concat()
     )
 }

@@ -1,4 +1,4 @@
-use super::page::render_page;
+use super::page::{COLUMN_GROUPS, render_page};
 use super::*;
 
 #[test]
@@ -14,16 +14,22 @@ fn the_page_is_what_the_results_say() {
 }
 
 #[test]
-fn only_a_cell_with_a_good_result_works() {
-    let results: SupportResults = serde_json::from_str(
-        r#"{"single": {"status": {"works": 12}, "sql": {"fails": "MDB794"}}}"#,
-    )
-    .unwrap();
-    let page = render_page(&results);
+fn only_good_results_without_a_condition_work() {
+    let results = serde_json::json!({"textbook": {
+        "status": "works", "sql": {"fails": "MDB794"}, "upgrade": "works", "rebuild": "works",
+        "switchover": "works",
+    }});
+    let page = render_page(&serde_json::from_value(results).unwrap());
 
-    let row = "| single server | works | **fails**: MDB794 | not tried | not tried | \
-               does not apply (1) |";
+    let row = "| `sql` **fails**: [MDB794](findings.md#mdb794) | works | not tried | if 3, 4 | \
+               not tried | – | – |";
     assert!(page.contains(row), "{page}");
-    assert!(page.contains("\n1. A single server does not replicate"));
-    assert!(page.contains("\n12 acknowledged rows"));
+}
+
+#[test]
+fn every_command_is_under_one_heading() {
+    for column in SupportColumn::ALL {
+        let groups = COLUMN_GROUPS.iter().filter(|(_, it)| it.contains(&column));
+        assert_eq!(groups.count(), 1, "{column:?}");
+    }
 }

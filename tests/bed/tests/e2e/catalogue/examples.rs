@@ -1,6 +1,7 @@
 //! The trials that renew the examples of the manual.
 
-use bed::testing::shape::{ClusterKind, ClusterShape, MariadbSeries::V11_8};
+use bed::testing::shape::MariadbSeries::{V10_11, V11_8};
+use bed::testing::shape::{ClusterKind, ClusterShape};
 
 use super::{KEEPS, SPOILS, group};
 use crate::examples::{self, galera, replication};
@@ -44,6 +45,10 @@ pub fn example_groups() -> Vec<TestGroup> {
                     replication::primary,
                 ),
             ],
+        ),
+        group(
+            for_examples(ClusterShape::new(ClusterKind::Replication, V10_11)),
+            &[("examples::upgrade", SPOILS, replication::upgrade)],
         ),
         group(
             for_examples(ClusterShape::operator(ClusterKind::Single, V11_8)),

@@ -76,17 +76,7 @@ pub fn members(stage: &TestStage) -> Result<()> {
 
 pub fn operations(stage: &TestStage) -> Result<()> {
     Recorder::run(stage, |recorder| {
-        let change = format!("mariadb={}", stage.upgrade_images.other.image);
         let cluster = &stage.cluster;
-        cluster.kubectl(&["set", "image", "statefulset/db", &change])?;
-        wait_until("all pods have the other image", COMMAND_TIMEOUT, || {
-            let rollout = ["rollout", "status", "statefulset/db", "--timeout=25s"];
-            cluster.kubectl(&rollout).map(drop)
-        })?;
-        cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
-        recorder.record("upgrade db --image mariadb:11.8.9 --partition 2 -y", 0)?;
-        recorder.record("upgrade db --partition 0 -y", 0)?;
-
         let old_pod = cluster.pod(2)?;
         let mut restart = recorder.spawn("restart db -y")?;
         wait_until("db-2 is replaced", COMMAND_TIMEOUT, || {

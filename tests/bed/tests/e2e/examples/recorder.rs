@@ -6,6 +6,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use bed::images::upgrade_versions;
 use bed::testing::run::{checked_stdout, run_with_timeout};
 use jiff::Timestamp;
 
@@ -28,6 +29,8 @@ const NEUTRAL_MACHINE: &str =
 pub struct Recorder<'a> {
     stage: &'a TestStage,
     kubeconfig: PathBuf,
+    /// The image that runs in place of [`EXAMPLE_IMAGE`].
+    newest_image: String,
     /// The examples that ended with another exit code than expected, with their output.
     failures: Vec<String>,
 }
@@ -37,9 +40,11 @@ impl<'a> Recorder<'a> {
     /// keeps its old output, and fails the trial only at its end.
     pub fn run(stage: &'a TestStage, examples: impl FnOnce(&mut Self) -> Result<()>) -> Result<()> {
         shop::ensure_database(stage)?;
+        let version = upgrade_versions("11.8")?.newest.version;
         let mut recorder = Self {
             stage,
             kubeconfig: write_kubeconfig(stage)?,
+            newest_image: format!("{BED_REGISTRY}mariadb:{version}"),
             failures: Vec::new(),
         };
 
@@ -60,7 +65,7 @@ impl<'a> Recorder<'a> {
         }
 
         let mut output = without_progress(&output)
-            .replace(&self.newest_image(), EXAMPLE_IMAGE)
+            .replace(&self.newest_image, EXAMPLE_IMAGE)
             .replace(BED_REGISTRY, "");
         if exit != 0 {
             output.push_str(&format!("(exit code {exit})\n"));
@@ -83,7 +88,7 @@ impl<'a> Recorder<'a> {
 
     /// The plugin as `admin@laptop` runs it, with stderr joined to stdout.
     pub fn command(&self, line: &str) -> Command {
-        let line = line.replace(EXAMPLE_IMAGE, &self.newest_image());
+        let line = line.replace(EXAMPLE_IMAGE, &self.newest_image);
         let plugin = self.stage.plugin.with_kubeconfig(&self.kubeconfig);
         let plugin = plugin.command(&["--pod-timeout=10s"]);
         let environment = plugin.get_envs();
@@ -99,11 +104,6 @@ impl<'a> Recorder<'a> {
             .envs(environment.filter_map(|(name, value)| Some((name, value?))))
             .env("USER", "admin");
         command
-    }
-
-    fn newest_image(&self) -> String {
-        let version = &self.stage.upgrade_images.newest.version;
-        format!("{BED_REGISTRY}mariadb:{version}")
     }
 
     /// Returns the exit code and the output, which also goes to the log of the trial.

@@ -6,6 +6,7 @@ use bed::testing::run::wait_until;
 use bed::testing::shape::{
     ClusterKind, ClusterShape, ManifestSource, MariadbSeries, SECONDARY_SET, WRITER_DATABASE,
 };
+use bed::testing::support::{SupportColumn, SupportCondition};
 use mysql::prelude::Queryable;
 
 use super::cell::{Cell, writable_ordinal};
@@ -19,8 +20,7 @@ const INITIAL_MEMBERS: u32 = 3;
 pub fn scale_out(cell: &mut Cell<'_>) -> Result<()> {
     let shape = &cell.cluster().shape;
     // mariadb-operator accepts only an odd number of Galera members.
-    let is_odd_required =
-        shape.source == ManifestSource::Operator && shape.kind == ClusterKind::Galera;
+    let is_odd_required = SupportCondition::OddMembers.applies_to(shape, SupportColumn::ScaleOut);
     scale_to(cell, INITIAL_MEMBERS + if is_odd_required { 2 } else { 1 })
 }
 
@@ -105,18 +105,14 @@ pub fn upgrade(cell: &Cell<'_>) -> Result<()> {
     let partition = (shape.members - other_members - 1).to_string();
 
     // The imitations of Bitnami's images exist once for each series, so they change the series.
-    let (image, series_flags): (String, &[&str]) = match (shape.version, shape.kind) {
-        (MariadbSeries::V11_8, _) => (upgrade_versions("11.8")?.other.image, &[]),
-        (MariadbSeries::V10_11, kind) => (
-            image_of(cell, ordinals[0])?.replace(":10.11", ":11.8"),
-            if kind == ClusterKind::Galera {
-                &["--allow-lts-skip"]
-            } else {
-                &[]
-            },
-        ),
+    let image = match shape.version {
+        MariadbSeries::V11_8 => upgrade_versions("11.8")?.other.image,
+        MariadbSeries::V10_11 => image_of(cell, ordinals[0])?.replace(":10.11", ":11.8"),
     };
-    let command = [&["upgrade", "--image", &image, "--yes"], series_flags].concat();
+    let mut command = vec!["upgrade", "--image", &image, "--yes"];
+    if SupportCondition::LtsSkip.applies_to(shape, SupportColumn::Upgrade) {
+        command.push("--allow-lts-skip");
+    }
     let ensure_upgraded = |expected: &[u32]| {
         for ordinal in &ordinals {
             let actual = image_of(cell, *ordinal)?;

@@ -1,5 +1,6 @@
 //! The trials behind `docs/support.md`: every command on one kind of cluster, under writers. A
-//! refusal is a failure.
+//! refusal is a failure. What a cell changes or adds to make its command work is a
+//! [`SupportCondition`].
 
 mod cell;
 mod data;
@@ -15,7 +16,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use bed::testing::cluster::TestCluster;
 use bed::testing::shape::{ClusterKind, ClusterShape, ManifestSource};
-use bed::testing::support::{CellResult, SupportColumn, save_result, support_rows};
+use bed::testing::support::{
+    CellResult, SupportColumn, SupportCondition, save_result, support_rows,
+};
 use bed::testing::writers::AcknowledgedRows;
 use bed::testing::{artifacts, oracle};
 
@@ -84,7 +87,7 @@ fn run_cells(stage: &mut TestStage, shape: &ClusterShape) -> Result<()> {
         let result = match outcome {
             Ok(acknowledged_rows) => {
                 eprintln!("{label}: works ({acknowledged_rows} rows)");
-                CellResult::Works(acknowledged_rows)
+                CellResult::Works
             }
             Err(why) => {
                 let folder = stage.artifacts_folder.join(column.key());
@@ -108,7 +111,7 @@ fn run_cells(stage: &mut TestStage, shape: &ClusterShape) -> Result<()> {
 /// Returns the number of rows that were acknowledged meanwhile.
 fn run_cell(stage: &mut TestStage, column: SupportColumn) -> Result<usize> {
     let mut cell = Cell::begin(stage)?;
-    if textbook::requires_binary_logs(&cell.cluster().shape, column) {
+    if SupportCondition::BinaryLogs.applies_to(&cell.cluster().shape, column) {
         textbook::enable_binary_logs(&cell)?;
     }
 
@@ -145,9 +148,9 @@ fn selected_columns(shape: &ClusterShape) -> Result<Vec<SupportColumn>> {
         );
         columns.retain(|column| wanted.contains(&column.key()));
     }
-    columns.retain(|column| column.reason_not_applicable(shape.kind).is_none());
+    columns.retain(|column| column.applies_to(shape.kind));
     // The other cells meet the cluster as it was installed.
-    columns.sort_by_key(|column| textbook::requires_binary_logs(shape, *column));
+    columns.sort_by_key(|column| SupportCondition::BinaryLogs.applies_to(shape, *column));
     Ok(columns)
 }
 

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use anyhow::{Context, Result, ensure};
 use bed::testing::run::wait_until;
 use bed::testing::shape::{ClusterKind, ManifestSource};
+use bed::testing::support::{SupportColumn, SupportCondition};
 use bed::testing::writers::pod_behind_service;
 use serde_json::{Value, json};
 
@@ -29,7 +30,7 @@ pub fn switchover(cell: &Cell<'_>) -> Result<()> {
 
 pub fn failover(cell: &Cell<'_>) -> Result<()> {
     let cluster = cell.cluster();
-    if cluster.shape.source == ManifestSource::Operator {
+    if SupportCondition::NoAutoFailover.applies_to(&cluster.shape, SupportColumn::Failover) {
         let patch = json!({"spec": {"replication": {"primary": {"autoFailover": false}}}});
         let target = cluster.shape.target();
         cluster.kubectl(&["patch", &target, "--type=merge", "-p", &patch.to_string()])?;

@@ -1,18 +1,11 @@
 //! What the administrator of textbook replication has to prepare for some commands.
 
 use anyhow::Result;
-use bed::testing::shape::{ClusterShape, ManifestSource};
-use bed::testing::support::SupportColumn;
 use serde_json::json;
 
 use super::cell::Cell;
 
 const LOG_SETTINGS: &str = "log_bin=binlog\nbinlog_format=ROW\nlog_slave_updates=ON\n";
-
-/// Whether the cell requires binary logs that this shape is installed without.
-pub fn requires_binary_logs(shape: &ClusterShape, column: SupportColumn) -> bool {
-    shape.source == ManifestSource::Textbook && column == SupportColumn::Switchover
-}
 
 /// Makes every server log what it replicates, unless the repair after a failover has done so.
 pub fn enable_binary_logs(cell: &Cell<'_>) -> Result<()> {
