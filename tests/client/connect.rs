@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 
 use crate::support::proxy::FakeProxy;
 use crate::support::server::BEARER_TOKEN;
-use crate::support::tls::TestCertificates;
+use crate::support::tls::{ClientCertificate, TestCertificates};
 use crate::support::{FakeApiServer, FakeResponse, Request};
 
 fn no_items(_: &Request) -> FakeResponse {
@@ -251,6 +251,10 @@ fn plugin(dir: &Path, status: &Value) -> Value {
     }})
 }
 
+fn certificate_status(certificate: &ClientCertificate) -> Value {
+    json!({ "clientCertificateData": certificate.pem, "clientKeyData": certificate.key_pem })
+}
+
 fn runs(dir: &Path) -> usize {
     std::fs::read_to_string(dir.join("runs"))
         .unwrap()
@@ -309,13 +313,8 @@ async fn a_token_about_to_expire_is_renewed() {
 }
 
 /// A plugin whose every run gives another credential: `token-1`, `token-2` … or certificates.
-fn changing(dir: &Path, certificate: Option<(&str, &str)>) -> Value {
-    let status = match certificate {
-        Some((certificate, key)) => {
-            json!({ "clientCertificateData": certificate, "clientKeyData": key })
-        }
-        None => json!({ "token": "token-RUN" }),
-    };
+fn changing(dir: &Path, certificate: Option<&ClientCertificate>) -> Value {
+    let status = certificate.map_or_else(|| json!({ "token": "token-RUN" }), certificate_status);
     std::fs::write(
         dir.join("answer.json"),
         json!({ "status": status }).to_string(),
@@ -441,12 +440,15 @@ async fn a_certificate_that_is_not_accepted_any_more_is_replaced() {
             false => FakeResponse::error(401, "Unauthorized"),
             true => no_items(request),
         };
+    let certificate = ClientCertificate::generate();
     let server = FakeApiServer::builder()
-        .tls(TestCertificates::for_name("127.0.0.1"))
+        .tls(TestCertificates::requiring_client(
+            "127.0.0.1",
+            &certificate,
+        ))
         .start(handler)
         .await;
-    let (certificate, key) = TestCertificates::generate_client_pem();
-    let user = changing(server.dir(), Some((&certificate, &key)));
+    let user = changing(server.dir(), Some(&certificate));
     let api = connect(&flags(server.kubeconfig_with(user)), &path_env(), None)
         .await
         .unwrap();
@@ -497,20 +499,30 @@ async fn a_read_is_repeated_when_the_server_asks_for_it_and_a_write_is_not() {
 
 #[tokio::test]
 async fn a_plugin_may_give_a_certificate() {
-    let server = FakeApiServer::builder()
-        .tls(TestCertificates::for_name("127.0.0.1"))
-        .start(no_items)
-        .await;
-    let (certificate, key) = TestCertificates::generate_client_pem();
-    let user = plugin(
-        server.dir(),
-        &json!({ "clientCertificateData": certificate, "clientKeyData": key }),
-    );
-    let api = connect(&flags(server.kubeconfig_with(user)), &path_env(), None)
-        .await
-        .unwrap();
-    assert_eq!(try_out(&api).await, Ok(()));
-    assert_eq!(runs(server.dir()), 1);
+    let trusted = ClientCertificate::generate();
+    for (case, status, is_accepted) in [
+        ("trusted", certificate_status(&trusted), true),
+        (
+            "another issuer",
+            certificate_status(&ClientCertificate::generate()),
+            false,
+        ),
+        ("no certificate", json!({ "token": "fresh" }), false),
+    ] {
+        let server = FakeApiServer::builder()
+            .tls(TestCertificates::requiring_client("127.0.0.1", &trusted))
+            .start(no_items)
+            .await;
+        let user = plugin(server.dir(), &status);
+        let api = connect(&flags(server.kubeconfig_with(user)), &path_env(), None)
+            .await
+            .unwrap();
+
+        let result = try_out(&api).await;
+        assert_eq!(result.is_ok(), is_accepted, "{case}: {result:?}");
+        assert_eq!(server.log().len(), usize::from(is_accepted), "{case}");
+        assert_eq!(runs(server.dir()), 1, "{case}");
+    }
 }
 
 #[tokio::test]

@@ -2,9 +2,9 @@
 
 pub mod complete;
 pub mod contract;
+pub mod k9s;
 pub mod links;
 pub mod manual;
 pub mod permissions;
 pub mod prompts;
 pub mod screens;
-pub mod words;

@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::ServerConfig;
-use tokio_rustls::rustls::crypto::ring;
-use tokio_rustls::rustls::pki_types::PrivateKeyDer;
+use tokio_rustls::rustls::crypto::{CryptoProvider, ring};
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio_rustls::rustls::server::WebPkiClientVerifier;
+use tokio_rustls::rustls::server::danger::ClientCertVerifier;
+use tokio_rustls::rustls::{RootCertStore, ServerConfig};
 
 /// A certificate authority and the server certificate that it issued.
 pub struct TestCertificates {
@@ -16,26 +18,30 @@ pub struct TestCertificates {
 
 impl TestCertificates {
     /// Creates the certificates for a server called `name` (a DNS name or an address).
-    #[allow(
-        deprecated,
-        reason = "the plugin is built with ring, and another provider would be a second build"
-    )]
     pub fn for_name(name: &str) -> Self {
-        let mut authority = CertificateParams::default();
-        authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let authority =
-            CertifiedIssuer::self_signed(authority, KeyPair::generate().unwrap()).unwrap();
+        Self::with_client_verifier(name, WebPkiClientVerifier::no_client_auth())
+    }
 
+    /// Like [`Self::for_name`], for a server that requires a certificate from the issuer of `client`.
+    pub fn requiring_client(name: &str, client: &ClientCertificate) -> Self {
+        let mut roots = RootCertStore::empty();
+        roots.add(client.issuer.clone()).unwrap();
+        let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), crypto_provider());
+        Self::with_client_verifier(name, verifier.build().unwrap())
+    }
+
+    fn with_client_verifier(name: &str, verifier: Arc<dyn ClientCertVerifier>) -> Self {
+        let authority = generate_authority();
         let key = KeyPair::generate().unwrap();
         let certificate = CertificateParams::new([name.to_owned()])
             .unwrap()
             .signed_by(&key, &authority)
             .unwrap();
 
-        let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let config = ServerConfig::builder_with_provider(crypto_provider())
             .with_safe_default_protocol_versions()
             .unwrap()
-            .with_no_client_auth()
+            .with_client_cert_verifier(verifier)
             .with_single_cert(
                 vec![certificate.der().clone()],
                 PrivateKeyDer::Pkcs8(key.serialize_der().into()),
@@ -53,11 +59,39 @@ impl TestCertificates {
     }
 }
 
-impl TestCertificates {
-    /// Generates a client certificate and its key, in PEM.
-    pub fn generate_client_pem() -> (String, String) {
+/// A client certificate from an authority of its own.
+pub struct ClientCertificate {
+    pub pem: String,
+    pub key_pem: String,
+    issuer: CertificateDer<'static>,
+}
+
+impl ClientCertificate {
+    pub fn generate() -> Self {
+        let authority = generate_authority();
         let key = KeyPair::generate().unwrap();
-        let certificate = CertificateParams::default().self_signed(&key).unwrap();
-        (certificate.pem(), key.serialize_pem())
+        let certificate = CertificateParams::new(["someone".to_owned()])
+            .unwrap()
+            .signed_by(&key, &authority)
+            .unwrap();
+        Self {
+            pem: certificate.pem(),
+            key_pem: key.serialize_pem(),
+            issuer: authority.der().clone(),
+        }
     }
+}
+
+fn generate_authority() -> CertifiedIssuer<'static, KeyPair> {
+    let mut authority = CertificateParams::default();
+    authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    CertifiedIssuer::self_signed(authority, KeyPair::generate().unwrap()).unwrap()
+}
+
+#[allow(
+    deprecated,
+    reason = "the plugin is built with ring, and another provider would be a second build"
+)]
+fn crypto_provider() -> Arc<CryptoProvider> {
+    Arc::new(ring::default_provider())
 }
