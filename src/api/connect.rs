@@ -162,6 +162,9 @@ fn build_client_config(
     config.tls_server_name.clone_from(&cluster.tls_server_name);
     if let Some(pem) = cluster_info_for_credential_plugin(cluster)?.certificate_authority_data {
         config.root_cert = Some(parse_certificates(&pem)?);
+    } else if config.cluster_url.scheme_str() == Some("http") && config.proxy_url.is_none() {
+        // Otherwise kube reads all root certificates of the system, even without TLS.
+        config.root_cert = Some(Vec::new());
     }
     config.auth_info = user;
 

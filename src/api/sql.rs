@@ -59,6 +59,10 @@ fn parse_field(field: &str) -> Option<String> {
 
 /// Undoes the escapes of the client: `\t`, `\\` and those of newline and NUL.
 fn unescape_field(field: &str) -> String {
+    if !field.contains('\\') {
+        return field.to_owned();
+    }
+
     let mut text = String::with_capacity(field.len());
     let mut chars = field.chars();
     while let Some(c) = chars.next() {

@@ -4,6 +4,7 @@
 mod tests;
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -37,7 +38,12 @@ pub const MIN_CLIENT_TIMEOUT: Duration = Duration::from_millis(2500);
 /// The line that the script prints in place of the server process if that has died.
 const SERVER_DIED_LINE: &str = "died";
 
-const PROBE_SHELL_FUNCTIONS: [&str; 2] = [script::CLIENT_SHELL_FUNCTIONS, include_str!("probe.sh")];
+static PROBE_SHELL_FUNCTIONS: LazyLock<String> = LazyLock::new(|| {
+    let mut functions = String::new();
+    script::append_minified(&mut functions, script::CLIENT_SHELL_FUNCTIONS);
+    script::append_minified(&mut functions, include_str!("probe.sh"));
+    functions
+});
 
 /// A shell loop that prints one sample for each newline on stdin. It ends with stdin, or after 30 s
 /// without a newline if the shell supports that.
@@ -139,9 +145,7 @@ fn build_probe_script(
     ];
 
     let mut text = script::shell_assignments(&settings);
-    for functions in PROBE_SHELL_FUNCTIONS {
-        script::append_minified(&mut text, functions);
-    }
+    text.push_str(&PROBE_SHELL_FUNCTIONS);
     text.push_str(match mode {
         ProbeMode::Once => "sample_and_exit\n",
         ProbeMode::Session => SESSION_LOOP,
@@ -326,11 +330,8 @@ impl<'a> ProbeSections<'a> {
 /// Start and end of each line, without the newline.
 fn line_ranges(output: &[u8]) -> impl Iterator<Item = (usize, usize)> + '_ {
     let mut start = 0;
-    output.split(|byte| *byte == b'\n').map(move |line| {
-        let range = (start, start + line.len());
-        start = range.1 + 1;
-        range
-    })
+    let ends = memchr::memchr_iter(b'\n', output).chain([output.len()]);
+    ends.map(move |end| (std::mem::replace(&mut start, end + 1), end))
 }
 
 fn parse_disk(sections: &ProbeSections<'_>, requested_at: Timestamp) -> Result<DataDirState, Why> {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
+use std::sync::LazyLock;
 
 use super::files::{collect_source_files, repository_path};
 
@@ -12,17 +13,19 @@ type ModulePath = Vec<String>;
 /// By module, the sibling modules that it imports, each with one file that does so.
 type SiblingImports = BTreeMap<ModulePath, BTreeMap<ModulePath, String>>;
 
+static SIBLING_IMPORTS: LazyLock<SiblingImports> = LazyLock::new(read_sibling_imports);
+
 #[test]
 fn sibling_folders_do_not_import_each_other() {
-    let imports = read_sibling_imports();
+    let imports = &*SIBLING_IMPORTS;
     let folders: Vec<&ModulePath> = imports.keys().filter(|module| is_folder(module)).collect();
     assert!(folders.len() > 20, "the folders were found: {folders:?}");
 
     let mut cycles = Vec::new();
     for (index, one) in folders.iter().enumerate() {
         for other in &folders[..index] {
-            if let Some(there) = find_import_chain(&imports, one, other)
-                && let Some(back) = find_import_chain(&imports, other, one)
+            if let Some(there) = find_import_chain(imports, one, other)
+                && let Some(back) = find_import_chain(imports, other, one)
             {
                 cycles.push([there, back].concat().join(", "));
             }
@@ -38,7 +41,7 @@ fn sibling_folders_do_not_import_each_other() {
 
 #[test]
 fn output_does_not_import_carry_out() {
-    let imports = read_sibling_imports();
+    let imports = &*SIBLING_IMPORTS;
     let imports_of_output = &imports[&vec!["output".to_owned()]];
 
     assert_eq!(imports_of_output.get(&vec!["carry_out".to_owned()]), None);

@@ -94,20 +94,17 @@ async fn a_cluster_of_one_member_stops_starts_and_is_recovered() {
 /// A stop whose plugin died after the second member was stopped.
 async fn left_in_the_middle() -> SharedWorld {
     let world = World::with_clusters([cluster(false)]);
-    let died = Fates::new(Of::Changes, None);
-    played(&serve(&world, &died).await, STOP, 0).await;
-    for number in 1..=died.count() {
-        let world = World::with_clusters([cluster(false)]);
-        run_quickly(
-            &serve(&world, &Fates::new(Of::Changes, Some((number, Fate::Dies)))).await,
-            STOP,
-        )
-        .await;
-        if standing(&world).0 == 1 && unfinished(&world) {
-            return world;
+    let shared = world.clone();
+    let dying = FakeApiServer::start(move |request| {
+        if shared.lock().cluster("db").replicas == 1 {
+            FakeResponse::error(401, "Unauthorized")
+        } else {
+            shared.respond(request)
         }
-    }
-    panic!("it never dies there");
+    });
+    run_quickly(&dying.await, STOP).await;
+    assert!(standing(&world).0 == 1 && unfinished(&world));
+    world
 }
 
 #[tokio::test]

@@ -27,6 +27,10 @@ impl RunOutput {
             stderr: output.stderr(),
         };
 
+        if COMMON_EXITS.iter().any(|known| known.code() == exit_code) {
+            return run;
+        }
+
         let argv = std::iter::once("kubectl-mariadb").chain(args.iter().map(String::as_str));
         let Ok(matches) = command_with_manual(80).try_get_matches_from(argv) else {
             return run;
@@ -39,9 +43,9 @@ impl RunOutput {
             .iter()
             .find(|page| page.command == command)
             .unwrap_or_else(|| panic!("{command} has no page"));
-        let is_documented = COMMON_EXITS
+        let is_documented = page
+            .exit_codes
             .iter()
-            .chain(page.exit_codes)
             .any(|known| known.code() == exit_code);
         assert!(
             is_documented,

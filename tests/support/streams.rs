@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
-use tokio_tungstenite::tungstenite::protocol::Role;
+use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 
 use super::server::{FakeResponse, Request, build_response};
 
@@ -102,6 +102,22 @@ impl FakeExec {
             let bytes = self.read_stdin_frame().await?;
             self.stdin_buffer.extend(&bytes);
         }
+    }
+
+    /// Reads stdin up to the line `--go`, as the script loader does, or else to its end.
+    pub async fn read_script(&mut self) -> String {
+        const END: &[u8] = b"\n--go\n";
+
+        let mut script = Vec::new();
+        while let Some(bytes) = self.read_available().await {
+            script.extend_from_slice(&bytes);
+            if let Some(end) = memchr::memmem::find(&script, END) {
+                self.stdin_buffer = script.split_off(end + END.len()).into();
+                script.truncate(end + 1);
+                break;
+            }
+        }
+        String::from_utf8(script).unwrap()
     }
 
     pub async fn write_stdout(&mut self, bytes: impl AsRef<[u8]>) {
@@ -219,8 +235,11 @@ pub fn upgrade_to_exec(
         let Ok(upgraded) = hyper::upgrade::on(&mut request).await else {
             return;
         };
+        // The whole buffer is zeroed before each read, and the default has 128 KiB.
+        let config = WebSocketConfig::default().read_buffer_size(16 << 10);
         let socket =
-            WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Server, None).await;
+            WebSocketStream::from_raw_socket(TokioIo::new(upgraded), Role::Server, Some(config))
+                .await;
         let mut exec = FakeExec {
             argv,
             protocol,

@@ -487,7 +487,9 @@ impl<'a> StatementRunner<'a> {
         let session = &mut self.session;
         let ended_count = &mut self.statements_finished_during_kill;
         let draining = async {
-            while let Ok(received) = session.next_output().await {
+            while (is_pipelined || !session.is_idle())
+                && let Ok(received) = session.next_output().await
+            {
                 match received {
                     StatementOutput::Done(StatementOutcome { error: None, .. }) if is_pipelined => {
                         *ended_count += 1;

@@ -57,16 +57,9 @@ impl SharedWorld {
         ordinal: u32,
         state: ExecBehavior,
     ) {
-        let mut script = Vec::new();
-        while let Some(line) = exec.read_line().await {
-            if line == "--go" {
-                break;
-            }
-            script.push(line);
-        }
-
+        let script = exec.read_script().await;
         let password_given = script
-            .iter()
+            .lines()
             .find_map(|line| line.strip_prefix("given='")?.strip_suffix('\''))
             .unwrap_or_default();
         let sample = || {
@@ -95,12 +88,13 @@ impl SharedWorld {
         }
 
         // Nearly every exec is a sample, so this comes before all searches through the script.
-        if script.last().is_some_and(|line| line == "sample_and_exit") {
+        if script.ends_with("\nsample_and_exit\n") {
             let text = sample();
             exec.write_stdout(text).await;
             return exec.exit(0).await;
         }
 
+        let script: Vec<String> = script.split_terminator('\n').map(str::to_owned).collect();
         if let Some(statement) = script.iter().find(|line| line.contains(" DO KILL ")) {
             let killed =
                 super::sessions::kill(self.lock().cluster(&cluster).member(ordinal), statement);

@@ -87,7 +87,9 @@ impl World {
                     clients,
                     self.other_pods.clone(),
                 ]
-                .concat()
+                .into_iter()
+                .flatten()
+                .collect()
             }
             "persistentvolumeclaims" => self.collect_objects(scope, SimCluster::claims),
             "services" => self.collect_objects(scope, SimCluster::services),
@@ -214,9 +216,10 @@ impl SharedWorld {
                 let version = self.resource_version();
                 let items = filter_by_selectors(objects, request);
                 world.list_history.record(request, version, &items);
-                FakeResponse::Json(
-                    json!({ "metadata": { "resourceVersion": version.to_string() }, "items": items }),
-                )
+                // Within `json!`, the items would be copied.
+                let mut list = json!({ "metadata": { "resourceVersion": version.to_string() } });
+                list["items"] = Value::Array(items);
+                FakeResponse::Json(list)
             }
             Some(name) => match objects
                 .into_iter()

@@ -5,7 +5,6 @@ use std::fmt::Write as _;
 
 use bed::testing::shape::mix::StartCommand;
 use kubectl_mariadb::internal::observe::SECTION_MARK;
-use serde_json::json;
 
 use super::replication::default_server_id;
 use super::{ClusterEngine, ExecBehavior, SimCluster, SqlBehavior};
@@ -302,8 +301,9 @@ fn render_query_results(cluster: &SimCluster, ordinal: u32) -> String {
         ClusterEngine::Galera(_) => Vec::new(),
     };
 
-    let object =
-        |values: &BTreeMap<String, String>| vec![vec![("json", json!(values).to_string())]];
+    let object = |values: &BTreeMap<String, String>| {
+        vec![vec![("json", serde_json::to_string(values).unwrap())]]
+    };
     [
         render_result_set("variables", object(&variables)),
         render_result_set("status", object(&status)),

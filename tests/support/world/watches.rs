@@ -16,14 +16,12 @@ const BOOKMARK_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The objects that each list returned, by resource version. A watch continues from there.
 #[derive(Default)]
-pub struct ListHistory(BTreeMap<(String, u64), BTreeMap<String, Value>>);
+pub struct ListHistory(BTreeMap<(String, u64), Vec<Value>>);
 
 impl ListHistory {
     pub fn record(&mut self, request: &Request, version: u64, objects: &[Value]) {
-        self.0.insert(
-            (query_key(request), version),
-            index_by_name(objects.to_vec()),
-        );
+        self.0
+            .insert((query_key(request), version), objects.to_vec());
     }
 
     /// Forgets all versions, as etcd does in a compaction.
@@ -98,7 +96,7 @@ pub fn start_watch(
                     headers: request.headers.clone(),
                     body: Vec::new(),
                 },
-                known_objects: before.clone(),
+                known_objects: index_by_name(before.clone()),
                 disconnect_count: world.disconnect_count,
                 expiry_count: world.expiry_count,
                 sender,
