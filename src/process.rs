@@ -3,6 +3,7 @@
 //! Nothing else in the program reads them, so a test can run the whole program inside its own
 //! process.
 
+pub mod deadline;
 pub mod keys;
 
 use std::collections::BTreeMap;
@@ -23,6 +24,8 @@ pub struct Process {
     pub env: BTreeMap<String, String>,
     pub home: Option<PathBuf>,
     pub clock: Clock,
+    /// The clock that measures the `--timeout` of an operation.
+    pub deadline_clock: deadline::MonotonicClock,
     pub stdin: Box<dyn Read + Send>,
     pub stdout: Box<dyn Write + Send>,
     pub stderr: Box<dyn Write + Send>,
@@ -146,6 +149,7 @@ impl Process {
                 .collect(),
             home: std::env::home_dir(),
             clock: Clock::System,
+            deadline_clock: Arc::new(Instant::now),
             stdin: Box::new(io::stdin()),
             stdout: Box::new(io::stdout()),
             stderr: Box::new(io::stderr()),
@@ -184,6 +188,7 @@ impl Process {
             env: BTreeMap::new(),
             home: None,
             clock: Clock::Fixed(now),
+            deadline_clock: Arc::new(Instant::now),
             stdin: Box::new(io::empty()),
             stdout: Box::new(captured.stdout.clone()),
             stderr: Box::new(captured.stderr.clone()),

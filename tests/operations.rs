@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use kubectl_mariadb::process::Pace;
 
-use crate::support::program::{QUICK_PACE, RunOutput, run_at_pace, run_quickly};
+use crate::support::program::{QUICK_PACE, RunOutput, run_at_pace, run_quickly, run_until_timeout};
 use crate::support::server::{FakeApiServer, FakeResponse, Request};
 use crate::support::world::{ClusterEngine, SharedWorld, SimCluster, World};
 

@@ -127,7 +127,9 @@ async fn unknown_names_and_missing_permissions() {
         );
         assert!(run.stderr.contains(says), "{args:?}: {}", run.stderr);
     }
-    let run = asked(&world, &["db-1"]).await;
+    let without_exec = galera(|_| {});
+    without_exec.lock().denied_permissions = ["get pods/exec"].into();
+    let (run, forbidden) = tokio::join!(asked(&world, &["db-1"]), asked(&without_exec, &["db-1"]));
     assert_eq!(run.exit_code, 0, "{}", run.stdout);
     assert!(
         run.stdout
@@ -135,6 +137,5 @@ async fn unknown_names_and_missing_permissions() {
         "{}",
         run.stdout
     );
-    world.lock().denied_permissions.extend(["get pods/exec"]);
-    assert_eq!(asked(&world, &["db-1"]).await.exit_code, 8);
+    assert_eq!(forbidden.exit_code, 8);
 }

@@ -297,16 +297,21 @@ async fn nothing_is_promoted_beside_a_primary_that_may_run_or_without_knowing_wh
             run.stdout
         );
         assert!(!unfinished(&world) && world.lock().admin_statement_count == 0);
-        if code == "MDB799" {
-            let accepted = [
-                FAILOVER,
-                &["--to", "db-0", "--accept-data-loss=db-2:unread"],
-            ]
-            .concat();
-            played(&server, &accepted, 0).await;
-            assert_eq!(world.lock().cluster("db").client_service_target, Some(0));
-        }
     }
+}
+
+#[tokio::test]
+async fn a_replica_that_does_not_respond_can_be_given_up_by_name() {
+    let world = crashed();
+    world.lock().cluster("db").member(2).exec = ExecBehavior::Hangs;
+    let server = serve(&world, &Fates::default()).await;
+    let accepted = [
+        FAILOVER,
+        &["--to", "db-0", "--accept-data-loss=db-2:unread"],
+    ]
+    .concat();
+    played(&server, &accepted, 0).await;
+    assert_eq!(world.lock().cluster("db").client_service_target, Some(0));
 }
 
 /// The old primary is down, and no replica has applied its last transactions.
@@ -369,7 +374,7 @@ async fn a_loss_that_appears_in_the_middle_is_accepted_by_a_new_failover() {
         shared.respond(request)
     })
     .await;
-    played(&server, &["failover", "db", "-y", "--timeout", "5s"], 6).await;
+    run_until_timeout(&server, &["failover", "db", "-y"]).await;
     assert!(unfinished(&world));
     played(
         &server,

@@ -223,7 +223,7 @@ async fn what_is_given_up_is_not_left_to_happen_later() {
     let world = World::with_clusters([replicating(3)]);
     world.lock().cluster("db").controller.unschedulable_ordinal = Some(3);
     let server = serve(&world, &Fates::default()).await;
-    let late = played(&server, &[TO_4, &["--timeout", "8s"]].concat(), 6).await;
+    let late = run_until_timeout(&server, TO_4).await;
     let words = late.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(words.contains("db-3 cannot be scheduled"), "{words}");
     assert_eq!(stands(&world).0, 3, "it could be scheduled hours later");
@@ -238,7 +238,7 @@ async fn what_is_given_up_is_not_left_to_happen_later() {
     let world = World::with_clusters([replicating(3)]);
     world.lock().cluster("db").operator().is_active = false;
     let server = serve(&world, &Fates::default()).await;
-    played(&server, &[TO_4, &["--timeout", "1s"]].concat(), 6).await;
+    run_until_timeout(&server, TO_4).await;
     assert_eq!(
         stands(&world),
         of(3),

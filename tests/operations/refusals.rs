@@ -151,7 +151,7 @@ async fn a_controller_that_does_nothing_is_waited_for_and_then_the_change_is_rev
     let world = World::with_clusters([cluster(false)]);
     world.lock().cluster("db").controller.is_down = true;
     let server = serve(&world, &Fates::default()).await;
-    let run = played(&server, &["stop", "db", "-y", "--timeout", "1s"], 6).await;
+    let run = run_until_timeout(&server, &["stop", "db", "-y"]).await;
     assert!(
         run.stdout.contains("operation resume db") && run.stdout.contains("operation abort db"),
         "{}",

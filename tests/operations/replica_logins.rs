@@ -109,7 +109,7 @@ async fn a_timeout_and_the_abort_after_it_say_which_server_accepts_writes() {
     });
     let server = serve(&world, &Fates::default()).await;
 
-    let timed_out = played(&server, &[SWITCHOVER, &["--timeout", "5s"]].concat(), 6).await;
+    let timed_out = run_until_timeout(&server, SWITCHOVER).await;
     assert!(
         one_line(&timed_out.stdout).contains("db-1 accepts writes."),
         "{}",

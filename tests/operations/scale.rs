@@ -313,7 +313,7 @@ async fn replicas_is_set_back_when_a_new_pod_cannot_be_scheduled() {
     let world = World::with_clusters([cluster(false)]);
     world.lock().cluster("db").controller.unschedulable_ordinal = Some(4);
     let server = serve(&world, &Fates::default()).await;
-    let run = played(&server, &[TO_5, &["--timeout", "4s"]].concat(), 6).await;
+    let run = run_until_timeout(&server, TO_5).await;
     let words = run.stdout.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(
         words.contains("db-4 cannot be scheduled: Unschedulable: 0/3 nodes are available: 3 Insufficient memory."),
@@ -332,7 +332,7 @@ async fn replicas_is_set_back_when_a_new_pod_cannot_be_scheduled() {
     let world = World::with_clusters([cluster(true)]);
     world.lock().cluster("db").controller.unschedulable_ordinal = Some(3);
     let server = serve(&world, &Fates::default()).await;
-    played(&server, &[TO_5, &["--timeout", "4s"]].concat(), 6).await;
+    run_until_timeout(&server, TO_5).await;
     world.lock().cluster("db").controller.unschedulable_ordinal = None;
     played(&server, RESUME, 0).await;
     assert_eq!(standing(&world), of(5, false));

@@ -214,8 +214,8 @@ async fn a_primary_comes_last_and_takes_writes_again() {
 #[tokio::test]
 async fn a_primary_that_another_client_made_read_only_stays_so() {
     for args in [
-        &["upgrade", "db", "--image", NEWER, "-y", "--timeout", "4s"][..],
-        &["restart", "db", "-y", "--timeout", "4s"],
+        &["upgrade", "db", "--image", NEWER, "-y"][..],
+        &["restart", "db", "-y"],
     ] {
         let world = replication();
         let server = serve(&world, &Fates::default()).await;
@@ -228,8 +228,7 @@ async fn a_primary_that_another_client_made_read_only_stays_so() {
                 .server(0)
                 .read_only = true;
         };
-        let (run, ()) = tokio::join!(run_quickly(&server, args), other);
-        assert_eq!(run.exit_code, 6, "{}{}", run.stdout, run.stderr);
+        tokio::join!(run_until_timeout(&server, args), other);
         assert!(
             world
                 .lock()
@@ -382,8 +381,7 @@ async fn a_member_that_does_not_join_keeps_the_next_one_running() {
     let world = galera(false);
     world.lock().cluster("db").rollout.failing_joiners.insert(2);
     let server = serve(&world, &Fates::default()).await;
-    let run = run_quickly(&server, &to(NEWER, &["--timeout", "8s"])).await;
-    assert_eq!(run.exit_code, 6, "{}{}", run.stdout, run.stderr);
+    run_until_timeout(&server, UPGRADE).await;
     assert_eq!(
         rollout(&world),
         (vec![OLD.into(), OLD.into(), NEWER.into()], NEWER.into(), 2)

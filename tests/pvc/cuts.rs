@@ -1,8 +1,13 @@
 //! The plugin dies after a request that changes something, or loses its response: `operation
 //! resume` and the same command, run again, lead to the same end.
 
+use std::time::Duration;
+
+use kubectl_mariadb::process::Pace;
+
 use super::*;
 use crate::support::interruptions::interruption_points;
+use crate::support::program::{QUICK_PACE, run_at_pace};
 
 const RESUME: &[&str] = &["operation", "resume", "db", "-y"];
 
@@ -211,18 +216,33 @@ async fn a_running_expansion_does_not_delay_another_operation() {
     world.lock().cluster("db").volumes.stuck_expansion = Some(0);
     let stopping = async {
         for _ in (0..3000).take_while(|_| world.lock().cluster("db").volumes.size_gi(0).0 == 1) {
-            tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+            tokio::time::sleep(Duration::from_millis(10)).await;
         }
         played(&world, &["stop", "db", "-y"], 0).await
     };
-    let ((exit, json), _) = tokio::join!(
-        document(
-            &world,
-            &["pvc", "expand", "db", "--size", "2Gi", "-y", "--timeout=1m"]
-        ),
-        stopping
+    // The expansion notices at its next heartbeat that it has lost the lock.
+    let pace = Pace {
+        beat: Duration::from_secs(1),
+        check: Duration::from_millis(20),
+        ..QUICK_PACE
+    };
+    let server = world.serve().await;
+    let expand = [
+        "pvc",
+        "expand",
+        "db",
+        "--size=2Gi",
+        "-y",
+        "--timeout=1m",
+        "-ojson",
+    ];
+    let (run, _) = tokio::join!(run_at_pace(&server, &expand, pace), stopping);
+    let json: Value = serde_json::from_str(&run.stdout).unwrap();
+    assert_eq!(
+        (run.exit_code, &json["code"]),
+        (5, &json!("MDB762")),
+        "{json:#}"
     );
-    assert_eq!((exit, &json["code"]), (5, &json!("MDB762")), "{json:#}");
     assert_eq!(world.lock().cluster("db").volumes.size_gi(1), (1, 1));
 }
 

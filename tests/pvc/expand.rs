@@ -1,6 +1,7 @@
 //! `pvc expand`: one after the other, each until its file system has the new size.
 
 use super::*;
+use crate::support::program::run_until_timeout;
 
 const EXPAND: &[&str] = &["pvc", "expand", "db", "--size", "3Gi", "-y"];
 
@@ -136,7 +137,7 @@ async fn a_broken_one_stops_the_rest() {
 async fn an_expansion_that_does_not_finish_is_reported_with_its_state() {
     let world = cluster();
     world.lock().cluster("db").volumes.stuck_expansion = Some(0);
-    let run = played(&world, &[EXPAND, &["--timeout", "5s"]].concat(), 6).await;
+    let run = run_until_timeout(&world.serve().await, EXPAND).await;
     assert!(
         run.stdout.contains("the capacity of data-db-0 is 1Gi") && run.stdout.contains("MDB763"),
         "{}",
@@ -147,7 +148,7 @@ async fn an_expansion_that_does_not_finish_is_reported_with_its_state() {
         "{}",
         run.stdout
     );
-    played(&world, &[EXPAND, &["--timeout", "1s"]].concat(), 6).await;
+    run_until_timeout(&world.serve().await, EXPAND).await;
     assert_eq!(
         sizes(&world),
         [(3, 1), (1, 1), (1, 1), (1, 1)],

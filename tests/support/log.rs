@@ -1,7 +1,7 @@
 //! A log of the requests to the fake API server, grouped into rounds.
 
 use std::fmt::Write as _;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use super::Request;
@@ -11,8 +11,8 @@ use super::Request;
 pub const ROUND_DELAY: Duration = Duration::from_millis(500);
 
 /// Every request in order of arrival.
-#[derive(Default)]
-pub struct ReceivedRequests(Mutex<Vec<ReceivedRequest>>);
+#[derive(Clone, Default)]
+pub struct ReceivedRequests(Arc<Mutex<Vec<ReceivedRequest>>>);
 
 struct ReceivedRequest {
     line: String,
@@ -73,6 +73,15 @@ impl ReceivedRequests {
             }
         }
         text
+    }
+
+    /// How often a StatefulSet was read since the last change, ignoring the first `skipped` requests.
+    pub fn checks_since_last_change(&self, skipped: usize) -> usize {
+        let entries = self.0.lock().unwrap();
+        (entries[skipped..].iter().rev())
+            .take_while(|entry| entry.line.starts_with("GET "))
+            .filter(|entry| entry.line.contains("/statefulsets/"))
+            .count()
     }
 
     pub fn len(&self) -> usize {

@@ -3,7 +3,7 @@
 use std::io::{self, Read, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 use kubectl_mariadb::internal::cli::{COMMON_EXITS, MANUAL_PAGES, command_with_manual};
@@ -147,7 +147,7 @@ fn start_at(server: &FakeApiServer, args: &[&str], terminal: Terminal) -> Runnin
         .insert("KUBECTL_MARIADB_COMPLETION_TIMEOUT".into(), "1m".into());
     process.clock = Clock::Running {
         start: now,
-        started_at: std::time::Instant::now(),
+        started_at: Instant::now(),
     };
     process.terminal = Terminal {
         width: Some(80),
@@ -225,20 +225,10 @@ pub async fn run_plugin(server: &FakeApiServer, args: &[&str]) -> RunOutput {
 
 /// Runs `kubectl mariadb ARGS` with this text on stdin.
 pub async fn run_with_stdin(server: &FakeApiServer, args: &[&str], stdin: &str) -> RunOutput {
-    let now: Timestamp = "2026-01-02T04:00:00Z".parse().unwrap();
-    let (mut process, captured) = Process::captured(args.iter().copied(), now);
-    process.env.insert(
-        "KUBECONFIG".into(),
-        server.kubeconfig().display().to_string(),
-    );
-    process.terminal.width = Some(80);
-    process.stdin = Box::new(std::io::Cursor::new(stdin.as_bytes().to_vec()));
-
-    // The program has an event loop of its own.
-    let exit = tokio::task::spawn_blocking(move || kubectl_mariadb::run(process).code())
-        .await
-        .unwrap();
-    RunOutput::new(&to_owned_args(args), exit, &captured)
+    run_configured(server, args, |process| {
+        process.stdin = Box::new(std::io::Cursor::new(stdin.as_bytes().to_vec()));
+    })
+    .await
 }
 
 /// Runs `kubectl mariadb ARGS` at a terminal, where the user types `typed`.
@@ -247,26 +237,18 @@ pub async fn run_at_terminal(
     args: &[&str],
     typed: &'static str,
 ) -> RunOutput {
-    let now: Timestamp = "2026-01-02T04:00:00Z".parse().unwrap();
-    let (mut process, captured) = Process::captured(args.iter().copied(), now);
-    process.env.insert(
-        "KUBECONFIG".into(),
-        server.kubeconfig().display().to_string(),
-    );
-    process.env.insert("NO_COLOR".into(), "1".into());
-    process.terminal = Terminal {
-        stdin_is: true,
-        stdout_is: true,
-        stderr_is: true,
-        width: Some(80),
-        ..Terminal::default()
-    };
-    process.stdin = Box::new(typed.as_bytes());
-
-    let exit = tokio::task::spawn_blocking(move || kubectl_mariadb::run(process).code())
-        .await
-        .unwrap();
-    RunOutput::new(&to_owned_args(args), exit, &captured)
+    run_configured(server, args, |process| {
+        process.env.insert("NO_COLOR".into(), "1".into());
+        process.terminal = Terminal {
+            stdin_is: true,
+            stdout_is: true,
+            stderr_is: true,
+            width: Some(80),
+            ..Terminal::default()
+        };
+        process.stdin = Box::new(typed.as_bytes());
+    })
+    .await
 }
 
 /// The shortest possible waits. No heartbeat by timer, so that the requests have a fixed order.
@@ -296,19 +278,66 @@ pub async fn run_with_env(
     pace: Pace,
     env: &[(&str, &str)],
 ) -> RunOutput {
+    run_configured(server, args, |process| {
+        process.env.extend(
+            env.iter()
+                .map(|(name, value)| ((*name).to_owned(), (*value).to_owned())),
+        );
+        process.pace = pace;
+    })
+    .await
+}
+
+/// More checks than the model world takes to act on a change.
+const CHECKS_UNTIL_STUCK: usize = 15;
+
+/// Runs an operation that gets stuck, and asserts that its `--timeout` ends it. The time is up after
+/// a number of checks without a change, however slow the machine is.
+pub async fn run_until_timeout(server: &FakeApiServer, args: &[&str]) -> RunOutput {
+    let log = server.log().clone();
+    let earlier_requests = log.len();
+    let is_stuck = AtomicBool::new(false);
+    let clock = move || {
+        if log.checks_since_last_change(earlier_requests) >= CHECKS_UNTIL_STUCK {
+            is_stuck.store(true, Ordering::SeqCst);
+        }
+        let skipped_secs = if is_stuck.load(Ordering::SeqCst) {
+            60
+        } else {
+            0
+        };
+        Instant::now() + Duration::from_secs(skipped_secs)
+    };
+
+    let run = run_configured(server, &[args, &["--timeout=60s"]].concat(), |process| {
+        process.deadline_clock = Arc::new(clock);
+        // With a short lease, a slow run would skip its last steps.
+        process.pace = Pace {
+            silence: Pace::default().silence,
+            ..QUICK_PACE
+        };
+    })
+    .await;
+    run.assert_progress_is_readable();
+    assert_eq!(run.exit_code, 6, "{args:?}\n{}{}", run.stdout, run.stderr);
+    run
+}
+
+async fn run_configured(
+    server: &FakeApiServer,
+    args: &[&str],
+    configure: impl FnOnce(&mut Process),
+) -> RunOutput {
     let now: Timestamp = "2026-01-02T04:00:00Z".parse().unwrap();
     let (mut process, captured) = Process::captured(args.iter().copied(), now);
     process.env.insert(
         "KUBECONFIG".into(),
         server.kubeconfig().display().to_string(),
     );
-    process.env.extend(
-        env.iter()
-            .map(|(name, value)| ((*name).to_owned(), (*value).to_owned())),
-    );
     process.terminal.width = Some(80);
-    process.pace = pace;
+    configure(&mut process);
 
+    // The program has an event loop of its own.
     let exit = tokio::task::spawn_blocking(move || kubectl_mariadb::run(process).code())
         .await
         .unwrap();

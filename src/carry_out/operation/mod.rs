@@ -39,6 +39,7 @@ use crate::model::fact::Why;
 use crate::model::names::{Ordinal, Target};
 use crate::observe::{self, ObserveOptions};
 use crate::process::Pace;
+use crate::process::deadline::Deadline;
 
 use super::operation::journal::JournalHandle;
 use loop_state::{ObservationConclusion, OperationLoopState};
@@ -54,8 +55,8 @@ pub struct OperationRunner<'a> {
     pub workload_json: &'a Value,
     /// How many times Ctrl-C or SIGTERM was received.
     pub interrupt_count: &'a Cell<u32>,
-    /// The deadline of the whole command. `None`: there is no time limit.
-    pub deadline: Option<Instant>,
+    /// The deadline of the whole command.
+    pub deadline: Deadline,
     /// How long the operation may make no progress.
     pub stall_timeout: Duration,
     pub step_counter: Cell<StepCounter>,
@@ -539,8 +540,7 @@ impl OperationRunner<'_> {
     }
 
     fn is_past_deadline(&self) -> bool {
-        self.deadline
-            .is_some_and(|deadline| Instant::now() >= deadline)
+        self.deadline.has_passed()
     }
 
     /// Waits because a value that the operation needs could not be read. Ends the loop when the

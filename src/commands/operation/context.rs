@@ -3,7 +3,7 @@
 
 use std::cell::Cell;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::Value;
 
@@ -38,6 +38,7 @@ use crate::output::gitops::GitOpsReport;
 use crate::output::operation::{OperationMessages, OperationOutput, ProgressEvent};
 use crate::output::progress::WaitIndicator;
 use crate::output::prompt::{self, Prompter};
+use crate::process::deadline::Deadline;
 use crate::process::{Process, SignalListener, run_async, run_until_interrupted};
 
 /// The environment and options of a command that changes a cluster.
@@ -52,7 +53,7 @@ pub struct OperationContext<'a> {
     pub paused_by: PausedBy,
     pub observe_options: ObserveOptions,
     pub own_lock_identity: LockHolder,
-    pub deadline: Option<Instant>,
+    pub deadline: Deadline,
     pub stall_timeout: Duration,
     /// The number of the latest step that this command has begun. A further plan continues from it.
     pub last_step_number: usize,
@@ -81,7 +82,7 @@ pub fn run_with_context(
             user_at_host: process.who.clone(),
             session_id: process.session(),
         },
-        deadline: (!change_flags.timeout.is_zero()).then(|| Instant::now() + change_flags.timeout),
+        deadline: Deadline::after(change_flags.timeout, &process.deadline_clock),
         stall_timeout: request.stall_timeout(),
         interrupt_count: &interrupt_count,
         process,
@@ -274,7 +275,7 @@ async fn run_steps(
         pace: context.process.pace,
         workload_json,
         interrupt_count: context.interrupt_count,
-        deadline: context.deadline,
+        deadline: context.deadline.clone(),
         stall_timeout: context.stall_timeout,
         step_counter: Cell::new(StepCounter::after(context.last_step_number)),
     };

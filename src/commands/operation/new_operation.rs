@@ -235,9 +235,7 @@ async fn prepare_when_ready(
             limit
         };
 
-        let is_past_deadline = context
-            .deadline
-            .is_some_and(|deadline| Instant::now() >= deadline);
+        let is_past_deadline = context.deadline.has_passed();
         let spent = wait_times.record_wait(limit, began.elapsed());
         let has_waited_long_enough = spent >= limit.min(context.process.pace.reform);
         if begins_after_timeout && has_waited_long_enough && !is_past_deadline {

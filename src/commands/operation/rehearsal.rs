@@ -1,8 +1,6 @@
 //! The rehearsal between the confirmation of a plan and its first step. It changes nothing in the
 //! cluster, so it needs neither the lock nor the journal.
 
-use std::time::{Duration, Instant};
-
 use futures::future::join_all;
 
 use crate::api::Api;
@@ -54,9 +52,7 @@ pub(super) async fn rehearse_starts(
             .iter()
             .map(|request| runner.rehearse_start(snapshot, request, run_id)),
     );
-    let limit = context.deadline.map_or(Duration::MAX, |deadline| {
-        deadline.saturating_duration_since(Instant::now())
-    });
+    let limit = context.deadline.remaining();
     let reports = run_until_interrupted(process.signals, async {
         Ok(tokio::time::timeout(limit, rehearsals).await)
     })

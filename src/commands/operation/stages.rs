@@ -5,7 +5,6 @@ use crate::decide::evidence::start_fault::outdated_system_tables;
 use crate::decide::operation::repair::running::TableRepairRequest;
 use crate::observe::progress::ProgressClock;
 use std::collections::BTreeSet;
-use std::time::Instant;
 
 use crate::api::Api;
 use crate::carry_out::operation::peer_sets::start_stateful_set;
@@ -250,11 +249,7 @@ async fn wait_until_synced(
         };
 
         Box::pin(progress.sample(api, &cluster)).await;
-        if progress.idle_time() >= context.stall_timeout
-            || context
-                .deadline
-                .is_some_and(|deadline| Instant::now() >= deadline)
-        {
+        if progress.idle_time() >= context.stall_timeout || context.deadline.has_passed() {
             let message = format!("the cluster is bootstrapped, but not all have joined: {why}");
             let hint = format!(
                 "`kubectl mariadb wait {} --for=synced` waits longer",
