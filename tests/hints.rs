@@ -1,7 +1,7 @@
 //! Printed commands are part of the product. From generated states of the model world, a user
 //! begins with `status` and follows the first printed command again and again.
 //!
-//! `SEED=17 cargo quick hints::from_any --nocapture` replays one state and prints the session.
+//! `SEED=17 cargo thorough hints::from_any --nocapture` replays one state and prints the session.
 
 mod faults;
 mod kubectl;
@@ -68,6 +68,7 @@ async fn assert_all_end_healthy(scenarios: Vec<(String, Scenario)>) {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn from_any_state_the_printed_commands_lead_to_a_healthy_cluster() {
     let generate = |seed| (format!("SEED={seed}"), Scenario::generate(seed));
     assert_all_end_healthy(seeds().into_iter().map(generate).collect()).await;
@@ -75,6 +76,7 @@ async fn from_any_state_the_printed_commands_lead_to_a_healthy_cluster() {
 
 /// In each of these, the repair of one fault has to take the other one into account.
 #[tokio::test]
+#[ignore = "sweep"]
 async fn two_faults_do_not_block_each_others_repair() {
     use Fault::*;
     use Shape::{Galera, Replication};

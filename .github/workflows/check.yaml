@@ -33,7 +33,7 @@ jobs:
       - uses: Swatinem/rust-cache@v2
       - run: cargo fmt --all --check
       - run: cargo clippy --locked --all-targets -- --deny=warnings
-      - run: cargo quick
+      - run: cargo thorough
         timeout-minutes: 40
         # Some tests run `sh` or drive a Unix terminal.
         continue-on-error: ${{ runner.os == 'Windows' }}

@@ -161,16 +161,19 @@ async fn assert_every_command_accepts(cluster: fn(&str) -> SimCluster, target: &
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn every_command_accepts_a_deployment() {
     assert_every_command_accepts(deployment, "deploy/db").await;
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn every_command_accepts_the_pod_of_a_deployment() {
     assert_every_command_accepts(deployment, &format!("pod/{POD}")).await;
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn every_command_accepts_the_pod_of_a_stateful_set() {
     assert_every_command_accepts(stateful_set, "pod/db-0").await;
 }

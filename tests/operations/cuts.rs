@@ -164,28 +164,33 @@ fn files(world: &SharedWorld) -> Vec<String> {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn a_stop_that_dies_after_any_change_can_be_resumed() {
     STOPS.cut_at(Of::Changes, Fate::Dies, RESUME).await;
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn a_stop_that_dies_after_any_change_can_be_aborted_until_the_last_member_stops() {
     let (back, refused) = STOPS.cut_at(Of::Changes, Fate::Dies, ABORT).await;
     assert!(back > 0 && refused > 0, "{back} aborted, {refused} refused");
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn a_start_that_dies_after_any_change_can_be_resumed() {
     STARTS.cut_at(Of::Changes, Fate::Dies, RESUME).await;
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn a_start_that_dies_after_any_change_can_be_aborted_until_a_server_runs() {
     let (back, refused) = STARTS.cut_at(Of::Changes, Fate::Dies, ABORT).await;
     assert!(back > 0 && refused > 0, "{back} aborted, {refused} refused");
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn dying_before_any_response_leaves_what_can_be_resumed_or_aborted() {
     for play in [STOPS, STARTS] {
         for way in [RESUME, ABORT] {
@@ -195,6 +200,7 @@ async fn dying_before_any_response_leaves_what_can_be_resumed_or_aborted() {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn any_response_may_be_lost_and_any_change_may_not_arrive() {
     for play in [STOPS, STARTS] {
         for fate in [Fate::Lost, Fate::Never] {
@@ -204,6 +210,7 @@ async fn any_response_may_be_lost_and_any_change_may_not_arrive() {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn any_exec_may_be_lost() {
     for play in [STOPS, STARTS] {
         play.cut_at(Of::Execs, Fate::Lost, RESUME).await;
@@ -211,6 +218,7 @@ async fn any_exec_may_be_lost() {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn the_api_server_may_be_unavailable_for_a_while_at_any_change() {
     for play in [STOPS, STARTS] {
         play.cut_at(Of::Changes, Fate::Away, RESUME).await;

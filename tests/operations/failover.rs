@@ -330,6 +330,7 @@ fn with_backlog() -> SharedWorld {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn after_any_statement_it_can_be_resumed_without_loss() {
     let whole = with_backlog();
     played(&whole.serve().await, FAILOVER, 0).await;

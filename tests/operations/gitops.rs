@@ -301,6 +301,7 @@ async fn without_the_permission_the_commands_for_both_directions_are_printed() {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn a_kill_at_any_change_leaves_no_pause_behind() {
     let counter = Fates::default();
     let server = Site::argo().serve(&counter).await;
@@ -361,6 +362,7 @@ async fn a_commit_that_cannot_be_applied_does_not_end_the_pause() {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn the_old_image_reaches_no_pod_if_the_resume_is_killed() {
     // The journal, the hold, the resume, the image, the pause.
     for number in 1..=5 {

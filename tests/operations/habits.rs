@@ -28,6 +28,7 @@ struct Form {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn no_habit_costs_data_or_leaves_a_lock() {
     let numbers = 0..if is_exhaustive() { 200 } else { 16 };
     let cases = numbers.flat_map(|number| COMMANDS.map(|args| (number, args)));

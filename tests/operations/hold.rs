@@ -54,6 +54,7 @@ async fn the_bootstrap_node_is_alone_and_not_ready_until_the_operation_is_resume
 /// The plugin dies after each change in turn: no other member joins before the operation has paused
 /// once.
 #[tokio::test]
+#[ignore = "sweep"]
 async fn a_resume_after_a_death_pauses_as_well() {
     let all = {
         let fates = Fates::new(Of::Changes, None);

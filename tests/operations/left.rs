@@ -159,6 +159,7 @@ async fn from_one_server_on_the_old_replicas_come_back() {
 /// The plugin dies after each change in turn: the operation can be resumed, and aborted as long as
 /// nothing was deleted.
 #[tokio::test]
+#[ignore = "sweep"]
 async fn after_a_death_it_can_be_resumed_or_aborted() {
     for args in [REUSE, PRUNE] {
         let all = {

@@ -247,6 +247,7 @@ async fn what_is_given_up_is_not_left_to_happen_later() {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn a_scale_in_that_is_aborted_ends_where_it_is() {
     let world = World::with_clusters([replicating(5)]);
     let fates = Fates::new(Of::Changes, None);
@@ -344,16 +345,19 @@ async fn cut_everywhere(fate: Fate, way: &'static [&'static str]) {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn a_scale_out_that_dies_after_any_change_can_be_resumed() {
     cut_everywhere(Fate::Dies, RESUME).await;
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn a_scale_out_that_dies_after_any_change_can_be_aborted() {
     cut_everywhere(Fate::Dies, ABORT).await;
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn any_response_of_a_scale_out_may_be_lost_and_any_change_may_not_arrive() {
     for fate in [Fate::Lost, Fate::Never] {
         cut_everywhere(fate, RESUME).await;

@@ -223,6 +223,7 @@ async fn the_operator_is_suspended_and_works_again_and_what_is_in_the_way_is_sai
 
 /// The plugin dies after each change in turn; resuming leads to the same end.
 #[tokio::test]
+#[ignore = "sweep"]
 async fn a_recovery_that_dies_after_any_change_can_be_resumed() {
     let all = {
         let fates = Fates::new(Of::Changes, None);

@@ -486,16 +486,19 @@ async fn cut_at(of: Of, fate: Fate, way: &'static [&'static str]) {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn a_switchover_that_dies_after_any_change_can_be_resumed() {
     cut_at(Of::Changes, Fate::Dies, RESUME).await;
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn a_switchover_that_dies_after_any_change_can_be_aborted() {
     cut_at(Of::Changes, Fate::Dies, ABORT).await;
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn dying_before_any_response_leaves_what_can_be_resumed_or_aborted() {
     for way in [RESUME, ABORT] {
         cut_at(Of::All, Fate::Dies, way).await;
@@ -503,6 +506,7 @@ async fn dying_before_any_response_leaves_what_can_be_resumed_or_aborted() {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn whatever_gets_lost_it_ends_whole() {
     cut_at(Of::Changes, Fate::Lost, RESUME).await;
     cut_at(Of::Changes, Fate::Never, RESUME).await;
@@ -535,6 +539,7 @@ async fn cut_after(number: usize, dies: bool, way: &'static [&'static str]) {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn it_may_be_cut_after_any_statement() {
     let world = second_leads(true);
     let server = serve(&world, &Fates::default()).await;

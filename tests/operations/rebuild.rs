@@ -314,6 +314,7 @@ async fn to_its_end(world: &SharedWorld, server: &FakeApiServer, play: Play, tol
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn after_a_death_it_can_be_resumed_and_aborted_until_the_data_is_marked() {
     let mut back = 0;
     for play in PLAYS {
@@ -331,6 +332,7 @@ async fn after_a_death_it_can_be_resumed_and_aborted_until_the_data_is_marked() 
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn any_response_of_a_rebuild_may_be_lost() {
     for play in PLAYS {
         let all = changes(play).await;

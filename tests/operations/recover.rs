@@ -319,6 +319,7 @@ async fn nothing_is_bootstrapped_beside_a_primary_component_or_from_what_is_no_m
 
 /// The plugin dies after each change in turn; resuming leads to the same end.
 #[tokio::test]
+#[ignore = "sweep"]
 async fn a_recovery_that_dies_after_any_change_can_be_resumed() {
     let all = {
         let fates = Fates::new(Of::Changes, None);
@@ -353,6 +354,7 @@ async fn a_recovery_that_dies_after_any_change_can_be_resumed() {
 /// a primary component, and it is scaled down again: its spec is as before, and what was read and
 /// written of its files is outdated.
 #[tokio::test]
+#[ignore = "sweep"]
 async fn what_was_read_before_the_set_was_scaled_is_read_again() {
     let all = {
         let fates = Fates::new(Of::Changes, None);

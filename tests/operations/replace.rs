@@ -99,6 +99,7 @@ async fn a_backup_on_which_no_server_starts_changes_nothing() {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn a_restore_that_dies_after_any_change_is_aborted_or_else_resumed() {
     for is_galera in [true, false] {
         let fates = Fates::new(Of::Changes, None);

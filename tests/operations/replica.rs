@@ -168,6 +168,7 @@ async fn a_replica_whose_volume_is_lost_gets_a_copy_in_a_new_one() {
 
 /// The plugin dies while it replaces the old data, and the operation is given up.
 #[tokio::test]
+#[ignore = "sweep"]
 async fn a_replacement_that_was_given_up_is_completed_by_another_rebuild() {
     let world = broken();
     let fates = Fates::new(Of::Changes, None);
@@ -244,6 +245,7 @@ async fn cut(of: Of, number: usize, fate: Fate, way: &'static [&'static str]) {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn wherever_it_is_cut_it_can_be_resumed_and_aborted() {
     let fates = Fates::new(Of::Changes, None);
     let server = serve(&broken(), &fates).await;

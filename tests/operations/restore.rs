@@ -147,6 +147,7 @@ async fn a_load_in_place_that_stops_halfway_is_aborted_or_resumed() {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn a_restore_that_dies_after_any_change_is_resumed_or_aborted() {
     let fates = Fates::new(Of::Changes, None);
     let scene = Scene::new();

@@ -562,6 +562,7 @@ impl Play {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn a_scale_that_dies_after_any_change_can_be_resumed() {
     for play in PLAYS {
         play.cut_everywhere(Fate::Dies, RESUME).await;
@@ -569,6 +570,7 @@ async fn a_scale_that_dies_after_any_change_can_be_resumed() {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn a_scale_that_dies_after_any_change_can_be_aborted_until_an_irreversible_step() {
     for play in PLAYS {
         let (back, forward) = play.cut_everywhere(Fate::Dies, ABORT).await;
@@ -585,6 +587,7 @@ async fn a_scale_that_dies_after_any_change_can_be_aborted_until_an_irreversible
 /// The plugin dies after each change in turn. Then the set is scaled up and down again: the volumes
 /// are other ones.
 #[tokio::test]
+#[ignore = "sweep"]
 async fn what_others_have_left_there_meanwhile_is_read_like_the_rest() {
     let cut = async |play: &Play, number: usize| {
         let world = (play.world)();
@@ -634,6 +637,7 @@ async fn what_others_have_left_there_meanwhile_is_read_like_the_rest() {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn any_response_may_be_lost_and_any_change_may_not_arrive() {
     for play in [&PLAYS[0], &PLAYS[3]] {
         for fate in [Fate::Lost, Fate::Never] {

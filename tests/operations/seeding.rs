@@ -210,6 +210,7 @@ async fn cut(number: usize, fate: Fate, way: &'static [&'static str]) -> bool {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn after_any_death_it_can_be_resumed_or_aborted() {
     let fates = Fates::new(Of::Changes, None);
     let server = serve(&World::with_clusters([three()]), &fates).await;

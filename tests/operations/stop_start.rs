@@ -30,6 +30,7 @@ fn size_and_retention(world: &SharedWorld) -> (u32, bool) {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn roles_and_volumes_survive_whichever_command_is_killed() {
     let run = async |command: &[&str], fates: Fates, way_out: &[&str]| {
         let world = switched_over(true).await;

@@ -374,6 +374,7 @@ async fn cut(of: Of, number: usize, fate: Fate, way: &'static [&'static str]) {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn wherever_it_is_cut_it_can_be_resumed_and_aborted() {
     for of in [Of::Changes, Of::All] {
         let fates = Fates::new(of, None);
@@ -424,6 +425,7 @@ async fn cut_after(number: usize, dies: bool, way: &'static [&'static str]) {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn it_may_be_cut_after_any_statement() {
     let world = second_leads(true);
     let server = serve(&world, &Fates::default()).await;

@@ -168,6 +168,7 @@ async fn what_can_be_read_again_is_not_given_up() {
 /// The plugin dies after each change in turn; resuming leads to the same end, and aborting works
 /// until the operation is irreversible.
 #[tokio::test]
+#[ignore = "sweep"]
 async fn a_bootstrap_that_dies_after_any_change_can_be_resumed_or_aborted() {
     let all = {
         let fates = Fates::new(Of::Changes, None);

@@ -536,16 +536,19 @@ async fn cut_at(fate: Fate, way: &'static [&'static str]) {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn an_upgrade_that_dies_after_any_change_can_be_resumed() {
     cut_at(Fate::Dies, RESUME).await;
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn an_upgrade_that_dies_after_any_change_can_be_aborted() {
     cut_at(Fate::Dies, ABORT).await;
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn an_upgrade_whose_requests_get_lost_ends_whole() {
     cut_at(Fate::Lost, RESUME).await;
     cut_at(Fate::Never, RESUME).await;

@@ -96,6 +96,7 @@ async fn every_cut(
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn a_prune_that_was_cut_off_is_run_again() {
     let world = || {
         let world = scaled_in();
@@ -134,6 +135,7 @@ async fn a_prune_that_was_cut_off_is_run_again() {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn an_expansion_that_was_cut_off_is_run_again() {
     let world =
         || World::with_clusters([SimCluster::galera("shop", "db", 3).with_controller(false)]);

@@ -128,6 +128,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "sweep"]
     fn the_screen_is_brief_however_little_is_known(snapshot in damaged_snapshots()) {
         assert_screen_is_brief(&snapshot);
     }

@@ -11,6 +11,7 @@ use super::{COMMANDS, NEEDS_NOTHING, NOT_GRANTED, RBAC, table, unmeasured_operat
 use crate::support::permission::Permission;
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn the_page_has_the_measured_permissions() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/rbac.md");
     let before = std::fs::read_to_string(&path).unwrap_or_default();
@@ -99,7 +100,7 @@ async fn the_page_has_the_measured_permissions() {
     }
     assert!(
         before == page,
-        "docs/rbac.md is outdated; run: UPDATE_DOCS=1 cargo test --test hermetic permissions"
+        "docs/rbac.md is outdated; run: UPDATE_DOCS=1 cargo thorough permissions"
     );
 }
 
@@ -198,7 +199,7 @@ fn role(kind: &str, name: &str, permissions: &BTreeSet<&Permission>) -> String {
     text
 }
 
-const HEAD: &str = "<!-- Written by a test from what was seen: UPDATE_DOCS=1 cargo test --test hermetic permissions -->
+const HEAD: &str = "<!-- Written by a test from what was seen: UPDATE_DOCS=1 cargo thorough permissions -->
 # Permissions
 
 ## Roles

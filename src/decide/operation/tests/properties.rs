@@ -180,6 +180,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "sweep"]
     fn an_interrupted_operation_is_completed_or_reverted(
         (replicas, start) in (2..6u32, 0..3u32),
         last in 0..6u32,

@@ -123,6 +123,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: ProptestConfig::default().cases.max(600), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "sweep"]
     fn every_check_gets_a_verdict_and_none_is_healthy_with_a_pod_unknown(
         snapshot in damaged_snapshots(),
     ) {

@@ -256,6 +256,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(ProptestConfig::default().cases.max(20_000)))]
 
     #[test]
+    #[ignore = "sweep"]
     fn no_data_is_lost_that_was_not_accepted_by_name(world in any_scenario()) {
         let (all, survivors) = (scenario_leftovers(&world), scenario_survivors(&world));
         let apart = find_possibly_diverged_leftover(&all, &survivors);
@@ -289,6 +290,7 @@ proptest! {
 
     /// An accepted loss matches exactly one volume, at one position.
     #[test]
+    #[ignore = "sweep"]
     fn no_loss_is_accepted_for_another_one(world in any_scenario()) {
         let (all, survivors) = (scenario_leftovers(&world), scenario_survivors(&world));
         let apart = find_possibly_diverged_leftover(&all, &survivors);

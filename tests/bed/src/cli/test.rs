@@ -116,7 +116,7 @@ pub fn run(bed: &Bed, args: &TestArgs) -> Result<ExitCode> {
     }
     if let Some(built) = &built {
         outcomes.push(run_tier("tiers 1 and 2: hermetic", || {
-            run_and_count(cargo_command(&["quick"]).args(&args.filter))
+            run_and_count(cargo_command(&["thorough"]).args(&args.filter))
         }));
         let api_only = UpOptions {
             api_only: true,

@@ -215,6 +215,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: ProptestConfig::default().cases.max(12_000), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
+    #[ignore = "sweep"]
     fn no_choice_loses_a_known_row_mixes_histories_or_trusts_a_half_copy(made in proptest::collection::vec(any_directory(), 1..5)) {
         let (snapshot, recovered) = snapshot_of_directories(&made);
         let election = elect_bootstrap_node(&snapshot, &recovered);
@@ -242,6 +243,7 @@ proptest! {
     }
 
     #[test]
+    #[ignore = "sweep"]
     fn recovery_is_offered_only_for_directories_at_rest_and_after_all_were_read(made in proptest::collection::vec(any_directory(), 1..5)) {
         let (snapshot, recovered) = snapshot_of_directories(&made);
         let election = elect_bootstrap_node(&snapshot, &recovered);
@@ -255,6 +257,7 @@ proptest! {
     /// If all directories are complete, no server runs and all positions are recovered, there is no
     /// reason to refuse.
     #[test]
+    #[ignore = "sweep"]
     fn whole_directories_of_one_history_always_elect(seqnos in proptest::collection::vec((0..9u64, any::<bool>()), 1..6)) {
         let whole = |(seqno, saved): &(u64, bool)| GeneratedDirectory {
             history: 1, seqno: *seqno, is_seqno_saved: *saved, is_seqno_stale: false, has_gvwstate: !saved, safe_to_bootstrap: false, grastate_kind: 0, has_transfer_markers: false,
