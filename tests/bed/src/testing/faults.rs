@@ -171,6 +171,15 @@ impl FaultInjector {
         self.ledger.record_undone(id)
     }
 
+    /// Records that the caller is about to cordon a node; healing uncordons it.
+    ///
+    /// # Errors
+    /// The ledger cannot be written.
+    pub fn expect_cordon(&self, node: &str) -> Result<ActiveFault> {
+        let node = node.to_owned();
+        self.inject(Fault::Cordoned { node }, || Ok(()))
+    }
+
     /// Cuts the power of a node; healing switches it on again.
     ///
     /// # Errors
@@ -415,6 +424,9 @@ impl FaultInjector {
             Fault::Paused { processes, .. } => processes
                 .iter()
                 .try_for_each(|process| process.signal(Signal::CONT)),
+            Fault::Cordoned { node } => {
+                checked_stdout(self.bed.kubectl(&["uncordon", node]), "", COMMAND_TIMEOUT).map(drop)
+            }
             Fault::PoweredOff { node } => self.bed.node_named(node)?.power_on(),
             Fault::Unplugged { node } => self.bed.node_named(node)?.reconnect(),
             Fault::PacketsDropped { node, rules } => {

@@ -30,6 +30,8 @@ pub enum Fault {
     },
     /// Pods were deleted; their StatefulSet recreates them.
     PodsDeleted { pods: Vec<String> },
+    /// The node is unschedulable.
+    Cordoned { node: String },
     /// The node was powered off.
     PoweredOff { node: String },
     /// The network cable was pulled, both ways.
@@ -56,6 +58,7 @@ impl Fault {
     pub fn node(&self) -> Option<&str> {
         match self {
             Self::PoweredOff { node }
+            | Self::Cordoned { node }
             | Self::Unplugged { node }
             | Self::PacketsDropped { node, .. }
             | Self::LinkThrottled { node }

@@ -132,18 +132,19 @@ fn run() -> Result<ExitCode> {
         Some(passed) if options.filters.is_empty() => not_passed(catalogue, passed, options.fresh)?,
         _ => catalogue,
     };
-    if catalogue
-        .iter()
-        .any(|group| group.shape.source == ManifestSource::Operator)
+    let has_trial = |name: &str| {
+        let mut scenarios = catalogue.iter().flat_map(|group| &group.scenarios);
+        scenarios.any(|scenario| scenario.name.contains(name))
+    };
+    if has_trial("documents::move")
+        || catalogue
+            .iter()
+            .any(|group| group.shape.source == ManifestSource::Operator)
     {
         // Before any trial, so that the build slows none down; and outside the bed's network, where
         // the module proxy can be reached.
         bed::operator::install_operator(&bed, &ProgressReporter::new())?;
     }
-    let has_trial = |name: &str| {
-        let mut scenarios = catalogue.iter().flat_map(|group| &group.scenarios);
-        scenarios.any(|scenario| scenario.name.contains(name))
-    };
     if has_trial("krew::") {
         // Without them only that trial fails, and says why.
         let _ = krew::ensure_programs();

@@ -1,6 +1,7 @@
 //! All scenarios, in groups that share a cluster.
 
 mod examples;
+mod manual;
 mod restores;
 mod slow;
 mod smoke;
@@ -66,6 +67,7 @@ pub fn build_catalogue(all: bool) -> Vec<TestGroup> {
         groups.extend(faults(V10_11, V11_8));
         groups.extend(deployment_groups());
         groups.extend(repair_groups());
+        groups.extend(manual::manual_groups());
         groups.extend(restores::restore_groups());
         groups.extend(slow::slow_status_groups(V11_8));
         groups.extend(examples::example_groups());

@@ -11,7 +11,6 @@ use super::{Body, KEEPS, SPOILS, group, habit_groups};
 use crate::charts;
 use crate::copies;
 use crate::disturbed;
-use crate::documents;
 use crate::exactness;
 use crate::formats;
 use crate::grastate;
@@ -99,16 +98,6 @@ pub(super) fn slow_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestG
             )],
         ),
     ]);
-    let documents = [
-        (ClusterKind::Galera, "documents::typed::galera"),
-        (ClusterKind::Replication, "documents::typed::replication"),
-    ];
-    groups.extend(documents.map(|(kind, name)| {
-        group(
-            ClusterShape::new(kind, one),
-            &[(name, SPOILS, documents::typed)],
-        )
-    }));
     groups
 }
 

@@ -1,0 +1,50 @@
+//! The trials that run the commands of the manual.
+
+use bed::testing::shape::{ClusterKind, ClusterShape, MariadbSeries};
+
+use super::{Body, SPOILS, group};
+use crate::documents::{self, drain, moving};
+use crate::groups::TestGroup;
+
+pub(super) fn manual_groups() -> Vec<TestGroup> {
+    use MariadbSeries::{V10_11, V11_8};
+
+    let galera = ClusterShape::new(ClusterKind::Galera, V11_8);
+    let replication = ClusterShape::new(ClusterKind::Replication, V11_8);
+    let deployment = ClusterShape::deployment(V10_11);
+    let bitnami = ClusterShape::bitnami_single(V11_8);
+    let trial = |name: &str, shape: &ClusterShape, body: Body| TestGroup {
+        // A drain evicts the pods of all clusters.
+        is_exclusive: name.starts_with("drain"),
+        ..group(
+            shape.clone(),
+            &[(&format!("documents::{name}"), SPOILS, body)],
+        )
+    };
+    vec![
+        trial("getting_started", &deployment, documents::getting_started),
+        trial("typed::single", &deployment, documents::typed),
+        trial("typed::galera", &galera, documents::typed),
+        trial("typed::replication", &replication, documents::typed),
+        trial("move::interrupted", &deployment, moving::interrupted),
+        trial("move::back", &bitnami, moving::there_and_back),
+        trial(
+            "move::back::replication",
+            &replication,
+            moving::there_and_back,
+        ),
+        trial("drain::returns", &deployment, drain::node_returns),
+        trial("drain::returns::galera", &galera, drain::node_returns),
+        trial(
+            "drain::returns::replication",
+            &replication,
+            drain::node_returns,
+        ),
+        trial("drain::retired::galera", &galera, drain::node_is_retired),
+        trial(
+            "drain::retired::replication",
+            &replication,
+            drain::node_is_retired,
+        ),
+    ]
+}

@@ -1,0 +1,213 @@
+//! `docs/runbooks/move.md`: the cluster moves to mariadb-operator, with an application that writes.
+
+use std::collections::BTreeSet;
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, ensure};
+use bed::testing::reliability::TrialRecord;
+use bed::testing::run::{checked_stdout, wait_until};
+use bed::testing::shape::{
+    CLIENT_SERVICE, CLUSTER_NAME, ClusterKind, ClusterShape, ManifestSource, MariadbSeries,
+    WRITER_DATABASE, WRITER_USER,
+};
+use mysql::prelude::Queryable;
+use serde_json::json;
+
+use super::page::{Page, run_in_shell};
+use crate::operations::spawn_plugin;
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
+use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
+
+const PAGE: &str = "docs/runbooks/move.md";
+
+/// Prints the id of each acknowledged row. It ignores SIGTERM, and so writes while its pod ends.
+const APPLICATION: &str = r#"while sleep 0.5; do id=$(date +%s%N)
+  MYSQL_PWD=$DB_PASSWORD mariadb --no-defaults --skip-ssl -h"$DB_HOST" -u"$DB_USER" "$DB_NAME" \
+    -e "INSERT INTO orders VALUES ($id)" && echo "$id"
+done"#;
+
+/// The first restore is killed, and a forgotten client writes after the backup.
+pub fn interrupted(stage: &TestStage) -> Result<()> {
+    let shape = &stage.cluster.shape;
+    let page = Page::read(PAGE)?
+        .replace("deploy/db", &shape.target())
+        .replace("db-data", &shape.pvc_name(0));
+    prepare(stage)?;
+    let mut logs = vec![follow_application(stage)?];
+
+    page.follow(stage, &["2."])?;
+    kill_restore(stage)?;
+    run_in_shell(stage, "kubectl mariadb operation resume new", &[0])?;
+    page.follow(stage, &["4."])?;
+
+    run_sql(
+        stage,
+        "db",
+        "UPDATE `old orders` SET note = NULL WHERE id = 7",
+    )?;
+    let compare = page.section("4.")?.commands()?.join("\n");
+    let difference = run_in_shell(stage, &compare, &[1])?.stdout;
+    ensure!(difference.contains("old orders"), "{difference}");
+    run_in_shell(stage, "rm db.backup*", &[0])?;
+
+    page.follow(stage, &["2.", "3.", "4.", "5."])?;
+    logs.push(follow_application(stage)?);
+    page.follow(stage, &["6."])?;
+    check_rows(stage, "new", logs, "a move to mariadb-operator is killed")
+}
+
+pub fn there_and_back(stage: &TestStage) -> Result<()> {
+    let page = Page::read(PAGE)?;
+    let swapped = page
+        .replace("mariadb", "\0")
+        .replace("db", "\x01")
+        .replace("=new", &format!("={}", old_service(stage)))
+        .replace("new", "db")
+        .replace("\x01", "new")
+        .replace("\0", "mariadb");
+    prepare(stage)?;
+    let mut logs = vec![follow_application(stage)?];
+
+    page.follow(stage, &["2.", "3.", "4.", "5."])?;
+    logs.push(follow_application(stage)?);
+    page.follow(stage, &["Go back"])?;
+    swapped.follow(stage, &["2.", "3.", "4.", "5."])?;
+    logs.push(follow_application(stage)?);
+    check_rows(
+        stage,
+        "db",
+        logs,
+        "none: a move to mariadb-operator, and back",
+    )
+}
+
+fn old_service(stage: &TestStage) -> &'static str {
+    match stage.cluster.shape.source {
+        ManifestSource::Bitnami => CLUSTER_NAME,
+        _ => CLIENT_SERVICE,
+    }
+}
+
+/// Creates the tables, the application `web`, and the empty cluster `new`.
+fn prepare(stage: &TestStage) -> Result<()> {
+    let cluster = &stage.cluster;
+    run_sql(
+        stage,
+        "db",
+        "CREATE TABLE orders (id BIGINT PRIMARY KEY); CREATE VIEW latest AS SELECT MAX(id) FROM orders; \
+         CREATE TABLE `old orders` (id INT PRIMARY KEY, note TEXT); \
+         INSERT INTO `old orders` SELECT seq, MD5(seq) FROM seq_1_to_100000",
+    )?;
+
+    let shape = ClusterShape::operator(ClusterKind::Single, MariadbSeries::V11_8);
+    let mut new = shape.objects(&cluster.secrets).pop().context("no object")?;
+    new["metadata"]["name"] = json!("new");
+    let spec = new["spec"].as_object_mut().context("no spec")?;
+    spec.remove("database");
+    spec.remove("username");
+    let mut password = spec.remove("passwordSecretKeyRef").context("no password")?;
+    password = json!({"name": password["name"], "key": password["key"]});
+
+    let labels = json!({"app": "web"});
+    let web = json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"}, "spec": {
+        "selector": {"matchLabels": labels},
+        "template": {"metadata": {"labels": labels}, "spec": {
+            "terminationGracePeriodSeconds": 3,
+            "containers": [{
+                "name": "web", "image": spec["image"], "command": ["sh", "-c", APPLICATION],
+                "env": [
+                    {"name": "DB_HOST", "value": old_service(stage)},
+                    {"name": "DB_USER", "value": WRITER_USER},
+                    {"name": "DB_NAME", "value": WRITER_DATABASE},
+                    {"name": "DB_PASSWORD", "valueFrom": {"secretKeyRef": password}},
+                ],
+            }],
+        }},
+    }});
+    cluster.apply(&[new, web])?;
+    let wait = "kubectl wait --for=condition=Ready mariadb/new --timeout=5m";
+    run_in_shell(stage, wait, &[0]).map(drop)
+}
+
+/// Waits until the application writes. The thread returns its log when its pod has ended.
+fn follow_application(stage: &TestStage) -> Result<JoinHandle<Result<String>>> {
+    let cluster = &stage.cluster;
+    wait_until("the application writes", DEFAULT_WAIT_TIMEOUT, || {
+        let log = cluster.kubectl(&["logs", "deploy/web"])?;
+        ensure!(parse_ids(&log).len() > 3, "{log}");
+        Ok(())
+    })?;
+    let follow = cluster
+        .bed
+        .kubectl(&["-n", &cluster.namespace, "logs", "-f", "deploy/web"]);
+    Ok(thread::spawn(|| {
+        checked_stdout(follow, "", Duration::from_secs(900))
+    }))
+}
+
+fn kill_restore(stage: &TestStage) -> Result<()> {
+    run_in_shell(
+        stage,
+        "kubectl mariadb backup create db --to db.backup",
+        &[0],
+    )?;
+    let mut server = stage.cluster.connect(&stage.cluster.pod_named("new-0")?)?;
+    let restore = [
+        "restore",
+        "new",
+        "--from=db.backup",
+        "--accounts",
+        "--yes",
+        LONG_POD_TIMEOUT_FLAG,
+    ];
+    let mut plugin = spawn_plugin(stage, &restore)?;
+    let staged = wait_until("the backup is being staged", DEFAULT_WAIT_TIMEOUT, || {
+        let name: Option<String> = server.query_first("SHOW DATABASES LIKE 'kubectl_mariadb%'")?;
+        name.map(drop).context("no staging database")
+    });
+    plugin.kill()?;
+    ensure!(
+        plugin.wait()?.code().is_none(),
+        "the restore ended by itself"
+    );
+    staged.map(drop)
+}
+
+/// Stops the application, and looks for each of its acknowledged rows in the cluster `name`.
+fn check_rows(
+    stage: &TestStage,
+    name: &str,
+    logs: Vec<JoinHandle<Result<String>>>,
+    fault: &str,
+) -> Result<()> {
+    stage
+        .cluster
+        .kubectl(&["scale", "deploy/web", "--replicas=0"])?;
+    let mut acknowledged = BTreeSet::new();
+    for log in logs {
+        let ids = parse_ids(&log.join().map_err(|_| anyhow!("a log was lost"))??);
+        ensure!(!ids.is_empty(), "a log has no acknowledged row");
+        acknowledged.extend(ids);
+    }
+    let present = parse_ids(&run_sql(stage, name, "SELECT id FROM orders")?);
+    let lost: Vec<_> = acknowledged.difference(&present).collect();
+    ensure!(lost.is_empty(), "{name} lacks acknowledged rows: {lost:?}");
+    stage.record_result(TrialRecord {
+        fault: fault.to_owned(),
+        plugin_actions: "the runbook's commands".to_owned(),
+        duration: None,
+        acknowledged_rows: Some(acknowledged.len()),
+    })
+}
+
+fn run_sql(stage: &TestStage, name: &str, sql: &str) -> Result<String> {
+    let command = format!("kubectl mariadb sql {name} --write -D {WRITER_DATABASE} -e '{sql}'");
+    Ok(run_in_shell(stage, &command, &[0])?.stdout)
+}
+
+fn parse_ids(text: &str) -> BTreeSet<u64> {
+    text.lines()
+        .filter_map(|line| line.trim().parse().ok())
+        .collect()
+}
