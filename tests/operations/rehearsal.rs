@@ -10,7 +10,11 @@ const TYPO: &str =
 #[tokio::test]
 async fn a_failed_rehearsal_changes_nothing() {
     let moved_tag = "mariadbd  Ver 12.3.2-MariaDB for Linux\nkubectl-mariadb: result: passed\n";
+    let other_datadir = "kubectl-mariadb: result: datadir /bitnami/mariadb/data\n";
+    let other_vendor = &["upgrade", "db", "--image=bitnami/mariadb:11.8.9", "-y"];
     for (command, log, expected) in [
+        (RESTART, other_datadir, "set datadir to /var/lib/mysql"),
+        (other_vendor, other_datadir, "backup create db"),
         (UPGRADE, TYPO, "max_conections"),
         (RESTART, TYPO, "max_conections"),
         (&["rebuild", "db-1", "-y"], TYPO, "max_conections"),

@@ -303,8 +303,8 @@ log shows, delete the pod, and run `kubectl mariadb operation resume NAME`.";
 
     REHEARSAL_FAILED = "MDB772", Error, "A pod would not work after its next start",
     "Before it replaces a running pod, the command starts the pod template on scratch volumes, with \
-the current ConfigMaps and Secrets. The server rejected an option or a file, or something that the \
-pod requires is missing. Nothing was changed.
+the current ConfigMaps and Secrets. The server rejected an option or a file, would use another data \
+directory, or something that the pod requires is missing. Nothing was changed.
 
 Correct it, and run the command again. An option with the prefix `loose-` is ignored by versions \
 that lack it. The official images have no `mysql*` programs since 11.0; the `mariadb*` names work \

@@ -36,6 +36,8 @@ pub enum RehearsalOutcome {
     Passed,
     /// The member would not start, for this reason.
     Failed(String),
+    /// The member would use this data directory instead of its present one.
+    OtherDatadir(String),
     /// The image cannot be pulled, for this reason.
     ImageUnavailable(String),
     /// The rehearsal proves nothing, for this reason.
@@ -73,6 +75,9 @@ impl Rehearsal {
         };
         if stage.trim() == "passed" {
             return RehearsalOutcome::Passed;
+        }
+        if let Some(path) = stage.trim().strip_prefix("datadir ") {
+            return RehearsalOutcome::OtherDatadir(path.to_owned());
         }
         if let Some(line) = log
             .lines()

@@ -29,6 +29,7 @@ done
 { cp "$server" "$work/mariadbd" && "$work/mariadbd" --no-defaults --version >/dev/null; } || give_up "a copy of the server does not run"
 { printf '%s' "$wrapper" >"$work/wrapper" && chmod 755 "$work/wrapper"; } || give_up "the scratch volume is not writable"
 printf '%s' "$plugin_options" >"$work/plugins"
+printf '%s' "$datadir" >"$work/datadir"
 
 # With these files, start programs neither create a database nor copy one.
 mkdir -p "$datadir/mysql" || give_up "the scratch volume is not writable"

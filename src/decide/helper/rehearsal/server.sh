@@ -31,6 +31,10 @@ run_server "$@" --verbose --help || finish options
 has_galera=$(sed -n 's/^wsrep-on  *TRUE$/yes/p' "$work/output")
 provider_options=$(print_option wsrep-provider-options)
 
+# In another directory, the start program would create an empty database.
+path=$(print_option datadir)
+case $path in /*) [ "$(readlink -f "$path")" = "$(readlink -f "$(cat "$work/datadir")")" ] || finish "datadir ${path%/}" ;; esac
+
 # The server uses these only when it begins to serve clients.
 path=$(print_option init-file)
 case $path in /*) [ -r "$path" ] || reject "init_file cannot be read: $path" ;; esac

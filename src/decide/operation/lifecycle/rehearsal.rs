@@ -87,7 +87,30 @@ impl RehearsalReport {
             }));
         }
 
+        let present_image = &snapshot.layout_of(request.ordinal).image;
+        let move_advice = (image_repository(image) != image_repository(present_image)).then(|| {
+            "for another vendor's image, install a second cluster, and restore a backup into it"
+                .to_owned()
+        });
         match &self.outcome {
+            RehearsalOutcome::OtherDatadir(next) => {
+                let files = snapshot.members.get(&request.ordinal)?.data_dir.as_result();
+                let present = &files.ok()?.datadir;
+                let summary = format!(
+                    "{pod} would start without its data: with {image} it would use {next}, but the data is in {present}"
+                );
+                let refusal = Refusal::new(&rules::REHEARSAL_FAILED, summary);
+                Some(match move_advice {
+                    Some(advice) => refusal
+                        .with_evidence([advice])
+                        .suggest_plugin_command(&format!("backup create {}", snapshot.target.name)),
+                    None => refusal
+                        .with_evidence([format!(
+                            "set datadir to {present}, and run the command again"
+                        )])
+                        .suggest_plugin_command(command_line),
+                })
+            }
             RehearsalOutcome::Passed | RehearsalOutcome::Inconclusive(_) => None,
             RehearsalOutcome::ImageUnavailable(why) if request.new_image.is_some() => {
                 let summary = format!("{image} cannot be used: it cannot be pulled");
@@ -98,7 +121,7 @@ impl RehearsalReport {
                 let advice = "correct this and run the command again; if only the rehearsal has this fault, add --skip-rehearsal";
                 Some(
                     Refusal::new(&rules::REHEARSAL_FAILED, summary)
-                        .with_evidence([advice.to_owned()])
+                        .with_evidence([advice.to_owned()].into_iter().chain(move_advice))
                         .suggest_plugin_command(command_line),
                 )
             }
@@ -112,6 +135,11 @@ impl RehearsalReport {
         let mut warnings = Vec::new();
         if let RehearsalOutcome::Inconclusive(why) = &self.outcome {
             warnings.push(format!("the start of {pod} could not be rehearsed: {why}"));
+        }
+        if let RehearsalOutcome::OtherDatadir(next) = &self.outcome {
+            warnings.push(format!(
+                "{pod} will use {next}, and it is unknown whether its data is there"
+            ));
         }
         if let Some((running, next)) = self.unrequested_version_change(snapshot, request) {
             warnings.push(format!(

@@ -41,6 +41,7 @@ pub fn judges_options(stage: &TestStage) -> Result<()> {
         ("ssl_cert=/missing.crt", "/missing.crt"),
         ("init_file=/missing.sql", "/missing.sql"),
         ("[client]\ndefault-charset=utf8mb4", "default-charset"),
+        ("datadir=/tmp", "without its data"),
         ("bind_address=0.0.0.0:3306", "0.0.0.0:3306"),
     ] {
         configure(option)?;
