@@ -2,6 +2,7 @@
 
 pub mod complete;
 pub mod contract;
+pub mod documents;
 pub mod k9s;
 pub mod links;
 pub mod manual;

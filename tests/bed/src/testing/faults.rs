@@ -424,9 +424,14 @@ impl FaultInjector {
             Fault::Paused { processes, .. } => processes
                 .iter()
                 .try_for_each(|process| process.signal(Signal::CONT)),
-            Fault::Cordoned { node } => {
-                checked_stdout(self.bed.kubectl(&["uncordon", node]), "", COMMAND_TIMEOUT).map(drop)
-            }
+            // By label, because the Node may have been deleted.
+            Fault::Cordoned { node } => checked_stdout(
+                self.bed
+                    .kubectl(&["uncordon", "-l", &format!("kubernetes.io/hostname={node}")]),
+                "",
+                COMMAND_TIMEOUT,
+            )
+            .map(drop),
             Fault::PoweredOff { node } => self.bed.node_named(node)?.power_on(),
             Fault::Unplugged { node } => self.bed.node_named(node)?.reconnect(),
             Fault::PacketsDropped { node, rules } => {

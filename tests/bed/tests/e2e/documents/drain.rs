@@ -12,12 +12,14 @@ use serde_json::json;
 use super::page::{Page, run_in_shell};
 use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
 
+const RETIRE_SECTION: &str = "Retire";
+
 pub fn node_returns(stage: &TestStage) -> Result<()> {
     drain_under_writes(stage, "3.", "a node is drained, and returns")
 }
 
 pub fn node_is_retired(stage: &TestStage) -> Result<()> {
-    drain_under_writes(stage, "Retire", "a node is drained, and retired")
+    drain_under_writes(stage, RETIRE_SECTION, "a node is drained, and retired")
 }
 
 fn drain_under_writes(stage: &TestStage, last_section: &str, fault: &str) -> Result<()> {
@@ -33,7 +35,13 @@ fn drain_under_writes(stage: &TestStage, last_section: &str, fault: &str) -> Res
         })])?;
     }
 
-    let target = WriteTarget::Service(CLIENT_SERVICE.to_owned());
+    let is_retired = last_section == RETIRE_SECTION;
+    // Writers reach a Service through a node, which must stay on.
+    let target = if is_retired {
+        WriteTarget::Any
+    } else {
+        WriteTarget::Service(CLIENT_SERVICE.to_owned())
+    };
     let log = stage.artifacts_folder.join("acknowledged");
     let writers = Writers::start_steady(cluster, &target, 1, Duration::from_millis(200), &log)?;
     writers.wait_for_next_row(DEFAULT_WAIT_TIMEOUT)?;
@@ -52,6 +60,11 @@ fn drain_under_writes(stage: &TestStage, last_section: &str, fault: &str) -> Res
     if kind != ClusterKind::Single {
         writers.wait_for_next_row(DEFAULT_WAIT_TIMEOUT)?;
     }
+    let _off = if is_retired {
+        Some(stage.faults.power_off(pod.node()?)?)
+    } else {
+        None
+    };
     page.follow(stage, &[last_section])?;
 
     writers.wait_for_next_row(DEFAULT_WAIT_TIMEOUT)?;
