@@ -60,7 +60,7 @@ impl Exit {
                 "The cluster has a finding at or above `--fail-on` (default `error`)."
             }
             Self::Unobserved => {
-                "A required fact (pods, exec, SQL, files) could not be read, so there is no verdict."
+                "A required fact (pods, exec, SQL, files, an object store) could not be read, so there is no verdict."
             }
             Self::Refused => "A safety check refused. Nothing more was changed.",
             Self::TimedOut => "A time limit was exceeded. The state is printed.",
@@ -82,7 +82,7 @@ pub enum FailureKind {
     Forbidden,
     /// The API server returned 401, or the credential plugin failed.
     Unauthorized,
-    /// The API server cannot be reached or does not respond in time.
+    /// The API server or an object store cannot be reached, or does not respond in time.
     Unreachable,
     /// Information that the command requires could not be read.
     Unobserved,

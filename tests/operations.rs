@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use kubectl_mariadb::process::Pace;
 
-use crate::support::program::{QUICK_PACE, RunOutput, run_at_pace, run_quickly, run_until_timeout};
+use crate::support::program::{
+    QUICK_PACE, RunOutput, run_at_pace, run_at_terminal, run_quickly, run_until_timeout,
+};
 use crate::support::server::{FakeApiServer, FakeResponse, Request};
 use crate::support::world::{ClusterEngine, SharedWorld, SimCluster, World};
 
@@ -374,6 +376,17 @@ async fn an_operation_that_is_being_carried_out_is_not_taken_over() {
         until(|| standing(&world).0 != 3).await;
         let run = played(&server, RESUME, 5).await;
         assert!(run.stdout.contains("MDB721"), "{}", run.stdout);
+        for (args, exit) in [
+            (&["operation", "show", "db"][..], 0),
+            (&["operation", "list"], 0),
+            (START, 5),
+        ] {
+            let screen = played(&server, args, exit).await.stdout;
+            assert!(
+                screen.contains("running") && !screen.contains("unfinished"),
+                "{screen}"
+            );
+        }
         let asked = played(&server, &["operation", "stop", "db"], 0).await;
         assert!(
             asked.stdout.contains("is asked to stop"),
@@ -404,6 +417,17 @@ async fn an_operation_that_is_being_carried_out_is_not_taken_over() {
         message.contains("The stop of db is unfinished."),
         "{message}"
     );
+    let shown = played(&server, &["operation", "show", "db"], 0)
+        .await
+        .stdout;
+    assert!(shown.starts_with("unfinished: stop"), "{shown}");
+    for (verb, question) in [
+        ("resume", "Resume the stop of db"),
+        ("abort", "Revert the stop of db"),
+    ] {
+        let run = run_at_terminal(&server, &["operation", verb, "db"], "n\n").await;
+        assert!(run.stderr.contains(question), "{}", run.stderr);
+    }
     played(&server, RESUME, 0).await;
     assert_eq!(standing(&world), down());
 }

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use crate::api::exec::{ExecOutcome, exec_until_line};
+use crate::api::permission::MayBeForbidden;
 use crate::api::script::{
     CLIENT_SHELL_FUNCTIONS, SCRIPT_LOADER_ARGV, append_minified, shell_assignments,
 };
@@ -41,6 +42,15 @@ pub enum PodScriptError {
     MayHaveRun { pod: String, why: Why },
 }
 
+impl MayBeForbidden for PodScriptError {
+    fn missing_permission(&self) -> Option<&str> {
+        match self {
+            Self::NotRun { why, .. } | Self::MayHaveRun { why, .. } => why.missing_permission(),
+            Self::Failed { .. } => None,
+        }
+    }
+}
+
 impl PodScriptError {
     /// Converts this error to a [`ChangeFailure`]. Use it only for scripts that are safe to repeat.
     /// `action` names the script in the message.
@@ -51,6 +61,10 @@ impl PodScriptError {
             } => ChangeFailure::Rejected(format!(
                 "{action} ended with exit code {code}: {stderr_tail}"
             )),
+            Self::NotRun {
+                why: Why::Forbidden(permission),
+                ..
+            } => ChangeFailure::Forbidden(permission),
             // `ChangeFailure::NotRun` would say that the whole step has changed nothing. But an
             // earlier part of the step, or an earlier attempt, may have.
             Self::NotRun { why, .. } => {

@@ -12,7 +12,7 @@ use crate::cli::sessions::TopArgs;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::cluster::sessions::SessionScope;
 use crate::model::cluster::sessions::clients::ClientDirectory;
-use crate::model::cluster::sessions::rates::RateMeter;
+use crate::model::cluster::sessions::rates::{MIN_RATE_INTERVAL, RateMeter};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
 use crate::observe::clients::{observe_with_clients, unknown_client_ips};
@@ -46,8 +46,14 @@ pub fn run_top(
 
     let work = async {
         let (api, name) = connect_and_select(request, args.target.as_ref(), process).await?;
-        let observation =
-            observe::observe_named_cluster(&api, &name, all_sessions(request, process));
+        let options = ObserveOptions {
+            sessions: SessionScope::WithRates,
+            ..ObserveOptions::new(
+                request.pod_timeout.saturating_add(MIN_RATE_INTERVAL),
+                process.clock,
+            )
+        };
+        let observation = observe::observe_named_cluster(&api, &name, options);
         let observed = Box::pin(observe_with_clients(&api, observation, request.pod_timeout));
         with_spinner(process.terminal, "reading the sessions", observed).await
     };

@@ -6,6 +6,7 @@ use crate::api::connect::connect;
 use crate::api::secret::with_password_from_secret;
 use crate::api::{Api, PodRef};
 use crate::cli::{CommandLine, VerifyDataArgs};
+use crate::decide::evidence::exit::ensure_exec_is_permitted;
 use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
 use crate::decide::unsupported::ensure_is_supported;
 use crate::failure::{Exit, Failure, FailureKind};
@@ -51,6 +52,7 @@ pub fn run_verify_data(
         let observe_options = ObserveOptions::new(request.pod_timeout, process.clock);
         let snapshot = observe::observe_cluster(&api, &target, observe_options).await?;
         ensure_is_supported(&snapshot)?;
+        ensure_exec_is_permitted(&snapshot)?;
         if args.check_tables {
             let flags =
                 InheritedFlags::new(&request.connection, request.password_from.as_ref(), false);
@@ -89,9 +91,7 @@ async fn check_and_compare(
                         account.map(|user| format!("the account {user} may not see all tables")),
                     )
                 }),
-            Err(why @ Why::Forbidden(_)) => {
-                return Err(Failure::new(FailureKind::Forbidden, why.to_string()));
-            }
+
             Err(why) => Err(why.clone()),
         };
         let (tables, incomplete_reason) =

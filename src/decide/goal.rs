@@ -213,6 +213,12 @@ impl Goal {
         self.elects_bootstrap_node() || matches!(self, Self::PrunePvcs) || self.is_maintenance()
     }
 
+    /// Whether the operation decides from what the servers report.
+    #[must_use]
+    pub const fn requires_exec(self) -> bool {
+        !matches!(self, Self::Suspend | Self::ExpandPvcs)
+    }
+
     /// Whether the operation works on single servers, however the others are.
     #[must_use]
     pub const fn is_maintenance(self) -> bool {

@@ -10,6 +10,7 @@ use super::options::unknown_on_timeout;
 use crate::api::Api;
 use crate::api::objects::{NamespaceScope, list_journals};
 use crate::api::writes::gitops::has_pause_ended;
+use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::model::cluster::journal_summary::{GitOpsPauseSummary, JournalSummary, RecordedPeers};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
@@ -109,6 +110,16 @@ pub async fn find_operation_target(api: &Api, named: &Target) -> Target {
 /// The StatefulSet whose journal records the stop of `named`'s cluster, or else `named` itself.
 pub async fn find_stop_target(api: &Api, named: &Target) -> Target {
     find_journal_owner(api, named, has_stopped_peers).await
+}
+
+/// What `stop` has recorded about `set`. `None` also if the journal cannot be read.
+pub async fn read_stop_record(
+    api: &Api,
+    set: &Workload,
+    limit: Duration,
+) -> Option<ClusterStopRecord> {
+    let listing = list_journals(api, NamespaceScope::Namespace(&set.namespace));
+    ListedJournals(unknown_on_timeout(limit, listing).await).record(set, "stopped")
 }
 
 fn has_stopped_peers(journal: &Value) -> bool {

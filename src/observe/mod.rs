@@ -63,7 +63,7 @@ pub use datadirs::{
 };
 pub use extras::{add_node, read_all_nodes};
 pub use fleet::{Fleet, observe_clusters, observe_fleet, unlisted_kinds};
-pub use journals::{find_operation_target, find_stop_target};
+pub use journals::{find_operation_target, find_stop_target, read_stop_record};
 pub use options::{ObserveOptions, unknown_on_timeout};
 pub use outside::observe_members_outside_stateful_set;
 pub use peer_sets::observe_if_it_has_peers;

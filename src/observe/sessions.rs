@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::api::sql::NamedRow;
 use crate::model::cluster::server::Server;
-use crate::model::cluster::sessions::rates::Counters;
+use crate::model::cluster::sessions::rates::{Counters, MIN_RATE_INTERVAL};
 use crate::model::cluster::sessions::{
     BACKUP_LOCK_NAME, LockedObject, MAX_SESSIONS, MetadataLock, RowLockWait, SLOW_STATEMENT_TIME,
     ServerSessions, Session, SessionScope, Transaction,
@@ -14,9 +14,6 @@ use crate::model::quote::quote_string;
 
 /// How many bytes of each statement are read.
 const STATEMENT_BYTES: usize = 200;
-
-/// The least time between the two readings of the counters in one check.
-const MIN_RATE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Reads the counters, the number of this session's own statements, and the server's clock.
 const COUNTERS_QUERY: &str = "SELECT LOWER(variable_name) name, variable_value value FROM \
@@ -109,7 +106,7 @@ pub fn named_queries(mark: &str, queries: &[(&str, String)]) -> String {
 #[must_use]
 pub fn session_statements(mark: &str, scope: SessionScope) -> String {
     let is_wanted = match scope {
-        SessionScope::Always => "1".to_owned(),
+        SessionScope::Always | SessionScope::WithRates => "1".to_owned(),
         SessionScope::IfSlow => format!(
             "EXISTS(SELECT 1 FROM information_schema.processlist WHERE time>={} AND (state LIKE \
              'Waiting for %lock' OR user<>'system user' AND command NOT IN \
@@ -118,21 +115,21 @@ pub fn session_statements(mark: &str, scope: SessionScope) -> String {
         ),
     };
     let lists = format!(
-        "SET @read={is_wanted}, @start=@@timestamp;\nSELECT '{LOCKS_RESULT_SET}' `{mark}`;\n{};\n\
+        "SET @read={is_wanted};\nSELECT '{LOCKS_RESULT_SET}' `{mark}`;\n{};\n\
          {}SELECT '{LAST_RESULT_SET}' `{mark}`;",
         available_locks_statements("@read").join(";\n"),
         named_queries(mark, &session_list_queries("@read", STATEMENT_BYTES))
     );
 
-    match scope {
-        SessionScope::IfSlow => lists,
-        SessionScope::Always => format!(
-            "SELECT 'counters-before' `{mark}`;\n{COUNTERS_QUERY}\n{lists}\n\
-             DO SLEEP(GREATEST(0,@start+{}-@@timestamp));\n\
-             SELECT 'counters-after' `{mark}`;\n{COUNTERS_QUERY}",
-            MIN_RATE_INTERVAL.as_secs_f64()
-        ),
-    }
+    let pause = match scope {
+        SessionScope::IfSlow => return lists,
+        SessionScope::Always => 0,
+        SessionScope::WithRates => MIN_RATE_INTERVAL.as_secs(),
+    };
+    format!(
+        "SELECT 'counters-before' `{mark}`;\n{COUNTERS_QUERY}\nDO SLEEP({pause});\n{lists}\n\
+         SELECT 'counters-after' `{mark}`;\n{COUNTERS_QUERY}"
+    )
 }
 
 /// Parses the results of [`session_statements`]. `None` if they are incomplete.

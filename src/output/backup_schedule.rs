@@ -141,9 +141,7 @@ impl ScheduleChange {
             out.push_line(TextStyle::Plain, format!("  {action:<8}{object}"));
         }
         out.end_line();
-        for note in &self.notes {
-            out.push_wrapped(Vec::new(), TextStyle::Warning, note);
-        }
+        out.push_list(TextStyle::Warning, &self.notes);
     }
 }
 

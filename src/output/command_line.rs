@@ -18,6 +18,10 @@ const COMMANDS_EXEMPT_FROM_FLAGS: &[&str] = &[PLUGIN_COMMAND_PREFIX, "kubectl ma
 #[derive(Clone, Debug, Default)]
 pub struct InheritedFlags {
     flags: Vec<String>,
+    /// `--as`, `--as-group` and `--as-uid`.
+    impersonation: Vec<String>,
+    /// Whether plain `kubectl` commands are meant for a user with more permissions.
+    is_kubectl_for_other_user: bool,
     /// The value of `-n`.
     namespace: Option<String>,
     is_all_namespaces: bool,
@@ -74,11 +78,7 @@ impl InheritedFlags {
         add_flag("--context", context.clone());
         add_flag("--cluster", cluster.clone());
         add_flag("--user", user.clone());
-        add_flag("--as", impersonate.clone());
-        for group in impersonate_groups {
-            add_flag("--as-group", Some(group.clone()));
-        }
-        add_flag("--as-uid", impersonate_uid.clone());
+
         add_flag("--server", server.clone());
         add_flag("--tls-server-name", tls_server_name.clone());
         add_flag("--certificate-authority", path(certificate_authority));
@@ -90,14 +90,25 @@ impl InheritedFlags {
         let flags = flags.into_iter().flatten().chain(insecure).collect();
         let password_from = password_from.map(ToString::to_string);
 
+        let impersonation = (impersonate.iter().map(|user| ["--as", user]))
+            .chain(impersonate_groups.iter().map(|group| ["--as-group", group]))
+            .chain(impersonate_uid.iter().map(|uid| ["--as-uid", uid]));
+
         Self {
             flags,
+            impersonation: impersonation.flatten().map(str::to_owned).collect(),
+            is_kubectl_for_other_user: false,
             namespace: namespace.clone(),
             is_all_namespaces,
             password_from,
             db_user: db_user.clone(),
             gitops_flag: None,
         }
+    }
+
+    /// Leaves the impersonation out of plain `kubectl` commands, which that user may not run.
+    pub const fn address_kubectl_to_other_user(&mut self) {
+        self.is_kubectl_for_other_user = true;
     }
 
     /// Repeats `flag` in every suggestion of `command`, which would be refused without it. The
@@ -204,6 +215,9 @@ impl InheritedFlags {
             flags.extend(["-n".to_owned(), namespace.to_owned()]);
         }
         flags.extend(self.flags.iter().cloned());
+        if is_plugin || !self.is_kubectl_for_other_user {
+            flags.extend(self.impersonation.iter().cloned());
+        }
         if let Some(secret) = self.password_from.as_ref().filter(|_| is_plugin) {
             flags.extend(self.db_user.iter().map(|user| format!("--db-user={user}")));
             flags.extend(["--password-from".to_owned(), secret.clone()]);

@@ -141,6 +141,11 @@ impl StyledText {
         self.max_table_width
     }
 
+    /// Makes tables as narrow as prose if there is no terminal.
+    pub fn limit_table_width(&mut self) {
+        self.max_table_width.get_or_insert(DEFAULT_WIDTH);
+    }
+
     pub fn push(&mut self, style: TextStyle, text: impl Into<String>) -> &mut Self {
         self.spans.push(Span::new(style, text));
         self
@@ -166,6 +171,13 @@ impl StyledText {
     /// the start of `text`.
     pub fn push_wrapped(&mut self, prefix: Vec<Span>, style: TextStyle, text: &str) {
         self.push_shortened(prefix, style, text, usize::MAX);
+    }
+
+    /// Appends each item as a wrapped paragraph after a dash.
+    pub fn push_list(&mut self, style: TextStyle, items: &[String]) {
+        for item in items {
+            self.push_wrapped(vec![Span::plain("- ")], style, item);
+        }
     }
 
     /// Like [`Self::push_wrapped`], but text that needs more than `max_lines` ends with `…`. Returns

@@ -3,6 +3,7 @@
 pub mod complete;
 pub mod contract;
 pub mod documents;
+pub mod exit_codes;
 pub mod k9s;
 pub mod links;
 pub mod manual;

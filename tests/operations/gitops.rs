@@ -246,6 +246,10 @@ async fn an_upgrade_stays_paused_until_its_image_is_committed() {
     );
     assert!(is_reminded().await);
     played(&server, COMMITTED, 5).await;
+    let shown = played(&server, &["operation", "show", "db"], 0)
+        .await
+        .stdout;
+    assert!(shown.contains("paused by this plugin: Flux"), "{shown}");
 
     site.commit(NEWER);
     played(&server, RESUME, 5).await;
@@ -296,6 +300,17 @@ async fn without_the_permission_the_commands_for_both_directions_are_printed() {
     insta::assert_snapshot!(
         "by_hand",
         played(&server, STOP, 5).await.snapshot_text(&server)
+    );
+
+    let refused = played(&server, &["stop", "db", "-y", "--as", "eve"], 5).await;
+    let impersonating: Vec<&str> = refused
+        .stdout
+        .lines()
+        .filter(|it| it.contains("--as"))
+        .collect();
+    assert_eq!(
+        impersonating,
+        ["  → kubectl mariadb stop db --gitops-paused --as eve"]
     );
     assert_eq!(standing(&site.world), runs(false));
 }

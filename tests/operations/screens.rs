@@ -30,6 +30,13 @@ async fn messages_of_stop_and_start() {
     );
     let run = played(&server, STOP, 0).await;
     insta::assert_snapshot!("stopped", run.stdout);
+    let files = played(&server, &["galera", "grastate", "db", "-y"], 0)
+        .await
+        .stdout;
+    assert!(
+        files.contains("→ kubectl mariadb start db\n") && !files.contains("galera recover"),
+        "{files}"
+    );
     insta::assert_snapshot!(
         "stopped_twice",
         played(&server, STOP, 0).await.snapshot_text(&server)

@@ -163,7 +163,7 @@ async fn what_an_earlier_release_left_is_shown_and_resumed() {
         let shown = played(&server, &["operation", "show", "db"], 0).await;
         let goal = left.current()["goal"].as_str().unwrap().to_owned();
         assert!(
-            shown.stdout.contains("unfinished") && shown.stdout.contains(&goal),
+            shown.stdout.contains("operation resume db") && shown.stdout.contains(&goal),
             "{}",
             shown.stdout
         );

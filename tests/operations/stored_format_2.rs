@@ -277,7 +277,7 @@ async fn their_operations_are_shown_and_resumed() {
             .await
             .stdout;
         assert!(
-            shown.contains("unfinished") && shown.contains("admin@"),
+            shown.contains("operation resume db") && shown.contains("admin@"),
             "{}: {shown}",
             operation.name
         );

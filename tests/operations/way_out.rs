@@ -185,7 +185,7 @@ async fn a_journal_that_cannot_be_read_can_be_given_up() {
             !played(&server, &["operation", "show", "db"], 0)
                 .await
                 .stdout
-                .contains("unfinished: ")
+                .contains("operation resume")
         );
     }
 }

@@ -41,6 +41,7 @@ pub enum BackupCreationError {
 impl MayBeForbidden for BackupCreationError {
     fn missing_permission(&self) -> Option<&str> {
         match self {
+            Self::PodScriptFailed(error) => error.missing_permission(),
             Self::Storage(error) => error.missing_permission(),
             Self::RequestFailed(error) => error.missing_permission(),
             Self::Transfer(error) => error.missing_permission(),

@@ -53,6 +53,8 @@ impl TemporaryServerError {
 impl MayBeForbidden for TemporaryServerError {
     fn missing_permission(&self) -> Option<&str> {
         match self {
+            Self::DumpLoadFailed(LoadError::Interrupted(error)) => error.missing_permission(),
+            Self::ScriptFailed(error) => error.missing_permission(),
             Self::RequestFailed(error) => error.missing_permission(),
             Self::TransferFailed(error) => error.missing_permission(),
             _ => None,

@@ -65,6 +65,16 @@ pub async fn read_grastate_and_elect(
         return Ok(report);
     }
 
+    if report.snapshot.ordinal_range().replicas == 0 {
+        let set = report.snapshot.target_workload();
+        report.stop_record = Box::pin(observe::read_stop_record(
+            api,
+            set,
+            options.observe_options.pod_timeout,
+        ))
+        .await
+        .map(Box::new);
+    }
     *report.snapshot.members_outside_stateful_set = Box::pin(
         observe::observe_members_outside_stateful_set(api, target, options.observe_options),
     )
@@ -107,6 +117,7 @@ pub async fn elect_within_stateful_set(
         planned_helpers: Vec::new(),
         helper_skip_reason: None,
         recovery_skip_reason: None,
+        stop_record: None,
     };
     if matches!(report.election.outcome, ElectionOutcome::NotNeeded { .. }) {
         return Ok(report);

@@ -20,7 +20,7 @@ use crate::api::Api;
 use crate::decide::galera::component::has_arbitrator;
 use crate::decide::goal::Goal;
 use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
-use crate::decide::operation::lifecycle::events::{OperationEnd, OperationEvent};
+use crate::decide::operation::lifecycle::events::{OperationEnd, OperationEvent, StopPoint};
 use crate::decide::operation::lifecycle::journal::Operation;
 use crate::decide::operation::lifecycle::pacing::check_interval_after;
 use crate::decide::operation::lifecycle::step_numbers::StepCounter;
@@ -231,7 +231,9 @@ impl OperationRunner<'_> {
         let should_stop = self.interrupt_count.get() > 0 || operation.is_stop_requested;
         if should_stop && operation.goal.is_preemptible() {
             let after_step = operation.started_steps.last().map(|begun| begun.id.clone());
-            return Err(release_lock(handle, OperationEnd::Stopped { after_step }).await);
+            return Err(
+                release_lock(handle, OperationEnd::Stopped(StopPoint::after(after_step))).await,
+            );
         }
         if should_stop && !state.has_announced_stop {
             state.has_announced_stop = true;
@@ -343,9 +345,7 @@ impl OperationRunner<'_> {
             self.restore_writes(handle).await?;
             return Err(release_lock(
                 handle,
-                OperationEnd::Stopped {
-                    after_step: last_step_id,
-                },
+                OperationEnd::Stopped(StopPoint::after(last_step_id)),
             )
             .await);
         }

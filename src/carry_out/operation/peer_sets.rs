@@ -48,7 +48,11 @@ pub async fn refuse_if_peer_is_locked(
             || (replaceable == ReplaceableOperation::End
                 && handle.end_operation(Outcome::Replaced).await.is_err());
         if is_in_the_way {
-            return Ok(Some(unfinished_operation_refusal(&target, &operation)));
+            return Ok(Some(unfinished_operation_refusal(
+                &target,
+                &operation,
+                handle.now(),
+            )));
         }
     }
     Ok(None)

@@ -9,6 +9,7 @@ use crate::api::other_writers::find_other_controllers;
 use crate::api::workloads::get_workload_json;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
+use crate::decide::evidence::exit::ensure_exec_is_permitted;
 use crate::decide::goal::{Goal, GoalEffect};
 use crate::decide::logins::new_pods::{judge_probe_passwords, needs_probe_passwords};
 use crate::decide::logins::with_reset_hint;
@@ -87,6 +88,7 @@ impl OperationPreparer<'_> {
             return Ok(OperationPreview::Refused(unfinished_operation_refusal(
                 self.target,
                 operation,
+                handle.now(),
             )));
         }
 
@@ -101,6 +103,14 @@ impl OperationPreparer<'_> {
             let beginning = intent
                 .decide_begin(snapshot, &custody, stopped)
                 .map_err(missing_information_failure);
+            let is_blocked = !matches!(
+                beginning,
+                Ok(BeginDecision::Begin(..) | BeginDecision::NothingToDo(_))
+            );
+            if is_blocked && goal.requires_exec() {
+                ensure_exec_is_permitted(snapshot)
+                    .map_err(|it| it.with_detail("nothing was changed"))?;
+            }
             if self.has_wait_timed_out {
                 beginning.map(BeginDecision::after_wait_timeout)
             } else {

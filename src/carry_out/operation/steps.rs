@@ -13,7 +13,7 @@ use crate::carry_out::executor::StepExecutor;
 use crate::carry_out::helper::HelperRunner;
 use crate::carry_out::operation::journal::JournalHandle;
 use crate::decide::operation::lifecycle::events::{
-    JournalWriteError, OperationEnd, OperationEvent,
+    JournalWriteError, OperationEnd, OperationEvent, StopPoint,
 };
 use crate::decide::operation::lifecycle::journal::{Journal, Outcome};
 use crate::decide::operation::plan::action::{Action, RequiredSnapshots};
@@ -115,7 +115,7 @@ impl OperationRunner<'_> {
                     None => {
                         return Err(release_lock(
                             handle,
-                            OperationEnd::Stopped { after_step: None },
+                            OperationEnd::Stopped(StopPoint::During(step.id.clone())),
                         )
                         .await);
                     }

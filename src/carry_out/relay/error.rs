@@ -71,6 +71,10 @@ impl RelayError {
 impl MayBeForbidden for RelayError {
     fn missing_permission(&self) -> Option<&str> {
         match self {
+            Self::BothSidesFailed { sender, receiver } => sender
+                .missing_permission()
+                .or_else(|| receiver.missing_permission()),
+            Self::ScriptFailed(error) => error.missing_permission(),
             Self::Forbidden(permission) => Some(permission),
             _ => None,
         }

@@ -132,7 +132,7 @@ async fn create_and_record_backup(
             .is_some_and(|it| it.name == Goal::LogicalRestore.command_name())
     {
         printer.print_progress(
-            "warning: a restore is unfinished, so this backup may have half-restored databases",
+            "warning: a restore has not ended, so this backup may have half-restored databases",
         );
     }
     let backup = Box::pin(create_backup_at(

@@ -274,13 +274,14 @@ impl TemporaryServerRestore<'_> {
 }
 
 /// Builds the failure for a backup that a temporary server could not restore. Its hint warns
-/// against relying on the backup, except if the backup only needs to be converted.
+/// against relying on the backup, except if the backup only needs to be converted, or if a
+/// permission is missing.
 fn explain_restore_error(
     error: &TemporaryServerError,
     backup: &BackupDescription,
     cluster_name: &str,
 ) -> Failure {
-    if error.needs_conversion() {
+    if error.needs_conversion() || error.missing_permission().is_some() {
         return error.to_failure();
     }
 

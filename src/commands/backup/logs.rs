@@ -12,6 +12,7 @@ use crate::carry_out::backup::storage::local::LocalStorage;
 use crate::cli::CommandLine;
 use crate::cli::backup::{BackupLogsArgs, HelperPodArgs};
 use crate::decide::backup::logs::ReplayStartPoint;
+use crate::decide::evidence::exit::ensure_exec_is_permitted;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::backup::place::BackupLocation;
 use crate::model::backup::{BackupCreationMethod, BackupDescription};
@@ -57,6 +58,7 @@ pub fn run_backup_logs(
             let snapshot = cluster
                 .observe_with_binary_logs(request.pod_timeout)
                 .await?;
+            ensure_exec_is_permitted(&snapshot)?;
 
             let stored_logs = StoredBinlogs::for_backup(storage, &path);
             let copied = copy_logs(&cluster.api, &snapshot, &backup, &stored_logs, |text| {
@@ -128,6 +130,7 @@ impl ClusterHandle<'_> {
         printer: &mut Printer,
     ) -> Result<TransactionsToReplay, Failure> {
         let snapshot = self.observe_with_binary_logs(pod_timeout).await?;
+        ensure_exec_is_permitted(&snapshot)?;
         let validate = |backup: &BackupDescription| {
             Ok(ReplayStartPoint::for_target_time(backup, until, snapshot.taken_at).map(drop)?)
         };

@@ -3,6 +3,7 @@
 use crate::carry_out::backup::logs::BinlogCollection;
 use crate::cli::CommandLine;
 use crate::cli::backup::{BackupShowArgs, HelperPodArgs};
+use crate::decide::evidence::exit::ensure_exec_is_permitted;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::observe::cron_jobs::list_backup_cron_jobs;
@@ -75,6 +76,15 @@ async fn find_restore_window(
     helper_args: &HelperPodArgs,
     printer: &mut Printer,
 ) -> Result<Option<RestoreWindow>, Failure> {
+    // The period depends on the servers' logs. Without `--from`, it is only an addition.
+    if let Err(failure) = ensure_exec_is_permitted(snapshot) {
+        return if args.from.is_some() {
+            Err(failure)
+        } else {
+            Ok(None)
+        };
+    }
+
     let journal = snapshot.objects.journal_summary.as_result().ok();
     let recorded = journal.and_then(|journal| journal.last_backup.clone());
 

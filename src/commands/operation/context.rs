@@ -173,6 +173,7 @@ pub async fn confirm_plan(
     context: &mut OperationContext<'_>,
     messages: &OperationMessages<'_>,
     plan: &Plan,
+    question: &str,
 ) -> Result<Option<OperationOutput>, Failure> {
     let planned = messages.plan_output(plan, None);
     let first_number = context.last_step_number + 1;
@@ -187,15 +188,14 @@ pub async fn confirm_plan(
         return Ok(Some(messages.no_terminal_output()));
     }
 
-    let question = messages.confirmation_question();
     let asking = async {
         if plan.discards_data() {
             context
                 .prompter
-                .confirm_loss(&question, &messages.pod_or_cluster_name(), context.printer)
+                .confirm_loss(question, &messages.pod_or_cluster_name(), context.printer)
                 .await
         } else {
-            context.prompter.confirm(&question, context.printer).await
+            context.prompter.confirm(question, context.printer).await
         }
     };
     let confirmation = run_until_interrupted(context.process.signals, async { Ok(asking.await) })
@@ -324,7 +324,11 @@ async fn run_steps(
                         .plan_midway(&snapshot, &plan, &handle.journal)
                         .await?;
                 }
-                if let Some(output) = confirm_plan(context, messages, &plan).await.transpose() {
+                let question = messages.continuation_question(&plan);
+                if let Some(output) = confirm_plan(context, messages, &plan, &question)
+                    .await
+                    .transpose()
+                {
                     handle.abort_if_preemptible().await;
                     if output.is_err() || messages.goal.is_preemptible() {
                         return output;

@@ -145,7 +145,7 @@ impl<'a, 'b> GitOpsSteps<'a, 'b> {
 
     /// The refusal if the user has to make the pause, with the commands for both directions.
     pub fn refuse_unpausable(
-        &self,
+        &mut self,
         pauses: &PausePlan,
         goal: Goal,
         command_line: &str,
@@ -168,6 +168,9 @@ impl<'a, 'b> GitOpsSteps<'a, 'b> {
             ));
         }
         let refusal = pauses.refusal(command_line)?;
+        if pauses.lacks_permission() {
+            self.context.flags.address_kubectl_to_other_user();
+        }
         let report = GitOpsReport {
             next_commands: pauses
                 .resume_commands()

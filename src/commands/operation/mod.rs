@@ -25,6 +25,7 @@ use crate::cli::operation::{OperationVerb, ResumeArgs, TargetArgs};
 use crate::cli::write::DryRun;
 use crate::cli::{CommandLine, TopLevelCommand};
 use crate::commands::cluster::select_target_to_change;
+use crate::decide::evidence::exit::ensure_exec_is_permitted;
 use crate::decide::goal::Goal;
 use crate::decide::operation::lifecycle::events::JournalWriteError;
 use crate::decide::operation::lifecycle::journal::{LockHolder, Operation};
@@ -165,7 +166,10 @@ async fn resume_operation(
     if (operation.started_at, operation.goal.is_preemptible())
         != (current.started_at, current.goal.is_preemptible())
     {
-        return Ok(messages.refusal_output(&unfinished_operation_refusal(target, &operation), true));
+        return Ok(messages.refusal_output(
+            &unfinished_operation_refusal(target, &operation, clock.now()),
+            true,
+        ));
     }
 
     let checking = take_snapshot_for_goal(
@@ -179,6 +183,10 @@ async fn resume_operation(
         .await
         .map_err(add_nothing_changed_note)?;
 
+    // An abort may only have to change Kubernetes objects.
+    if operation.goal.requires_exec() && !should_abort && !operation.is_aborting {
+        ensure_exec_is_permitted(&snapshot)?;
+    }
     let mut remaining_plan = match operation.prepare_resume(&snapshot, should_abort) {
         Ok(plan) => Ok(plan),
         Err(failure) => Err(failure
@@ -218,7 +226,8 @@ async fn resume_operation(
             .printer
             .print_to_stderr(|out| messages.render_plan_changed_notice(out));
     }
-    if let Some(output) = confirm_plan(context, &messages, &plan).await? {
+    let question = messages.resumption_question(operation.is_aborting);
+    if let Some(output) = confirm_plan(context, &messages, &plan, &question).await? {
         return Ok(output);
     }
 
@@ -307,7 +316,9 @@ fn list_operations(request: &CommandLine, process: &Process, printer: &mut Print
         Ok(journals) => printer.print_result(&JournalList {
             items: journals
                 .iter()
-                .map(|(target, journal)| JournalStatus::new(target, journal, &flags))
+                .map(|(target, journal)| {
+                    JournalStatus::new(target, journal, &flags, process.clock.now())
+                })
                 .collect(),
         }),
         Err(failure) => printer.print_failure(&failure),
@@ -339,7 +350,12 @@ fn show_operation(
             process.pace.patience,
         )
         .await?;
-        Ok(JournalStatus::new(&target, &handle.journal, &flags))
+        Ok(JournalStatus::new(
+            &target,
+            &handle.journal,
+            &flags,
+            process.clock.now(),
+        ))
     };
 
     match run_async(process.signals, work) {

@@ -130,7 +130,7 @@ pub async fn begin_operation(
         };
 
     let mut messages = messages.with_task(&prepared.task);
-    let gitops = GitOpsSteps::new(context, api, target);
+    let mut gitops = GitOpsSteps::new(context, api, target);
     messages.pauses = gitops
         .plan(
             &prepared.snapshot,
@@ -156,7 +156,8 @@ pub async fn begin_operation(
     if let Some(failure) = messages.first_rejection(&dry_run_results) {
         return messages.rejected_plan_output(failure, &prepared.plan, &dry_run_results);
     }
-    if let Some(output) = confirm_plan(context, &messages, &prepared.plan).await? {
+    let question = messages.confirmation_question();
+    if let Some(output) = confirm_plan(context, &messages, &prepared.plan, &question).await? {
         return Ok(output);
     }
     let rehearsal = Box::pin(rehearse_starts(context, api, &messages, intent, &prepared));

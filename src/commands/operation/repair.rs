@@ -11,6 +11,7 @@ use crate::carry_out::maintenance::read_pod_sources;
 use crate::carry_out::operation::prepare::missing_information_failure;
 use crate::cli::CommandLine;
 use crate::cli::repair::RepairArgs;
+use crate::decide::evidence::exit::ensure_exec_is_permitted;
 use crate::decide::evidence::start_fault::StartFault;
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::repair::begin::{
@@ -79,6 +80,7 @@ async fn choose_repair(
 ) -> Result<(Target, Intent), Failure> {
     let usage = |message: String| Failure::new(FailureKind::Usage, message);
     let snapshot = observe_until_clear(context, api, target).await?;
+    ensure_exec_is_permitted(&snapshot)?;
     let named = args
         .pod
         .as_ref()

@@ -1,6 +1,6 @@
 //! What could not be read, and the exit code of a verdict.
 
-use crate::failure::Exit;
+use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::cluster::server::Server;
 use crate::model::cluster::snapshot::{Member, Snapshot};
 use crate::model::fact::{Fact, SqlObstacle, Why};
@@ -161,6 +161,18 @@ pub fn exit_code_of_unread<'a>(reasons: impl IntoIterator<Item = &'a Why>) -> Ex
             Exit::Unobserved
         }
     })
+}
+
+/// Fails if the user may not query a server. A command that cannot continue checks this first,
+/// because its own diagnosis would blame the servers.
+pub fn ensure_exec_is_permitted(snapshot: &Snapshot) -> Result<(), Failure> {
+    for (ordinal, member) in &snapshot.members {
+        if let Fact::Unknown(why @ Why::Forbidden(_)) = &member.server {
+            let message = format!("{} cannot be queried: {why}", snapshot.pod_name(*ordinal));
+            return Err(Failure::new(FailureKind::Forbidden, message));
+        }
+    }
+    Ok(())
 }
 
 /// Whether the server of one member can be queried, and if not, why.

@@ -2,12 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::galera::bootstrap_election::Election;
+use crate::decide::galera::bootstrap_election::{Election, ElectionOutcome};
+use crate::decide::galera::stop_record::{ClusterStopRecord, StoppedGrastate};
 use crate::decide::helper::Helper;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::galera::recovered::RecoveredPosition;
 use crate::model::names::Ordinal;
+use crate::model::storage::disk::StateFile;
 
 /// Everything that `galera grastate` has read and done.
 #[derive(Clone, Debug)]
@@ -23,6 +25,33 @@ pub struct GrastateReport {
     pub helper_skip_reason: Option<HelperSkipReason>,
     /// Why positions were not recovered, although that was requested.
     pub recovery_skip_reason: Option<String>,
+    /// The journal's record, if `stop` has stopped the cluster and the user may read it.
+    pub stop_record: Option<Box<ClusterStopRecord>>,
+}
+
+impl GrastateReport {
+    /// Whether `start` would bootstrap the elected member: it stopped last, and its files are as
+    /// `stop` left them.
+    #[must_use]
+    pub fn can_start(&self) -> bool {
+        if let Some(record) = &self.stop_record
+            && let ElectionOutcome::Elected { ordinal, .. } = self.election.outcome
+            && ordinal == record.last_stopped_member
+            && let Some(recorded) = record.grastates.get(&ordinal)
+            && let Some(member) = self.snapshot.members.get(&ordinal)
+            && let Ok(files) = member.data_dir.as_result()
+            && let StateFile::Parsed(grastate) = &files.grastate
+        {
+            StoppedGrastate::new(
+                grastate,
+                files.gvwstate != StateFile::Absent,
+                &files.datadir,
+            )
+            .is_still_safe_to_bootstrap(recorded)
+        } else {
+            false
+        }
+    }
 }
 
 #[derive(Clone, Debug)]

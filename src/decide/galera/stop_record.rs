@@ -157,6 +157,16 @@ impl StoppedGrastate {
         !self.has_gvwstate && self.seqno.is_some()
     }
 
+    /// Whether the member can be bootstrapped as it could when the stop `recorded` its files. Its
+    /// seqno is higher if it has run alone since.
+    #[must_use]
+    pub fn is_still_safe_to_bootstrap(&self, recorded: &Self) -> bool {
+        self.safe_to_bootstrap
+            && !self.has_gvwstate
+            && self.state_uuid == recorded.state_uuid
+            && self.seqno >= recorded.seqno
+    }
+
     /// The position and flags, formatted for the user.
     #[must_use]
     pub fn describe(&self) -> String {

@@ -366,7 +366,7 @@ Argo CD or Flux has set the image back after an upgrade.
 Upgrade again, to an image of the series of the data, and change the image in the repository or \
 the values. To stay on the older series, restore a logical backup into an empty server.";
 
-    OPERATION_UNFINISHED = "MDB145", Warning, "An operation of `kubectl mariadb` is unfinished",
+    OPERATION_UNFINISHED = "MDB145", Warning, "An operation of `kubectl mariadb` is running or unfinished",
     "An operation has begun on this cluster, and has not ended. It may explain other findings, and \
 it blocks other operations (`pvc prune` and `pvc expand` do not).
 

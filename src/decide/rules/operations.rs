@@ -13,7 +13,7 @@ that protects data or connections, and does not guess a missing Secret or image.
 the cause and the next command. `repair NAME --shell` holds the server, and gives you a pod with its \
 volume.";
 
-    UNFINISHED = "MDB701", Error, "Another operation on this cluster is unfinished",
+    UNFINISHED = "MDB701", Error, "Another operation on this cluster is running or unfinished",
     "Only one operation can run on a cluster at a time. `kubectl mariadb operation show NAME` \
 shows who started the other one, and its current step.
 

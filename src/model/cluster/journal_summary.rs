@@ -68,6 +68,21 @@ pub struct UnfinishedOperation {
     pub executing_client: Option<ClientIdentity>,
 }
 
+impl UnfinishedOperation {
+    #[must_use]
+    pub fn is_running(&self, now: Timestamp) -> bool {
+        self.executing_client.is_some() && is_heartbeat_recent(self.last_heartbeat_at, now)
+    }
+}
+
+/// Whether the client of an operation seems to be alive. This compares two clocks, so it only chooses
+/// words and suggestions, and never permits a takeover (safety E1).
+#[must_use]
+pub fn is_heartbeat_recent(heartbeat_at: Timestamp, now: Timestamp) -> bool {
+    const HEARTBEAT_TIMEOUT_SECS: i64 = 60;
+    now.duration_since(heartbeat_at).as_secs() < HEARTBEAT_TIMEOUT_SECS
+}
+
 /// Identifies a client of this program, as `user@host`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

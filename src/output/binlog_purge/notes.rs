@@ -168,7 +168,7 @@ impl PurgeReportContext<'_> {
                 ],
             ),
             Shortfall::Operation(name) => (
-                format!("{kept}: the unfinished operation {name} may need them."),
+                format!("{kept}: the current operation {name} may need them."),
                 vec![self.cluster_command("operation show")],
             ),
             Shortfall::UnreadJournal(why) => (

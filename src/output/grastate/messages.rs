@@ -347,6 +347,9 @@ pub(super) fn next_commands(report: &GrastateReport) -> Vec<NextCommand> {
 
     let reasons = match &report.election.outcome {
         ElectionOutcome::NotNeeded { .. } => return vec![plugin_command(&["status", name])],
+        ElectionOutcome::Elected { .. } if report.can_start() => {
+            return vec![plugin_command(&["start", name])];
+        }
         ElectionOutcome::Elected { .. } => {
             let objects = &report.snapshot.objects;
             let members = report.election.candidates.len().to_string();

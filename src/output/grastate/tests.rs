@@ -47,6 +47,7 @@ fn report_with_positions(snapshot: Snapshot, positions: &[(u32, u64)]) -> Grasta
         planned_helpers: Vec::new(),
         helper_skip_reason: None,
         recovery_skip_reason: None,
+        stop_record: None,
     }
 }
 

@@ -29,6 +29,9 @@ pub struct JournalStatus {
     /// was not stopped with that command.
     #[serde(rename = "stopped")]
     pub stop_record: Option<StopRecordStatus>,
+    /// The objects of Argo CD or Flux that the plugin has paused, and has not resumed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gitops_paused: Vec<String>,
     /// The last ten operations, the newest first.
     pub history: Vec<PastOperationStatus>,
     /// The commands that resume or abort the unfinished operation.
@@ -46,6 +49,9 @@ pub struct UnfinishedOperationStatus {
     pub command_name: String,
     #[serde(rename = "aborting")]
     pub is_aborting: bool,
+    /// Whether a client holds the lock, and has sent a heartbeat within the last minute.
+    #[serde(rename = "running")]
+    pub is_running: bool,
     /// The client that is running the operation. `null` if none is running it, so that any client
     /// can resume it.
     #[serde(rename = "holder")]
@@ -114,11 +120,16 @@ pub struct PastOperationStatus {
 
 impl JournalStatus {
     #[must_use]
-    pub fn new(target: &Target, journal: &journal::Journal, flags: &InheritedFlags) -> Self {
+    pub fn new(
+        target: &Target,
+        journal: &journal::Journal,
+        flags: &InheritedFlags,
+        now: Timestamp,
+    ) -> Self {
         let unfinished_operation = journal
             .current_operation
             .as_ref()
-            .map(unfinished_operation_status);
+            .map(|operation| unfinished_operation_status(operation, now));
         let operation_command = |verb: &[&str]| {
             let words = ["operation", verb[0], &target.name]
                 .into_iter()
@@ -157,6 +168,7 @@ impl JournalStatus {
                         .map(|closed| closed.describe()),
                     replicas: stopped.original_ordinals.replicas,
                 }),
+            gitops_paused: journal.gitops.paused_owners(),
             history: journal.history.iter().map(past_operation_status).collect(),
             next_commands,
         }
@@ -169,16 +181,16 @@ impl JournalStatus {
             current.command_name.clone()
         };
         let holder = current.lock_holder.as_deref().map_or_else(
-            || "not being carried out now".to_owned(),
+            || "no client is running it".to_owned(),
             |who| {
                 format!(
-                    "carried out by {who}, last heartbeat {:.0}",
+                    "locked by {who}, last heartbeat {:.0}",
                     current.last_heartbeat_at
                 )
             },
         );
 
-        out.push_line(TextStyle::Warning, format!("unfinished: {verb}"));
+        out.push_line(TextStyle::Warning, format!("{}: {verb}", current.state()));
         out.push_wrapped(
             vec![Span::plain("  ")],
             TextStyle::Plain,
@@ -197,6 +209,9 @@ impl JournalStatus {
                 &step.description,
             );
         }
+        if current.is_running {
+            out.push_line(TextStyle::Plain, "If that command was killed:");
+        }
         for command in &self.next_commands {
             out.push_plain("  → ")
                 .push_line(TextStyle::Command, command.as_str());
@@ -204,7 +219,20 @@ impl JournalStatus {
     }
 }
 
-fn unfinished_operation_status(operation: &journal::Operation) -> UnfinishedOperationStatus {
+impl UnfinishedOperationStatus {
+    const fn state(&self) -> &'static str {
+        if self.is_running {
+            "running"
+        } else {
+            "unfinished"
+        }
+    }
+}
+
+fn unfinished_operation_status(
+    operation: &journal::Operation,
+    now: Timestamp,
+) -> UnfinishedOperationStatus {
     let started_steps = operation.started_steps.iter().map(|step| StepStatus {
         id: step.id.to_string(),
         state: if step.is_done { "done" } else { "begun" }.to_owned(),
@@ -226,6 +254,7 @@ fn unfinished_operation_status(operation: &journal::Operation) -> UnfinishedOper
     UnfinishedOperationStatus {
         command_name: operation.goal.command_name().to_owned(),
         is_aborting: operation.is_aborting,
+        is_running: operation.is_running(now),
         lock_holder: operation
             .lock_holder
             .as_ref()
@@ -257,7 +286,7 @@ impl CommandOutput for JournalStatus {
             Some(current) => self.render_unfinished(current, out),
             None => out.push_line(
                 TextStyle::Plain,
-                format!("{}: no operation is unfinished", self.name),
+                format!("{}: no operation is running or unfinished", self.name),
             ),
         }
 
@@ -273,6 +302,14 @@ impl CommandOutput for JournalStatus {
                 stopped.stopped_at, stopped.stopped_by
             );
             out.push_wrapped(Vec::new(), TextStyle::Plain, &text);
+        }
+
+        for owner in &self.gitops_paused {
+            out.push_wrapped(
+                Vec::new(),
+                TextStyle::Warning,
+                &format!("paused by this plugin: {owner}"),
+            );
         }
 
         if !self.history.is_empty() {
@@ -338,7 +375,11 @@ impl CommandOutput for JournalList {
                             .iter()
                             .filter(|step| step.state == "done")
                             .count();
-                        let state = format!("unfinished, {done} of {} steps", current.steps.len());
+                        let state = format!(
+                            "{}, {done} of {} steps",
+                            current.state(),
+                            current.steps.len()
+                        );
                         (
                             current.command_name.as_str(),
                             state,

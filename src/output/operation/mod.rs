@@ -220,8 +220,10 @@ impl PlanOutput {
                 loss,
             );
         }
-        for note in &self.notes {
-            out.push_wrapped(Vec::new(), TextStyle::Plain, note);
+        if !self.notes.is_empty() {
+            out.end_line();
+            out.push_list(TextStyle::Plain, &self.notes);
+            out.end_line();
         }
     }
 }
@@ -336,9 +338,7 @@ impl CommandOutput for OperationReport {
         };
 
         out.push_wrapped(Vec::new(), label, &self.message);
-        for note in &self.notes {
-            out.push_wrapped(Vec::new(), TextStyle::Warning, note);
-        }
+        out.push_list(TextStyle::Warning, &self.notes);
         for command in &self.next_commands {
             out.push_plain("  → ")
                 .push_line(TextStyle::Command, command.as_str());

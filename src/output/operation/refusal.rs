@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use crate::decide::refusal::Refusal;
+use crate::decide::rules::operations::{RUN_BY_OTHER_CLIENT, TAKEN_OVER};
 use crate::decide::rules::primary::REPLICATION_BROKEN;
 use crate::failure::Exit;
 use crate::model::names::Target;
@@ -85,7 +86,9 @@ impl CommandOutput for RefusalOutput {
         }
         GitOpsReport::render(self.gitops.as_deref(), out);
 
-        let state = if self.is_operation_unfinished {
+        let state = if [RUN_BY_OTHER_CLIENT.code, TAKEN_OVER.code].contains(&self.code.as_str()) {
+            "Another client has the lock."
+        } else if self.is_operation_unfinished {
             "The operation is unfinished."
         } else if self.code == REPLICATION_BROKEN.code {
             "The operation has ended."

@@ -2,7 +2,14 @@ use jiff::Timestamp;
 
 use super::*;
 use crate::cli::global::{ColourMode, OutputArgs, OutputFormat};
+use crate::decide::galera::stop_record::BootstrapNode;
+use crate::decide::operation::galera::chosen_bootstrap_node::RecoveryRequest;
+use crate::decide::operation::lifecycle::intent::Intent;
+use crate::decide::operation::plan::action::Action;
+use crate::model::names::Ordinal;
+use crate::model::testing::healthy_galera;
 use crate::output::Printer;
+use crate::output::command_line::InheritedFlags;
 use crate::process::Process;
 
 #[test]
@@ -29,4 +36,34 @@ fn progress_has_times_in_a_log_and_not_at_a_terminal() {
             format!("{time}      waiting: db-1 is starting\n{time}3 MiB so far\n")
         );
     }
+}
+
+#[test]
+fn the_second_question_of_a_recovery_names_the_bootstrap_node() {
+    let target = healthy_galera().target;
+    let intent = Intent::Recover(RecoveryRequest::default());
+    let messages = OperationMessages::from_intent(&target, &intent, InheritedFlags::default());
+    let ordinal = Ordinal::new(1);
+    let bootstrap_node = BootstrapNode {
+        ordinal,
+        state_uuid: uuid::Uuid::nil(),
+    };
+    let election = Step::new(
+        StepId::Elect(ordinal),
+        "",
+        Action::RecordBootstrapNode { bootstrap_node },
+    );
+    let plan = Plan {
+        steps: vec![election],
+        ..Plan::default()
+    };
+
+    assert_eq!(
+        messages.confirmation_question(),
+        "Recover db in namespace shop?"
+    );
+    assert_eq!(
+        messages.continuation_question(&plan),
+        "Continue, and bootstrap db from db-1?"
+    );
 }

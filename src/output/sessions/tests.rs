@@ -34,7 +34,11 @@ fn crowded_cluster() -> Snapshot {
 /// Renders a result at 80 columns, and checks its width, its characters and its schema.
 fn checked_screen<S: CommandOutput>(result: &S) -> String {
     assert_matches_schema(&serialize_document(OutputFormat::Json, S::KIND, result).unwrap());
-    let mut out = StyledText::new(Some(80));
+    render_within_80_columns(result, Some(80))
+}
+
+fn render_within_80_columns(result: &impl CommandOutput, width: Option<u16>) -> String {
+    let mut out = StyledText::new(width);
     result.render(false, &mut out);
 
     let screen = out.to_terminal_string(false);
@@ -61,6 +65,18 @@ fn top_fits_the_terminal_and_passes_no_control_characters() {
         ))
     });
     insta::assert_snapshot!(screens.join("-----\n"));
+}
+
+#[test]
+fn top_fits_80_columns_with_long_names_and_without_a_terminal() {
+    let clients = ClientDirectory::default();
+    let mut report = TopReport::new(&crowded_cluster(), &clients, &BTreeMap::new(), None);
+    render_within_80_columns(&report, None);
+
+    report.servers[0].pod = "p".repeat(53);
+    report.sessions[0].id = "p".repeat(60);
+    report.blockers[0].waiting[0].session.client = "c".repeat(60);
+    render_within_80_columns(&report, Some(80));
 }
 
 #[test]

@@ -62,7 +62,8 @@ pub struct TopServer {
     pub activity_unknown: Option<UnknownReason>,
 }
 
-/// The load of one server. Rates are `null` if the server was restarted during their interval.
+/// The load of one server. Rates are `null` if the server was restarted during their interval,
+/// and in the first refresh of `--watch`.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

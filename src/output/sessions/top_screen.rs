@@ -32,6 +32,9 @@ const fn column(header: &'static str, drop_priority: u8) -> Column {
 }
 
 pub(super) fn render_top(report: &TopReport, wide: bool, out: &mut StyledText) {
+    if !wide {
+        out.limit_table_width();
+    }
     let limit = |most: usize| if wide { usize::MAX } else { most };
     let time = report.checked_at.strftime("%T");
     let activities = report.servers.iter().filter_map(|it| it.activity.as_ref());
@@ -39,7 +42,7 @@ pub(super) fn render_top(report: &TopReport, wide: bool, out: &mut StyledText) {
         .filter_map(|it| it.rate_interval_seconds)
         .reduce(f64::min);
     let rates = interval
-        .map(|it| format!("; rates over {it} s"))
+        .map(|it| format!("; rates over {it:.0} s"))
         .unwrap_or_default();
     let title = format!("{}/{} at {time} UTC{rates}", report.namespace, report.name);
     out.push_wrapped(Vec::new(), TextStyle::Heading, &title);
@@ -97,18 +100,18 @@ fn render_servers(servers: &[TopServer], out: &mut StyledText) {
     };
     let mut columns = vec![
         column("POD", 0),
-        column("ROLE", 3),
+        column("ROLE", 6),
         column("QUERY/S", 0),
-        column("COMMIT/S", 0),
-        column("SESSIONS", 2),
-        column("RUNNING", 0),
+        column("COMMIT/S", 1),
+        column("SESSIONS", 4),
+        column("RUNNING", 2),
         column("WAITING", 0),
     ];
     if servers.iter().any(|server| galera_of(server).is_some()) {
         columns.extend([
-            column("PAUSED", 1),
-            column("CONFLICTS", 1),
-            column("QUEUE", 4),
+            column("PAUSED", 3),
+            column("CONFLICTS", 3),
+            column("QUEUE", 5),
         ]);
     }
 
@@ -305,8 +308,8 @@ fn render_groups(
         let columns = [
             column(name, 0),
             column("SESSIONS", 0),
-            column("RUNNING", 0),
-            column("WAITING", 0),
+            column("RUNNING", 1),
+            column("WAITING", 1),
             column("IDLE IN TRX", 1),
             column("LONGEST", 2),
         ];
@@ -336,22 +339,30 @@ fn push_statement_table(
         let cells = rows.iter().map(|(cells, _)| cells[index].chars().count());
         cells.max().unwrap_or(0).max(header.len()) + 2
     };
-    let used: usize = headers.iter().enumerate().map(column_width).sum();
-    let width = if wide {
-        usize::MAX
-    } else {
-        out.table_width().unwrap_or(80)
-    };
-    let room = width.saturating_sub(used).max(MIN_STATEMENT_CHARS);
+    let width = out.table_width().filter(|_| !wide).unwrap_or(usize::MAX);
+    let mut used: usize = headers.iter().enumerate().map(column_width).sum();
+    let mut kept: Vec<usize> = (0..headers.len()).collect();
+    for dispensable in ["CLIENT POD", "USER", "STATE", "CLIENT"] {
+        if used + MIN_STATEMENT_CHARS > width
+            && let Some(index) = headers.iter().position(|it| *it == dispensable)
+        {
+            used -= column_width((index, &dispensable));
+            kept.retain(|it| *it != index);
+        }
+    }
+    let room = width.saturating_sub(used).max("STATEMENT".len());
 
-    let priority = |header: &str| u8::from(header == "STATE");
-    let columns = headers
+    let columns = kept
         .iter()
-        .chain(&["STATEMENT"])
-        .map(|it| column(it, priority(it)));
+        .map(|index| headers[*index])
+        .chain(["STATEMENT"])
+        .map(|it| column(it, 0));
     let row = |(cells, statement): (Vec<String>, String)| -> Vec<Span> {
         let statement = statement.split_whitespace().collect::<Vec<_>>().join(" ");
-        let cells = cells.into_iter().chain([shorten(&statement, room)]);
+        let cells = kept
+            .iter()
+            .map(|index| cells[*index].clone())
+            .chain([shorten(&statement, room)]);
         cells.map(Span::plain).collect()
     };
     out.push_table(

@@ -266,9 +266,7 @@ impl CommandOutput for VolumeChange {
             .map(|code| Span::new(TextStyle::Error, format!("{code} ")));
         out.push_wrapped(code_prefix.into_iter().collect(), label, &self.message);
 
-        for note in &self.notes {
-            out.push_wrapped(Vec::new(), TextStyle::Plain, note);
-        }
+        out.push_list(TextStyle::Plain, &self.notes);
         for command in &self.next_commands {
             out.push_plain("  → ")
                 .push_line(TextStyle::Command, command.as_str());

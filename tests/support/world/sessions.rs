@@ -74,8 +74,8 @@ pub(super) fn render_sessions(sessions: &[SimSession]) -> String {
     };
     let counters = |name: &str, step: u64| {
         let steps = [
-            ("microseconds", 50_000),
-            ("questions", 21),
+            ("microseconds", 1_000_000),
+            ("questions", 192),
             ("own", 12),
             ("binlog_commits", 2),
             ("wsrep_local_commits", 2),

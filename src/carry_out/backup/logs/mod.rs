@@ -54,10 +54,11 @@ impl From<BinlogError> for Failure {
             BinlogError::Discontinuity(error) => error.into(),
             BinlogError::Storage(error) => error.into(),
             BinlogError::UnusableBaseBackup(_) => Self::new(FailureKind::Refused, message),
-            BinlogError::UnreadableOnServer {
-                source: ServerBinlogError::Transfer(error),
-                ..
-            } if error.missing_permission().is_some() => Self::new(FailureKind::Forbidden, message),
+            BinlogError::UnreadableOnServer { source, .. }
+                if source.missing_permission().is_some() =>
+            {
+                Self::new(FailureKind::Forbidden, message)
+            }
             BinlogError::UnreadableOnServer { .. } | BinlogError::UnusableFile { .. } => {
                 Self::new(FailureKind::Other, message)
             }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use crate::api::permission::MayBeForbidden;
 use crate::api::transfer::{FileTransferError, TransferError, find_reported_value, receive_file};
 use crate::api::{Api, PodRef};
 use crate::carry_out::backup::SEND_BACKUP_SCRIPT;
@@ -32,6 +33,16 @@ pub enum ServerBinlogError {
     IncompleteListing,
     #[error(transparent)]
     Transfer(#[from] TransferError),
+}
+
+impl MayBeForbidden for ServerBinlogError {
+    fn missing_permission(&self) -> Option<&str> {
+        match self {
+            Self::ListingFailed(error) => error.missing_permission(),
+            Self::Transfer(error) => error.missing_permission(),
+            Self::IncompleteListing => None,
+        }
+    }
 }
 
 pub(super) struct BinlogServer<'a> {

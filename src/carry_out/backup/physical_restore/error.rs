@@ -43,6 +43,7 @@ pub(super) enum RestoreHelperError {
 impl MayBeForbidden for RestoreHelperError {
     fn missing_permission(&self) -> Option<&str> {
         match self {
+            Self::PodScriptFailed(error) => error.missing_permission(),
             Self::HelperPod(error) => error.missing_permission(),
             Self::RequestFailed(error) => error.missing_permission(),
             Self::PodToPodTransferFailed(error) => error.missing_permission(),

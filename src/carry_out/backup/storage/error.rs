@@ -93,6 +93,7 @@ impl StorageError {
 impl MayBeForbidden for StorageError {
     fn missing_permission(&self) -> Option<&str> {
         match self {
+            Self::PodScriptFailed(error) => error.missing_permission(),
             Self::RequestFailed(error) => error.missing_permission(),
             Self::Transfer(error) => error.missing_permission(),
             Self::PodToPodTransferFailed(error) => error.missing_permission(),
@@ -107,6 +108,7 @@ impl From<StorageError> for Failure {
     fn from(error: StorageError) -> Self {
         let kind = match &error {
             StorageError::NotFound(_) => FailureKind::NotFound,
+            StorageError::Unreachable(_) => FailureKind::Unreachable,
             _ if error.missing_permission().is_some() => FailureKind::Forbidden,
             StorageError::InvalidSettings { .. } | StorageError::NotAFile(_) => FailureKind::Usage,
             _ => FailureKind::Other,
@@ -118,3 +120,6 @@ impl From<StorageError> for Failure {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -83,6 +83,7 @@ pub enum VolumeSnapshotError {
 impl MayBeForbidden for VolumeSnapshotError {
     fn missing_permission(&self) -> Option<&str> {
         match self {
+            Self::FlushToDiskFailed(error) => error.missing_permission(),
             Self::RequestFailed(error) => error.missing_permission(),
             _ => None,
         }

@@ -281,8 +281,7 @@ fn decide_while_stopped(
             if progress
                 .last_stopped_grastate
                 .as_ref()
-                .is_some_and(|recorded| is_still_safe_to_bootstrap(current_grastate, recorded)) => {
-        }
+                .is_some_and(|recorded| current_grastate.is_still_safe_to_bootstrap(recorded)) => {}
         // The server in the bootstrap pod has changed the files.
         Some(_) if progress.has_bootstrapped => {
             return Decision::Proceed(Plan {
@@ -387,17 +386,4 @@ fn state_files_changed_refusal(
         "galera recover {name} --replicas {}",
         memo.original_ordinal_range.replicas
     ))
-}
-
-/// Whether the member that stopped last is still safe to bootstrap. Its state files must show a
-/// graceful shutdown, the `recorded` state UUID, and at least the `recorded` seqno. The seqno is
-/// higher if this member has run alone since the cluster was stopped.
-fn is_still_safe_to_bootstrap(
-    current_grastate: &StoppedGrastate,
-    recorded: &StoppedGrastate,
-) -> bool {
-    current_grastate.safe_to_bootstrap
-        && !current_grastate.has_gvwstate
-        && current_grastate.state_uuid == recorded.state_uuid
-        && current_grastate.seqno >= recorded.seqno
 }

@@ -106,6 +106,13 @@ impl PausePlan {
         )
     }
 
+    #[must_use]
+    pub fn lacks_permission(&self) -> bool {
+        self.pending
+            .iter()
+            .any(|it| matches!(it.obstacle, Some(PauseObstacle::Denied(Why::Forbidden(_)))))
+    }
+
     /// The commands that undo those of [`Self::refusal`].
     #[must_use]
     pub fn resume_commands(&self) -> Vec<NextCommand> {

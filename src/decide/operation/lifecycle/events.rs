@@ -39,10 +39,8 @@ pub enum OperationEnd {
         /// Additional messages for the user.
         remarks: Vec<String>,
     },
-    /// The operation was asked to stop, and did so between two steps.
-    Stopped {
-        after_step: Option<StepId>,
-    },
+    /// The operation was asked to stop, and did so.
+    Stopped(StopPoint),
     /// The recovery has paused after bootstrapping one member. No Service sends clients to that
     /// member until the user has checked its data and resumes the operation.
     PausedForDataCheck {
@@ -66,4 +64,19 @@ pub enum JournalWriteError {
     /// Another client holds the lock on the operation, or has written the journal in the meantime.
     TakenOver(Option<LockHolder>),
     Failed(Failure),
+}
+
+/// Where an operation has stopped on request.
+#[derive(Clone, Debug)]
+pub enum StopPoint {
+    BeforeFirstStep,
+    During(StepId),
+    After(StepId),
+}
+
+impl StopPoint {
+    #[must_use]
+    pub fn after(last_step: Option<StepId>) -> Self {
+        last_step.map_or(Self::BeforeFirstStep, Self::After)
+    }
 }

@@ -1,8 +1,12 @@
 //! Resumes or aborts an unfinished operation, and refuses other commands until it is finished.
 
+use jiff::Timestamp;
+
+use crate::decide::age::format_age;
 use crate::decide::finding::Verb;
 use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::operations as rules;
+use crate::model::cluster::journal_summary::is_heartbeat_recent;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Target;
 
@@ -17,6 +21,12 @@ use crate::decide::operation::rebuild::replica_checks::grown_loss_refusal;
 use crate::decide::operation::rolling::termination::acknowledge_killed_pods;
 
 impl Operation {
+    /// Whether a client seems to be running the operation. Only for messages.
+    #[must_use]
+    pub fn is_running(&self, now: Timestamp) -> bool {
+        self.lock_holder.is_some() && is_heartbeat_recent(self.lock_renewed_at, now)
+    }
+
     /// Prepares the operation for `resume` or `abort`, and returns the remaining steps.
     ///
     /// # Errors
@@ -146,19 +156,33 @@ impl Operation {
 
 /// The refusal to begin another operation while this one is unfinished.
 #[must_use]
-pub fn unfinished_operation_refusal(target: &Target, operation: &Operation) -> Refusal {
+pub fn unfinished_operation_refusal(
+    target: &Target,
+    operation: &Operation,
+    now: Timestamp,
+) -> Refusal {
     let name = &target.name;
-    let holder_text = operation.lock_holder.as_ref().map_or_else(
-        || "not running now".to_owned(),
-        |holder| format!("by {}", holder.user_at_host),
-    );
+    let state = if operation.is_running(now) {
+        "running"
+    } else {
+        "unfinished"
+    };
     let summary = format!(
-        "a {} of {name}, begun {:.0}, is unfinished ({holder_text})",
+        "the {} of {name}, started {} ago, is {state}",
         operation.goal.command_name(),
-        operation.started_at
+        format_age(now, operation.started_at)
     );
+    let heartbeat = operation.lock_holder.as_ref().map(|holder| {
+        format!(
+            "last heartbeat of {}: {} ago",
+            holder.user_at_host,
+            format_age(now, operation.lock_renewed_at)
+        )
+    });
 
-    let refusal = Refusal::new(&rules::UNFINISHED, summary).suggest(Verb::ShowOperation, name);
+    let refusal = Refusal::new(&rules::UNFINISHED, summary)
+        .with_evidence(heartbeat)
+        .suggest(Verb::ShowOperation, name);
     let refusal = refusal.suggest(Verb::Resume, name);
     let refusal = if operation.can_abort() {
         refusal.suggest(Verb::Abort, name)

@@ -9,16 +9,13 @@ use crate::decide::verdict::context::VerdictContext;
 use crate::model::cluster::journal_summary::UnfinishedOperation;
 use crate::model::fact::Why;
 
-/// Seconds without a heartbeat after which an operation was probably interrupted.
-const HEARTBEAT_TIMEOUT_SECS: i64 = 60;
-
 /// The finding for an unfinished operation, if there is one.
 pub(super) fn check_unfinished_operation(context: &VerdictContext) -> Option<Finding> {
     let name = &context.snapshot.target.name;
     let operation = unfinished_operation(context)?;
     let finding = Finding::new(
         &rule::OPERATION_UNFINISHED,
-        format!("{} is unfinished", describe_operation(context, operation)),
+        describe_operation(context, operation),
     );
     let finding = finding.with_evidence(
         format!("started, in configmap/kubectl-mariadb.{name}"),
@@ -76,10 +73,7 @@ pub(super) fn scaled_to_zero_finding(context: &VerdictContext) -> Finding {
     if let Some(operation) = unfinished_operation(context) {
         return with_unfinished_operation_command(
             context,
-            finding(&format!(
-                "; {} is unfinished",
-                describe_operation(context, operation)
-            )),
+            finding(&format!("; {}", describe_operation(context, operation))),
             operation,
         );
     }
@@ -110,10 +104,10 @@ fn unfinished_operation<'a>(context: &VerdictContext<'a>) -> Option<&'a Unfinish
         .as_ref()
 }
 
-/// Describes an unfinished operation as the subject of a sentence:
+/// Describes an operation that has not ended:
 ///
 /// ```text
-/// `stop`, started 5 min ago by eve@laptop,
+/// `stop`, started 5 min ago by eve@laptop, is running
 /// ```
 fn describe_operation(context: &VerdictContext, operation: &UnfinishedOperation) -> String {
     // A newer version may know other operations.
@@ -126,8 +120,13 @@ fn describe_operation(context: &VerdictContext, operation: &UnfinishedOperation)
         .as_ref()
         .map_or_else(String::new, |holder| format!(" by {}", holder.user_at_host));
 
+    let state = if operation.is_running(context.snapshot.taken_at) {
+        "running"
+    } else {
+        "unfinished"
+    };
     format!(
-        "`{verb}`, started {} ago{by},",
+        "`{verb}`, started {} ago{by}, is {state}",
         format_age(context.snapshot.taken_at, operation.started_at)
     )
 }
@@ -139,7 +138,7 @@ fn with_unfinished_operation_command(
 ) -> Finding {
     let name = &context.snapshot.target.name;
     let heartbeat_age = seconds_since(context.snapshot.taken_at, operation.last_heartbeat_at);
-    if operation.executing_client.is_some() && heartbeat_age < HEARTBEAT_TIMEOUT_SECS {
+    if operation.is_running(context.snapshot.taken_at) {
         return finding
             .with_evidence("last heartbeat", format!("{} s ago", heartbeat_age.max(0)))
             .suggest(Verb::ShowOperation, name);

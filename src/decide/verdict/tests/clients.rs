@@ -228,7 +228,7 @@ fn a_stateful_set_at_0_shows_the_reason() {
 
     let (headline, next) = with_undertaking(unfinished_recovery(Some("eve@laptop")));
     assert!(
-        headline.contains("started 5 min ago by eve@laptop, is unfinished"),
+        headline.contains("started 5 min ago by eve@laptop, is running"),
         "{headline}"
     );
     assert_eq!(next, "operation show db", "it is still running");

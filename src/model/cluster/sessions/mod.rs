@@ -40,6 +40,8 @@ pub enum SessionScope {
     IfSlow,
     /// Always, together with the counters for rates.
     Always,
+    /// The same, but the server waits between two readings of the counters, so one check gives rates.
+    WithRates,
 }
 
 /// The sessions of one server and their locks, at one moment.

@@ -7,6 +7,9 @@ use super::MemberSessions;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
 
+/// The least time over which rates are measured. In less, one burst of queries would dominate.
+pub const MIN_RATE_INTERVAL: Duration = Duration::from_secs(1);
+
 /// The status counters of a server at one moment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
@@ -38,7 +41,8 @@ pub struct Rates {
 
 impl Rates {
     /// Computes the rates since `previous_check`, the last reading of an earlier check, or else
-    /// between the two readings of one check. `None` if the server was restarted in between.
+    /// between the two readings of one check. `None` if the server was restarted in between, or if
+    /// the interval is too short.
     fn measure([first, last]: [Counters; 2], previous_check: Option<Counters>) -> Option<Self> {
         let (start, own_queries) = match previous_check {
             // The server also counts the end of the earlier check's connection.
@@ -48,7 +52,7 @@ impl Rates {
         let interval = last
             .time
             .checked_sub(start.time)
-            .filter(|it| !it.is_zero())?;
+            .filter(|it| *it >= MIN_RATE_INTERVAL)?;
         let queries = last.queries.checked_sub(start.queries)?;
         let per_second = |count: u64| count as f64 / interval.as_secs_f64();
 

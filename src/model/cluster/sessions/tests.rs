@@ -342,16 +342,21 @@ fn rates_leave_out_the_check_itself_and_end_at_a_restart() {
     };
 
     assert_eq!(
-        queries_per_second([(0, 100, 10), (500, 165, 25)]),
-        Some(100.0)
+        queries_per_second([(0, 100, 10), (1000, 165, 25)]),
+        Some(50.0)
     );
     assert_eq!(
-        queries_per_second([(0, 100, 10), (500, 165, 25)]),
-        Some(100.0)
+        queries_per_second([(0, 100, 10), (1000, 165, 25)]),
+        Some(50.0)
     );
     assert_eq!(
-        queries_per_second([(2400, 196, 10), (2500, 211, 25)]),
+        queries_per_second([(2900, 196, 10), (3000, 211, 25)]),
         Some(10.0)
     );
     assert_eq!(queries_per_second([(9000, 10, 10), (9100, 25, 25)]), None);
+    assert_eq!(
+        queries_per_second([(9150, 50, 10), (9160, 65, 25)]),
+        None,
+        "too short"
+    );
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::goal::Goal;
 use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
-use crate::decide::operation::lifecycle::events::OperationEnd;
+use crate::decide::operation::lifecycle::events::{OperationEnd, StopPoint};
 use crate::decide::operation::lifecycle::journal::{Journal, Operation};
 use crate::decide::operation::procedure::OperationSummary;
 use crate::decide::refusal::Refusal;
@@ -74,21 +74,25 @@ impl OperationMessages<'_> {
                     .chain(remarks)
                     .fold(done, OperationReport::with_note)
             }
-            OperationEnd::Stopped { after_step } => {
+            OperationEnd::Stopped(point) => {
                 let verb = if operation.is_aborting {
                     format!("abort of the {verb}")
                 } else {
                     verb.to_string()
                 };
-                let step = after_step.as_ref().map(|id| operation.describe_step(id));
-                let after = step.map_or_else(
-                    || "before the first step".to_owned(),
-                    |step| format!("after the step \"{step}\""),
-                );
+                let when = match point {
+                    StopPoint::BeforeFirstStep => "before the first step".to_owned(),
+                    StopPoint::During(id) => {
+                        format!("during the step \"{}\"", operation.describe_step(&id))
+                    }
+                    StopPoint::After(id) => {
+                        format!("after the step \"{}\"", operation.describe_step(&id))
+                    }
+                };
                 with_resume_and_abort(self.new_report(
                     "interrupted",
                     Exit::Interrupted,
-                    format!("Stopped {after}. The {verb} of {name} is unfinished."),
+                    format!("Stopped {when}. The {verb} of {name} is unfinished."),
                 ))
             }
             OperationEnd::PausedForDataCheck {

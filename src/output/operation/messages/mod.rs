@@ -16,6 +16,7 @@ use crate::decide::operation::lifecycle::journal::{LockHolder, Operation};
 use crate::decide::operation::lifecycle::resumption::lock_held_refusal;
 use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::Plan;
+use crate::decide::operation::plan::action::Action;
 use crate::decide::refusal::Refusal;
 use crate::decide::volumes::report::PvcOperationOutcome;
 use crate::failure::{Exit, Failure, FailureKind};
@@ -75,19 +76,19 @@ impl OperationOutput {
     /// Writes the result of an operation after which the command continues with another one. Next
     /// commands are left out.
     pub fn render_as_stage(&self, out: &mut StyledText) {
-        let lines: Vec<&String> = match self {
-            Self::Ended(report) => std::iter::once(&report.message)
-                .chain(&report.notes)
-                .collect(),
-            // The last line of evidence is advice.
-            Self::Refused(refusal) => refusal.evidence.iter().rev().skip(1).rev().collect(),
-            Self::Planned(_) | Self::VolumeChange(_) => Vec::new(),
-        };
-        for line in lines {
-            out.push_wrapped(Vec::new(), TextStyle::Plain, line);
-        }
-        if let Self::Ended(report) = self {
-            GitOpsReport::render(report.gitops.as_deref(), out);
+        match self {
+            Self::Ended(report) => {
+                out.push_wrapped(Vec::new(), TextStyle::Plain, &report.message);
+                out.push_list(TextStyle::Plain, &report.notes);
+                GitOpsReport::render(report.gitops.as_deref(), out);
+            }
+            Self::Refused(refusal) => {
+                // The last line of evidence is advice.
+                for line in refusal.evidence.iter().rev().skip(1).rev() {
+                    out.push_wrapped(Vec::new(), TextStyle::Plain, line);
+                }
+            }
+            Self::Planned(_) | Self::VolumeChange(_) => {}
         }
         out.push_line(TextStyle::Plain, "");
     }
@@ -345,24 +346,52 @@ impl OperationMessages<'_> {
         )))
     }
 
+    /// The question before a new operation.
     #[must_use]
     pub fn confirmation_question(&self) -> String {
         let to = self
             .desired_replicas
             .map_or_else(String::new, |replicas| format!(" to {replicas}"));
-        let verb = self.goal.command_name();
-        let verb = verb.strip_prefix("pvc ").map_or_else(
-            || {
-                verb.strip_prefix("password ").map_or_else(
-                    || capitalize(verb),
-                    |verb| format!("{} the password of", capitalize(verb)),
-                )
-            },
-            |verb| format!("{} the PVCs of", capitalize(verb)),
-        );
+        let command = self.goal.command_name();
+        let verb = match command.split_once(' ') {
+            Some(("pvc", verb)) => format!("{verb} the PVCs of"),
+            Some(("password", verb)) => format!("{verb} the password of"),
+            Some(("galera", verb)) => verb.to_owned(),
+            _ => command.to_owned(),
+        };
 
         format!(
-            "{verb} {}{to} in namespace {}?",
+            "{} {}{to} in namespace {}?",
+            capitalize(&verb),
+            self.pod_or_cluster_name(),
+            self.target.namespace
+        )
+    }
+
+    /// The question about the plan that follows from reading the volumes.
+    #[must_use]
+    pub fn continuation_question(&self, plan: &Plan) -> String {
+        let elected = plan.steps.iter().find_map(|step| match &step.action {
+            Action::RecordBootstrapNode { bootstrap_node } => Some(bootstrap_node.ordinal.name()),
+            _ => None,
+        });
+        let name = &self.target.name;
+        match elected {
+            Some(pod) => format!("Continue, and bootstrap {name} from {pod}?"),
+            None => format!(
+                "Continue the {} of {name} with these steps?",
+                self.goal.command_name()
+            ),
+        }
+    }
+
+    /// The question of `operation resume` and `operation abort`.
+    #[must_use]
+    pub fn resumption_question(&self, is_aborting: bool) -> String {
+        format!(
+            "{} the {} of {} in namespace {}?",
+            if is_aborting { "Revert" } else { "Resume" },
+            self.goal.command_name(),
             self.pod_or_cluster_name(),
             self.target.namespace
         )

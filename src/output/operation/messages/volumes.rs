@@ -95,7 +95,7 @@ impl OperationMessages<'_> {
 
         let report = match end {
             OperationEnd::Done { .. } => done,
-            OperationEnd::Stopped { .. } => {
+            OperationEnd::Stopped(_) => {
                 let failure = Failure::new(
                     FailureKind::Interrupted,
                     format!("interrupted: {}", done.message),

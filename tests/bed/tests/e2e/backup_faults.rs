@@ -36,7 +36,7 @@ pub fn bucket(stage: &TestStage) -> Result<()> {
         "signature",
     )?;
     let command = store.command(stage, &create("cut"), KEY);
-    let cut = thread::spawn(|| ends(command, 1, "object store"));
+    let cut = thread::spawn(|| ends(command, 4, "object store"));
     wait_until("the upload has begun", DEFAULT_WAIT_TIMEOUT, || {
         ensure!(
             fs::read_dir(stage.artifacts_folder.join("objects/.minio.sys/multipart"))?
@@ -50,7 +50,7 @@ pub fn bucket(stage: &TestStage) -> Result<()> {
     cut.join().expect("it does not panic")?;
     is_unlocked(stage, 0)?;
     let store = ObjectStore::start(&stage.artifacts_folder, 2001)?;
-    ends(store.command(stage, &create("expired"), KEY), 1, "expired")?;
+    ends(store.command(stage, &create("expired"), KEY), 4, "expired")?;
     drop(store);
     let store = started()?;
     ends(

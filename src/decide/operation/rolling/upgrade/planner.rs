@@ -347,6 +347,12 @@ impl UpgradePlanner<'_> {
                 .pod_labels_to_restore
                 .forecast_relabel_step(snapshot, ordinal),
         );
+        if let Some(primary) = upgrade
+            .originally_writable_primary(snapshot)
+            .filter(|primary| primary.0 == ordinal)
+        {
+            steps.push(primary.forecast_make_writable_step(snapshot));
+        }
         if is_upgrade_not_rollback
             && broken.contains(&ordinal)
             && upgrade.topology == ExpectedTopology::SingleServer
@@ -355,12 +361,6 @@ impl UpgradePlanner<'_> {
             steps.push(upgrade_system_tables_step(snapshot, ordinal));
         } else if is_upgrade_not_rollback {
             steps.extend(forecast_table_upgrade_step(snapshot, upgrade, ordinal));
-        }
-        if let Some(primary) = upgrade
-            .originally_writable_primary(snapshot)
-            .filter(|primary| primary.0 == ordinal)
-        {
-            steps.push(primary.forecast_make_writable_step(snapshot));
         }
 
         partition.min(index)
