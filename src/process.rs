@@ -5,6 +5,7 @@
 
 pub mod deadline;
 pub mod keys;
+pub mod windows;
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -142,11 +143,19 @@ impl Process {
             ..Terminal::default()
         };
 
+        let mut env = std::env::vars_os()
+            .map(|(name, value)| (into_lossy_string(name), into_lossy_string(value)))
+            .collect();
+        if cfg!(windows) {
+            env = windows::with_uppercase_names(env);
+            if !windows::enable_escape_sequences() {
+                env.insert("TERM".to_owned(), "dumb".to_owned());
+            }
+        }
+
         Self {
             args: std::env::args_os().collect(),
-            env: std::env::vars_os()
-                .map(|(name, value)| (into_lossy_string(name), into_lossy_string(value)))
-                .collect(),
+            env,
             home: std::env::home_dir(),
             clock: Clock::System,
             deadline_clock: Arc::new(Instant::now),
@@ -233,60 +242,59 @@ pub fn run_async<T>(
     result
 }
 
-/// Listens for Ctrl-C and SIGTERM, for code that must react to them instead of being cancelled.
+/// Listens for Ctrl-C and SIGTERM (on Windows: Ctrl-Break), for code that must react to them
+/// instead of being cancelled.
 pub struct SignalListener {
-    #[cfg(unix)]
-    interrupt_and_terminate_signals: Option<[tokio::signal::unix::Signal; 2]>,
-    #[cfg(not(unix))]
-    is_enabled: bool,
+    streams: Option<signals::Streams>,
 }
 
 impl SignalListener {
     /// Starts listening at once, so that no signal is missed from now on. If `is_enabled` is false,
     /// no signal is ever reported. Must be called inside [`run_async`].
     #[must_use]
-    #[cfg(unix)]
     pub fn new(is_enabled: bool) -> Self {
-        use tokio::signal::unix::{SignalKind, signal};
-        let streams = || {
-            Some([
-                signal(SignalKind::interrupt()).ok()?,
-                signal(SignalKind::terminate()).ok()?,
-            ])
-        };
         Self {
-            interrupt_and_terminate_signals: if is_enabled { streams() } else { None },
+            streams: is_enabled.then(signals::listen).and_then(Result::ok),
         }
     }
 
-    /// Starts listening. If `is_enabled` is false, no signal is ever reported.
-    #[must_use]
-    #[cfg(not(unix))]
-    pub fn new(is_enabled: bool) -> Self {
-        Self { is_enabled }
-    }
-
     /// Waits for the next signal and returns its name.
-    #[cfg(unix)]
     pub async fn next_signal(&mut self) -> &'static str {
-        let Some([interrupt, terminate]) = &mut self.interrupt_and_terminate_signals else {
+        let Some((interrupt, terminate)) = &mut self.streams else {
             return std::future::pending().await;
         };
         tokio::select! {
             Some(()) = interrupt.recv() => "Ctrl-C",
-            Some(()) = terminate.recv() => "SIGTERM",
+            Some(()) = terminate.recv() => signals::TERMINATE_NAME,
             else => std::future::pending().await,
         }
     }
+}
 
-    /// Waits for the next signal and returns its name.
-    #[cfg(not(unix))]
-    pub async fn next_signal(&mut self) -> &'static str {
-        if self.is_enabled {
-            wait_for_signal().await
-        } else {
-            std::future::pending().await
-        }
+#[cfg(unix)]
+mod signals {
+    use tokio::signal::unix::{Signal, SignalKind, signal};
+
+    pub type Streams = (Signal, Signal);
+    pub const TERMINATE_NAME: &str = "SIGTERM";
+
+    pub fn listen() -> std::io::Result<Streams> {
+        Ok((
+            signal(SignalKind::interrupt())?,
+            signal(SignalKind::terminate())?,
+        ))
+    }
+}
+
+#[cfg(windows)]
+mod signals {
+    use tokio::signal::windows::{CtrlBreak, CtrlC, ctrl_break, ctrl_c};
+
+    pub type Streams = (CtrlC, CtrlBreak);
+    pub const TERMINATE_NAME: &str = "Ctrl-Break";
+
+    pub fn listen() -> std::io::Result<Streams> {
+        Ok((ctrl_c()?, ctrl_break()?))
     }
 }
 
@@ -324,45 +332,26 @@ pub async fn with_time_limit<T>(
     })
 }
 
-#[cfg(unix)]
 async fn wait_for_signal() -> &'static str {
-    use tokio::signal::unix::{SignalKind, signal};
-    let Ok(mut terminate) = signal(SignalKind::terminate()) else {
-        return std::future::pending().await;
-    };
-    tokio::select! {
-        Ok(()) = tokio::signal::ctrl_c() => "Ctrl-C",
-        Some(()) = terminate.recv() => "SIGTERM",
-        else => std::future::pending().await,
-    }
-}
-
-#[cfg(not(unix))]
-async fn wait_for_signal() -> &'static str {
-    match tokio::signal::ctrl_c().await {
-        Ok(()) => "Ctrl-C",
-        Err(_) => std::future::pending().await,
-    }
+    SignalListener::new(true).next_signal().await
 }
 
 /// Returns `user@host` for the current process. A part that cannot be determined is `?`.
 fn user_at_host() -> String {
-    let first_env_var = |names: [&str; 2]| {
-        names
-            .into_iter()
-            .find_map(|name| std::env::var(name).ok())
-            .filter(|value| !value.is_empty())
-    };
-    let host = std::fs::read_to_string("/proc/sys/kernel/hostname")
+    let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
+    let user = variable("USER").or_else(|| variable("USERNAME"));
+    #[cfg(unix)]
+    let host = rustix::system::uname()
+        .nodename()
+        .to_str()
         .ok()
-        .map(|name| name.trim().to_owned());
-    let host = host.or_else(|| first_env_var(["HOSTNAME", "COMPUTERNAME"]));
+        .map(str::to_owned);
+    #[cfg(windows)]
+    let host = variable("COMPUTERNAME");
 
     format!(
         "{}@{}",
-        first_env_var(["USER", "USERNAME"])
-            .as_deref()
-            .unwrap_or("?"),
+        user.as_deref().unwrap_or("?"),
         host.as_deref().unwrap_or("?")
     )
 }

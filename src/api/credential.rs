@@ -25,6 +25,8 @@ use tokio::sync::Mutex;
 use tower::BoxError;
 use tower::filter::AsyncPredicate;
 
+use crate::process::windows::resolve_program;
+
 pub(super) use self::oidc::OidcProvider;
 
 /// The time limit for a credential plugin that may not prompt the user. It leaves time for requests
@@ -330,7 +332,7 @@ impl CredentialPlugin {
             .flatten()
             .filter_map(|pair| pair.get("name").zip(pair.get("value")));
 
-        let mut command = Command::new(self.program());
+        let mut command = Command::new(resolve_program(self.program(), &self.env));
         command.args(self.exec.args.iter().flatten());
         command
             .env_clear()

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use kube::config::{AuthInfo, Cluster, Context, Kubeconfig, KubeconfigError};
 
 use crate::failure::{Failure, FailureKind};
+use crate::process::windows::find_preferred_kubeconfig;
 
 use super::flags::ConnectionFlags;
 
@@ -109,6 +110,9 @@ pub(super) fn kubeconfig_paths(
     let mut paths: Vec<PathBuf> = std::env::split_paths(listed)
         .filter(|path| !path.as_os_str().is_empty())
         .collect();
+    if cfg!(windows) && paths.is_empty() {
+        paths.extend(find_preferred_kubeconfig(env));
+    }
     if paths.is_empty()
         && let Some(home) = home
     {

@@ -31,10 +31,18 @@ pub fn install_completion_link(path: &str) -> Result<PathBuf, Failure> {
 
     let link = folder.join(format!("{COMPLETION_PROGRAM_NAME}{EXE_SUFFIX}"));
     let creation_failure = |error: &io::Error| {
+        let command = if cfg!(windows) {
+            format!(
+                "copy \"{}\" \"{}\"",
+                folder.join(&program).display(),
+                link.display()
+            )
+        } else {
+            format!("ln -s {program} {}", link.display())
+        };
         let hint = format!(
-            "create it as a user who may write to {}: ln -s {program} {}",
-            folder.display(),
-            link.display()
+            "create it as a user who may write to {}: {command}",
+            folder.display()
         );
         Failure::new(
             FailureKind::Other,

@@ -395,7 +395,7 @@ impl CommandOutput for BackupList {
             let backup = &listed.backup;
             let name = backup
                 .location
-                .rsplit('/')
+                .rsplit(std::path::is_separator)
                 .next()
                 .unwrap_or_default()
                 .to_owned();

@@ -13,6 +13,8 @@ use serde::Deserialize;
 use tokio::process::Command;
 use tokio::sync::Mutex;
 
+use crate::process::windows::resolve_program;
+
 use super::ObjectStoreEnvironment;
 
 /// Credentials are renewed this long before they expire, so that they outlast a request.
@@ -51,11 +53,11 @@ pub(super) enum CredentialCommand {
 }
 
 impl CredentialCommand {
-    fn build(&self) -> Command {
+    fn build(&self, env: &BTreeMap<String, String>) -> Command {
         let mut command;
         match self {
             Self::AwsCli { profile } => {
-                command = Command::new("aws");
+                command = Command::new(resolve_program("aws", env));
                 command.args(["configure", "export-credentials", "--format", "process"]);
                 command.args(["--profile", profile]);
             }
@@ -97,7 +99,7 @@ impl CredentialProcess {
     }
 
     async fn run(&self) -> Result<PrintedCredential, CredentialProcessError> {
-        let mut command = self.command.build();
+        let mut command = self.command.build(&self.env_vars);
         let program = command.as_std().get_program().display().to_string();
         // stdin and stderr are inherited, because the program may ask for a one-time password.
         let child = command
