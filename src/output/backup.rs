@@ -17,6 +17,7 @@ use crate::model::backup::{
 use crate::model::cluster::transfer::ByteSize;
 use crate::model::names::Target;
 use crate::model::operator::BackupKind;
+use crate::model::quote::shell_quote_if_needed;
 
 /// A backup that has not been modified.
 #[derive(Debug, Serialize)]
@@ -376,8 +377,9 @@ impl CommandOutput for BackupList {
     fn render(&self, _wide: bool, out: &mut StyledText) {
         if self.backups.is_empty() && self.other_files.is_empty() {
             let text = format!(
-                "No backups in {0}: `kubectl mariadb backup create --to {0}` makes one.",
-                self.folder
+                "No backups in {}: `kubectl mariadb backup create --to {}` makes one.",
+                self.folder,
+                shell_quote_if_needed(&self.folder)
             );
             return out.push_wrapped(Vec::new(), TextStyle::Plain, &text);
         }

@@ -22,7 +22,7 @@ use crate::decide::operation::plan::maintenance::{Diagnosis, Treatment};
 use crate::model::backup::BackupCreationMethod;
 use crate::model::backup::catalog::QualifiedName;
 use crate::model::backup::place::BackupLocation;
-use crate::model::quote::shell_quote;
+use crate::model::quote::{shell_quote, shell_quote_if_needed};
 use crate::observe::add_backups;
 
 const MAX_LISTED_TABLES: usize = 20;
@@ -161,7 +161,8 @@ impl HeldMember<'_> {
         if is_incomplete {
             text += &format!(
                 ". Once the server runs, take a missing table from it with `kubectl mariadb restore {} --from {} --table DB.TABLE`",
-                snapshot.target.name, backup.location
+                snapshot.target.name,
+                shell_quote_if_needed(&backup.location)
             );
         }
         text + "."

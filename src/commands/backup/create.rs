@@ -421,6 +421,15 @@ pub(super) fn ensure_can_create_backup(place: &BackupLocation) -> Result<(), Fai
 /// Checks that a local backup file and its description file can be created. The only file that may
 /// be overwritten is an old backup description.
 pub(in crate::commands) fn ensure_can_create_file(file: &Path) -> Result<(), Failure> {
+    // NTFS takes `a:b` for a hidden stream of the file `a`.
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    if cfg!(windows) && name.contains(':') {
+        let message = format!("{name} cannot be the name of a file on Windows");
+        return Err(
+            Failure::new(FailureKind::Usage, message).with_hint("choose a name without `:`")
+        );
+    }
+
     if let Some(folder) = file
         .parent()
         .filter(|folder| *folder != Path::new("") && !folder.is_dir())
