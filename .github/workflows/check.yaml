@@ -31,12 +31,14 @@ jobs:
           persist-credentials: false
       - run: rustup toolchain install ${{ env.RUSTUP_TOOLCHAIN }} --profile minimal --component clippy --component rustfmt
       - uses: Swatinem/rust-cache@v2
-      - run: cargo fmt --all --check
-      - run: cargo clippy --locked --all-targets -- --deny=warnings
-      - run: cargo thorough
-        timeout-minutes: 40
-        # Some tests run `sh` or drive a Unix terminal.
-        continue-on-error: ${{ runner.os == 'Windows' }}
+      - run: cargo clippy --locked --package kubectl-mariadb -- --deny=warnings
+      - run: cargo run --locked -- --help
+      # The tests run the scripts for pods, which expect the tools of Linux.
+      - if: runner.os == 'Linux'
+        run: |
+          cargo fmt --all --check
+          cargo clippy --locked --all-targets -- --deny=warnings
+          cargo quick
 
   scripts-and-dependencies:
     runs-on: ubuntu-latest

@@ -1,4 +1,4 @@
-//! The platforms there are archives for, in krew's words and in Rust's.
+//! The platforms of a release, in krew's words and in Rust's.
 
 use std::fmt;
 
