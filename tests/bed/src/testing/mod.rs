@@ -13,6 +13,7 @@ pub mod ledger;
 pub mod markdown;
 #[cfg(target_os = "linux")]
 pub mod oracle;
+#[cfg(target_os = "linux")]
 pub mod overlap;
 #[cfg(target_os = "linux")]
 pub mod passed;
