@@ -74,7 +74,7 @@ async fn what_was_replaced_can_be_restored_as_well() {
     let words: Vec<_> = run.stdout.split_whitespace().collect();
     assert_eq!(
         words.join(" ").replace(folder, ""),
-        "Restored shop on db from /dump. What was replaced is in /before, which `restore` accepts as well."
+        "Restored shop on db from /dump. - What was replaced is in /before, which `restore` accepts as well."
     );
     assert_eq!(scene.rows(), "older rows");
 

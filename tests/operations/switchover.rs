@@ -24,7 +24,7 @@ async fn the_closest_replica_becomes_the_primary_and_clients_follow() {
     assert_eq!(stands(&world), with(OLD, 0), "{}", run.stderr);
     let told = one_line(&run.stdout);
     assert!(
-        told.starts_with("db-0 is the primary of db, and all others replicate from it. db-0 accepts writes. No client could write for 0."),
+        told.starts_with("db-0 is the primary of db, and all others replicate from it. db-0 accepts writes. - No client could write for 0."),
         "{told}"
     );
     insta::assert_snapshot!("switchover", without_waits(&run.stderr));
