@@ -7,9 +7,9 @@ use uuid::Uuid;
 use crate::decide::finding::NextCommand;
 use crate::decide::manager::rollout::RolloutSettings;
 use crate::decide::operation::checks::expected_topology::ExpectedTopology;
-use crate::decide::operation::plan::Decision;
 use crate::decide::operation::plan::action_results::ImageTestResult;
 use crate::decide::operation::plan::memo::Memo;
+use crate::decide::operation::plan::{Decision, StepId};
 use crate::decide::operation::procedure::Procedure;
 use crate::model::cluster::manager::ClusterManager;
 use crate::model::cluster::snapshot::Snapshot;
@@ -21,6 +21,7 @@ use crate::model::testing::{
 };
 use crate::model::version::{Version, version_from_image_tag};
 
+use super::planner::UpgradePlanner;
 use super::pods::{
     galera_provider_in_image, has_newest_pod_template, initial_partition, outdated_pods,
     upgrade_notes,
@@ -482,4 +483,37 @@ fn an_image_of_mysql_is_refused_by_its_name_unless_mariadb_runs_from_that_reposi
         let refusal = versions::unsuitable_image_refusal(&healthy_galera(), &upgrade);
         assert_eq!(refusal.is_some(), is_refused, "{to}");
     }
+}
+
+#[test]
+fn the_plan_makes_the_primary_writable_before_it_converts_its_tables() {
+    let primary = Ordinal::new(0);
+    let upgrade = Upgrade {
+        topology: ExpectedTopology::Replication {
+            primary,
+            was_writable: true,
+        },
+        ..upgrade_between(["11.4.9"; 3], "11.8.6")
+    };
+    let planner = UpgradePlanner {
+        snapshot: &healthy_replication(),
+        upgrade: &upgrade,
+        target: &upgrade.to,
+        outdated_pods: [2, 1, 0].map(Ordinal::new).to_vec(),
+        replaced_pods: BTreeSet::new(),
+        is_upgrade_not_rollback: true,
+        primary_move: None,
+    };
+    let Decision::Proceed(plan) = planner.plan_remaining_steps(Vec::new()) else {
+        panic!("there is no plan")
+    };
+
+    let ids: Vec<StepId> = plan.steps.into_iter().map(|step| step.id).collect();
+    assert!(
+        ids.ends_with(&[
+            StepId::MakeWritable(primary),
+            StepId::UpgradeTables(primary)
+        ]),
+        "{ids:?}"
+    );
 }
