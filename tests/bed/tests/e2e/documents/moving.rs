@@ -41,6 +41,8 @@ pub fn interrupted(stage: &TestStage) -> Result<()> {
     run_in_shell(stage, "kubectl mariadb operation resume new", &[0])?;
     page.follow(stage, &["4."])?;
 
+    // As after a restart of the old server.
+    run_sql(stage, "db", "SET GLOBAL read_only = 0")?;
     run_sql(
         stage,
         "db",
