@@ -1,7 +1,10 @@
+mod consumers;
+
 use jiff::SignedDuration;
 
 use super::*;
 use crate::model::cluster::server::ReplicaHost;
+use crate::model::kubernetes::ContainerState;
 use crate::model::replication::replica::IoThreadState;
 use crate::model::storage::binlog_files::{BinlogHead, BinlogServerState};
 use crate::model::storage::file_system::FileSystemUsage;
@@ -255,4 +258,133 @@ fn only_files_that_are_gone_count_as_deleted() {
         (purge.purge_count, purge.shortfall),
         (1, Some(Shortfall::KeptByServer))
     );
+}
+
+#[test]
+fn a_file_that_stays_only_in_the_index_is_gone() {
+    let mut after = five_logs(3);
+    after.files[0].modified_at = None;
+    let planned = purge_of_first(&single_server_snapshot(), five_logs(2), EVERYTHING);
+    assert_eq!(planned.reduced_to_deleted(&after).purge_count, 1);
+}
+
+#[test]
+fn neither_a_choice_nor_a_confirmation_of_one_server_extends_to_another() {
+    let (snapshot, logs) = (
+        replicas_at("0-10-555"),
+        [(0, five_logs(2)), (1, five_logs(2))],
+    );
+    let counts = |plan: &PurgePlan| {
+        Vec::from_iter(
+            plan.servers
+                .iter()
+                .map(|it| (it.ordinal.number(), it.purge_count)),
+        )
+    };
+    let only_db_1 = PurgeRequest {
+        only: Some(Ordinal::new(1)),
+        ..request(EVERYTHING)
+    };
+
+    let confirmed = plan_for(&snapshot, &logs, &only_db_1);
+    assert_eq!(counts(&confirmed), [(1, 4)]);
+    let plan = plan_for(&snapshot, &logs, &request(EVERYTHING)).within(&confirmed);
+    assert_eq!(counts(&plan), [(0, 0), (1, 4)]);
+}
+
+#[test]
+fn a_tight_volume_is_left_to_the_server_while_an_outside_replica_is_behind() {
+    // Block size; all, free and available blocks; all and free inodes.
+    for (usage, outside_replicas, counts) in [
+        ("1048576 100 6 6 0 0", 0, (4, 0)),
+        ("1048576 100 5 5 0 0", 0, (4, 3)),
+        ("1048576 100 5 5 0 0", 1, (4, 0)),
+        ("1024 1000 256 256 0 0", 0, (4, 0)),
+        ("1024 1000 255 255 0 0", 0, (4, 3)),
+        ("1048576 100 50 50 9 0", 1, (0, 0)),
+    ] {
+        let mut snapshot = single_server_snapshot();
+        server_report_mut(&mut snapshot, 0).connected_replica_count = outside_replicas;
+        let mut logs = five_logs(0);
+        logs.usage = FileSystemUsage::parse(&format!("{usage} /data")).unwrap();
+        logs.server.as_mut().unwrap().readers_behind = 1;
+
+        let purge = purge_of_first(&snapshot, logs, EVERYTHING);
+        assert_eq!((purge.purge_count, purge.unlink_count), counts, "{usage}");
+    }
+}
+
+#[test]
+fn without_a_server_only_existing_files_are_work() {
+    let has_work = |logs, goal| purge_of_first(&single_server_snapshot(), logs, goal).has_work();
+    let nothing = PurgeGoal::Keep(Duration::MAX);
+    assert!(!has_work(five_logs(0), nothing));
+
+    let mut logs = logs_without_server(0);
+    logs.files[0].modified_at = None;
+    assert!(!has_work(logs.clone(), nothing));
+    assert!(has_work(logs, EVERYTHING));
+}
+
+#[test]
+fn writes_resume_only_on_a_running_server_that_had_no_space_and_has_some_now() {
+    let resumes = |before, after| {
+        purge_of_first(&single_server_snapshot(), before, EVERYTHING).may_resume_writes(&Ok(after))
+    };
+    assert!(resumes(five_logs(0), five_logs(4)));
+    assert!(!resumes(five_logs(0), five_logs(0)));
+    assert!(!resumes(five_logs(1), five_logs(4)));
+    assert!(!resumes(logs_without_server(0), five_logs(4)));
+}
+
+#[test]
+fn a_restore_depends_on_the_logs_of_the_primary_or_else_of_any_member() {
+    let logs = [(0, five_logs(3)), (1, five_logs(1))];
+    for (snapshot, hours) in [(replicas_at("0-10-555"), 5), (healthy_galera(), 3)] {
+        let plan = plan_for(&snapshot, &logs, &request(PurgeGoal::Free(4 << 30)));
+        assert_eq!(
+            plan.restore_logs_purged_until(&snapshot, None),
+            Some(noon() - HOUR * hours)
+        );
+    }
+}
+
+#[test]
+fn logs_expire_only_with_a_setting_and_enough_replicas() {
+    let snapshot = healthy_replication();
+    for (has_expiry, needed, obstacle) in [
+        (false, 2, Some(ExpiryObstacle::NotConfigured)),
+        (true, 3, Some(ExpiryObstacle::TooFewReplicas)),
+        (true, 2, None),
+    ] {
+        let mut logs = five_logs(2);
+        logs.server = Some(BinlogServerState {
+            readers_behind: 0,
+            has_expiry,
+            replicas_needed_for_expiry: Some(needed),
+        });
+        assert_eq!(
+            expiry_obstacle(&snapshot, &purge_of_first(&snapshot, logs, EVERYTHING)),
+            obstacle
+        );
+    }
+}
+
+#[test]
+fn logs_are_reached_in_a_running_container_or_after_a_crash_by_a_helper_pod() {
+    let mut snapshot = healthy_replication();
+    let access = |snapshot: &Snapshot, ordinal| log_access(snapshot, Ordinal::new(ordinal));
+    server_report_mut(&mut snapshot, 1).binlog.is_enabled = false;
+    server_report_mut(&mut snapshot, 2).binlog.is_in_innodb = true;
+    assert_eq!(access(&snapshot, 0), LogAccess::OwnContainer);
+    assert_eq!(access(&snapshot, 1), LogAccess::NoLogs);
+    assert!(matches!(access(&snapshot, 2), LogAccess::Unavailable(_)));
+
+    make_unresponsive(&mut snapshot, 0);
+    for (restart_count, needs_helper) in [(0, false), (1, true)] {
+        let member = snapshot.members.get_mut(&Ordinal::new(0)).unwrap();
+        let container = &mut member.pod.as_mut().unwrap().containers[0];
+        (container.state, container.restart_count) = (ContainerState::Unreported, restart_count);
+        assert_eq!(access(&snapshot, 0) == LogAccess::HelperPod, needs_helper);
+    }
 }

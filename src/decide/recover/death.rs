@@ -77,3 +77,6 @@ impl std::fmt::Display for ServerDownProof {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -73,7 +73,7 @@ fn dumps_of_chosen_databases_are_counted_by_themselves() {
 
 #[test]
 fn files_of_other_programs_and_replaced_data_stay() {
-    let mut files = [1, 2, 3, 4, 5].map(|days| stored_backup("a", days, &["shop"]));
+    let mut files = [1, 2, 3, 4, 5, 6].map(|days| stored_backup("a", days, &["shop"]));
     files[0]
         .description
         .as_mut()
@@ -83,7 +83,73 @@ fn files_of_other_programs_and_replaced_data_stay() {
     files[2].description = None;
     files[3].description.as_mut().unwrap().origin = None;
     files[4].description.as_mut().unwrap().method = BackupCreationMethod::Offline;
+    // A single file without an origin would stay as the newest of its kind.
+    description_mut(&mut files[5]).origin = None;
     assert_eq!(deleted_names(&files, &[], "1"), [""; 0]);
+}
+
+fn description_mut(file: &mut StoredBackupFile) -> &mut BackupDescription {
+    file.description.as_mut().unwrap()
+}
+
+fn plan_keeping(files: &[StoredBackupFile], keep: &str, includes_earlier_data: bool) -> PrunePlan {
+    PrunePlan::new(
+        files,
+        &BTreeSet::new(),
+        keep.parse().unwrap(),
+        includes_earlier_data,
+        noon(),
+    )
+}
+
+#[test]
+fn neither_an_empty_database_nor_an_incomplete_dump_replaces_a_backup() {
+    let mut files = [1, 2, 3, 4, 5].map(|days| stored_backup("a", days, &["shop"]));
+    files[0].size_bytes = 99;
+    description_mut(&mut files[1]).contents.databases[0].table_count = 0;
+    description_mut(&mut files[2]).is_incomplete = true;
+
+    let backups = plan_keeping(&files, "1h", false).backups;
+    assert_eq!(
+        Vec::from_iter(backups.into_iter().map(|it| it.verdict)),
+        [
+            PruneVerdict::Damaged,
+            PruneVerdict::Newest,
+            PruneVerdict::NewestWithDatabase("shop".to_owned()),
+            PruneVerdict::NewestComplete("shop".to_owned()),
+            PruneVerdict::Delete,
+        ]
+    );
+}
+
+#[test]
+fn the_newest_backup_is_verified_for_each_cluster_that_loses_one() {
+    let files = [("a", 1), ("a", 2), ("b", 1), ("c", 1), ("c", 2)]
+        .map(|(cluster, days)| stored_backup(cluster, days, &["shop"]));
+    let plan = plan_keeping(&files, "1", false);
+    assert_eq!(
+        Vec::from_iter(plan.backups_to_verify().map(|it| &it.name)),
+        ["a-1", "c-1"]
+    );
+}
+
+#[test]
+fn backups_of_an_earlier_data_directory_are_deleted_only_on_request() {
+    // The newest one is not from a schedule, so it names no data directory.
+    let mut files = [1, 2, 3].map(|days| stored_backup("a", days, &["shop"]));
+    description_mut(&mut files[1]).contents.data_directories = Some("200".to_owned());
+    description_mut(&mut files[2]).contents.data_directories = Some("100".to_owned());
+
+    assert_eq!(deleted_names(&files, &[], "1"), ["a-2"]);
+    assert_eq!(plan_keeping(&files, "1", true).deletions().count(), 2);
+}
+
+#[test]
+fn a_snapshot_whose_size_has_changed_is_intact() {
+    let mut files = [1, 2].map(|days| stored_backup("a", days, &["shop"]));
+    files[0].size_bytes = 99;
+    description_mut(&mut files[0]).method = BackupCreationMethod::Snapshot;
+    assert_eq!(deleted_names(&files, &[], "1"), ["a-2"]);
 }
 
 proptest! {

@@ -228,7 +228,6 @@ fn were_killed_during_ddl(
         .desired_ordinals()
         .all(|ordinal| candidates.contains_key(&ordinal));
     has_all_members
-        && !candidates.is_empty()
         && candidates.values().all(has_zero_uuid)
         && participants.values().all(was_killed)
 }

@@ -1,9 +1,11 @@
+mod loss;
 mod lost_node;
 mod restarts;
 
 use uuid::Uuid;
 
 use super::RebuildRequest;
+use crate::decide::finding::Verb;
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
@@ -394,7 +396,11 @@ fn files_that_cannot_be_read_by_exec_are_read_first() {
         .volume_read_results
         .data_directories
         .insert(Ordinal::new(2), read);
-    assert_eq!(next_plan(&snapshot, &operation), Err("MDB728".to_owned()));
+    let Ok(Decision::Refuse(refusal)) = operation.decide_next(&snapshot) else {
+        panic!("the loss is not refused")
+    };
+    assert_eq!(refusal.rule.code, "MDB728");
+    assert_eq!(refusal.suggested_commands[0].verb(), Some(Verb::Abort));
 
     operation.rebuild().accepted_loss = Some(DataLossToken(
         "db-2:00000000-0000-0000-0000-000000000007:5".to_owned(),
@@ -580,16 +586,26 @@ fn the_loss_of_data_that_only_the_member_has_must_be_accepted() {
     let state_uuid = galera_state_mut(&mut healthy_galera(), 0)
         .status
         .cluster_state_uuid;
-    for (snapshot, ordinal, expected_loss) in [
-        (ahead(), 2, format!("db-2:{state_uuid}:900000")),
-        (foreign(), 2, format!("db-2:{}:unknown", Uuid::from_u128(7))),
-        (split_brain_galera(), 2, "since-the-split".to_owned()),
+    for (snapshot, cause, expected_loss) in [
+        (ahead(), "is ahead", format!("db-2:{state_uuid}:900000")),
+        (
+            foreign(),
+            "another state UUID",
+            format!("db-2:{}:unknown", Uuid::from_u128(7)),
+        ),
+        (
+            split_brain_galera(),
+            "of its own",
+            "since-the-split".to_owned(),
+        ),
     ] {
-        let mut operation = try_begin_rebuild(&rebuild_request(ordinal), &snapshot).unwrap();
+        let mut operation = try_begin_rebuild(&rebuild_request(2), &snapshot).unwrap();
         let Ok(Decision::Refuse(refusal)) = operation.decide_next(&snapshot) else {
             panic!("{expected_loss} is not refused")
         };
         assert_eq!(refusal.rule.code, "MDB728");
+        assert!(refusal.summary.contains(cause), "{}", refusal.summary);
+        assert_ne!(refusal.suggested_commands[0].verb(), Some(Verb::Abort));
         let named_loss = refusal.evidence[0]
             .strip_prefix("lost by a rebuild: ")
             .unwrap()

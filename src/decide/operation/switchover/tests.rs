@@ -432,3 +432,29 @@ fn progress_does_not_prolong_the_wait_for_the_operator_to_move_the_primary() {
     assert!(operation.can_prolong_wait(&snapshot, CONVERGENCE_TIMEOUT));
     assert!(!operation.can_prolong_wait(&snapshot, WRITE_OUTAGE_TIMEOUT));
 }
+
+#[test]
+fn with_the_operator_only_the_data_of_a_candidate_is_checked() {
+    let mut snapshot = operator_managed_replication();
+    snapshot.objects.services = Fact::Unknown(Why::Forbidden("list services".to_owned()));
+    server_report_mut(&mut snapshot, 2).channels[0].delay_seconds = 60;
+    let is_fit = |to| {
+        candidates::find_candidate_promotion_obstacle(
+            &snapshot,
+            Ordinal::new(0),
+            Ordinal::new(to),
+            false,
+        )
+        .unwrap()
+        .is_none()
+    };
+    assert_eq!([1, 2].map(is_fit), [true, false]);
+}
+
+#[test]
+fn without_the_operator_no_candidate_is_fit_while_the_services_are_unknown() {
+    let mut snapshot = healthy_replication();
+    snapshot.objects.services = Fact::Unknown(Why::Forbidden("list services".to_owned()));
+    let (from, to) = (Ordinal::new(0), Ordinal::new(1));
+    assert!(candidates::find_candidate_promotion_obstacle(&snapshot, from, to, false).is_err());
+}

@@ -1,3 +1,5 @@
+mod scenarios;
+
 use super::*;
 use crate::decide::restore::programs::{RestoreDestination, StoredProgramScript};
 use crate::decide::restore::scope::RestoreSelection;

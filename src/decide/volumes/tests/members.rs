@@ -207,3 +207,17 @@ fn both_checks_must_agree_and_nothing_may_have_changed() {
         "{refusal:?}"
     );
 }
+
+#[test]
+fn two_healthy_checks_prove_nothing_if_their_logs_cannot_be_compared() {
+    let first = healthy_replication();
+    let mut second = first.clone();
+    second.taken_at += SignedDuration::from_secs(9);
+    assert!(confirm_data_on_all_members(&first, &second).is_ok());
+
+    for ordinal in 0..3 {
+        server_report_mut(&mut second, ordinal).binlog.is_in_innodb = true;
+    }
+    assert!(data_on_all_members(&second).is_ok());
+    assert!(confirm_data_on_all_members(&first, &second).is_err());
+}

@@ -2,6 +2,7 @@
 //! expanded.
 
 mod expand;
+mod leftovers;
 mod members;
 mod properties;
 
@@ -350,6 +351,12 @@ fn the_loss_of_an_ordinal_has_the_name_of_its_data_pvc() {
     let mut snapshot = healthy_galera();
     snapshot.target_workload_mut().claim_template_names =
         vec!["config".to_owned(), "data".to_owned()];
+    let mounts = &mut snapshot.target_workload_mut().pod_layout.mounts;
+    mounts.push(Mount {
+        path: "/etc/mysql".to_owned(),
+        volume: "config".to_owned(),
+        ..mounts[0].clone()
+    });
     let leftover_volumes = find_leftovers(
         &snapshot,
         &[bound_volume("config-db-3"), bound_volume("data-db-3")],
@@ -370,7 +377,9 @@ fn the_loss_of_an_ordinal_has_the_name_of_its_data_pvc() {
     };
     assert_eq!(
         loss,
-        DataLossToken("data-db-3:unknown:uid-data-db-3".to_owned())
+        DataLossToken(
+            "data-db-3:unknown:uid-data-db-3+config-db-3:unknown:uid-config-db-3".to_owned()
+        )
     );
 }
 

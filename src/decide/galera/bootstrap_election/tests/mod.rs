@@ -1,5 +1,6 @@
 //! The cases of the fault matrix, as tables.
 
+mod evidence;
 mod properties;
 
 use std::time::Duration;

@@ -1,3 +1,6 @@
+mod old_primary;
+mod replicas;
+
 use super::*;
 use crate::model::cluster::activity::ReplicatedEvents;
 use crate::model::cluster::sessions::ServerSessions;
