@@ -14,7 +14,7 @@ use crate::api::writes::{ChangeFailure, ResourceKind, read_object};
 use crate::api::{Api, PodRef};
 use crate::decide::helper::rehearsal::{
     ConfigMapData, PREPARE_CONTAINER_NAME, ProgramCall, Rehearsal, RehearsalOutcome,
-    RehearsalRequest, mounted_config_maps, reported_missing_programs,
+    RehearsalRequest, SettingsInUse, mounted_config_maps, reported_missing_programs,
 };
 use crate::decide::helper::{HELPER_CONTAINER_NAME, HelperBuilder, parse_server_version};
 use crate::decide::operation::lifecycle::rehearsal::RehearsalReport;
@@ -77,30 +77,43 @@ impl HelperRunner<'_> {
         let reading = read_object(self.api, set.kind.into(), self.namespace, &set.object_name);
         let template = reading.await?["spec"]["template"].take();
         let config_maps = read_config_maps(self.api, self.namespace, &template).await?;
-        let plugins = timeout(MEMBER_QUERY_TIMEOUT, self.read_installed_plugins(member))
+        let settings = timeout(MEMBER_QUERY_TIMEOUT, self.read_settings(member))
             .await
             .map_err(|_| {
-                ChangeFailure::NotRun(format!("{} did not list its plugins", member.name))
+                ChangeFailure::NotRun(format!("{} did not report its settings", member.name))
             })??;
 
         HelperBuilder {
             set,
             pod_template: &template,
         }
-        .rehearsal(request, &config_maps, &plugins, run_id)
+        .rehearsal(request, &config_maps, &settings, run_id)
         .map_err(|error| ChangeFailure::NotRun(error.to_string()))
     }
 
-    async fn read_installed_plugins(&self, member: &PodRef) -> Result<Vec<String>, ChangeFailure> {
+    async fn read_settings(&self, member: &PodRef) -> Result<SettingsInUse, ChangeFailure> {
         let mut connection = SqlConnection::open_read_only(self.api, member).await?;
-        let rows = connection
+        let datadir = connection.execute("SELECT @@datadir").await;
+        let plugins = connection
             .query_or_fall_back(
                 "SELECT DISTINCT dl FROM mysql.plugin",
                 "SELECT DISTINCT PLUGIN_LIBRARY FROM information_schema.PLUGINS",
             )
             .await;
         connection.close();
-        Ok(rows?.into_iter().flatten().flatten().collect())
+
+        let datadir = datadir?
+            .into_iter()
+            .flatten()
+            .flatten()
+            .next()
+            .ok_or_else(|| {
+                ChangeFailure::NotRun(format!("{} did not report its data directory", member.name))
+            })?;
+        Ok(SettingsInUse {
+            datadir: datadir.trim_end_matches('/').to_owned(),
+            plugins: plugins?.into_iter().flatten().flatten().collect(),
+        })
     }
 
     async fn collect_report(

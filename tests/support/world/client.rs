@@ -360,6 +360,12 @@ impl ClientSession {
             return true;
         }
 
+        if text.ends_with("SELECT @@datadir") {
+            let row = vec![Some("/var/lib/mysql/".to_owned())];
+            exec.write_stdout(render_xml(&["@@datadir"], &[row])).await;
+            return true;
+        }
+
         // No server has scheduled events, installed plugins, or tables.
         if text.contains("information_schema.EVENTS") || text.ends_with("FROM mysql.plugin") {
             return true;

@@ -10,5 +10,5 @@ mod programs;
 mod tests;
 
 pub use outcome::{RehearsalOutcome, reported_missing_programs};
-pub use pod::{PREPARE_CONTAINER_NAME, Rehearsal, RehearsalRequest};
+pub use pod::{PREPARE_CONTAINER_NAME, Rehearsal, RehearsalRequest, SettingsInUse};
 pub use programs::{ConfigMapData, ProgramCall, current_name, mounted_config_maps, mounted_files};

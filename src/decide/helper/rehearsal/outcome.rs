@@ -36,8 +36,11 @@ pub enum RehearsalOutcome {
     Passed,
     /// The member would not start, for this reason.
     Failed(String),
-    /// The member would use this data directory instead of its present one.
-    OtherDatadir(String),
+    /// The member would use another data directory than the one with its data.
+    OtherDatadir {
+        present: String,
+        next: String,
+    },
     /// The image cannot be pulled, for this reason.
     ImageUnavailable(String),
     /// The rehearsal proves nothing, for this reason.
@@ -77,7 +80,10 @@ impl Rehearsal {
             return RehearsalOutcome::Passed;
         }
         if let Some(path) = stage.trim().strip_prefix("datadir ") {
-            return RehearsalOutcome::OtherDatadir(path.to_owned());
+            return RehearsalOutcome::OtherDatadir {
+                present: self.datadir.clone(),
+                next: path.to_owned(),
+            };
         }
         if let Some(line) = log
             .lines()

@@ -28,28 +28,34 @@ const WORK_VOLUME: &str = "kubectl-mariadb-work";
 pub struct RehearsalRequest<'a> {
     pub ordinal: Ordinal,
     pub pod: &'a Pod,
-    pub datadir: &'a str,
     /// The image that an upgrade sets.
     pub new_image: Option<&'a str>,
+}
+
+/// What the member's server reports. Its option files may have changed since its start.
+pub struct SettingsInUse {
+    pub datadir: String,
+    /// The libraries that it loads from `mysql.plugin`, without which their options would be unknown.
+    pub plugins: Vec<String>,
 }
 
 pub struct Rehearsal {
     pub helper: Helper,
     pub server_container: String,
     pub program_calls: Vec<ProgramCall>,
+    pub(super) datadir: String,
     /// For `/` and each mount path: whether the member will find the same files there.
     pub(super) is_faithful_by_path: BTreeMap<String, bool>,
 }
 
 impl HelperBuilder<'_> {
-    /// Builds a rehearsal. `plugins` are the libraries that the member loads from `mysql.plugin`,
-    /// without which their options would be unknown. `run_id` makes the name of the Job unique, so
-    /// that the Job of a killed command delays no other.
+    /// Builds a rehearsal. `run_id` makes the name of the Job unique, so that the Job of a killed
+    /// command delays no other.
     pub fn rehearsal(
         &self,
         request: &RehearsalRequest<'_>,
         config_maps: &ConfigMapData,
-        plugins: &[String],
+        SettingsInUse { datadir, plugins }: &SettingsInUse,
         run_id: &str,
     ) -> Result<Rehearsal, PodTemplateError> {
         let template = &self.pod_template["spec"];
@@ -58,7 +64,7 @@ impl HelperBuilder<'_> {
             .new_image
             .or(original["image"].as_str())
             .unwrap_or_default();
-        let volumes = self.scratch_volumes(data_volume_name(original, request.datadir));
+        let volumes = self.scratch_volumes(data_volume_name(original, datadir));
         let stand_in = |container: &Value| {
             let mut stand_in = stand_in_container(container, request);
             if container["image"] == original["image"] {
@@ -100,7 +106,7 @@ impl HelperBuilder<'_> {
             "-c",
             with_image_lists(PREPARE_SCRIPT),
             "prepare",
-            request.datadir,
+            datadir,
             SERVER_WRAPPER,
             server_paths.join(" "),
             Vec::from_iter(programs).join(" "),
@@ -139,6 +145,7 @@ impl HelperBuilder<'_> {
             helper,
             server_container: self.set.pod_layout.server_container.clone(),
             program_calls,
+            datadir: datadir.clone(),
             is_faithful_by_path: faithful_paths(template, original, request.pod),
         })
     }

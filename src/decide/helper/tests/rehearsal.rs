@@ -1,6 +1,6 @@
 use super::*;
 use crate::decide::helper::rehearsal::{
-    ConfigMapData, Rehearsal, RehearsalOutcome, RehearsalRequest,
+    ConfigMapData, Rehearsal, RehearsalOutcome, RehearsalRequest, SettingsInUse,
 };
 use crate::decide::helper::variables::{array_items, push_item};
 
@@ -20,17 +20,20 @@ fn build_rehearsal() -> Rehearsal {
     }
     let snapshot = healthy_galera();
     let ordinal = Ordinal::new(1);
+    let settings = SettingsInUse {
+        datadir: "/var/lib/mysql".to_owned(),
+        plugins: Vec::new(),
+    };
     let request = RehearsalRequest {
         ordinal,
         pod: snapshot.members[&ordinal].pod.as_ref().unwrap(),
-        datadir: "/var/lib/mysql",
         new_image: Some("mariadb:11.8"),
     };
     HelperBuilder {
         set: snapshot.target_workload(),
         pod_template: &template,
     }
-    .rehearsal(&request, &ConfigMapData::new(), &[], "abcdef")
+    .rehearsal(&request, &ConfigMapData::new(), &settings, "abcdef")
     .unwrap()
 }
 

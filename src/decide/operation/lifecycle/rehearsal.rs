@@ -30,10 +30,6 @@ pub fn starts_to_rehearse<'a>(task: &'a Task, snapshot: &'a Snapshot) -> Vec<Reh
         Some(RehearsalRequest {
             ordinal: *ordinal,
             pod: member.pod.as_ref()?,
-            datadir: member
-                .data_dir
-                .as_result()
-                .map_or("/var/lib/mysql", |files| files.datadir.as_str()),
             new_image,
         })
     };
@@ -93,21 +89,21 @@ impl RehearsalReport {
                 .to_owned()
         });
         match &self.outcome {
-            RehearsalOutcome::OtherDatadir(next) => {
-                let files = snapshot.members.get(&request.ordinal)?.data_dir.as_result();
-                let present = &files.ok()?.datadir;
+            RehearsalOutcome::OtherDatadir { present, next } => {
                 let summary = format!(
                     "{pod} would start without its data: with {image} it would use {next}, but the data is in {present}"
                 );
+                let limit = "if an option file on a PVC sets datadir, the rehearsal lacks it: add --skip-rehearsal";
                 let refusal = Refusal::new(&rules::REHEARSAL_FAILED, summary);
                 Some(match move_advice {
                     Some(advice) => refusal
                         .with_evidence([advice])
                         .suggest_plugin_command(&format!("backup create {}", snapshot.target.name)),
                     None => refusal
-                        .with_evidence([format!(
-                            "set datadir to {present}, and run the command again"
-                        )])
+                        .with_evidence([
+                            format!("set datadir to {present}, and run the command again"),
+                            limit.to_owned(),
+                        ])
                         .suggest_plugin_command(command_line),
                 })
             }
@@ -135,11 +131,6 @@ impl RehearsalReport {
         let mut warnings = Vec::new();
         if let RehearsalOutcome::Inconclusive(why) = &self.outcome {
             warnings.push(format!("the start of {pod} could not be rehearsed: {why}"));
-        }
-        if let RehearsalOutcome::OtherDatadir(next) = &self.outcome {
-            warnings.push(format!(
-                "{pod} will use {next}, and it is unknown whether its data is there"
-            ));
         }
         if let Some((running, next)) = self.unrequested_version_change(snapshot, request) {
             warnings.push(format!(
