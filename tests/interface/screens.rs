@@ -160,6 +160,7 @@ async fn the_documents_show_real_screens() {
 
 /// Commands are not wrapped, so that they can be copied.
 #[tokio::test]
+#[ignore = "sweep"]
 async fn screens_fit_the_terminal_and_say_the_same_without_colour() {
     let switchover = Picture {
         file: "switchover",

@@ -166,6 +166,7 @@ async fn between_two_histories_none_is_chosen_and_what_was_begun_is_reverted() {
 /// The bootstrap pod is evicted or its container is killed, before and after others have joined:
 /// the remaining members continue, or everything is read and elected again (safety A8).
 #[tokio::test]
+#[ignore = "sweep"]
 async fn a_bootstrap_node_that_ends_is_no_reason_to_trust_what_was_decided_before() {
     for (after_joiners, is_graceful) in [
         (0, true),

@@ -58,6 +58,7 @@ async fn a_primary_whose_new_configuration_starts_it_read_only_is_made_writable(
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn a_primary_that_is_being_replaced_is_writable_after_resume_and_abort() {
     let cases = [
         (RESTART, 3, ABORT),

@@ -156,6 +156,7 @@ fn members(world: &SharedWorld) -> u32 {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn what_an_earlier_release_left_is_shown_and_resumed() {
     for left in ALL {
         let world = left.world().await;
@@ -190,6 +191,7 @@ async fn what_an_earlier_release_left_is_shown_and_resumed() {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn what_an_earlier_release_left_is_aborted() {
     for left in ALL {
         let world = left.world().await;

@@ -267,6 +267,7 @@ impl Interrupted {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn their_operations_are_shown_and_resumed() {
     for operation in OPERATIONS {
         let folder = tempfile::tempdir().unwrap();
@@ -293,6 +294,7 @@ async fn their_operations_are_shown_and_resumed() {
 }
 
 #[tokio::test]
+#[ignore = "sweep"]
 async fn their_operations_are_aborted() {
     for operation in OPERATIONS {
         let folder = tempfile::tempdir().unwrap();

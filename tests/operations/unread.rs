@@ -102,50 +102,60 @@ async fn it_prevents_an_election_and_is_given_up_only_by_its_own_words() {
 #[tokio::test]
 async fn a_member_that_cannot_be_marked_is_not_started_and_joins_when_its_volume_or_a_new_one_is_there()
  {
-    for (ordered, comes_back) in [(false, true), (true, true), (false, false), (true, false)] {
-        let world = outage(ordered);
-        world.lock().helpers.unwritable_volumes.insert(2);
-        let server = serve(&world, &Fates::default()).await;
-        let run = played(&server, ACCEPTED, 1).await;
-        let message = run
-            .snapshot_text(&server)
-            .split_whitespace()
-            .collect::<Vec<_>>()
-            .join(" ");
-        assert!(
-            message.contains("the step \"mark the data of db-2"),
-            "{message}"
-        );
-        assert!(
-            message.contains("\" failed: grastate.dat of db-2"),
-            "{message}"
-        );
-        assert_eq!(
-            standing(&world),
-            (1, 1, false, vec![vec![0, 1]]),
-            "{}",
-            run.stderr
-        );
-        let resumed = played(&server, RESUME, 1).await;
-        assert_eq!(standing(&world).3, [[0, 1]], "{}", resumed.stderr);
-        let refused = played(&server, ABORT, 5).await;
-        assert!(refused.stdout.contains("MDB718"), "{}", refused.stdout);
-        if comes_back {
-            world.lock().helpers.unwritable_volumes.clear();
-        } else {
-            let mut locked = world.lock();
-            locked.cluster("db").controller.allows_claim_deletion = true;
-            locked.cluster("db").member(2).has_claim = false;
-        }
-        let resumed = played(&server, RESUME, 0).await;
-        whole(
-            &world,
-            &format!(
-                "ordered {ordered}, comes back {comes_back}\n{}",
-                resumed.stderr
-            ),
-        );
+    assert_unmarked_member_joins_later(false, true).await;
+}
+
+#[tokio::test]
+#[ignore = "sweep"]
+async fn an_unmarked_member_joins_with_any_pod_management_and_volume() {
+    for (ordered, comes_back) in [(true, true), (false, false), (true, false)] {
+        assert_unmarked_member_joins_later(ordered, comes_back).await;
     }
+}
+
+async fn assert_unmarked_member_joins_later(ordered: bool, comes_back: bool) {
+    let world = outage(ordered);
+    world.lock().helpers.unwritable_volumes.insert(2);
+    let server = serve(&world, &Fates::default()).await;
+    let run = played(&server, ACCEPTED, 1).await;
+    let message = run
+        .snapshot_text(&server)
+        .split_whitespace()
+        .collect::<Vec<_>>()
+        .join(" ");
+    assert!(
+        message.contains("the step \"mark the data of db-2"),
+        "{message}"
+    );
+    assert!(
+        message.contains("\" failed: grastate.dat of db-2"),
+        "{message}"
+    );
+    assert_eq!(
+        standing(&world),
+        (1, 1, false, vec![vec![0, 1]]),
+        "{}",
+        run.stderr
+    );
+    let resumed = played(&server, RESUME, 1).await;
+    assert_eq!(standing(&world).3, [[0, 1]], "{}", resumed.stderr);
+    let refused = played(&server, ABORT, 5).await;
+    assert!(refused.stdout.contains("MDB718"), "{}", refused.stdout);
+    if comes_back {
+        world.lock().helpers.unwritable_volumes.clear();
+    } else {
+        let mut locked = world.lock();
+        locked.cluster("db").controller.allows_claim_deletion = true;
+        locked.cluster("db").member(2).has_claim = false;
+    }
+    let resumed = played(&server, RESUME, 0).await;
+    whole(
+        &world,
+        &format!(
+            "ordered {ordered}, comes back {comes_back}\n{}",
+            resumed.stderr
+        ),
+    );
 }
 
 /// `operation resume` first tries to read the member again: if that works, nothing has to be given

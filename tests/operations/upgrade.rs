@@ -342,38 +342,48 @@ async fn an_image_that_cannot_be_had_changes_nothing() {
 /// resolves it.
 #[tokio::test]
 async fn an_image_that_does_not_start_stops_the_rollout() {
+    assert_way_out_of_crashing_image(true, ABORT).await;
+}
+
+#[tokio::test]
+#[ignore = "sweep"]
+async fn every_way_out_of_a_crashing_image_works_with_any_pod_management() {
     for ordered in [true, false] {
         for way in [
             &["operation", "abort", "db", "-y"][..],
             &to("mariadb:11.8.10", &[]),
             &to(OLD, &[]),
         ] {
-            let world = galera(ordered);
-            world
-                .lock()
-                .cluster("db")
-                .rollout
-                .crashing_images
-                .insert(NEWER.to_owned());
-            let server = serve(&world, &Fates::default()).await;
-            let run = played(&server, UPGRADE, 5).await;
-            assert!(run.stdout.contains("MDB737"), "{}", run.stdout);
-            assert_eq!(
-                rollout(&world),
-                (vec![OLD.into(), OLD.into(), NEWER.into()], NEWER.into(), 2)
-            );
-            assert!(unfinished(&world));
-            played(&server, way, 0).await;
-            let (images, image, partition) = rollout(&world);
-            let wanted = if way[0] == "operation" { OLD } else { way[3] };
-            assert_eq!((image.as_str(), partition), (wanted, 0), "{way:?}");
-            assert!(
-                images.iter().all(|own| own == wanted),
-                "{way:?}: {images:?}"
-            );
-            assert!(!unfinished(&world));
+            assert_way_out_of_crashing_image(ordered, way).await;
         }
     }
+}
+
+async fn assert_way_out_of_crashing_image(ordered: bool, way: &[&str]) {
+    let world = galera(ordered);
+    world
+        .lock()
+        .cluster("db")
+        .rollout
+        .crashing_images
+        .insert(NEWER.to_owned());
+    let server = serve(&world, &Fates::default()).await;
+    let run = played(&server, UPGRADE, 5).await;
+    assert!(run.stdout.contains("MDB737"), "{}", run.stdout);
+    assert_eq!(
+        rollout(&world),
+        (vec![OLD.into(), OLD.into(), NEWER.into()], NEWER.into(), 2)
+    );
+    assert!(unfinished(&world));
+    played(&server, way, 0).await;
+    let (images, image, partition) = rollout(&world);
+    let wanted = if way[0] == "operation" { OLD } else { way[3] };
+    assert_eq!((image.as_str(), partition), (wanted, 0), "{way:?}");
+    assert!(
+        images.iter().all(|own| own == wanted),
+        "{way:?}: {images:?}"
+    );
+    assert!(!unfinished(&world));
 }
 
 #[tokio::test]

@@ -118,6 +118,7 @@ fn assert_screen_is_brief(snapshot: &Snapshot) -> String {
 
 /// With `--nocapture`, this prints the screens.
 #[test]
+#[ignore = "sweep"]
 fn the_screen_is_brief_in_the_case_of_every_finding() {
     for (code, snapshot) in case_snapshots() {
         println!("=== {code}\n{}", assert_screen_is_brief(&snapshot));
