@@ -8,7 +8,7 @@ use kube::core::params::ListParams;
 use serde_json::Value;
 
 use super::objects::{NamespaceScope, PodFilter, list_objects, list_pods, list_request};
-use super::raw::deployment::{ListedWorkload, parse_workload};
+use super::raw::deployment::{ListedWorkload, is_workload_of_its_own, parse_workload};
 use super::{Api, ApiRequest, raw};
 use crate::failure::{Failure, FailureKind};
 use crate::model::fact::Why;
@@ -148,6 +148,11 @@ async fn read_workload(
         if let Some(server) = find_other_product(&object) {
             let message = format!("the {kind} {name} in namespace {namespace} runs {server}");
             return Err(Failure::new(FailureKind::NotFound, message));
+        }
+        if kind == WorkloadKind::Pod && !is_workload_of_its_own(&object) {
+            let message = format!("{name} in namespace {namespace} is a pod, not a cluster");
+            let hint = "name its cluster; `kubectl mariadb status` lists the clusters";
+            return Err(Failure::new(FailureKind::NotFound, message).with_hint(hint));
         }
         let message = format!("the {kind} {name} in namespace {namespace} does not run MariaDB");
         let hint = "no container of its pod template has a MariaDB image, starts mariadbd, or serves port 3306 from a data volume";

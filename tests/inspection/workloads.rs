@@ -182,6 +182,7 @@ async fn every_command_accepts_the_pod_of_a_stateful_set() {
 async fn one_pod_does_not_confirm_a_change_of_all() {
     let server = serve([SimCluster::galera("shop", "db", 3)]).await;
     assert_says(&server, "stop pod/db-1 --yes", 2, "the cluster is db").await;
+    assert_says(&server, "repair db-1 --yes", 1, "is a pod, not a cluster").await;
 }
 
 #[tokio::test]

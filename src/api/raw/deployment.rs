@@ -76,7 +76,7 @@ pub(in crate::api) fn parse_workload(kind: WorkloadKind, object: &mut Value) -> 
 }
 
 /// Whether a pod belongs to no StatefulSet, Deployment or Job.
-fn is_workload_of_its_own(pod: &Value) -> bool {
+pub(in crate::api) fn is_workload_of_its_own(pod: &Value) -> bool {
     let mut owners = pod["metadata"]["ownerReferences"]
         .as_array()
         .into_iter()
