@@ -38,7 +38,7 @@ jobs:
         run: |
           cargo fmt --all --check
           cargo clippy --locked --all-targets -- --deny=warnings
-          cargo quick
+          cargo thorough
 
   scripts-and-dependencies:
     runs-on: ubuntu-latest

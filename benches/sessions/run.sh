@@ -105,5 +105,5 @@ done
 
 echo "$(nproc) cores, load $(cut -d' ' -f1 /proc/loadavg), $members servers with $sessions sessions each."
 printf '\n| comparison | medians | ratio |\n|---|---:|---:|\n'
-print_row "top / status, in ms (limit: 1.3×)" "$work/once"
+print_row "top / status, in ms (top measures its rates for 1 s)" "$work/once"
 print_row "rows written with / without top --watch (at least 0.98×)" "$work/watch"
