@@ -13,6 +13,7 @@ use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
 use crate::model::operator::ClusterMode;
 use crate::model::replication::replica::ReplicationChannel;
+use crate::model::start_failure::LoggedFailureCause;
 use crate::model::storage::disk::StateFile;
 
 pub use evidence::{PrimaryEvidence, needs_journal_to_find_primary};
@@ -152,8 +153,8 @@ fn responding_servers(snapshot: &Snapshot) -> BTreeMap<Ordinal, &Server> {
 }
 
 /// Whether a cluster that is completely down is configured for Galera, according to its `MariaDB`
-/// object or else its pod template. Always `false` if a server runs or a data directory can be
-/// read.
+/// object, or else its pod template or logs. Always `false` if a server runs or a data directory
+/// can be read.
 fn is_configured_for_galera(snapshot: &Snapshot) -> bool {
     let is_down = |member: &Member| {
         matches!(member.server, Fact::Unknown(Why::NotRunning(_)))
@@ -166,14 +167,13 @@ fn is_configured_for_galera(snapshot: &Snapshot) -> bool {
         .manager
         .mariadb_object()
         .map(|view| view.spec.mode == ClusterMode::Galera);
-    nothing_known
-        && operator_says_galera.unwrap_or(
-            !snapshot
-                .target_workload()
-                .pod_layout
-                .galera_indicators
-                .is_empty(),
-        )
+    let indicators = &snapshot.target_workload().pod_layout.galera_indicators;
+    let has_failed_to_join = snapshot
+        .failing_containers
+        .iter()
+        .filter_map(|it| it.failure.as_result().ok()?.as_ref()?.cause)
+        .any(LoggedFailureCause::is_missing_galera_cluster);
+    nothing_known && operator_says_galera.unwrap_or(!indicators.is_empty() || has_failed_to_join)
 }
 
 /// Whether the member's data directory has a `grastate.dat`. This shows that its server ran with

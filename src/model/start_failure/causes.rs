@@ -84,6 +84,12 @@ impl LoggedFailureCause {
     pub fn is_permanent(self) -> bool {
         self.entry().recurrence == Certain
     }
+
+    /// Whether a Galera member has found no cluster to join.
+    #[must_use]
+    pub fn is_missing_galera_cluster(self) -> bool {
+        self == Self::PeersNotResolved || matches!(self.entry().cure, Cure::GaleraRecovery)
+    }
 }
 
 // The first cause with a match wins, so each stands before its consequences.

@@ -4,10 +4,11 @@
 use super::*;
 use crate::decide::finding::Finding;
 use crate::decide::rules::{galera, kubernetes, start as rule};
+use crate::model::cluster::topology::Topology;
 use crate::model::denied_login::DeniedLogin;
 use crate::model::failing_container::FailingContainer;
 use crate::model::start_failure::{LoggedFailureCause, StartFailure};
-use crate::model::testing::{healthy_galera, single_server_snapshot};
+use crate::model::testing::{healthy_galera, healthy_replication, single_server_snapshot};
 use crate::model::testing::{member_files_mut, server_report_mut};
 
 pub(super) fn start_cases() -> Vec<RuleCase> {
@@ -181,5 +182,22 @@ fn a_container_that_runs_between_two_failures_has_the_same_finding() {
             !is_crash_looping(&codes_between_failures(transient, 15)),
             "{transient:?}"
         );
+    }
+}
+
+#[test]
+fn logs_show_a_galera_outage_if_the_pod_template_does_not() {
+    for (cause, is_outage) in [
+        (LoggedFailureCause::PeersNotResolved, true),
+        (LoggedFailureCause::NoPrimaryComponent, true),
+        (LoggedFailureCause::UnknownSetting, false),
+    ] {
+        let mut snapshot = healthy_replication();
+        for ordinal in 0..3 {
+            crash_loop(&mut snapshot, ordinal, "Error", 1);
+            add_failed_start(&mut snapshot, ordinal, Some(cause));
+        }
+        let is_galera = Topology::from_snapshot(&snapshot) == Topology::Galera;
+        assert_eq!(is_galera, is_outage, "{cause:?}");
     }
 }
