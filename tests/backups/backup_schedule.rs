@@ -45,6 +45,18 @@ async fn a_schedule_is_created_changed_shown_and_removed() {
     let plan = plan.stdout + &plan.stderr;
     assert!(plan.contains("ago: cronjob/db-backup"), "{plan}");
 
+    let plan = run(
+        &server,
+        &format!("{} --dry-run", NIGHTLY.replace("1Gi", "9Gi")),
+        0,
+    )
+    .await;
+    let plan = plan.stdout + &plan.stderr;
+    assert!(
+        plan.contains("pvc/nightly exists and keeps its size"),
+        "{plan}"
+    );
+
     let weekly = "backup schedule db --cron @weekly --to pvc/nightly --keep 8w --logs-cron none -y";
     world.lock().schedules.suspend_cron_job("db-backup");
     let plan = run(&server, weekly, 0).await.stderr;

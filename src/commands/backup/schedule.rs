@@ -272,8 +272,12 @@ async fn plan_schedule(
             .await;
         let exists = found.map_err(JobError::from)?.is_some();
         pvc_manifest = plan_pvc(&request.storage, snapshot.target_workload(), exists)?;
-        if let Some(claim) = pvc_manifest.clone().filter(|_| !exists) {
-            changes.insert(0, ScheduleObjectChange::Create(claim));
+        match pvc_manifest.clone() {
+            Some(_) if exists => wanted.notes.push(format!(
+                "pvc/{name} exists and keeps its size: --size applies only to a new PVC"
+            )),
+            Some(claim) => changes.insert(0, ScheduleObjectChange::Create(claim)),
+            None => {}
         }
     }
 

@@ -287,7 +287,7 @@ fn refuse_unsafe_storage(request: &PreflightRequest, snapshot: &Snapshot) -> Opt
         );
         let evidence = format!("{} in {pod} is on: {}", folder.path, folder.medium);
         let advice = format!(
-            "to keep the data: take a backup, and mount a PersistentVolumeClaim at {}",
+            "to keep the data: stop the clients, make a backup, mount a PVC at {}, and restore the backup",
             folder.path
         );
         return Some(Refusal::new(&rules::NO_CLAIM, summary).with_evidence([evidence, advice]));
