@@ -169,6 +169,9 @@ fn of_row(row: &str) -> Result<Option<Try>> {
 
 /// Whether a row is tried on a cluster of mariadb-operator, or on any other.
 fn is_for(row: &str, operated: bool) -> bool {
+    if row.ends_with("--operator") {
+        return operated;
+    }
     let is_operation = [
         "stop",
         "start",
