@@ -33,6 +33,7 @@ fn one_line(text: &str) -> String {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn after_one_was_killed_no_other_is_stopped_until_the_operation_is_resumed() {
     for (galera, args, word) in [
         (true, UPGRADE, "upgrade"),

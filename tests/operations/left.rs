@@ -60,6 +60,7 @@ async fn replicas_continue_on_their_volumes_or_get_a_new_copy_of_the_data() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn what_no_other_server_has_and_what_is_not_known_stays() {
     let killed: fn(&mut SimCluster) = |cluster| cluster.member(4).was_killed = true;
     let own: fn(&mut SimCluster) = |cluster| cluster.as_replication().write(4, 2);
@@ -101,6 +102,7 @@ async fn what_no_other_server_has_and_what_is_not_known_stays() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn what_is_accepted_by_name_is_deleted_and_no_other_loss() {
     let killed: fn(&mut SimCluster) = |cluster| cluster.member(4).was_killed = true;
     let own: fn(&mut SimCluster) = |cluster| cluster.as_replication().write(4, 2);

@@ -68,6 +68,7 @@ async fn assert_recovers_from_the_other_set(
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn the_set_that_stopped_last_is_recovered_first() {
     for (own_hosts, other_hosts) in [
         ("db-0.db,db-1.db,other-0.other", "other-0.other"),

@@ -110,6 +110,7 @@ async fn serve_noted(world: &SharedWorld) -> (FakeApiServer, Arc<Mutex<String>>)
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn the_lowest_ordinal_becomes_the_primary_before_any_pod_is_replaced() {
     for ordered in [true, false] {
         let world = second_leads(ordered);

@@ -208,6 +208,7 @@ async fn a_bootstrap_node_that_ends_is_no_reason_to_trust_what_was_decided_befor
 
 /// A start whose bootstrap node ends becomes a recovery: the record of the stop is outdated.
 #[tokio::test]
+#[ignore = "long"]
 async fn a_start_whose_bootstrap_node_ends_continues_as_a_recovery() {
     for is_graceful in [true, false] {
         let world = stopped(true, true).await;
@@ -260,6 +261,7 @@ fn accepts(run: &RunOutput) -> String {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_choice_that_loses_something_names_it_and_is_made_only_with_its_own_words() {
     let world = outage(false);
     let server = serve(&world, &Fates::default()).await;

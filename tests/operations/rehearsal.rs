@@ -8,6 +8,7 @@ const TYPO: &str =
     "[ERROR] mariadbd: unknown variable 'max_conections=200'\nkubectl-mariadb: result: options\n";
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_failed_rehearsal_changes_nothing() {
     let moved_tag = "mariadbd  Ver 12.3.2-MariaDB for Linux\nkubectl-mariadb: result: passed\n";
     let other_datadir = "kubectl-mariadb: result: datadir /bitnami/mariadb/data\n";

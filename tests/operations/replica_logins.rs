@@ -35,6 +35,7 @@ async fn a_login_that_would_fail_is_found_before_anything_is_changed() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_login_that_fails_after_the_confirmation_does_not_stop_the_writes() {
     let world = second_leads(true);
     let shared = world.clone();

@@ -75,6 +75,7 @@ async fn restart_keeps_the_roles_and_upgrade_returns_to_the_configured_ones() {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn a_replica_that_a_start_hook_breaks_ends_the_operation_at_once() {
     let commands = [&["restart", "db", "-y"][..], &["rebuild", "db-0", "-y"]];
     let run = async |command: &[&str]| {

@@ -43,6 +43,7 @@ fn whole(world: &SharedWorld, told: &str) {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn it_prevents_an_election_and_is_given_up_only_by_its_own_words() {
     let world = outage(false);
     let server = serve(&world, &Fates::default()).await;

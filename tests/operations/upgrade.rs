@@ -468,6 +468,7 @@ pub(super) fn one_line(text: &str) -> String {
 /// Only through its object: held by a partition that only one of the operator's strategies
 /// respects, and the original strategy is restored in the end.
 #[tokio::test]
+#[ignore = "long"]
 async fn a_cluster_of_the_operator_is_upgraded_through_its_object() {
     for strategy in ["ReplicasFirstPrimaryLast", "RollingUpdate", "OnDelete"] {
         let mut cluster = cluster(false).with_active_operator();

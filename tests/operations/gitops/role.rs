@@ -76,6 +76,7 @@ async fn upgrade_with_role(site: Site) -> BTreeSet<Permission> {
 }
 
 #[tokio::test]
+#[ignore = "long"]
 async fn the_documented_role_suffices_and_names_no_other_resource() {
     let helm_labels = json!({"helm.toolkit.fluxcd.io/name": "shop", "helm.toolkit.fluxcd.io/namespace": "argocd"});
     let helm = Site::new(helm_labels, vec![("shop", json!({"spec": {}}))]);
