@@ -20,6 +20,8 @@ pub mod passed;
 #[cfg(target_os = "linux")]
 pub mod plugin;
 #[cfg(target_os = "linux")]
+pub mod plugin_version;
+#[cfg(target_os = "linux")]
 mod poll;
 #[cfg(target_os = "linux")]
 pub mod reliability;

@@ -156,12 +156,15 @@ impl<'a> Outage<'a> {
             stage.test_name,
             promoted.after.as_secs_f32()
         );
-        stage.record_result(TrialRecord {
-            fault: fault.to_owned(),
-            plugin_actions,
-            duration: Some(promoted.after),
-            acknowledged_rows: Some(written.acknowledged.row_count()),
-        })?;
+        stage.record_missing_rows(
+            missing.len(),
+            TrialRecord {
+                fault: fault.to_owned(),
+                plugin_actions,
+                duration: Some(promoted.after),
+                acknowledged_rows: Some(written.acknowledged.row_count()),
+            },
+        )?;
         Ok(missing.len())
     }
 

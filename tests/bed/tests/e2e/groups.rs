@@ -16,12 +16,14 @@ use bed::testing::cluster::TestCluster;
 use bed::testing::faults::FaultInjector;
 use bed::testing::passed::PassedTrials;
 use bed::testing::plugin::Plugin;
+use bed::testing::plugin_version::PluginVersion;
 use bed::testing::reliability;
 use bed::testing::shape::ClusterShape;
 use bed::{Bed, images};
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 
-use crate::stage::TestStage;
+use crate::stage::{SharedResults, TestStage};
+use crate::support;
 
 /// From nothing to three members, on a machine that is busy with other clusters.
 pub const START: Duration = Duration::from_secs(240);
@@ -51,6 +53,7 @@ type Outcome = Result<Completion, Failed>;
 pub struct TestRun {
     pub bed: Bed,
     pub plugin: Plugin,
+    pub plugin_version: PluginVersion,
     /// The record of which tests have passed. `None` unless this run is part of `--all`; other runs
     /// change no file of the repository.
     pub passed_tests: Option<PassedTrials>,
@@ -186,8 +189,10 @@ impl Work {
     ) -> Outcome {
         let bed = &run.bed;
         let folder = artifacts::create_artifact_dir(bed, &scenario.name)?;
-        reliability::remove_record(bed.layout().root(), &scenario.name);
-        let outcome = self.play(run, cluster, scenario, &folder);
+        let results = SharedResults::default();
+        let outcome = self.play(run, cluster, scenario, &folder, results.clone());
+        let saved = self.save_results(run, &scenario.name, outcome.is_err(), &results);
+        let outcome = outcome.and(saved);
         if let Some(passed) = &run.passed_tests {
             passed.record_result(&scenario.name, outcome.is_ok())?;
         }
@@ -207,25 +212,43 @@ impl Work {
         })
     }
 
+    /// Saves the results for `docs/support.md` or `docs/reliability.md`, also if the cluster of the
+    /// trial never started.
+    fn save_results(
+        &self,
+        run: &TestRun,
+        trial: &str,
+        has_failed: bool,
+        results: &SharedResults,
+    ) -> Result<()> {
+        let mut results = results.lock();
+        let version = &run.plugin_version;
+        if trial.starts_with(support::TRIAL_PREFIX) {
+            return support::save_cells(&self.shape, &results.support_cells, version);
+        }
+        let root = run.bed.layout().root();
+        reliability::save_record(root, trial, version, has_failed, results.observation.take())
+    }
+
     fn play(
         &self,
         run: &TestRun,
         cluster: &mut Option<TestCluster>,
         scenario: &Scenario,
         folder: &Path,
+        results: SharedResults,
     ) -> Result<()> {
         let bed = &run.bed;
         self.fit(bed, cluster)?;
         let cluster = cluster.clone().context("a cluster was started")?;
         let test_name = scenario.name.clone();
-        let results_folder = bed.layout().root().to_owned();
         let plugin = run.plugin.with_working_dir(folder);
         let faults = FaultInjector::new(bed);
         let artifacts_folder = folder.to_owned();
         let upgrade_images = images::upgrade_versions(&self.shape.version.to_string())?;
         let stage = TestStage {
             test_name,
-            results_folder,
+            results,
             cluster,
             upgrade_images,
             plugin,

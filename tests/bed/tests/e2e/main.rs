@@ -78,6 +78,8 @@ use bed::testing::faults::FaultInjector;
 use bed::testing::ledger::FaultLedger;
 use bed::testing::passed::{PassedTrials, TrialStatus};
 use bed::testing::plugin::Plugin;
+use bed::testing::plugin_version::PluginVersion;
+use bed::testing::reliability;
 use bed::testing::shape::ManifestSource;
 use jiff::SignedDuration;
 use libtest_mimic::Arguments;
@@ -171,11 +173,14 @@ fn run() -> Result<ExitCode> {
         .context("a fault of an earlier run cannot be undone")?;
     delete_leftovers(&bed)?;
     let plugin = Plugin::for_bed(&bed)?;
+    let plugin_version = PluginVersion::of_binary(plugin.binary(), &repository);
+    reliability::save_trial_names(bed.layout().root(), &all_trial_names())?;
     let start_deadline = options.within.map(|limit| Instant::now() + limit);
     Ok(groups::run_groups(
         TestRun {
             bed,
             plugin,
+            plugin_version,
             passed_tests,
             start_deadline,
         },
@@ -183,6 +188,14 @@ fn run() -> Result<ExitCode> {
         options.clusters,
         options.harness,
     ))
+}
+
+fn all_trial_names() -> Vec<String> {
+    catalogue::build_catalogue(true)
+        .into_iter()
+        .flat_map(|group| group.scenarios)
+        .map(|scenario| scenario.name)
+        .collect()
 }
 
 /// The trials that have not passed with these sources, in the order of [`TrialStatus`].

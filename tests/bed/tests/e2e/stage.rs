@@ -1,6 +1,7 @@
 //! What the scenarios share.
 
 use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -9,9 +10,10 @@ use bed::images::UpgradePair;
 use bed::testing::cluster::{TestCluster, WsrepStatus};
 use bed::testing::faults::{ActiveFault, FaultInjector};
 use bed::testing::plugin::{Plugin, StatusOutput};
-use bed::testing::reliability::{self, TrialRecord, TrialSetup};
+use bed::testing::reliability::{TrialObservation, TrialRecord, TrialSetup};
 use bed::testing::run::wait_until;
 use bed::testing::shape::ManifestSource;
+use bed::testing::support::CellResult;
 
 /// The time limit for anything that a healthy cluster does by itself.
 pub const DEFAULT_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -21,8 +23,7 @@ pub const DEFAULT_WAIT_TIMEOUT: Duration = Duration::from_secs(60);
 pub struct TestStage {
     /// The name of the test, such as `row_2::11.8`.
     pub test_name: String,
-    /// The folder in which the results of all tests are stored.
-    pub results_folder: PathBuf,
+    pub results: SharedResults,
     pub cluster: TestCluster,
     /// The images of the cluster's MariaDB release series between which upgrades are tested.
     pub upgrade_images: UpgradePair,
@@ -30,6 +31,22 @@ pub struct TestStage {
     pub faults: FaultInjector,
     /// The folder for this test's files. It is kept if the test fails.
     pub artifacts_folder: PathBuf,
+}
+
+/// What a trial reports for the generated pages. The runner saves it when the trial has ended.
+#[derive(Default)]
+pub struct TrialResults {
+    pub observation: Option<TrialObservation>,
+    pub support_cells: Vec<CellResult>,
+}
+
+#[derive(Clone, Default)]
+pub struct SharedResults(Arc<Mutex<TrialResults>>);
+
+impl SharedResults {
+    pub fn lock(&self) -> MutexGuard<'_, TrialResults> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
 }
 
 /// The expected result of `status`.
@@ -47,6 +64,11 @@ pub struct ExpectedStatus<'a> {
 impl TestStage {
     /// Saves the result of this test for `docs/reliability.md`. Call it at the end of the test.
     pub fn record_result(&self, record: TrialRecord) -> Result<()> {
+        self.record_missing_rows(0, record)
+    }
+
+    /// Like [`Self::record_result`], for a test that passes even if rows are missing.
+    pub fn record_missing_rows(&self, missing_rows: usize, record: TrialRecord) -> Result<()> {
         let shape = &self.cluster.shape;
         let source = match shape.source {
             ManifestSource::Operator => "mariadb-operator",
@@ -63,7 +85,8 @@ impl TestStage {
             source: source.to_owned(),
             version: shape.version.to_string(),
         };
-        reliability::save_record(&self.results_folder, &self.test_name, place, record)
+        self.results.lock().observation = Some(TrialObservation::new(place, record, missing_rows));
+        Ok(())
     }
 
     /// Saves the first findings of `status` as the result of this test, for `docs/reliability.md`.

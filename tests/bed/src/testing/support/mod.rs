@@ -17,6 +17,7 @@ use std::sync::{Mutex, PoisonError};
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
+use super::plugin_version::PluginVersion;
 pub use condition::SupportCondition;
 pub use matrix::{SupportColumn, SupportRow, support_rows};
 pub(super) use page::describe_trials;
@@ -33,23 +34,32 @@ pub enum CellResult {
     Fails(String),
 }
 
-/// Results by the name of the row and the key of the column.
-type SupportResults = BTreeMap<String, BTreeMap<String, CellResult>>;
+#[derive(Serialize, Deserialize)]
+struct StoredCell {
+    result: CellResult,
+    plugin: PluginVersion,
+}
 
-/// Replaces the stored result of one cell, and writes the page.
+/// Results by the name of the row and the key of the column.
+type SupportResults = BTreeMap<String, BTreeMap<String, StoredCell>>;
+
+/// Replaces the stored results of the `columns` of a row, and writes the page. `cells` are in the
+/// order of `columns`. If the trial ended early, the remaining columns fail.
 ///
 /// # Errors
 /// A file cannot be read or written.
-pub fn save_result(row: &str, column: SupportColumn, result: CellResult) -> Result<()> {
+pub fn save_row(
+    row: &str,
+    columns: &[SupportColumn],
+    cells: &[CellResult],
+    plugin: &PluginVersion,
+) -> Result<()> {
     // The rows of one run share the files.
     static FILES: Mutex<()> = Mutex::new(());
     let _files = FILES.lock().unwrap_or_else(PoisonError::into_inner);
 
     let mut results = read_results(Path::new(RESULTS_PATH))?;
-    results
-        .entry(row.to_owned())
-        .or_default()
-        .insert(column.key().to_owned(), result);
+    merge_row(&mut results, row, columns, cells, plugin);
 
     // One row per line, so that a trial changes only its own line.
     let lines = results
@@ -58,6 +68,30 @@ pub fn save_result(row: &str, column: SupportColumn, result: CellResult) -> Resu
         .collect::<Result<Vec<_>>>()?;
     fs::write(RESULTS_PATH, format!("{{\n{}\n}}\n", lines.join(",\n"))).context(RESULTS_PATH)?;
     fs::write(PAGE_PATH, page::render_page(&results)).context(PAGE_PATH)
+}
+
+fn merge_row(
+    results: &mut SupportResults,
+    row: &str,
+    columns: &[SupportColumn],
+    cells: &[CellResult],
+    plugin: &PluginVersion,
+) {
+    let not_reached = CellResult::Fails("the trial failed before this command".to_owned());
+    let stored_cells = results.entry(row.to_owned()).or_default();
+    for (index, column) in columns.iter().enumerate() {
+        let cell = StoredCell {
+            result: cells.get(index).unwrap_or(&not_reached).clone(),
+            plugin: plugin.clone(),
+        };
+        stored_cells.insert(column.key().to_owned(), cell);
+    }
+
+    let rows = support_rows();
+    results.retain(|name, _| rows.iter().any(|row| row.shape.name() == *name));
+    for stored_cells in results.values_mut() {
+        stored_cells.retain(|key, _| SupportColumn::ALL.iter().any(|it| it.key() == key));
+    }
 }
 
 fn read_results(path: &Path) -> Result<SupportResults> {

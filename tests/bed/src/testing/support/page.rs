@@ -6,6 +6,7 @@ use super::SupportColumn::{
 };
 use super::{CellResult, SupportColumn, SupportCondition, SupportResults, support_rows};
 use crate::testing::markdown::{link_finding_codes, render_table};
+use crate::testing::plugin_version::{describe_oldest, describe_versions};
 use crate::testing::shape::ClusterShape;
 
 const PAGE_HEADER: &str = "\
@@ -19,6 +20,7 @@ const PAGE_HEADER: &str = "\
 const LEGEND: &str = "\
 *Basics* are `status`, `sql`, `backup create`, `restore`, `restart` and `pvc expand`. *Members* are
 `scale`, `rebuild` and `pvc prune`. *Recover* (with `grastate`) and *bootstrap* belong to `galera`.
+The official image's entrypoint and `healthcheck.sh` are imitated.
 For real Helm charts, see [what was tested](clusters.md#what-was-tested).
 ";
 
@@ -47,9 +49,12 @@ required anti-affinity, and all commands get a longer `--pod-timeout`.
 pub(super) fn render_page(results: &SupportResults) -> String {
     let mut headings = vec!["cluster"];
     headings.extend(COLUMN_GROUPS.map(|(heading, _)| heading));
+    headings.push("oldest result");
     let lines = support_rows().into_iter().map(|row| {
         let mut line = vec![row.title.to_owned()];
         line.extend(COLUMN_GROUPS.map(|(_, columns)| render_cell(results, &row.shape, columns)));
+        let cells = results.get(&row.shape.name()).into_iter().flatten();
+        line.push(describe_oldest(cells.map(|(_, cell)| &cell.plugin)));
         line
     });
     let notes: Vec<String> = (1..)
@@ -58,7 +63,8 @@ pub(super) fn render_page(results: &SupportResults) -> String {
         .collect();
 
     link_finding_codes(&format!(
-        "{PAGE_HEADER}\n{}\n{LEGEND}\n{}",
+        "{PAGE_HEADER}\n{}\n{}\n{LEGEND}\n{}",
+        describe_versions(results.values().flatten().map(|(_, cell)| &cell.plugin)),
         render_table(&headings, lines),
         notes.concat()
     ))
@@ -78,7 +84,7 @@ fn render_cell(
 
     let result_of = |column: &SupportColumn| results.get(&shape.name())?.get(column.key());
     for column in &columns {
-        if let Some(CellResult::Fails(cause)) = result_of(column) {
+        if let Some(CellResult::Fails(cause)) = result_of(column).map(|cell| &cell.result) {
             let (command, _) = column.heading_and_description();
             return format!("{command} **fails**: {cause}");
         }

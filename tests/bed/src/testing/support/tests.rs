@@ -1,3 +1,5 @@
+use super::CellResult::{Fails, Works};
+use super::SupportColumn::{Rebuild, Sql, Status, Switchover, Upgrade};
 use super::page::{COLUMN_GROUPS, render_page};
 use super::*;
 
@@ -15,11 +17,11 @@ fn the_page_is_what_the_results_say() {
 
 #[test]
 fn only_good_results_without_a_condition_work() {
-    let results = serde_json::json!({"textbook": {
-        "status": "works", "sql": {"fails": "MDB794"}, "upgrade": "works", "rebuild": "works",
-        "switchover": "works",
-    }});
-    let page = render_page(&serde_json::from_value(results).unwrap());
+    let mut results = SupportResults::new();
+    let columns = [Status, Sql, Upgrade, Rebuild, Switchover];
+    let cells = [Works, Fails("MDB794".to_owned()), Works, Works, Works];
+    merge_row(&mut results, "textbook", &columns, &cells, &version(1));
+    let page = render_page(&results);
 
     let row = "| `sql` **fails**: [MDB794](findings.md#mdb794) | works | not tried | if 3, 4 | \
                not tried | – | – |";
@@ -32,4 +34,41 @@ fn every_command_is_under_one_heading() {
         let groups = COLUMN_GROUPS.iter().filter(|(_, it)| it.contains(&column));
         assert_eq!(groups.count(), 1, "{column:?}");
     }
+}
+
+#[test]
+fn the_page_names_the_versions_of_its_results() {
+    let mut results = SupportResults::new();
+    merge_row(&mut results, "deleted", &[Sql], &[Works], &version(1));
+    merge_row(&mut results, "galera", &[Status], &[Works], &version(2));
+    merge_row(&mut results, "galera", &[Sql], &[Works], &version(3));
+
+    let page = render_page(&results);
+    assert!(page.contains("from 2026-12-02 `abc2` to 2026-12-03 `abc3`"));
+    assert!(page.contains("| 2026-12-02 `abc2` |\n"), "{page}");
+}
+
+#[test]
+fn cells_that_a_trial_did_not_reach_lose_their_claim() {
+    let columns = [Status, Upgrade];
+    let cells = [Works, Works];
+    for reached in 0..=cells.len() {
+        let mut results = SupportResults::new();
+        merge_row(&mut results, "galera", &columns, &cells, &version(1));
+        merge_row(
+            &mut results,
+            "galera",
+            &columns,
+            &cells[..reached],
+            &version(2),
+        );
+
+        let page = render_page(&results);
+        assert_eq!(page.matches("**fails**").count(), cells.len() - reached);
+        assert_eq!(page.contains("| works |"), reached == cells.len());
+    }
+}
+
+fn version(day: u8) -> PluginVersion {
+    serde_json::from_value(format!("2026-12-{day:02}T10:00:00 abc{day}").into()).unwrap()
 }

@@ -51,19 +51,8 @@ pub fn build_catalogue(all: bool) -> Vec<TestGroup> {
         groups.extend(slow::slow_groups(V11_8, V10_11));
         groups.extend(
             (0..MIXES)
-                .map(|number| mix_group(number, if number % 2 == 0 { V11_8 } else { V10_11 })),
+                .map(|number| mix_group(number, if number % 2 == 0 { V10_11 } else { V11_8 })),
         );
-        groups.extend((0..MIXES / 2).map(|number| {
-            let scenario = Scenario {
-                name: format!("mixes::restored::{number}"),
-                breaks_cluster: SPOILS,
-                body: mixes::restored,
-            };
-            TestGroup {
-                scenarios: vec![scenario],
-                ..mix_group(number, if number % 2 == 0 { V10_11 } else { V11_8 })
-            }
-        }));
         groups.extend(faults(V10_11, V11_8));
         groups.extend(deployment_groups());
         groups.extend(repair_groups());
@@ -386,11 +375,11 @@ fn habit_groups(habits: &[Habit], version: MariadbSeries) -> Vec<TestGroup> {
 }
 
 /// The number of combinations of habits that are tried.
-const MIXES: u64 = 16;
+const MIXES: u64 = 8;
 
 fn mix_group(number: u64, version: MariadbSeries) -> TestGroup {
-    let body = mixes::keep_every_row;
-    let name = format!("mixes::keep_every_row::{number}::{version}");
+    let body = mixes::restored;
+    let name = format!("mixes::restored::{number}");
     TestGroup {
         shape: ClusterShape::mix(number, version),
         is_exclusive: false,

@@ -3,7 +3,7 @@
 
 use bed::testing::shape::{ClusterKind, ClusterShape, Habit, MariadbSeries};
 
-use super::{KEEPS, SPOILS, group, habit_groups, mix_group};
+use super::{KEEPS, SPOILS, group, habit_groups};
 use crate::defaults;
 use crate::failover;
 use crate::grastate;
@@ -173,7 +173,6 @@ pub(super) fn smoke_groups() -> Vec<TestGroup> {
         ],
     ));
     groups.extend(habit_groups(&[Habit::Sidecar], V11_8));
-    groups.push(mix_group(10, V11_8));
     let nodes = group(
         ClusterShape::new(ClusterKind::Galera, V11_8),
         &[

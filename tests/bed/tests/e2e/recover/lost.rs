@@ -92,6 +92,7 @@ pub fn killed_in_ddl(stage: &TestStage) -> Result<()> {
 pub fn not_flushed(stage: &TestStage) -> Result<()> {
     let mut did = Vec::new();
     let mut rows = 0;
+    let mut missing_rows = 0;
     let mut took = Vec::new();
     for flush in [2, 0, 2, 0] {
         let history = stage.wsrep_status(0)?.state_uuid;
@@ -147,9 +148,10 @@ pub fn not_flushed(stage: &TestStage) -> Result<()> {
             written.acknowledged.row_count()
         ));
         rows += held.row_count();
+        missing_rows += lost;
         took.push(recovered.duration);
     }
-    stage.record_result(TrialRecord {
+    stage.record_missing_rows(missing_rows, TrialRecord {
         fault: "all killed while writers write with innodb_flush_log_at_trx_commit 2 and 0, no saved view left".to_owned(),
         plugin_actions: format!("announced up to a second, and lost no more: {}", did.join(", ")),
         duration: took.into_iter().max(),

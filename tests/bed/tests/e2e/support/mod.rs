@@ -15,10 +15,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use bed::testing::cluster::TestCluster;
+use bed::testing::plugin_version::PluginVersion;
 use bed::testing::shape::{ClusterKind, ClusterShape, ManifestSource};
-use bed::testing::support::{
-    CellResult, SupportColumn, SupportCondition, save_result, support_rows,
-};
+use bed::testing::support::{CellResult, SupportColumn, SupportCondition, save_row, support_rows};
 use bed::testing::writers::AcknowledgedRows;
 use bed::testing::{artifacts, oracle};
 
@@ -26,6 +25,8 @@ use crate::groups::{START, Scenario, TestGroup};
 use crate::mixes::is_unfinished;
 use crate::stage::TestStage;
 use cell::{Cell, CommandFailure};
+
+pub const TRIAL_PREFIX: &str = "support::";
 
 /// The environment variable with the cells to run, such as `restart,failover`. Default: all.
 const CELLS_ENV_VAR: &str = "SUPPORT_CELLS";
@@ -43,7 +44,7 @@ pub fn row_groups() -> Vec<TestGroup> {
 
     let group = |shape: ClusterShape| TestGroup {
         scenarios: vec![Scenario {
-            name: format!("support::{}", shape.name()),
+            name: format!("{TRIAL_PREFIX}{}", shape.name()),
             breaks_cluster: true,
             body: run_row,
         }],
@@ -51,6 +52,15 @@ pub fn row_groups() -> Vec<TestGroup> {
         is_exclusive: false,
     };
     rows.into_iter().map(|row| group(row.shape)).collect()
+}
+
+/// Saves the cells that the trial of a row has reported. The other selected cells fail.
+pub fn save_cells(
+    shape: &ClusterShape,
+    cells: &[CellResult],
+    plugin: &PluginVersion,
+) -> Result<()> {
+    save_row(&shape.name(), &selected_columns(shape)?, cells, plugin)
 }
 
 fn run_row(first_stage: &TestStage) -> Result<()> {
@@ -62,7 +72,7 @@ fn run_row(first_stage: &TestStage) -> Result<()> {
     result
 }
 
-/// Runs the cells in order, and stores each result. If a failed cell has damaged the cluster, the
+/// Runs the cells in order, and reports each result. If a failed cell has damaged the cluster, the
 /// next one gets a new cluster of this `shape`.
 fn run_cells(stage: &mut TestStage, shape: &ClusterShape) -> Result<()> {
     let mut failed_cells = Vec::new();
@@ -101,7 +111,7 @@ fn run_cells(stage: &mut TestStage, shape: &ClusterShape) -> Result<()> {
                 CellResult::Fails(cause.to_owned())
             }
         };
-        save_result(&shape.name(), column, result)?;
+        stage.results.lock().support_cells.push(result);
     }
 
     ensure!(failed_cells.is_empty(), "{}", failed_cells.join(", "));
