@@ -1,5 +1,7 @@
 //! `backup schedule` with CronJobs.
 
+mod released;
+
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
@@ -16,6 +18,17 @@ pub fn replicating() -> SharedWorld {
     let mut cluster = SimCluster::replication("shop", "db", 3);
     cluster.has_password_secret = true;
     World::with_clusters([cluster])
+}
+
+/// Adds the Secret `s3`.
+fn add_store_secret(world: &SharedWorld, store: &FakeObjectStore) {
+    let data: Value = store
+        .env()
+        .into_iter()
+        .map(|(key, value)| (key, STANDARD.encode(value)))
+        .collect();
+    let secret = json!({"metadata": {"name": "s3", "namespace": "shop"}, "data": data});
+    world.lock().secrets.push(secret);
 }
 
 async fn run(server: &FakeApiServer, line: &str, exit: u8) -> RunOutput {
@@ -156,13 +169,7 @@ async fn a_bucket_is_read_with_the_settings_of_its_schedule() {
     let world = replicating();
     let server = world.serve().await;
     let store = FakeObjectStore::start().await;
-    let data: Value = store
-        .env()
-        .into_iter()
-        .map(|(key, value)| (key, STANDARD.encode(value)))
-        .collect();
-    let secret = json!({"metadata": {"name": "s3", "namespace": "shop"}, "data": data});
-    world.lock().secrets.push(secret);
+    add_store_secret(&world, &store);
 
     let fixture = "tests/fixtures/backups-dfa7c86/scheduled/db-backup-20261227T150240Z.sql.gz";
     let description = std::fs::read_to_string(format!("{fixture}.json")).unwrap();

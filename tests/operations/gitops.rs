@@ -1,6 +1,7 @@
 //! Operations under imitations of Argo CD and Flux, which revert changes after every request.
 
 mod role;
+mod stored;
 
 use std::collections::BTreeMap;
 
@@ -19,6 +20,7 @@ struct Tool {
     objects: BTreeMap<&'static str, Value>,
     in_git: BTreeMap<&'static str, Value>,
     image_in_git: &'static str,
+    replicas_in_git: u32,
     revert_count: usize,
     is_read_only: bool,
 }
@@ -80,6 +82,7 @@ impl Site {
             in_git: objects.clone(),
             objects,
             image_in_git: OLD,
+            replicas_in_git: 3,
             revert_count: 0,
             is_read_only: false,
         };
@@ -178,13 +181,16 @@ impl Tool {
         }
         let mut world = world.lock();
         let cluster = world.cluster("db");
-        if self.is_active("shop") && (cluster.replicas, &*cluster.image) != (3, self.image_in_git) {
+        if self.is_active("shop")
+            && (cluster.replicas, &*cluster.image) != (self.replicas_in_git, self.image_in_git)
+        {
             self.revert_count += 1;
             assert!(
-                cluster.image == self.image_in_git || cluster.partition == 3,
+                cluster.image == self.image_in_git || cluster.partition == self.replicas_in_git,
                 "a pod gets the old image"
             );
-            (cluster.replicas, cluster.image) = (3, self.image_in_git.to_owned());
+            (cluster.replicas, cluster.image) =
+                (self.replicas_in_git, self.image_in_git.to_owned());
         }
     }
 }

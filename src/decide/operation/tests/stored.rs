@@ -2,9 +2,10 @@ use serde_json::Value;
 
 use crate::decide::operation::lifecycle::journal::Operation;
 use crate::decide::operation::lifecycle::stored_form::{from_stored_form, to_stored_form};
+use crate::model::kubernetes::gitops::record::GitOpsRecord;
 use crate::model::names::in_journal_of;
 
-const RELEASED_JOURNALS: [&str; 17] = [
+const RELEASED_JOURNALS: [&str; 20] = [
     include_str!("../../../../tests/fixtures/journals/rebuild.json"),
     include_str!("../../../../tests/fixtures/journals/restart.json"),
     include_str!("../../../../tests/fixtures/journals/scale-in.json"),
@@ -22,6 +23,9 @@ const RELEASED_JOURNALS: [&str; 17] = [
     include_str!("../../../../tests/fixtures/journals/dfa7c86/failover-two-sets.json"),
     include_str!("../../../../tests/fixtures/journals/dfa7c86/operator-scale.json"),
     include_str!("../../../../tests/fixtures/journals/dfa7c86/restore-staged.json"),
+    include_str!("../../../../tests/fixtures/journals/368ead8d/argo-stop.json"),
+    include_str!("../../../../tests/fixtures/journals/368ead8d/password-rotate.json"),
+    include_str!("../../../../tests/fixtures/journals/368ead8d/repair.json"),
 ];
 
 /// The first value of `old` that `new` does not have.
@@ -65,6 +69,20 @@ fn the_memo_is_stored_with_exactly_the_fields_of_the_last_release() {
                 old.pointer(pointer).map(field_names)
             );
         }
+    }
+}
+
+#[test]
+fn a_gitops_pause_of_an_older_release_is_stored_again_without_loss() {
+    for journal in [
+        include_str!("../../../../tests/fixtures/journals/368ead8d/argo-stop.json"),
+        include_str!("../../../../tests/fixtures/journals/368ead8d/flux-upgraded.json"),
+    ] {
+        let map: Value = serde_json::from_str(journal).unwrap();
+        let old: Value = serde_json::from_str(map["data"]["gitops"].as_str().unwrap()).unwrap();
+        let record: GitOpsRecord = serde_json::from_value(old.clone()).unwrap();
+        let new = serde_json::to_value(record).unwrap();
+        assert_eq!(first_lost_value(&old, &new, ""), None);
     }
 }
 

@@ -159,7 +159,7 @@ fn run() -> Result<ExitCode> {
     if has_trial("dumps::of_mydumper") {
         bed::host::install_packages(&["mydumper"], &ProgressReporter::new())?;
     }
-    if has_trial("backup_off_site::bucket") {
+    if has_trial("backup_off_site::bucket") || has_trial("released::bucket") {
         let _ =
             bed::images::ensure_rclone_image(&bed::cache::Cache::open()?, &ProgressReporter::new());
     }

@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 
 use anyhow::{Result, ensure};
 use bed::cache::Cache;
-use bed::components::ensure_minio;
+use bed::components::{ensure_minio, ensure_rclone};
 use bed::progress::ProgressReporter;
 use bed::testing::run::{ProcessOutput, run_with_timeout, wait_until};
 
@@ -85,6 +85,25 @@ impl ObjectStore {
     fn wait_until_listening(&self) -> Result<()> {
         let connect = || Ok(TcpStream::connect(&self.address).map(drop)?);
         wait_until("the object store listens", DEFAULT_WAIT_TIMEOUT, connect).map(drop)
+    }
+
+    /// Copies a local folder below `prefix` in the bucket, without the plugin.
+    pub fn upload(&self, stage: &TestStage, folder: &str, prefix: &str) -> Result<()> {
+        let mut rclone = Command::new(ensure_rclone(&Cache::open()?, &ProgressReporter::new())?);
+        rclone
+            .args(["copy", folder, &format!(":s3:shop/{prefix}")])
+            .args([
+                "--config=/dev/null",
+                "--ca-cert=public.crt",
+                "--s3-provider=Minio",
+            ])
+            .arg(format!("--s3-endpoint=https://{}", self.address))
+            .current_dir(&stage.artifacts_folder)
+            .env_clear()
+            .env("HOME", &stage.artifacts_folder)
+            .env("RCLONE_S3_ACCESS_KEY_ID", USER)
+            .env("RCLONE_S3_SECRET_ACCESS_KEY", KEY);
+        ends(rclone, 0, "").map(drop)
     }
 
     pub fn command(&self, stage: &TestStage, args: &str, key: &str) -> Command {

@@ -1,13 +1,18 @@
 //! The backups that earlier releases have made: every later release verifies and restores them.
 
+pub mod journals;
+
 use std::fs;
 use std::path::Path;
 
 use anyhow::{Result, ensure};
 
-use crate::operations::run_expecting_exit;
+use crate::object_store::{KEY, ObjectStore, ends};
+use crate::operations::{describe_output, run_expecting_exit};
 use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
 use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
+
+const BACKUPS_368EAD8D: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../fixtures/backups-368ead8d");
 
 /// The dumps, one of them with `lost+found` as a database, and a physical backup as SQL.
 pub fn dumps(stage: &TestStage) -> Result<()> {
@@ -52,6 +57,69 @@ pub fn scheduled(stage: &TestStage) -> Result<()> {
         )?;
         ensure!(rows == expected, "{file}: {rows}");
     }
+    Ok(())
+}
+
+/// A dump that release 368ead8d made of a Deployment.
+pub fn dump_with_account(stage: &TestStage) -> Result<()> {
+    drop_application(stage)?;
+    let from = format!("--from={BACKUPS_368EAD8D}/deployment.sql.zst");
+    run_expecting_exit(
+        stage,
+        &["restore", "db", &from, "--yes", LONG_POD_TIMEOUT_FLAG],
+        0,
+    )?;
+    ensure_application(stage, "id, name, lat", &["1 Ana 48.8566", "2 Zoë 1234570"])?;
+    drop_application(stage)
+}
+
+/// The backups and binary logs that a schedule of release 368ead8d stored in a bucket.
+pub fn bucket(stage: &TestStage) -> Result<()> {
+    const FIRST: &str = "db-backup-20261228T111924Z.sql.zst";
+    const SECOND: &str = "db-backup-20261228T111949Z.sql.zst";
+    const COLUMNS: &str = "id, name, balance, HEX(photo), joined";
+    const ANA: &str = "1 Ana 1234567890.12 FF00FE 2026-01-02 03:04:05.000006";
+    const IVO: &str = "3 Ivo 7.50 005C27 2026-06-07 08:09:10.500000";
+
+    let store = ObjectStore::start(&stage.artifacts_folder, 2999)?;
+    store.upload(stage, &format!("{BACKUPS_368EAD8D}/bucket"), "db")?;
+    for (file, flags, rows) in [
+        (FIRST, "", &[ANA, "2 Zoë -0.01"][..]),
+        (
+            FIRST,
+            " --to-time=2026-12-28T11:19:37Z",
+            &[ANA, "2 Zoë -0.01", IVO],
+        ),
+        (
+            SECOND,
+            " --to-time=2026-12-28T11:20:04Z",
+            &[ANA, "2 Zoë 99.99", IVO],
+        ),
+    ] {
+        drop_application(stage)?;
+        let restore = format!("restore db --yes --from s3://shop/db/{file}{flags}");
+        ends(store.command(stage, &restore, KEY), 0, "")?;
+        ensure_application(stage, COLUMNS, rows)?;
+    }
+    drop_application(stage)
+}
+
+fn drop_application(stage: &TestStage) -> Result<()> {
+    let sql = "DROP DATABASE IF EXISTS shop; DROP USER IF EXISTS app";
+    stage.cluster.sql(0, sql).map(drop)
+}
+
+/// Checks the values of `shop.customers`, and that the account `app` can read them.
+fn ensure_application(stage: &TestStage, columns: &str, expected: &[&str]) -> Result<()> {
+    let query = format!(
+        "SET time_zone = '+00:00'; SELECT CONCAT_WS(' ', {columns}) FROM shop.customers ORDER BY id"
+    );
+    let rows = stage.cluster.exec(0, "mariadb -uapp -papp -NB", &query)?;
+    ensure!(
+        rows.stdout.lines().eq(expected.iter().copied()),
+        "expected {expected:?}: {}",
+        describe_output(&rows)
+    );
     Ok(())
 }
 

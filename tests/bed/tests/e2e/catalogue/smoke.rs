@@ -149,6 +149,21 @@ pub(super) fn smoke_groups() -> Vec<TestGroup> {
                     krew::installs_from_an_index,
                 ),
                 ("defaults::restrictive", KEEPS, defaults::restrictive),
+                (
+                    "released::rotation_resumed",
+                    KEEPS,
+                    released::journals::rotation_resumed,
+                ),
+                (
+                    "released::repair_resumed",
+                    KEEPS,
+                    released::journals::repair_resumed,
+                ),
+                (
+                    "released::dump_with_account",
+                    KEEPS,
+                    released::dump_with_account,
+                ),
                 ("released::dumps", SPOILS, released::dumps),
             ],
         ),

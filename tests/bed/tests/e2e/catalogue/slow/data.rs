@@ -221,6 +221,27 @@ pub(super) fn restores(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGrou
             &[("released::files", SPOILS, released::files)],
         ),
         group(
+            ClusterShape::new(ClusterKind::Single, MariadbSeries::V11_8),
+            &[
+                ("released::bucket", KEEPS, released::bucket),
+                (
+                    "released::rotation_aborted",
+                    KEEPS,
+                    released::journals::rotation_aborted,
+                ),
+                (
+                    "released::rotation_resumed_after_secret",
+                    KEEPS,
+                    released::journals::rotation_resumed_after_secret,
+                ),
+                (
+                    "released::repair_aborted",
+                    SPOILS,
+                    released::journals::repair_aborted,
+                ),
+            ],
+        ),
+        group(
             ClusterShape::new(ClusterKind::Replication, MariadbSeries::V11_8),
             &[
                 (
