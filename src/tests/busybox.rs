@@ -3,17 +3,16 @@
 use std::os::unix::fs::symlink;
 use std::process::Command;
 
-use crate::api::script::CLIENT_SHELL_FUNCTIONS;
+use bed::testing::prerequisites::{BUSYBOX, has_program};
 
-const BUSYBOX: &str = "/bin/busybox";
+use crate::api::script::CLIENT_SHELL_FUNCTIONS;
 
 #[test]
 fn bytes_are_counted_files_archived_and_commands_limited() {
-    // The test bed installs it.
-    let Ok(applets) = Command::new(BUSYBOX).arg("--list").output() else {
-        eprintln!("skipped: there is no {BUSYBOX}");
+    if !has_program(BUSYBOX) {
         return;
-    };
+    }
+    let applets = Command::new(BUSYBOX).arg("--list").output().unwrap();
     let folder = tempfile::tempdir().unwrap();
     for applet in String::from_utf8_lossy(&applets.stdout).lines() {
         symlink(BUSYBOX, folder.path().join(applet)).unwrap();

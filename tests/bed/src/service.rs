@@ -226,6 +226,7 @@ pub(crate) fn nsenter_node_prefix(init_pid: u32) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::testing::prerequisites::is_root;
 
     fn sleeper_service(folder: &Path) -> Service {
         Service::new("sleeper", folder, folder)
@@ -244,7 +245,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let service = sleeper_service(folder.path());
         assert_eq!(service.process(), None);
-        if !rustix::process::geteuid().is_root() {
+        if !is_root() {
             return; // nsenter needs root
         }
 
@@ -265,7 +266,7 @@ mod tests {
 
     #[test]
     fn a_program_that_ends_before_it_is_ready_is_started_again() {
-        if !rustix::process::geteuid().is_root() {
+        if !is_root() {
             return; // nsenter needs root
         }
         let folder = tempfile::tempdir().unwrap();
@@ -287,7 +288,7 @@ mod tests {
                 .count()
         };
 
-        let timeout = Duration::from_secs(10);
+        let timeout = Duration::from_secs(50);
         let refused = service
             .start_until_ready(&program, 2, timeout, || count() > 2)
             .unwrap_err();

@@ -1,15 +1,15 @@
 //! The entry point of the MariaDB images, run from an unpacked image in its own namespaces: a
-//! second per start instead of a pod. Needs root and the images; without them the tests report that
-//! and pass.
+//! second per start instead of a pod. Needs root and the images; without them the tests are skipped,
+//! or fail under `cargo bed test`.
 
 use std::fs::{self, File};
-use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use bed::cache::Cache;
 use bed::images;
+use bed::testing::prerequisites::{is_root, skip_test};
 use tempfile::TempDir;
 
 /// Characters that have a meaning in a shell, SQL or an option file.
@@ -26,17 +26,13 @@ impl Machine {
         let archive = Cache::open()
             .ok()
             .and_then(|cache| images::cached_mariadb_archive(series, &cache));
-        let why = match &archive {
-            None => "it has not been built (`cargo bed up` builds it)",
-            Some(_) if !is_root() => "only root can enter it",
-            Some(archive) => return Some(Self::unpack(archive)),
+        let Some(archive) = archive else {
+            skip_test(&format!(
+                "the image of MariaDB {series} is missing; `cargo bed up` builds it"
+            ));
+            return None;
         };
-        // Not by `eprintln!`: the test harness would capture it.
-        let _ = writeln!(
-            std::io::stderr(),
-            "skipped, the image of MariaDB {series} is not there: {why}"
-        );
-        None
+        is_root().then(|| Self::unpack(&archive))
     }
 
     fn unpack(archive: &Path) -> Self {
@@ -186,11 +182,6 @@ impl Drop for Server<'_> {
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
-}
-
-fn is_root() -> bool {
-    let id = Command::new("id").arg("-u").output().unwrap();
-    id.stdout == b"0\n"
 }
 
 fn said(output: &Output) -> (bool, String) {

@@ -1,22 +1,12 @@
 //! The completion scripts, each in its own shell: they call the program and offer its completions.
 
-use std::io::Write as _;
 use std::path::Path;
 use std::process::Command;
 
+use bed::testing::prerequisites::has_program;
+
 use super::{TIMEOUT, fleet};
 use crate::support::terminal::{PLUGIN_BINARY, PseudoTerminal};
-
-/// Whether this shell is installed. If not, the test says so past the output capture of the
-/// harness, so that the skip is visible.
-fn is_here(shell: &str) -> bool {
-    let here = Command::new(shell).arg("--version").output().is_ok();
-    if !here {
-        let said = format!("SKIPPED: completion in {shell}, which is not installed\n");
-        std::io::stderr().write_all(said.as_bytes()).unwrap();
-    }
-    here
-}
 
 /// The first word on a line that is typed.
 fn program() -> &'static str {
@@ -91,7 +81,7 @@ async fn bash_offers_what_the_program_says() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn fish_offers_what_the_program_says() {
-    if !is_here("fish") {
+    if !has_program("fish") {
         return;
     }
     let (_world, server) = fleet().await;
@@ -132,7 +122,7 @@ async fn fish_offers_what_the_program_says() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn zsh_offers_what_the_program_says() {
-    if !is_here("zsh") {
+    if !has_program("zsh") {
         return;
     }
     let (_world, server) = fleet().await;

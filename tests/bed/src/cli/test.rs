@@ -10,6 +10,7 @@ use anyhow::{Context, Result};
 use bed::cache::Cache;
 use bed::progress::{ProgressReporter, format_duration};
 use bed::testing::plugin::BINARY_ENV_VAR;
+use bed::testing::prerequisites::{NO_SKIP_ENV_VAR, PROGRAMS};
 use bed::testing::reliability;
 use bed::{Bed, UpOptions, components, host, images};
 use jiff::SignedDuration;
@@ -76,7 +77,10 @@ impl fmt::Display for TierOutcome {
 pub fn run(bed: &Bed, args: &TestArgs) -> Result<ExitCode> {
     let start = Instant::now();
     let api_bed = Bed::open(&format!("{}api", bed.layout().name()))?;
-    let mut outcomes = Vec::new();
+    let mut outcomes = vec![run_tier("programs that tests run", || {
+        host::install_missing_programs(&PROGRAMS, &ProgressReporter::new())?;
+        Ok(TestCounts::default())
+    })];
     let mut bed_build = None;
     if args.filter.is_empty() {
         outcomes.push(run_tier("formatting", || {
@@ -327,9 +331,10 @@ fn has_matching_tests(test: &mut Command) -> Result<bool> {
         .any(|line| line.ends_with(": test")))
 }
 
-/// Runs tests, shows what they print, and adds up their results.
+/// Runs tests, shows what they print, and adds up their results. None of them may skip itself.
 fn run_and_count(test: &mut Command) -> Result<TestCounts> {
     let mut child = test
+        .env(NO_SKIP_ENV_VAR, "1")
         .stdout(Stdio::piped())
         .spawn()
         .context("The tests cannot be started")?;

@@ -23,6 +23,7 @@ pub mod plugin;
 pub mod plugin_version;
 #[cfg(target_os = "linux")]
 mod poll;
+pub mod prerequisites;
 #[cfg(target_os = "linux")]
 pub mod reliability;
 #[cfg(target_os = "linux")]
