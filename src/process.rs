@@ -52,6 +52,9 @@ pub struct Pace {
     /// How long a heartbeat must stay unchanged before another run may take over the operation
     /// (safety E1).
     pub silence: Duration,
+    /// The time within which a step must run after it was written to the journal. It must end well
+    /// before another run may take over (safety E1).
+    pub lease: Duration,
     /// How long to wait for an API server that does not respond.
     pub patience: Duration,
     /// How long Galera members may take to merge into one component after a network partition has
@@ -63,11 +66,13 @@ pub struct Pace {
 impl Default for Pace {
     fn default() -> Self {
         let seconds = Duration::from_secs;
+        let silence = seconds(60);
         Self {
             check: Duration::from_millis(300),
             settle: seconds(8),
             beat: seconds(15),
-            silence: seconds(60),
+            silence,
+            lease: silence / 2,
             patience: seconds(120),
             reform: seconds(60),
         }

@@ -10,6 +10,7 @@ use crate::support::program::{
     QUICK_PACE, RunOutput, run_at_pace, run_at_terminal, run_quickly, run_until_timeout,
 };
 use crate::support::server::{FakeApiServer, FakeResponse, Request};
+use crate::support::time::{HANG_TIMEOUT, wait_until, with_sufficient_timeout};
 use crate::support::world::{ClusterEngine, SharedWorld, SimCluster, World};
 
 mod cuts;
@@ -230,7 +231,11 @@ pub fn without_waits(text: &str) -> String {
 }
 
 async fn played(server: &FakeApiServer, args: &[&str], exit: u8) -> RunOutput {
-    let run = run_quickly(server, args).await;
+    played_at_pace(server, args, exit, QUICK_PACE).await
+}
+
+async fn played_at_pace(server: &FakeApiServer, args: &[&str], exit: u8, pace: Pace) -> RunOutput {
+    let run = run_at_pace(server, args, pace).await;
     run.assert_progress_is_readable();
     assert_eq!(
         run.exit_code, exit,
@@ -327,7 +332,14 @@ async fn every_request_that_changes_something_can_be_shown() {
 async fn two_at_once_do_not_take_each_others_steps() {
     let world = World::with_clusters([cluster(false)]);
     let server = serve(&world, &Fates::default()).await;
-    let (one, other) = tokio::join!(run_quickly(&server, STOP), run_quickly(&server, STOP));
+    // The run that gets the lock cannot finish before the other one has ended.
+    world.lock().cluster("db").controller.is_down = true;
+    let stop = async || {
+        let run = beating(&server).await;
+        world.lock().cluster("db").controller.is_down = false;
+        run
+    };
+    let (one, other) = tokio::join!(stop(), stop());
     let mut exits = [one.exit_code, other.exit_code];
     exits.sort_unstable();
     assert_eq!(
@@ -342,29 +354,17 @@ async fn two_at_once_do_not_take_each_others_steps() {
     assert_eq!(standing(&world), down());
 }
 
-/// Waits until `holds` returns true. The time limit is for a run beside it that ends before that.
-async fn until(holds: impl Fn() -> bool) {
-    let looks = async {
-        while !holds() {
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(30), looks)
-        .await
-        .expect("the condition never became true");
-}
+/// For runs beside each other: they send heartbeats, and do not take a slow one for dead.
+const CONCURRENT_PACE: Pace = Pace {
+    beat: Duration::from_millis(20),
+    silence: Duration::from_secs(30),
+    patience: HANG_TIMEOUT,
+    ..QUICK_PACE
+};
 
 /// The plugin that stops the cluster, with heartbeats.
 fn beating(server: &FakeApiServer) -> impl Future<Output = RunOutput> {
-    run_at_pace(
-        server,
-        STOP,
-        Pace {
-            beat: Duration::from_millis(20),
-            patience: Duration::from_secs(60),
-            ..QUICK_PACE
-        },
-    )
+    run_at_pace(server, STOP, CONCURRENT_PACE)
 }
 
 #[tokio::test]
@@ -373,8 +373,8 @@ async fn an_operation_that_is_being_carried_out_is_not_taken_over() {
     world.lock().cluster("db").controller.is_down = true;
     let server = serve(&world, &Fates::default()).await;
     let other = async {
-        until(|| standing(&world).0 != 3).await;
-        let run = played(&server, RESUME, 5).await;
+        wait_until(|| standing(&world).0 != 3).await;
+        let run = played_at_pace(&server, RESUME, 5, CONCURRENT_PACE).await;
         assert!(run.stdout.contains("MDB721"), "{}", run.stdout);
         for (args, exit) in [
             (&["operation", "show", "db"][..], 0),
@@ -387,7 +387,7 @@ async fn an_operation_that_is_being_carried_out_is_not_taken_over() {
                 "{screen}"
             );
         }
-        let asked = played(&server, &["operation", "stop", "db"], 0).await;
+        let asked = played_at_pace(&server, &["operation", "stop", "db"], 0, CONCURRENT_PACE).await;
         assert!(
             asked.stdout.contains("is asked to stop"),
             "{}",

@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 
 use crate::support::proxy::FakeProxy;
 use crate::support::server::BEARER_TOKEN;
+use crate::support::time::HANG_TIMEOUT;
 use crate::support::tls::{ClientCertificate, TestCertificates};
 use crate::support::{FakeApiServer, FakeResponse, Request};
 
@@ -426,7 +427,7 @@ async fn a_watch_continues_after_a_token_has_expired() {
     };
     let nodes = watcher.watch_nodes(None);
     for token in ["Bearer token-1", "Bearer token-2"] {
-        let next = tokio::time::timeout(Duration::from_secs(5), watched.recv()).await;
+        let next = tokio::time::timeout(HANG_TIMEOUT, watched.recv()).await;
         assert_eq!(next.unwrap().unwrap(), token);
     }
     assert_eq!(nodes.outage(), None);

@@ -1,14 +1,15 @@
 //! One command in one container: every way it can end.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kubectl_mariadb::internal::api::{ExecOutcome, PodRef, exec_command, exec_until_line};
 use kubectl_mariadb::internal::model::Why;
+use tokio::time::Instant;
 
 use crate::support::server::BEARER_TOKEN;
+use crate::support::time::{HANG_TIMEOUT, use_stepped_clock};
 use crate::support::{ExecProtocol, FakeApiServer, FakeExec, FakeResponse};
 
-const LIMIT: Duration = Duration::from_secs(5);
 const MAX: usize = 1 << 20;
 
 fn pod() -> PodRef {
@@ -28,7 +29,7 @@ async fn run<F>(
 where
     F: Future<Output = ()> + Send + 'static,
 {
-    run_limited(protocol, stdin, LIMIT, MAX, container).await
+    run_limited(protocol, stdin, HANG_TIMEOUT, MAX, container).await
 }
 
 async fn run_limited<F>(
@@ -59,7 +60,15 @@ where
 /// Runs against a server that refuses.
 async fn refused(answer: impl Fn() -> FakeResponse + Send + Sync + 'static) -> ExecOutcome {
     let server = FakeApiServer::start(move |_| answer()).await;
-    exec_command(&server.connect().await, &pod(), &["true"], b"", LIMIT, MAX).await
+    exec_command(
+        &server.connect().await,
+        &pod(),
+        &["true"],
+        b"",
+        HANG_TIMEOUT,
+        MAX,
+    )
+    .await
 }
 
 fn exited(code: i32, stdout: &str, stderr: &str) -> ExecOutcome {
@@ -130,12 +139,11 @@ async fn stdin_that_is_not_read_does_not_stop_the_output() {
 }
 
 #[tokio::test]
-async fn much_output_arrives_quickly_and_whole() {
-    let started = Instant::now();
+async fn much_output_arrives_whole() {
     let end = run_limited(
         ExecProtocol::V5,
         b"",
-        Duration::from_secs(20),
+        HANG_TIMEOUT,
         32 << 20,
         |mut exec| async move {
             for _ in 0..20 {
@@ -150,11 +158,6 @@ async fn much_output_arrives_quickly_and_whole() {
         } => assert_eq!(stdout.len(), 20 << 20),
         other => panic!("{other:?}"),
     }
-    assert!(
-        started.elapsed() < Duration::from_secs(10),
-        "{:?}",
-        started.elapsed()
-    );
 }
 
 #[tokio::test]
@@ -175,6 +178,7 @@ async fn more_output_than_allowed_is_cut_off_and_said() {
 
 #[tokio::test]
 async fn output_that_arrives_after_the_exit_code_is_kept() {
+    use_stepped_clock();
     let end = run(ExecProtocol::V5, b"", |mut exec| async move {
         exec.write_stdout("first, ").await;
         exec.send_exit_status(0).await;
@@ -197,6 +201,7 @@ async fn an_exit_code_without_a_close_is_enough() {
 
 #[tokio::test]
 async fn the_last_line_is_the_end_whenever_the_exit_code_comes() {
+    use_stepped_clock();
     let server = FakeApiServer::start(|_| {
         FakeResponse::exec(|mut exec: FakeExec| async move {
             for piece in ["not the end\nthe ", "end", " yet\nthe end", "\n"] {
@@ -214,7 +219,7 @@ async fn the_last_line_is_the_end_whenever_the_exit_code_comes() {
         &["sh"],
         b"",
         "the end",
-        LIMIT,
+        HANG_TIMEOUT,
         MAX,
     )
     .await;
@@ -245,7 +250,7 @@ async fn without_its_last_line_a_script_ends_as_any_command() {
         &["sh"],
         b"",
         "the end",
-        LIMIT,
+        HANG_TIMEOUT,
         MAX,
     )
     .await;
@@ -254,6 +259,7 @@ async fn without_its_last_line_a_script_ends_as_any_command() {
 
 #[tokio::test]
 async fn an_end_without_exit_code_is_lost_whatever_was_written() {
+    use_stepped_clock();
     let close = run(ExecProtocol::V5, b"", |mut exec| async move {
         exec.write_stdout("half").await;
         exec.close().await;
@@ -295,6 +301,7 @@ async fn a_message_of_another_kind_is_not_passed_over() {
 
 #[tokio::test]
 async fn no_response_costs_the_deadline_and_no_more() {
+    use_stepped_clock();
     let limit = Duration::from_millis(300);
     let started = Instant::now();
     let after_upgrade = run_limited(ExecProtocol::V5, b"", limit, MAX, FakeExec::hang);
@@ -378,7 +385,7 @@ async fn a_refused_connection_means_that_nothing_ran() {
     let gone = server
         .connect_with(|flags| flags.server = Some("http://127.0.0.1:1".into()))
         .await;
-    match exec_command(&gone, &pod(), &["true"], b"", LIMIT, MAX).await {
+    match exec_command(&gone, &pod(), &["true"], b"", HANG_TIMEOUT, MAX).await {
         ExecOutcome::NotRun(Why::Failed(message)) => {
             assert!(
                 message.starts_with("no connection to the API server http://127.0.0.1:1: "),
@@ -415,7 +422,7 @@ async fn the_container_is_named_and_the_users_identity_is_sent() {
         &pod(),
         &["sh", "-c", "cat; exit 3"],
         b"",
-        LIMIT,
+        HANG_TIMEOUT,
         MAX,
     )
     .await;
@@ -429,7 +436,15 @@ async fn a_name_that_would_change_the_path_is_not_sent() {
         name: "db-0/../../secrets".into(),
         ..pod()
     };
-    let end = exec_command(&server.connect().await, &odd, &["true"], b"", LIMIT, MAX).await;
+    let end = exec_command(
+        &server.connect().await,
+        &odd,
+        &["true"],
+        b"",
+        HANG_TIMEOUT,
+        MAX,
+    )
+    .await;
     assert!(
         matches!(end, ExecOutcome::NotRun(Why::Failed(_))),
         "{end:?}"

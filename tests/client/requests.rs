@@ -1,6 +1,6 @@
 //! How single requests end: refusals, no response, broken responses; and how many there are.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::join_all;
 use kubectl_mariadb::failure::{Exit, FailureKind};
@@ -10,11 +10,14 @@ use kubectl_mariadb::internal::api::{
 };
 use kubectl_mariadb::internal::model::{Fact, Why};
 use serde_json::json;
+use tokio::time::Instant;
 
 use crate::support::log::ROUND_DELAY;
+use crate::support::time::use_stepped_clock;
 use crate::support::{FakeApiServer, FakeResponse};
 
-/// Requests the StatefulSet `db` from a server with this response.
+/// Requests the StatefulSet `db` from a server with this response. Its short timeout requires the
+/// stepped clock.
 async fn asked(
     answer: impl Fn() -> FakeResponse + Send + Sync + 'static,
 ) -> (kubectl_mariadb::failure::Failure, usize) {
@@ -28,6 +31,7 @@ async fn asked(
 
 #[tokio::test]
 async fn every_error_status_is_one_request_with_the_servers_words() {
+    use_stepped_clock();
     for (code, kind, exit) in [
         (401, FailureKind::Unauthorized, Exit::Unobserved),
         (403, FailureKind::Forbidden, Exit::Forbidden),
@@ -57,6 +61,7 @@ async fn every_error_status_is_one_request_with_the_servers_words() {
 
 #[tokio::test]
 async fn a_missing_permission_is_named() {
+    use_stepped_clock();
     let (failure, _) =
         asked(|| FakeResponse::error(403, "statefulsets.apps \"db\" is forbidden")).await;
     assert_eq!(failure.message, "statefulsets.apps \"db\" is forbidden");
@@ -73,6 +78,7 @@ async fn a_missing_permission_is_named() {
 
 #[tokio::test]
 async fn a_server_that_never_responds_costs_the_request_timeout() {
+    use_stepped_clock();
     let started = Instant::now();
     let (failure, requests) = asked(|| FakeResponse::Hang).await;
     assert_eq!((failure.kind, requests), (FailureKind::Unreachable, 1));
@@ -87,6 +93,7 @@ async fn a_server_that_never_responds_costs_the_request_timeout() {
 
 #[tokio::test]
 async fn broken_and_foreign_responses_are_reported() {
+    use_stepped_clock();
     let (failure, requests) = asked(|| FakeResponse::Truncated("{\"metadata\": ")).await;
     assert_eq!((failure.kind, requests), (FailureKind::Unreachable, 1));
     assert!(failure.message.contains("broke"), "{failure}");
@@ -117,6 +124,7 @@ async fn a_refused_connection_is_reported_at_once() {
 /// The sequence of `status`: two GETs, then an exec for each of three pods.
 #[tokio::test]
 async fn execs_use_the_connections_of_the_requests_before_them() {
+    use_stepped_clock();
     let server = FakeApiServer::builder().delay(ROUND_DELAY);
     let server = server
         .start(|request| match request.exec_pod() {

@@ -1,13 +1,13 @@
 //! One exec kept open.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kubectl_mariadb::internal::api::{ExecSession, PodRef};
 use kubectl_mariadb::internal::model::Why;
+use tokio::time::Instant;
 
+use crate::support::time::{HANG_TIMEOUT, use_stepped_clock};
 use crate::support::{ExecProtocol, FakeApiServer, FakeExec, FakeResponse};
-
-const LIMIT: Duration = Duration::from_secs(5);
 
 fn pod() -> PodRef {
     PodRef {
@@ -34,7 +34,7 @@ where
         &["sh"],
         b"script\n--go\n",
         "--end",
-        LIMIT,
+        HANG_TIMEOUT,
     )
     .await
     .unwrap();
@@ -65,7 +65,8 @@ async fn a_newline_in_a_sample_out() {
         })
         .await;
         for number in 0..3 {
-            let sample = String::from_utf8(session.request_sample(LIMIT).await.unwrap()).unwrap();
+            let sample =
+                String::from_utf8(session.request_sample(HANG_TIMEOUT).await.unwrap()).unwrap();
             assert_eq!(
                 sample,
                 format!("sample {number}\nan --end inside\n"),
@@ -87,15 +88,19 @@ async fn what_comes_unasked_is_part_of_the_next_sample() {
         exec.hang().await;
     })
     .await;
-    assert_eq!(session.request_sample(LIMIT).await.unwrap(), b"one\n");
     assert_eq!(
-        session.request_sample(LIMIT).await.unwrap(),
+        session.request_sample(HANG_TIMEOUT).await.unwrap(),
+        b"one\n"
+    );
+    assert_eq!(
+        session.request_sample(HANG_TIMEOUT).await.unwrap(),
         b"noise\ntwo\n"
     );
 }
 
 #[tokio::test]
 async fn a_late_sample_is_never_taken_for_the_next() {
+    use_stepped_clock();
     let (_server, mut session) = serving(ExecProtocol::V5, |mut exec| async move {
         loaded(&mut exec).await;
         exec.read_line().await;
@@ -113,7 +118,7 @@ async fn a_late_sample_is_never_taken_for_the_next() {
     assert!(started.elapsed() < Duration::from_millis(280));
     tokio::time::sleep(Duration::from_millis(400)).await;
     assert_eq!(
-        session.request_sample(LIMIT).await,
+        session.request_sample(HANG_TIMEOUT).await,
         Err(Why::Failed("the session has ended".into()))
     );
 }
@@ -122,12 +127,15 @@ async fn a_late_sample_is_never_taken_for_the_next() {
 async fn a_sample_given_up_half_way_ends_the_session() {
     let (_server, mut session) = serving(ExecProtocol::V5, FakeExec::hang).await;
     assert!(
-        tokio::time::timeout(Duration::from_millis(50), session.request_sample(LIMIT))
-            .await
-            .is_err()
+        tokio::time::timeout(
+            Duration::from_millis(50),
+            session.request_sample(HANG_TIMEOUT)
+        )
+        .await
+        .is_err()
     );
     assert_eq!(
-        session.request_sample(LIMIT).await,
+        session.request_sample(HANG_TIMEOUT).await,
         Err(Why::Failed("the session has ended".into()))
     );
 }
@@ -142,7 +150,7 @@ async fn an_end_says_how() {
     .await;
     let expected = "the command ended with exit code 127: sh: mariadb: not found";
     assert_eq!(
-        session.request_sample(LIMIT).await,
+        session.request_sample(HANG_TIMEOUT).await,
         Err(Why::Failed(expected.into()))
     );
     let (_server, mut session) = serving(ExecProtocol::V5, |mut exec| async move {
@@ -153,7 +161,7 @@ async fn an_end_says_how() {
     })
     .await;
     assert_eq!(
-        session.request_sample(LIMIT).await,
+        session.request_sample(HANG_TIMEOUT).await,
         Err(Why::Failed("the connection was closed".into()))
     );
 }
@@ -168,7 +176,7 @@ async fn a_command_that_cannot_stop_writing_is_cut_off() {
     })
     .await;
     assert_eq!(
-        session.request_sample(LIMIT).await,
+        session.request_sample(HANG_TIMEOUT).await,
         Err(Why::Failed(
             "it wrote more than 8388608 bytes and was stopped".into()
         ))
@@ -188,7 +196,7 @@ async fn dropping_it_ends_the_connection() {
     })
     .await;
     drop(session);
-    tokio::time::timeout(LIMIT, receiver)
+    tokio::time::timeout(HANG_TIMEOUT, receiver)
         .await
         .unwrap()
         .unwrap();
@@ -203,7 +211,7 @@ async fn a_refused_exec_opens_no_session() {
         &["sh"],
         b"",
         "--end",
-        LIMIT,
+        HANG_TIMEOUT,
     )
     .await;
     assert_eq!(

@@ -1,11 +1,10 @@
 //! `galera grastate`, the whole program against the model world: its output, what it creates, and
 //! that nothing is left.
 
-use std::time::Duration;
-
 use serde_json::Value;
 
-use crate::support::program::{RunOutput, run_at_terminal, run_plugin};
+use crate::support::program::{run_at_terminal, run_plugin};
+use crate::support::time::with_sufficient_timeout;
 use crate::support::world::{PodState, SharedWorld, SimCluster, World};
 
 const GRASTATE: &[&str] = &["galera", "grastate", "db", "-n", "shop"];
@@ -363,13 +362,16 @@ async fn recovery_that_fails_is_reported_with_its_reason() {
 
 #[tokio::test]
 async fn the_deadline_ends_the_command_and_deletes_the_helpers() {
-    let world = killed();
-    world.lock().helpers.unschedulable_reason = Some("0/3 nodes are available");
-    let began = std::time::Instant::now();
-    let server = world.serve().await;
-    let late: RunOutput = run_plugin(&server, &args(&["--yes", "--timeout", "2s"])).await;
-    assert_eq!(late.exit_code, 6, "{}", late.snapshot_text(&server));
-    assert!(began.elapsed() < Duration::from_secs(20));
+    let (world, late) = with_sufficient_timeout(async |timeout| {
+        let world = killed();
+        world.lock().helpers.unschedulable_reason = Some("0/3 nodes are available");
+        let server = world.serve().await;
+        let late = run_plugin(&server, &args(&["--yes", timeout])).await;
+        assert_eq!(late.exit_code, 6, "{}", late.snapshot_text(&server));
+        let has_deleted_jobs = world.lock().helpers.deleted.len() >= 3;
+        has_deleted_jobs.then_some((world, late))
+    })
+    .await;
     assert!(
         late.stderr.contains("no helper pod is left in the cluster"),
         "{}",
@@ -380,11 +382,16 @@ async fn the_deadline_ends_the_command_and_deletes_the_helpers() {
 
 #[tokio::test]
 async fn a_job_whose_creation_was_cut_off_is_not_called_gone() {
-    let world = stopped();
-    world.lock().helpers.hangs_on_create = true;
-    let server = world.serve().await;
-    let late: RunOutput = run_plugin(&server, &args(&["--yes", "--timeout", "2s"])).await;
-    assert_eq!(late.exit_code, 6, "{}", late.snapshot_text(&server));
+    let (world, late) = with_sufficient_timeout(async |timeout| {
+        let world = stopped();
+        world.lock().helpers.hangs_on_create = true;
+        let server = world.serve().await;
+        let late = run_plugin(&server, &args(&["--yes", timeout])).await;
+        assert_eq!(late.exit_code, 6, "{}", late.snapshot_text(&server));
+        let has_created_jobs = world.lock().helpers.created.len() >= 3;
+        has_created_jobs.then_some((world, late))
+    })
+    .await;
     assert!(
         late.stderr
             .contains("not removed yet: db-0-inspect, db-1-inspect, db-2-inspect, which end by"),

@@ -1,6 +1,6 @@
 //! Reading the model world: the program reports its state correctly, in two rounds of requests.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use jiff::Timestamp;
 use kubectl_mariadb::failure::Exit;
@@ -15,15 +15,17 @@ use kubectl_mariadb::internal::observe::{
     probe_script,
 };
 use kubectl_mariadb::process::Clock;
+use tokio::time::Instant;
 
 use crate::support::log::ROUND_DELAY;
 use crate::support::server::FakeApiServer as FakeServer;
+use crate::support::time::{HANG_TIMEOUT, use_stepped_clock};
 use crate::support::world::{
     ExecBehavior, NodeState, PodState, SharedWorld, SimCluster, SqlBehavior, World,
 };
 
 fn depth() -> ObserveOptions {
-    ObserveOptions::new(Duration::from_secs(2), Clock::Fixed(Timestamp::UNIX_EPOCH))
+    ObserveOptions::new(HANG_TIMEOUT, Clock::Fixed(Timestamp::UNIX_EPOCH))
 }
 
 async fn look(server: &FakeServer) -> Snapshot {
@@ -355,6 +357,7 @@ async fn each_pod_that_cannot_be_asked_has_its_own_reason() {
 
 #[tokio::test]
 async fn a_node_that_does_not_respond_costs_the_pod_timeout_and_the_others_are_shown() {
+    use_stepped_clock();
     let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
     world.lock().cluster("db").member(1).exec = ExecBehavior::Hangs;
     let server = world.serve().await;
@@ -499,6 +502,7 @@ async fn a_session_takes_every_sample_through_one_exec() {
 
 #[tokio::test]
 async fn one_cluster_takes_two_rounds() {
+    use_stepped_clock();
     let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
     let server = world
         .serve_with(FakeServer::builder().delay(ROUND_DELAY))
@@ -515,6 +519,7 @@ async fn one_cluster_takes_two_rounds() {
 
 #[tokio::test]
 async fn the_only_cluster_of_a_namespace_takes_two_rounds_without_its_name() {
+    use_stepped_clock();
     let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
     let server = world
         .serve_with(FakeServer::builder().delay(ROUND_DELAY))

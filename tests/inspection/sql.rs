@@ -298,20 +298,8 @@ async fn a_server_that_cannot_be_chosen_is_named() {
     shown += &text(&two, &["db", "-e", "SELECT 1"]).await;
     let silent = replication();
     silent.lock().cluster("db").member(0).exec = ExecBehavior::Hangs;
-    shown += &text(&silent, &["db", "--pod-timeout", "300ms", "-e", "SELECT 1"]).await;
-    shown += &text(
-        &silent,
-        &[
-            "db",
-            "--pod-timeout",
-            "300ms",
-            "--on",
-            "db-0",
-            "-e",
-            "SELECT 1",
-        ],
-    )
-    .await;
+    shown += &text(&silent, &["db", "-e", "SELECT 1"]).await;
+    shown += &text(&silent, &["db", "--on", "db-0", "-e", "SELECT 1"]).await;
     let several = World::with_clusters([
         SimCluster::galera("shop", "db", 3),
         SimCluster::replication("shop", "users", 3),
@@ -475,19 +463,7 @@ async fn all_servers_answer_side_by_side() {
     )
     .await;
     world.lock().cluster("db").member(2).exec = ExecBehavior::Hangs;
-    shown += &text(
-        &world,
-        &[
-            "db",
-            "--on",
-            "all",
-            "--pod-timeout",
-            "300ms",
-            "-e",
-            "SELECT 1",
-        ],
-    )
-    .await;
+    shown += &text(&world, &["db", "--on", "all", "-e", "SELECT 1"]).await;
     insta::assert_snapshot!("all", shown);
 }
 

@@ -1,8 +1,6 @@
 //! `status`, the whole program in this process against the model world: its output, its exit code,
 //! its requests.
 
-use std::time::Duration;
-
 use crate::support::program::run_plugin;
 use crate::support::server::{FakeApiServer, FakeResponse};
 use crate::support::terminal::{PLUGIN_BINARY, PseudoTerminal};
@@ -99,10 +97,7 @@ async fn pods_that_cannot_be_asked_have_their_reasons() {
             "ERROR 1045 (28000): Access denied for user 'root'@'localhost' (using password: YES)",
         );
     });
-    insta::assert_snapshot!(
-        "unseen",
-        shown(cluster, &[STATUS, &["--pod-timeout", "300ms"]].concat()).await
-    );
+    insta::assert_snapshot!("unseen", shown(cluster, STATUS).await);
     let cluster = galera(|cluster| {
         cluster.crash_loop(1);
         cluster.member(2).pod = PodState::Pending("0/3 nodes are available");
@@ -243,9 +238,7 @@ async fn an_api_server_that_answers_nothing_useful() {
             run_plugin(&server, STATUS).await.snapshot_text(&server)
         );
     }
-    let server = World::with_clusters(galera(|_| {}))
-        .serve_with(FakeApiServer::builder().delay(Duration::from_secs(5)))
-        .await;
+    let server = FakeApiServer::start(|_| FakeResponse::Hang).await;
     let late = run_plugin(&server, &[STATUS, &["--request-timeout", "200ms"]].concat()).await;
     insta::assert_snapshot!("api_late", late.snapshot_text(&server));
 }

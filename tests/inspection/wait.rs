@@ -2,6 +2,7 @@
 //! eight seconds apart.
 
 use crate::support::program::start_plugin;
+use crate::support::time::with_sufficient_timeout;
 use crate::support::world::{ExecBehavior, PodState, SimCluster, World};
 
 fn missing(stdout: &str) -> (serde_json::Value, u64) {
@@ -60,26 +61,29 @@ async fn a_deadline_ends_it_with_the_state() {
     let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
     world.lock().cluster("db").member(2).exec = ExecBehavior::Hangs;
     let server = world.serve().await;
-    let args = [
-        "wait",
-        "db",
-        "--for=healthy",
-        "--timeout=1500ms",
-        "--pod-timeout=300ms",
-    ];
-    let run = start_plugin(&server, &args, false).wait_for_exit().await;
+    let args = ["wait", "db", "--for=healthy", "--pod-timeout=300ms"];
+    let run = with_sufficient_timeout(async |timeout| {
+        let run = start_plugin(&server, &[&args[..], &[timeout]].concat(), false);
+        let run = run.wait_for_exit().await;
+        (!run.stdout.contains("has not been read yet")).then_some(run)
+    })
+    .await;
     assert_eq!(run.exit_code, 6);
     assert!(
-        run.stdout.starts_with("timed out: not healthy after 1."),
+        run.stdout.starts_with("timed out: not healthy after "),
         "{}",
         run.stdout
     );
     // What is missing is the headline of the last check, which is printed once.
     assert!(run.stdout.contains(" s\n\nUnknown: "), "{}", run.stdout);
     assert!(run.stdout.contains("POD   ROLE"), "{}", run.stdout);
-    let json = start_plugin(&server, &[&args[..], &["-o", "json"]].concat(), false)
-        .wait_for_exit()
-        .await;
+    let json = start_plugin(
+        &server,
+        &[&args[..], &["--timeout=1s", "-o", "json"]].concat(),
+        false,
+    )
+    .wait_for_exit()
+    .await;
     assert_eq!(missing(&json.stdout).1, 6);
 }
 

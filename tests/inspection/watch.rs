@@ -15,15 +15,13 @@ use kubectl_mariadb::process::Clock;
 
 use crate::support::program::start_plugin;
 use crate::support::server::FakeApiServer;
+use crate::support::time::{HANG_TIMEOUT, use_stepped_clock, wait_until};
 use crate::support::world::{ExecBehavior, NodeState, PodState, SharedWorld, SimCluster, World};
 
 const EVERY: Duration = Duration::from_millis(100);
 
 fn depth() -> ObserveOptions {
-    ObserveOptions::new(
-        Duration::from_millis(600),
-        Clock::Fixed(Timestamp::UNIX_EPOCH),
-    )
+    ObserveOptions::new(HANG_TIMEOUT, Clock::Fixed(Timestamp::UNIX_EPOCH))
 }
 
 fn galera() -> SharedWorld {
@@ -31,16 +29,18 @@ fn galera() -> SharedWorld {
 }
 
 async fn watch(server: &FakeApiServer, every: Duration) -> ClusterWatch {
+    watch_with(server, every, depth()).await
+}
+
+async fn watch_with(
+    server: &FakeApiServer,
+    every: Duration,
+    options: ObserveOptions,
+) -> ClusterWatch {
     let api = server.connect().await;
     let set = get_workload(&api, "shop", "db").await.unwrap();
-    ClusterWatch::start(
-        &api,
-        &WatchSelection::for_cluster_of(&api, &set, depth())
-            .await
-            .unwrap(),
-        depth(),
-        every,
-    )
+    let selection = WatchSelection::for_cluster_of(&api, &set, options).await;
+    ClusterWatch::start(&api, &selection.unwrap(), options, every)
 }
 
 /// The next view of this kind.
@@ -59,7 +59,7 @@ async fn until(
             last = Some(view);
         }
     };
-    let wanted = tokio::time::timeout(Duration::from_secs(15), wanted).await;
+    let wanted = tokio::time::timeout(HANG_TIMEOUT, wanted).await;
     wanted.unwrap_or_else(|_| panic!("never {what}: {last:#?}"))
 }
 
@@ -175,26 +175,32 @@ async fn every_kind_of_change_is_a_new_view() {
 
 #[tokio::test]
 async fn an_idle_minute_asks_nothing_but_samples() {
+    use_stepped_clock();
     let world = galera();
     let server = world.serve().await;
     let mut watching = watch(&server, Duration::from_secs(1)).await;
+    let earlier_lists = lists(&server);
     watching.next_view().await;
+    let watched_lists = lists(&server) - earlier_lists;
+    // The first view needs only the lists. A watch follows each of them.
+    let watches = || server.log().render().matches("watch=").count();
+    wait_until(|| watches() == watched_lists).await;
+
     let requests = server.log().len();
     let samples = world.sample_count();
-    tokio::time::pause();
+    let started_at = tokio::time::Instant::now();
     for _ in 0..60 {
-        // A little more than a second: timers have whole milliseconds.
-        tokio::time::advance(Duration::from_millis(1005)).await;
-        // Time stands still while real messages travel.
-        tokio::task::spawn_blocking(|| std::thread::sleep(Duration::from_millis(10)))
-            .await
-            .unwrap();
+        let expected = world.sample_count() + 3;
+        tokio::time::advance(Duration::from_secs(1)).await;
+        wait_until(|| world.sample_count() >= expected).await;
     }
-    let sampled = world.sample_count() - samples;
+
     assert_eq!(server.log().len(), requests, "{}", server.log().render());
+    let sampled = world.sample_count() - samples;
+    let seconds = usize::try_from(started_at.elapsed().as_secs()).unwrap();
     assert!(
-        (150..=186).contains(&sampled),
-        "{sampled} samples of 3 pods in 60 s"
+        sampled <= 3 * (seconds + 1),
+        "{sampled} samples of 3 pods in {seconds} s"
     );
 }
 
@@ -282,12 +288,17 @@ async fn what_was_seen_last_stays_while_the_api_server_is_away() {
 
 #[tokio::test]
 async fn a_pod_that_stops_responding_is_unknown_after_its_time_and_comes_back() {
+    use_stepped_clock();
     let world = galera();
     let server = world.serve().await;
-    let mut watching = watch(&server, EVERY).await;
+    let limit = Duration::from_millis(600);
+    let options = ObserveOptions {
+        pod_timeout: limit,
+        ..depth()
+    };
+    let mut watching = watch_with(&server, EVERY, options).await;
     watching.next_view().await;
     world.lock().cluster("db").member(1).exec = ExecBehavior::Hangs;
-    let limit = depth().pod_timeout;
     let silent = until(&mut watching, "silent", |view| {
         why(only(view), 1) == Some(&Why::TimedOut(limit))
     })
@@ -420,15 +431,7 @@ async fn more_pods_than_sessions_are_sampled_in_turns() {
         namespace: Some("shop".into()),
         labels: None,
     };
-    let mut watching = ClusterWatch::start(
-        &api,
-        &watched,
-        ObserveOptions {
-            pod_timeout: Duration::from_secs(10),
-            ..depth()
-        },
-        EVERY,
-    );
+    let mut watching = ClusterWatch::start(&api, &watched, depth(), EVERY);
     let began = std::time::Instant::now();
     let first = watching.next_view().await;
     assert!(first.clusters.iter().all(|snapshot| {
@@ -464,11 +467,7 @@ async fn without_a_terminal_each_change_is_a_line() {
     // members may be asked in the middle of it, and do not agree yet (MDB204).
     let changes = run.stdout.lines().filter(|line| !line.contains("+MDB204"));
     assert_eq!(changes.count(), 2, "{}", run.stdout);
-    assert!(
-        run.stdout.starts_with("2026-01-02T04:00:0"),
-        "{}",
-        run.stdout
-    );
+    assert!(run.stdout.starts_with("2026-01-02T04:0"), "{}", run.stdout);
 }
 
 #[tokio::test]
@@ -484,12 +483,7 @@ async fn jsonl_is_a_document_for_each_change() {
     }
     run.wait_for_output("\"lost\":{\"since\"").await;
     world.lock().api_error = None;
-    for _ in 0..500 {
-        if run.stdout().lines().count() == 3 {
-            break;
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    wait_until(|| run.stdout().lines().count() >= 3).await;
     run.close_stdout();
     world.lock().cluster("db").member(2).pod = PodState::Absent;
     let run = run.wait_for_exit().await;

@@ -5,7 +5,6 @@ mod shells;
 
 use kubectl_mariadb::process::Process;
 
-use crate::support::log::ROUND_DELAY;
 use crate::support::server::{FakeApiServer, FakeResponse};
 use crate::support::world::{SharedWorld, SimCluster, World};
 
@@ -115,7 +114,7 @@ async fn a_cluster_costs_two_requests_whatever_there_is() {
     let server = fleet()
         .await
         .0
-        .serve_with(FakeApiServer::builder().delay(ROUND_DELAY))
+        .serve_with(FakeApiServer::builder().first_round_size(4))
         .await;
     offered(&server, "status ").await;
     insta::assert_snapshot!("requests", server.log().render());

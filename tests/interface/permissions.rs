@@ -373,7 +373,7 @@ const COMMANDS: &[Command] = &[
     ),
     Command::new(
         "failover NAME (the primary hangs)",
-        &["failover", "db", "--yes", "--timeout", "20s"],
+        &["failover", "db", "--yes", "--timeout", "2m"],
         hangs,
     ),
     Command::new("backup create NAME", BACKUP, replicating),
@@ -614,7 +614,7 @@ async fn permissions_of(
         world.respond(request)
     })
     .await;
-    let patient = [command.args, &["--pod-timeout=15s"]].concat();
+    let patient = [command.args, &["--pod-timeout=2m"]].concat();
     let args = own(if command.args[0] == "__complete" {
         command.args
     } else {

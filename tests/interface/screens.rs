@@ -117,8 +117,14 @@ fn node() -> SharedWorld {
 async fn shown(picture: &Picture, colour: &str) -> String {
     let server = (picture.world)().serve().await;
     let now: Timestamp = "2026-01-02T04:00:00Z".parse().unwrap();
-    let (mut process, captured) =
-        Process::captured(picture.args.iter().copied().chain([colour]), now);
+    let (mut process, captured) = Process::captured(
+        picture
+            .args
+            .iter()
+            .copied()
+            .chain([colour, "--pod-timeout=2m"]),
+        now,
+    );
     process.env.insert(
         "KUBECONFIG".into(),
         server.kubeconfig().display().to_string(),

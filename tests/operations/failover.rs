@@ -5,7 +5,7 @@ use super::upgrade::one_line;
 use super::*;
 use crate::support::world::{ExecBehavior, NodeState, PodState, SqlBehavior};
 
-const FAILOVER: &[&str] = &["failover", "db", "-y", "--timeout", "20s"];
+const FAILOVER: &[&str] = &["failover", "db", "-y", "--timeout", "2m"];
 
 /// The primary, db-1, is crash-looping.
 fn crashed() -> SharedWorld {

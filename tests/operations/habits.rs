@@ -33,7 +33,7 @@ async fn no_habit_costs_data_or_leaves_a_lock() {
     let numbers = 0..if is_exhaustive() { 200 } else { 16 };
     let cases = numbers.flat_map(|number| COMMANDS.map(|args| (number, args)));
     let judged = |(number, args): (u64, &'static [&'static str])| async move {
-        let ended = tokio::time::timeout(Duration::from_secs(40), judge(number, args)).await;
+        let ended = tokio::time::timeout(HANG_TIMEOUT, judge(number, args)).await;
         ended.unwrap_or_else(|_| Err(format!("{number} {args:?}: no end in sight")))
     };
     let wrong = stream::iter(cases)
@@ -108,8 +108,9 @@ async fn judge(number: u64, args: &[&str]) -> Result<(), String> {
             return fault("it did not come to an end");
         }
         let mut said = String::new();
-        for way in [ABORT, RESUME] {
-            let way = run_quickly(&server, &[way, &["--timeout", "5s"]].concat()).await;
+        // The last attempt is for a machine on which the short ones were too slow.
+        for (way, timeout) in [(ABORT, "5s"), (RESUME, "5s"), (RESUME, "60s")] {
+            let way = run_quickly(&server, &[way, &["--timeout", timeout]].concat()).await;
             said += &format!("{}{}", way.stdout, way.stderr);
             if way.exit_code == 0 {
                 break;

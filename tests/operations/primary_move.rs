@@ -378,7 +378,7 @@ async fn one_that_is_behind_is_waited_for() {
     });
     let server = serve(&world, &Fates::default()).await;
     let later = async {
-        until(|| {
+        wait_until(|| {
             world
                 .lock()
                 .cluster("db")

@@ -109,11 +109,15 @@ async fn a_running_member_without_a_quorum_is_not_bootstrapped_over_newer_rows()
 /// The limit for a member that may need an SST is an hour.
 #[tokio::test]
 async fn a_wait_that_ends_by_the_timeout_names_the_time_that_it_took() {
-    let mut cluster = cluster(true);
-    cluster.as_galera().partition_network(&[&[0, 1], &[2]]);
-    let server = serve(&World::with_clusters([cluster]), &Fates::default()).await;
     let began = std::time::Instant::now();
-    let run = played(&server, &[RECOVER, &["--timeout=1s"]].concat(), 6).await;
+    let run = with_sufficient_timeout(async |timeout| {
+        let mut cluster = cluster(true);
+        cluster.as_galera().partition_network(&[&[0, 1], &[2]]);
+        let server = serve(&World::with_clusters([cluster]), &Fates::default()).await;
+        let run = played(&server, &[RECOVER, &[timeout]].concat(), 6).await;
+        run.stdout.contains("Waited for ").then_some(run)
+    })
+    .await;
     let named = run
         .stdout
         .split_once("Waited for ")

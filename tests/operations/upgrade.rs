@@ -220,7 +220,7 @@ async fn a_primary_that_another_client_made_read_only_stays_so() {
         let world = replication();
         let server = serve(&world, &Fates::default()).await;
         let other = async {
-            until(|| world.lock().cluster("db").member(2).pod_recreations > 0).await;
+            wait_until(|| world.lock().cluster("db").member(2).pod_recreations > 0).await;
             world
                 .lock()
                 .cluster("db")
@@ -411,10 +411,10 @@ async fn a_change_by_another_client_is_noticed_and_not_overwritten() {
         played(&server, &to(NEWER, &["--partition", "2"]), 0).await;
         world.lock().cluster("db").rollout.failing_joiners.insert(1);
         let other = async {
-            until(|| rollout(&world).2 == 1).await;
+            wait_until(|| rollout(&world).2 == 1).await;
             change(world.lock().cluster("db"));
         };
-        let args = ["upgrade", "db", "-y", "--timeout", "20s"];
+        let args = ["upgrade", "db", "-y", "--timeout", "2m"];
         let (run, ()) = tokio::join!(run_quickly(&server, &args), other);
         assert_eq!(run.exit_code, 5, "{}{}", run.stdout, run.stderr);
         assert!(run.stdout.contains("MDB712"), "{}", run.stdout);
@@ -427,7 +427,7 @@ async fn a_budget_that_allows_no_eviction_is_waited_for() {
     world.lock().cluster("db").disruptions_allowed = 0;
     let server = serve(&world, &Fates::default()).await;
     let later = async {
-        until(|| world.lock().refused_evictions > 0).await;
+        wait_until(|| world.lock().refused_evictions > 0).await;
         assert!(
             (0..3).all(|ordinal| world.lock().cluster("db").member(ordinal).pod_recreations == 0)
         );

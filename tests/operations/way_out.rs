@@ -196,8 +196,8 @@ async fn an_operation_that_is_being_carried_out_cannot_be_given_up() {
     world.lock().cluster("db").controller.is_down = true;
     let server = serve(&world, &Fates::default()).await;
     let other = async {
-        until(|| unfinished(&world)).await;
-        let run = played(&server, GIVE_UP, 5).await;
+        wait_until(|| unfinished(&world)).await;
+        let run = played_at_pace(&server, GIVE_UP, 5, CONCURRENT_PACE).await;
         assert!(run.stdout.contains("MDB721"), "{}", run.stdout);
         world.lock().cluster("db").controller.is_down = false;
     };

@@ -8,6 +8,7 @@ use kubectl_mariadb::process::Pace;
 use super::*;
 use crate::support::interruptions::interruption_points;
 use crate::support::program::{QUICK_PACE, run_at_pace};
+use crate::support::time::{HANG_TIMEOUT, wait_until};
 
 const RESUME: &[&str] = &["operation", "resume", "db", "-y"];
 
@@ -217,15 +218,14 @@ async fn a_running_expansion_does_not_delay_another_operation() {
     let world = World::with_clusters([SimCluster::galera("shop", "db", 3).with_controller(false)]);
     world.lock().cluster("db").volumes.stuck_expansion = Some(0);
     let stopping = async {
-        for _ in (0..3000).take_while(|_| world.lock().cluster("db").volumes.size_gi(0).0 == 1) {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+        wait_until(|| world.lock().cluster("db").volumes.size_gi(0).0 != 1).await;
         played(&world, &["stop", "db", "-y"], 0).await
     };
     // The expansion notices at its next heartbeat that it has lost the lock.
     let pace = Pace {
         beat: Duration::from_secs(1),
         check: Duration::from_millis(20),
+        patience: HANG_TIMEOUT,
         ..QUICK_PACE
     };
     let server = world.serve().await;
@@ -235,7 +235,7 @@ async fn a_running_expansion_does_not_delay_another_operation() {
         "db",
         "--size=2Gi",
         "-y",
-        "--timeout=1m",
+        "--timeout=2m",
         "-ojson",
     ];
     let (run, _) = tokio::join!(run_at_pace(&server, &expand, pace), stopping);

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use super::Request;
 
-/// The response delay for tests that compare rounds. It is longer than a busy machine takes between
-/// the requests of one round.
-pub const ROUND_DELAY: Duration = Duration::from_millis(500);
+/// The response delay for tests that compare rounds on the stepped clock. It is longer than the time
+/// between the requests of one round.
+pub const ROUND_DELAY: Duration = Duration::from_millis(100);
 
 /// Every request in order of arrival.
 #[derive(Clone, Default)]

@@ -9,6 +9,7 @@ pub mod proxy;
 pub mod server;
 pub mod streams;
 pub mod terminal;
+pub mod time;
 pub mod tls;
 pub mod world;
 

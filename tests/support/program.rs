@@ -10,6 +10,7 @@ use kubectl_mariadb::internal::cli::{COMMON_EXITS, MANUAL_PAGES, command_with_ma
 use kubectl_mariadb::process::{Captured, Clock, Pace, Process, Terminal};
 
 use super::server::FakeApiServer;
+use super::time::{HANG_TIMEOUT, becomes_true};
 
 /// The exit code and output of one run of the program.
 pub struct RunOutput {
@@ -189,13 +190,9 @@ impl RunningProgram {
 
     /// Waits until stdout or stderr contains `text`.
     pub async fn wait_for_output(&self, text: &str) {
-        for _ in 0..500 {
-            if (self.output.stdout() + &self.output.stderr()).contains(text) {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        panic!(
+        let has_text = || (self.output.stdout() + &self.output.stderr()).contains(text);
+        assert!(
+            becomes_true(has_text).await,
             "the output lacks {text:?}:\n{}\n{}",
             self.output.stdout(),
             self.output.stderr()
@@ -203,7 +200,7 @@ impl RunningProgram {
     }
 
     pub async fn wait_for_exit(self) -> RunOutput {
-        let exit = tokio::time::timeout(Duration::from_secs(60), self.exit_receiver).await;
+        let exit = tokio::time::timeout(HANG_TIMEOUT, self.exit_receiver).await;
         let exit = exit
             .unwrap_or_else(|_| {
                 panic!(
@@ -257,6 +254,8 @@ pub const QUICK_PACE: Pace = Pace {
     settle: Duration::from_millis(1),
     beat: Duration::from_secs(20),
     silence: Duration::from_millis(300),
+    // With a short lease, a slow run would repeat or skip steps.
+    lease: HANG_TIMEOUT,
     patience: Duration::from_secs(2),
     reform: Duration::from_millis(300),
 };
@@ -311,11 +310,7 @@ pub async fn run_until_timeout(server: &FakeApiServer, args: &[&str]) -> RunOutp
 
     let run = run_configured(server, &[args, &["--timeout=60s"]].concat(), |process| {
         process.deadline_clock = Arc::new(clock);
-        // With a short lease, a slow run would skip its last steps.
-        process.pace = Pace {
-            silence: Pace::default().silence,
-            ..QUICK_PACE
-        };
+        process.pace = QUICK_PACE;
     })
     .await;
     run.assert_progress_is_readable();

@@ -24,6 +24,7 @@ use tokio_rustls::TlsAcceptor;
 
 use super::log::ReceivedRequests;
 use super::streams::{ExecHandler, ExecProtocol, upgrade_to_exec};
+use super::time::wait_until;
 use super::tls::TestCertificates;
 
 pub const BEARER_TOKEN: &str = "the-token-of-the-test";
@@ -99,6 +100,7 @@ pub type RequestHandler = dyn Fn(&Request) -> FakeResponse + Send + Sync;
 /// Settings of a server; `start` runs it.
 pub struct FakeServerBuilder {
     delay: Duration,
+    first_round_size: usize,
     protocol: ExecProtocol,
     certificates: Option<TestCertificates>,
 }
@@ -107,6 +109,12 @@ impl FakeServerBuilder {
     /// Sets a delay before every response, including upgrades.
     pub fn delay(mut self, delay: Duration) -> Self {
         self.delay = delay;
+        self
+    }
+
+    /// Holds back all responses until this many requests have arrived.
+    pub fn first_round_size(mut self, requests: usize) -> Self {
+        self.first_round_size = requests;
         self
     }
 
@@ -130,6 +138,7 @@ impl FakeServerBuilder {
         let state = Arc::new(ServerState {
             handler: Box::new(handler),
             delay: self.delay,
+            first_round_size: self.first_round_size,
             protocol: self.protocol,
             log: ReceivedRequests::default(),
             connection_count: AtomicUsize::new(0),
@@ -168,6 +177,7 @@ impl Drop for FakeApiServer {
 struct ServerState {
     handler: Box<RequestHandler>,
     delay: Duration,
+    first_round_size: usize,
     protocol: ExecProtocol,
     log: ReceivedRequests,
     connection_count: AtomicUsize,
@@ -177,6 +187,7 @@ impl FakeApiServer {
     pub const fn builder() -> FakeServerBuilder {
         FakeServerBuilder {
             delay: Duration::ZERO,
+            first_round_size: 0,
             protocol: ExecProtocol::V5,
             certificates: None,
         }
@@ -245,7 +256,10 @@ impl FakeApiServer {
         });
 
         let path = self.dir.path().join("kubeconfig");
-        std::fs::write(&path, value.to_string()).unwrap();
+        // Replace it atomically: another run of the program may be reading it.
+        let file = tempfile::NamedTempFile::new_in(self.dir()).unwrap();
+        std::fs::write(&file, value.to_string()).unwrap();
+        file.persist(&path).unwrap();
         path
     }
 }
@@ -323,6 +337,7 @@ impl ServerState {
         };
 
         let log_index = self.log.record_request(&parsed);
+        wait_until(|| self.log.len() >= self.first_round_size).await;
         tokio::time::sleep(self.delay).await;
         let reply = (self.handler)(&parsed);
         if matches!(reply, FakeResponse::Hang) {

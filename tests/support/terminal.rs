@@ -5,16 +5,14 @@ use std::io::{Read, Write};
 use std::num::NonZero;
 use std::path::Path;
 use std::sync::mpsc::{Receiver, channel};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use portable_pty::{Child, CommandBuilder, MasterPty, PtySize, native_pty_system};
 
 use super::server::FakeApiServer;
+use super::time::HANG_TIMEOUT;
 
 pub const PLUGIN_BINARY: &str = env!("CARGO_BIN_EXE_kubectl-mariadb");
-
-/// How long to wait for output: longer than anything takes on a busy machine.
-const OUTPUT_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub struct PseudoTerminal {
     child: Box<dyn Child + Send + Sync>,
@@ -71,7 +69,7 @@ impl PseudoTerminal {
 
     /// Waits until `wanted` is printed, and discards the output up to its end.
     pub fn wait_for_text(&mut self, wanted: &str) {
-        let deadline = Instant::now() + OUTPUT_TIMEOUT;
+        let deadline = Instant::now() + HANG_TIMEOUT;
         loop {
             if let Some(position) = self.pending_text.find(wanted) {
                 self.pending_text.drain(..position + wanted.len());
@@ -91,7 +89,7 @@ impl PseudoTerminal {
         description: &str,
         condition: impl Fn(&vt100::Screen) -> bool,
     ) {
-        let deadline = Instant::now() + OUTPUT_TIMEOUT;
+        let deadline = Instant::now() + HANG_TIMEOUT;
         while !condition(self.screen()) {
             let has_output = self.read_output(deadline);
             assert!(
@@ -141,7 +139,7 @@ impl PseudoTerminal {
     /// Waits until the program exits, and returns its exit code.
     pub fn wait_for_exit(&mut self) -> u32 {
         let code = self.child.wait().unwrap().exit_code();
-        while self.read_output(Instant::now() + Duration::from_millis(200)) {}
+        while self.read_output(Instant::now() + HANG_TIMEOUT) {}
         code
     }
 }

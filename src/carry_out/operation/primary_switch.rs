@@ -247,7 +247,7 @@ impl OperationRunner<'_> {
             .map_err(journal_error_to_operation_end)?;
         // If the process was suspended since the write, another client may have taken over (safety
         // E1).
-        if handle.time_since_write() > self.pace.silence / 2 || !servers.promote().await {
+        if handle.time_since_write() > self.pace.lease || !servers.promote().await {
             return Ok(false);
         }
 

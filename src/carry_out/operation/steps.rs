@@ -214,7 +214,7 @@ impl OperationRunner<'_> {
             .current_operation
             .as_ref()
             .is_some_and(|operation| {
-                handle.time_since_write() <= operation.lease_duration(self.pace.silence)
+                handle.time_since_write() <= operation.lease_duration(self.pace.lease)
             }))
     }
 

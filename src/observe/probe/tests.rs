@@ -322,7 +322,7 @@ fn a_joiner_is_measured_after_it_has_deleted_its_pid_file() {
     let script = folder.path().join("wsrep_sst_mariabackup");
     std::fs::write(
         &script,
-        functions + "\nsection() { :; }\nlook_at_transfer\n",
+        functions + "\nsection() { :; }\ntimeout() { shift; \"$@\"; }\nlook_at_transfer\n",
     )
     .unwrap();
     let output = Command::new("sh")

@@ -246,7 +246,7 @@ mod tests {
         let mut command = Command::new("sh");
         command.args(["-c", "echo begun; exec sleep 60"]);
         let process = Process::from_pid(spawn_detached(&command, &log).unwrap()).unwrap();
-        assert!(wait_until(Duration::from_secs(5), || {
+        assert!(wait_until(Duration::from_secs(50), || {
             fs::read(&log).unwrap() == b"begun\n"
         }));
         let record = folder.path().join("record");

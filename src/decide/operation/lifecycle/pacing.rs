@@ -173,17 +173,17 @@ impl Operation {
         }
     }
 
-    /// The time within which a step must run after it was written to the journal. It is shorter
-    /// than `heartbeat_timeout`, after which another client may take over (safety E1).
+    /// The time within which a step must run after it was written to the journal. It is at most
+    /// `max_lease`, which ends before another client may take over (safety E1).
     ///
     /// A PVC prune or expansion gets only a few seconds. Another operation may replace it at once,
     /// and may use a volume after observing the cluster for several seconds.
     #[must_use]
-    pub fn lease_duration(&self, heartbeat_timeout: Duration) -> Duration {
+    pub fn lease_duration(&self, max_lease: Duration) -> Duration {
         if self.goal.is_preemptible() {
-            Duration::from_secs(5).min(heartbeat_timeout / 2)
+            Duration::from_secs(5).min(max_lease)
         } else {
-            heartbeat_timeout / 2
+            max_lease
         }
     }
 
