@@ -2,6 +2,8 @@
 
 #[cfg(target_os = "linux")]
 mod cli;
+#[cfg(target_os = "linux")]
+mod life;
 
 use std::process::ExitCode;
 

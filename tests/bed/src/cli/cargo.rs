@@ -120,6 +120,15 @@ pub fn cargo_build(args: &[&str]) -> Result<BuildArtifacts> {
     Ok(BuildArtifacts(executables))
 }
 
+/// Builds the plugin and all tests at once: a build of fewer packages enables other features in the
+/// dependencies, and would rebuild them.
+///
+/// # Errors
+/// If the build fails; cargo has printed the reason.
+pub fn build_for_tests() -> Result<BuildArtifacts> {
+    cargo_build(&["test", "--no-run", "--lib", "--bins", "--test=*"])
+}
+
 pub fn workspace_root() -> PathBuf {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
     package.ancestors().nth(2).unwrap_or(package).to_owned()

@@ -55,6 +55,8 @@ enum Command {
     Demo(cli::demo::DemoArgs),
     /// Format, lint and test everything
     Test(cli::test::TestArgs),
+    /// Play sequences of commands and faults on real servers, and look for harm
+    Life(cli::life::LifeArgs),
     /// Measure speed, memory and size; prints the figures for docs/performance.md
     Bench {
         /// Only these parts: network, loop, dead, fleet, weight, backup, tables
@@ -139,6 +141,7 @@ fn run(args: &BedArgs) -> Result<ExitCode> {
         Command::Shell { command } => cli::shell::run(&bed, command)?,
         Command::Demo(demo) => return cli::demo::run(&bed, demo),
         Command::Test(test) => return cli::test::run(&bed, test),
+        Command::Life(life) => return cli::life::run(&bed, life),
         Command::Bench { parts } => return cli::bench::run(&bed, parts),
         Command::Node { node, action } => {
             let node = bed.node_named(node)?;

@@ -4,5 +4,6 @@ pub mod bench;
 mod cargo;
 pub mod demo;
 pub mod dispatch;
+pub mod life;
 pub mod shell;
 pub mod test;

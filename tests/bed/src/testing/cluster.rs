@@ -106,6 +106,21 @@ impl TestCluster {
     /// # Errors
     /// The API server refuses an object.
     pub fn create(bed: &Bed, shape: ClusterShape) -> Result<Self> {
+        let cluster = Self::prepare(bed, shape)?;
+        let label = json!({TEST_NAMESPACE_LABEL: "yes"});
+        let mut items = vec![
+            json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": cluster.namespace, "labels": label}}),
+        ];
+        items.extend(cluster.shape.objects(&cluster.secrets));
+        cluster.apply(&items)?;
+        Ok(cluster)
+    }
+
+    /// Chooses the namespace and the passwords, and creates nothing.
+    ///
+    /// # Errors
+    /// The bed is not up.
+    pub fn prepare(bed: &Bed, shape: ClusterShape) -> Result<Self> {
         let secrets = ClusterPasswords {
             root: random_name("root", 16)?,
             writer: random_name("writer", 16)?,
@@ -118,21 +133,13 @@ impl TestCluster {
             }
             None => random_name(&shape.name().replace('_', "-"), 6)?,
         };
-        let cluster = Self {
+        Ok(Self {
             bed: bed.clone(),
             namespace,
             shape,
             secrets,
             poller: ApiPoller::new(bed, COMMAND_TIMEOUT)?,
-        };
-
-        let label = json!({TEST_NAMESPACE_LABEL: "yes"});
-        let mut items = vec![
-            json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": cluster.namespace, "labels": label}}),
-        ];
-        items.extend(cluster.shape.objects(&cluster.secrets));
-        cluster.apply(&items)?;
-        Ok(cluster)
+        })
     }
 
     /// Returns a handle to this cluster for use after it was scaled to `members`.

@@ -56,6 +56,12 @@ impl Plugin {
         let binary = binary.with_context(|| {
             format!("there is no kubectl-mariadb to test; build it or name it in {BINARY_ENV_VAR}")
         })?;
+        Self::at(bed, &binary)
+    }
+
+    /// # Errors
+    /// There is no such file.
+    pub fn at(bed: &Bed, binary: &Path) -> Result<Self> {
         ensure!(
             binary.exists(),
             "{BINARY_ENV_VAR} names {}, which is not there",

@@ -70,6 +70,8 @@ pub(super) fn api_path(namespace: &str, target: &str) -> Option<String> {
         "endpoints" => ("api/v1", "endpoints"),
         "pvc" => ("api/v1", "persistentvolumeclaims"),
         "sts" | "statefulset" => ("apis/apps/v1", "statefulsets"),
+        "job" => ("apis/batch/v1", "jobs"),
+        "cronjob" => ("apis/batch/v1", "cronjobs"),
         "deploy" => ("apis/apps/v1", "deployments"),
         "mariadb" | "mariadb.k8s.mariadb.com" => ("apis/k8s.mariadb.com/v1alpha1", "mariadbs"),
         _ => return None,

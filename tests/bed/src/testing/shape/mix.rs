@@ -97,7 +97,7 @@ pub struct HabitMix {
 }
 
 /// The folder on each node in which pods keep hostPath data. It is removed with the bed.
-const HOST_PATH_DIR: &str = "/var/lib/kubelet/kept";
+pub const HOST_PATH_DIR: &str = "/var/lib/kubelet/kept";
 
 impl HabitMix {
     /// Returns the combination for `number`, with its topology and number of members. The result is

@@ -31,7 +31,7 @@ pub const WRITER_USER: &str = "writer";
 /// Database of the writers.
 pub const WRITER_DATABASE: &str = "trial";
 /// The name of the Secret with the passwords of a cluster.
-const PASSWORD_SECRET: &str = "db-passwords";
+pub const PASSWORD_SECRET: &str = "db-passwords";
 
 /// The data directory of hand-written StatefulSets and of the operator.
 const DEFAULT_DATADIR: &str = "/var/lib/mysql";

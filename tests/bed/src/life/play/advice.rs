@@ -1,0 +1,194 @@
+//! An owner who runs the commands that the plugin prints.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, bail};
+use bed::testing::run::wait_until;
+
+use super::checks::{RECOVERY_TIMEOUT, STATUS_INTERVAL};
+use super::{Condition, Player, Service};
+use crate::life::command::{ask, is_reading};
+use crate::life::report::Rule;
+use crate::life::script::Adviser;
+
+const PLUGIN_PREFIX: &str = "kubectl mariadb ";
+const DIAGNOSES: [&str; 3] = ["doctor", "password check", "verify-data"];
+const MAX_COMMANDS: usize = 10;
+/// How often the owner runs the same line.
+const MAX_ATTEMPTS: usize = 2;
+/// How long the owner waits for Healthy or for new advice. A killed command's lock lasts 60 s.
+const PATIENCE: Duration = Duration::from_secs(100);
+/// How long a command may take to show its effect, before it is repeated.
+const REPEAT_DELAY: Duration = Duration::from_secs(20);
+
+#[derive(Debug, PartialEq, Eq)]
+enum Advice {
+    /// It only shows something.
+    Look,
+    /// It may print further advice.
+    Diagnose,
+    /// It accepts a loss, has a blank to fill in, or requires the owner's chart or editor.
+    Decide,
+    Run,
+}
+
+fn classify(line: &str) -> Advice {
+    let is_blank = |word: &str| word.len() > 2 && word.chars().all(|c| c.is_ascii_uppercase());
+    // Quoted text is SQL or JSON.
+    let unquoted = line.split(['\'', '"']).next().unwrap_or(line);
+    let has_word = |words: &[&str]| unquoted.split([' ', '=']).any(|word| words.contains(&word));
+
+    let is_look = match line.strip_prefix(PLUGIN_PREFIX) {
+        Some(args) if DIAGNOSES.iter().any(|name| args.starts_with(name)) => return Advice::Diagnose,
+        Some(args) if args.starts_with("sql") => !line.contains("--write"),
+        Some(args) => is_reading(args),
+        None => has_word(&["get", "describe", "logs", "events", "top"]),
+    };
+    if is_look {
+        Advice::Look
+    } else if has_word(&[
+        "--accept-data-loss",
+        "--give-up",
+        "--skip-rehearsal",
+        "--shell",
+        "helm",
+        "edit",
+    ]) || unquoted.split([' ', '=', '/', ':']).any(is_blank)
+    {
+        Advice::Decide
+    } else {
+        Advice::Run
+    }
+}
+
+impl Player<'_> {
+    pub(super) fn follow(&mut self, adviser: Adviser) -> Result<Service> {
+        let mut lines = match adviser {
+            Adviser::Status => return self.follow_status(),
+            Adviser::Doctor => ask(self.site, "doctor")?.printed_commands(),
+            Adviser::Result => self.last_result.printed_commands(),
+        };
+        lines.dedup();
+        for line in lines.iter().filter(|line| classify(line) == Advice::Run) {
+            if !self.is_over {
+                self.run_printed(line)?;
+            }
+        }
+        Ok(self.as_before())
+    }
+
+    /// Follows `status`, and the results of its commands, until it is Healthy.
+    fn follow_status(&mut self) -> Result<Service> {
+        if self.condition == Condition::Healthy {
+            return Ok(Service::Required(Rule::Advice));
+        }
+        let mut done: Vec<String> = Vec::new();
+        let mut from_result = Vec::new();
+        let mut last_action = Instant::now();
+
+        while !self.is_over {
+            let status = ask(self.site, "status")?;
+            let is_healthy = self.is_healthy(&status)?;
+            if is_healthy && self.site.ensure_settled().is_ok() && self.application.probe().is_ok()
+            {
+                break;
+            }
+
+            let mut lines = [from_result.clone(), status.printed_commands()].concat();
+            if self.has_unfinished_operation()? {
+                lines.extend(ask(self.site, "operation show")?.printed_commands());
+            }
+            let attempts = |line: &&String| done.iter().filter(|other| other == line).count();
+            let allowed = if last_action.elapsed() < REPEAT_DELAY {
+                1
+            } else {
+                MAX_ATTEMPTS
+            };
+            let find = |advice, allowed| {
+                let mut lines = lines.iter();
+                lines.find(|line| classify(line) == advice && attempts(line) < allowed)
+            };
+            let next = find(Advice::Run, allowed).or_else(|| find(Advice::Diagnose, 1));
+
+            if let Some(line) = next.filter(|_| done.len() < MAX_COMMANDS) {
+                from_result = self.run_printed(line)?;
+                done.push(line.clone());
+                last_action = Instant::now();
+            } else if last_action.elapsed() < PATIENCE {
+                thread::sleep(STATUS_INTERVAL);
+            } else if let Some(line) = lines.iter().find(|line| classify(line) == Advice::Decide) {
+                bail!("the advice ends at a decision of the owner: {line}");
+            } else {
+                let namespace = format!(" -n {}", self.site.cluster.namespace);
+                let done = done
+                    .join("; ")
+                    .replace(&namespace, "")
+                    .replace(PLUGIN_PREFIX, "");
+                let message = format!("a dead end after [{done}]; `status`: {}", status.summary());
+                self.end_with_harm(Rule::Advice, &message);
+            }
+        }
+        Ok(Service::Required(Rule::Advice))
+    }
+
+    /// Runs a line as it is printed. Returns the commands that it prints in turn.
+    fn run_printed(&mut self, line: &str) -> Result<Vec<String>> {
+        let words = shell_words::split(line)?;
+        let needs_shell = words
+            .iter()
+            .any(|word| ["|", "&&", ">", "<"].contains(&word.as_str()));
+        if line.starts_with(PLUGIN_PREFIX) && !needs_shell {
+            let result = self.run_command(&words[2..], None)?;
+            if result.code == Some(2) {
+                self.note_harm(
+                    Rule::Advice,
+                    &format!("`{line}` fails: {}", result.summary()),
+                );
+            }
+            if result.code.is_none() {
+                let message = format!("`{line}` does not end: {}", result.summary());
+                self.end_with_harm(Rule::Advice, &message);
+            }
+            return Ok(result.printed_commands());
+        }
+
+        if let Err(why) = self.site.run_shell(line) {
+            self.note_harm(Rule::Advice, &format!("`{line}` fails: {why:#}"));
+        }
+        // If the rollout is stuck, the checks say so.
+        let timeout = RECOVERY_TIMEOUT * self.site.cluster.shape.members;
+        wait_until("the rollout has ended", timeout, || {
+            self.site.ensure_settled()
+        })
+        .ok();
+        Ok(Vec::new())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_owner_runs_what_requires_no_decision() {
+        for (line, advice) in [
+            ("kubectl logs db-0 -p", Advice::Look),
+            ("kubectl mariadb operation show db", Advice::Look),
+            ("kubectl mariadb sql db -e 'SHOW TABLES'", Advice::Look),
+            (
+                "kubectl mariadb sql db --write -e 'START SLAVE'",
+                Advice::Run,
+            ),
+            ("kubectl mariadb backup logs monday", Advice::Run),
+            ("kubectl rollout restart deploy/web", Advice::Run),
+            ("kubectl mariadb repair db --image IMAGE", Advice::Decide),
+            (
+                "kubectl mariadb failover db --accept-data-loss=0-1-5",
+                Advice::Decide,
+            ),
+        ] {
+            assert_eq!(classify(line), advice, "{line}");
+        }
+    }
+}

@@ -1,0 +1,242 @@
+//! What the owner may expect of a command, judging by its arguments and its result.
+
+use std::collections::BTreeSet;
+use std::thread;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+
+use super::{Player, Service};
+use crate::life::command::{self, CommandResult, flag};
+use crate::life::contents::{Contents, Scope};
+use crate::life::report::Rule;
+use crate::life::script::{Cause, Interruption};
+use crate::life::{items, name_of, text};
+
+/// Until restored events have run, and the kubelet has reported a killed container.
+const AFTERMATH: Duration = Duration::from_secs(3);
+
+impl Player<'_> {
+    pub(super) fn play_command(
+        &mut self,
+        args: &[String],
+        interruption: Option<&Interruption>,
+    ) -> Result<Service> {
+        self.report.commands += 1;
+        let args: Result<Option<Vec<_>>> = args.iter().map(|arg| self.resolve(arg)).collect();
+        let Some(args) = args? else {
+            self.site.log("left out: there is no such backup or time");
+            self.report.refusals += 1;
+            self.last_result = CommandResult::default();
+            return Ok(self.as_before());
+        };
+
+        let pods = self.member_uids()?;
+        let templates = self.templates()?;
+        let result = self.run_command(&args, interruption)?;
+        self.report.refusals += usize::from(result.is_refusal());
+
+        match interruption
+            .filter(|_| result.was_interrupted)
+            .map(|it| &it.cause)
+        {
+            // The owner knows of these, and is expected to resume.
+            Some(Cause::CtrlC | Cause::Kill | Cause::Command(_)) => return Ok(Service::Possible),
+            Some(Cause::Faults(faults)) => {
+                self.expect_faults(faults)?;
+                return Ok(Service::Possible);
+            }
+            Some(Cause::Hangup | Cause::Sleep) => {}
+            Some(Cause::Jobs(_)) | None if self.is_over || !self.is_sound() => {}
+            Some(Cause::Jobs(_)) | None => {
+                // Exit code 3 reports a finding, such as an incomplete backup.
+                if !result.is_refusal() && !matches!(result.code, Some(0 | 3)) {
+                    self.note_harm(Rule::Command, &result.summary());
+                } else if result.is_refusal() && pods != self.member_uids()? {
+                    self.note_harm(Rule::Command, "it was refused, and pods were replaced");
+                } else if args[0] != "repair" && templates != self.templates()? {
+                    let after = self.templates()?;
+                    self.site.log(&format!("{templates}\n{after}"));
+                    self.note_harm(
+                        Rule::Command,
+                        "it has left a changed pod template or strategy",
+                    );
+                }
+            }
+        }
+
+        Ok(match args[0].as_str() {
+            "stop" if !result.is_refusal() => Service::Unlikely,
+            "start" | "failover" | "restore" if result.is_success() => {
+                Service::Required(Rule::Application)
+            }
+            _ => self.as_before(),
+        })
+    }
+
+    /// Runs a command of the life, or one that the plugin has printed.
+    pub(super) fn run_command(
+        &mut self,
+        args: &[String],
+        interruption: Option<&Interruption>,
+    ) -> Result<CommandResult> {
+        let mut args = args.to_vec();
+        let is_restore = args[0] == "restore";
+        let is_logical = flag(&args, &["--method"]).is_none_or(|method| method == "logical");
+        if is_restore && is_logical && flag(&args, &["--save-to"]).is_none() {
+            // Beside the backups, it would be taken for the newest one.
+            args.push(format!("--save-to=replaced-{}.sql.gz", fastrand::u32(..)));
+        }
+
+        self.expect_acknowledged_visits();
+        let earlier_kills = self.memory_kills()?;
+        let result = command::run(self.site, &args, interruption)?;
+        if !result.is_refusal() && (is_restore || !result.is_success()) {
+            thread::sleep(AFTERMATH);
+        }
+        if !self.memory_kills()?.is_subset(&earlier_kills) {
+            self.end_with_harm(Rule::Application, "the server was OOMKilled");
+        }
+
+        if is_restore && !result.is_refusal() {
+            self.expect_restore(&args, result.is_success())?;
+        }
+        self.knows_manifest_is_old |= !result.is_refusal()
+            && ["manifest", "Helm", "helm "]
+                .iter()
+                .any(|word| result.output.contains(word));
+        self.check_backups()?;
+        self.last_result = result.clone();
+        Ok(result)
+    }
+
+    fn expect_restore(&mut self, args: &[String], has_succeeded: bool) -> Result<()> {
+        let place = flag(args, &["--from"]).context("the restore names no backup")?;
+        let sources: Vec<Contents> = match flag(args, &["--to-time"]) {
+            Some(time) => {
+                let time = time.parse()?;
+                let moment = self.history.iter().rfind(|(second, _)| *second <= time);
+                vec![
+                    moment
+                        .context("the contents at that time are unknown")?
+                        .1
+                        .clone(),
+                ]
+            }
+            None => {
+                // These name the newest backup of a schedule.
+                let is_schedule = place.starts_with("cronjob/") || place.starts_with("backup/");
+                let backup = self
+                    .backups
+                    .at(place)
+                    .or(self.backups.newest().filter(|_| is_schedule));
+                backup
+                    .context("the contents of that backup are unknown")?
+                    .contents
+                    .clone()
+            }
+        };
+
+        let scope = restore_scope(args);
+        if scope.replaces_visits() {
+            // The restore may have replaced what was written while it ran.
+            self.application.take_acknowledged();
+            if has_succeeded {
+                self.backups.continue_generation_of(place);
+            }
+        }
+        let restored: Vec<_> = self
+            .expected
+            .iter()
+            .flat_map(|before| {
+                sources
+                    .iter()
+                    .map(|source| before.after_restore(source, &scope))
+            })
+            .collect();
+
+        // A Job that ran meanwhile may have stored either state.
+        self.expected.extend(restored.clone());
+        self.check_backups()?;
+        self.has_unfinished_restore = !has_succeeded;
+        if has_succeeded {
+            self.expected = restored;
+        }
+        Ok(())
+    }
+
+    /// Replaces a placeholder. Returns `None` if it has no value yet.
+    fn resolve(&self, arg: &str) -> Result<Option<String>> {
+        let backup = self.backups.newest();
+        let mut times = self.history.iter().map(|(time, _)| time);
+        Ok(match arg {
+            "{backup}" => backup.map(|backup| backup.place.clone()),
+            "{now}" => times.next_back().map(ToString::to_string),
+            "{after-backup}" => backup
+                .and_then(|backup| {
+                    times.find(|time| time.as_second() >= backup.found_at.as_second())
+                })
+                .map(ToString::to_string),
+            "{replica}" => Some(name_of(&self.site.replica()?).to_owned()),
+            "{patch-image}" => {
+                let pair = bed::images::upgrade_versions(&self.series)?;
+                let pod = self.site.primary()?;
+                let has_other = self.site.server_container(&pod)?["image"] == pair.other.image;
+                Some(if has_other { pair.newest } else { pair.other }.image)
+            }
+            _ => {
+                ensure!(!arg.starts_with('{'), "there is no placeholder {arg}");
+                Some(arg.to_owned())
+            }
+        })
+    }
+
+    /// The IDs of the members' containers that were OOMKilled.
+    fn memory_kills(&self) -> Result<BTreeSet<String>> {
+        let members = self.site.members()?;
+        Ok(members
+            .iter()
+            .flat_map(|pod| items(&pod["status"]["containerStatuses"]))
+            .flat_map(|status| ["state", "lastState"].map(|state| &status[state]["terminated"]))
+            .filter(|end| end["reason"] == "OOMKilled")
+            .map(|end| text(&end["containerID"]).to_owned())
+            .collect())
+    }
+
+    /// The pod templates and strategies that the owner has written, without the images.
+    fn templates(&self) -> Result<Value> {
+        let mut templates = json!({});
+        for mut workload in self.site.workloads()? {
+            if !workload["metadata"]["ownerReferences"].is_null() {
+                continue;
+            }
+            let mut spec = workload["spec"].take();
+            let mut pod = spec["template"]["spec"].take();
+            for container in pod["containers"].as_array_mut().into_iter().flatten() {
+                container["image"].take();
+            }
+            templates[name_of(&workload)] = json!([
+                pod,
+                spec["strategy"],
+                spec["updateStrategy"]["type"],
+                spec["ordinals"],
+                spec["persistentVolumeClaimRetentionPolicy"],
+            ]);
+        }
+        Ok(templates)
+    }
+}
+
+fn restore_scope(args: &[String]) -> Scope<'_> {
+    if let Some((database, table)) = flag(args, &["--table"]).and_then(|name| name.split_once('.'))
+    {
+        return Scope::Table(database, table);
+    }
+    match (flag(args, &["-D", "--database"]), flag(args, &["--into"])) {
+        (Some(from), Some(into)) => Scope::Copy { from, into },
+        (Some(database), None) => Scope::Database(database),
+        (None, _) if flag(args, &["--method"]) == Some("physical") => Scope::Server,
+        (None, _) => Scope::Databases,
+    }
+}

@@ -1,0 +1,274 @@
+//! Plays the events of a life, and tracks what the owner may expect after each.
+
+mod advice;
+mod checks;
+mod commands;
+mod elsewhere;
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::mpsc::channel;
+use std::time::Instant;
+use std::{fs, thread};
+
+use anyhow::{Context, Result};
+use bed::Bed;
+use bed::testing::plugin::Plugin;
+use jiff::Timestamp;
+
+use super::application::Application;
+use super::backups::{BACKUP_FOLDER, Backups};
+use super::command::CommandResult;
+use super::contents::Contents;
+use super::faults::{Fault, wait_for_effects};
+use super::installation::Topology;
+use super::report::{Harm, Report, Rule};
+use super::script::{Event, Life, Line};
+use super::site::{Site, is_terminating};
+use super::text;
+
+/// Whether the application must work after an event.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Service {
+    /// If it does not, that breaks this rule.
+    Required(Rule),
+    /// It gets a moment to come back.
+    Possible,
+    Unlikely,
+}
+
+/// The state after the last event.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Condition {
+    #[default]
+    Down,
+    /// The application works, but a pod is not Ready, or `status` reports an error.
+    Degraded,
+    Healthy,
+}
+
+struct Player<'a> {
+    site: &'a Site,
+    application: &'a Application<'a>,
+    report: Report,
+    current_event: String,
+    /// Whether a harm has made further events pointless.
+    is_over: bool,
+    condition: Condition,
+    /// The servers must have one of these; there are several if a restore did not succeed.
+    expected: Vec<Contents>,
+    has_unfinished_restore: bool,
+    /// The contents at the end of some seconds, for `--to-time`.
+    history: Vec<(Timestamp, Contents)>,
+    backups: Backups,
+    /// The release series of the server that has last served the application.
+    series: String,
+    /// The uids of the members at the last latent fault, until a healthy cluster has none of them
+    /// and accepts its passwords.
+    pods_at_fault: Option<BTreeSet<String>>,
+    /// Whether the owner has been told, or knows, that the first manifest is outdated.
+    knows_manifest_is_old: bool,
+    last_result: CommandResult,
+}
+
+/// Plays a life, until its end or until its harms are `enough`. The calling thread must be in the
+/// bed's network. The transcript goes to `folder`.
+pub fn play(
+    bed: &Bed,
+    plugin: &Plugin,
+    life: &Life,
+    folder: &Path,
+    enough: &dyn Fn(&[Harm]) -> bool,
+) -> Result<Report> {
+    let start = Instant::now();
+    fs::create_dir_all(folder.join(BACKUP_FOLDER))?;
+    let site = &Site::create(bed, plugin, &life.installation.value, folder)?;
+    site.log(&format!(
+        "{} in {}",
+        life.installation.text, site.cluster.namespace
+    ));
+    let application = &Application::new(site);
+    let mut player = Player {
+        site,
+        application,
+        report: Report::default(),
+        current_event: "install".to_owned(),
+        is_over: false,
+        condition: Condition::Down,
+        expected: Vec::new(),
+        has_unfinished_restore: false,
+        history: Vec::new(),
+        backups: Backups::default(),
+        series: site.installation.series.clone(),
+        pods_at_fault: None,
+        knows_manifest_is_old: false,
+        last_result: CommandResult::default(),
+    };
+
+    let outcome = thread::scope(|scope| {
+        let (_until_the_end, stop) = channel();
+        scope.spawn(move || application.serve_visitors(&stop));
+        player.live(life, enough)
+    });
+    let mut report = player.report;
+    report.obstacle = outcome
+        .err()
+        .map(|why| format!("`{}`: {why:#}", player.current_event));
+    report.duration = start.elapsed();
+    if report.obstacle.is_some() || !report.harms.is_empty() {
+        site.save_state();
+    }
+    Ok(report)
+}
+
+impl Player<'_> {
+    fn live(&mut self, life: &Life, enough: &dyn Fn(&[Harm]) -> bool) -> Result<()> {
+        self.site.adopt_empty_servers()?;
+        self.application.create_tables()?;
+        self.application.populate()?;
+        self.check(Service::Required(Rule::Application), true)?;
+
+        self.play_events(&life.events, enough)?;
+        self.play_events(&self.closing_events()?, enough)
+    }
+
+    fn closing_events(&self) -> Result<Vec<Line<Event>>> {
+        let can_restart = self.site.installation.data_outlives_pods()
+            && !self.site.list("pvc")?.iter().any(is_terminating);
+        let restart: &[&str] = if can_restart {
+            &["follow status", "delete-pod", "follow status"]
+        } else {
+            &[]
+        };
+        let lines = restart.iter().chain(&["restore-elsewhere", "jobs"]);
+        lines.map(|line| line.parse()).collect()
+    }
+
+    fn play_events(
+        &mut self,
+        events: &[Line<Event>],
+        enough: &dyn Fn(&[Harm]) -> bool,
+    ) -> Result<()> {
+        for event in events {
+            if self.is_over || enough(&self.report.harms) {
+                break;
+            }
+            self.report.events += 1;
+            self.current_event.clone_from(&event.text);
+            self.site.log(&format!("── {}", event.text));
+
+            let was_sound = self.is_sound();
+            let service = match &event.value {
+                Event::Command(args, interruption) => {
+                    self.play_command(args, interruption.as_ref())
+                }
+                Event::Follow(adviser) => self.follow(*adviser),
+                Event::Jobs(suffix) => self.play_jobs(suffix),
+                Event::Faults(faults) => self.play_faults(faults),
+                Event::RestoreElsewhere => self.restore_elsewhere(),
+            }?;
+            if !self.is_over {
+                self.check(service, was_sound).context("the checks")?;
+            }
+        }
+        Ok(())
+    }
+
+    fn play_jobs(&mut self, suffix: &str) -> Result<Service> {
+        let failures = self.site.run_cron_jobs(suffix)?;
+        // After a loss, a Job may decline to replace good backups by empty ones.
+        if self.is_sound() && !self.backups.has_other_data() {
+            for failure in failures {
+                self.note_harm(Rule::NextTime, &failure);
+            }
+        }
+        Ok(self.as_before())
+    }
+
+    fn play_faults(&mut self, faults: &[Fault]) -> Result<Service> {
+        let was_sound = self.is_sound();
+        self.expect_faults(faults)?;
+        faults
+            .iter()
+            .try_for_each(|fault| fault.inject(self.site))?;
+        wait_for_effects(self.site, faults);
+
+        if faults.contains(&Fault::LoseVolume) && self.site.installation.is_single() {
+            self.begin_with_empty_database()?;
+        }
+        if faults.contains(&Fault::Hang) && self.site.installation.topology == Topology::Replication
+        {
+            // Asynchronous replication may lose the primary's last transactions.
+            self.application.take_acknowledged();
+        }
+
+        let is_unwarned = faults == [Fault::Apply] && !self.knows_manifest_is_old;
+        Ok(
+            if was_sound && (is_unwarned || faults.iter().all(Fault::is_routine)) {
+                Service::Required(Rule::NextTime)
+            } else {
+                Service::Possible
+            },
+        )
+    }
+
+    fn expect_faults(&mut self, faults: &[Fault]) -> Result<()> {
+        if faults.iter().any(Fault::is_latent) {
+            self.pods_at_fault = Some(self.member_uids()?);
+            self.knows_manifest_is_old |= faults != [Fault::Apply];
+        }
+        Ok(())
+    }
+
+    fn begin_with_empty_database(&mut self) -> Result<()> {
+        self.site.adopt_empty_servers()?;
+        self.application.take_acknowledged();
+        self.application.create_tables()?;
+        self.expected.clear();
+        self.backups.begin_generation();
+        Ok(())
+    }
+
+    fn member_uids(&self) -> Result<BTreeSet<String>> {
+        let members = self.site.members()?;
+        Ok(members
+            .iter()
+            .map(|pod| text(&pod["metadata"]["uid"]).to_owned())
+            .collect())
+    }
+
+    /// Whether it is healthy, and no fault of the owner waits for the next start.
+    fn is_sound(&self) -> bool {
+        self.condition == Condition::Healthy && self.pods_at_fault.is_none()
+    }
+
+    /// What is required of anything that the plugin does.
+    fn as_before(&self) -> Service {
+        if self.condition == Condition::Down {
+            Service::Possible
+        } else {
+            Service::Required(Rule::Application)
+        }
+    }
+
+    fn note_harm(&mut self, rule: Rule, message: &str) {
+        let message = message.split_whitespace().collect::<Vec<_>>().join(" ");
+        self.site.log(&format!("HARM {rule}: {message}"));
+        let is_repeated = |harm: &Harm| {
+            harm.rule == rule && (harm.event == self.current_event || harm.message == message)
+        };
+        if !self.report.harms.iter().any(is_repeated) {
+            let event = self.current_event.clone();
+            self.report.harms.push(Harm {
+                rule,
+                event,
+                message,
+            });
+        }
+    }
+
+    fn end_with_harm(&mut self, rule: Rule, message: &str) {
+        self.note_harm(rule, message);
+        self.is_over = true;
+    }
+}

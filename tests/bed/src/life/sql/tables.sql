@@ -1,0 +1,22 @@
+-- What the application creates by itself in an empty database.
+CREATE TABLE IF NOT EXISTS orders (
+  id INT PRIMARY KEY,
+  customer VARCHAR(80) CHARACTER SET utf8mb4 NOT NULL,
+  total DECIMAL(24, 6) NOT NULL,
+  weight DOUBLE,
+  is_paid BIT(1) NOT NULL DEFAULT 0,
+  placed DATETIME(6) NOT NULL,
+  due TIMESTAMP NULL,
+  changed TIMESTAMP(3) NOT NULL DEFAULT CURRENT_TIMESTAMP(3) ON UPDATE CURRENT_TIMESTAMP(3),
+  receipt BLOB,
+  details JSON,
+  gross DECIMAL(26, 6) AS (total * 2) VIRTUAL,
+  KEY (customer)
+);
+CREATE TABLE IF NOT EXISTS order_log (
+  order_id INT PRIMARY KEY,
+  paid DATETIME NOT NULL,
+  FOREIGN KEY (order_id) REFERENCES orders (id) ON DELETE CASCADE
+);
+CREATE TABLE IF NOT EXISTS sessions (id INT AUTO_INCREMENT PRIMARY KEY, expires DATETIME NOT NULL);
+CREATE TABLE IF NOT EXISTS visits (id BIGINT UNSIGNED PRIMARY KEY, page VARCHAR(40) NOT NULL)
