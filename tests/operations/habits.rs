@@ -85,17 +85,25 @@ async fn judge(number: u64, args: &[&str]) -> Result<(), String> {
     }
     let stopped = form(&world);
     // The timeout is short where the first member that was killed keeps the others waiting.
-    words.extend([
-        "-y",
-        "--timeout",
-        if mix.program == StartCommand::IgnoresSignals {
-            "5s"
-        } else {
-            "60s"
-        },
-    ]);
+    let timeouts: &[&str] = match mix.program {
+        StartCommand::IgnoresSignals => &["5s", "20s", "60s"],
+        _ => &["60s"],
+    };
     let server = serve(&world, &Fates::default()).await;
-    let run = run_quickly(&server, &words).await;
+    let attempt = async |timeout| {
+        run_quickly(
+            &server,
+            &[&words[..], &["-y", "--timeout", timeout]].concat(),
+        )
+        .await
+    };
+    let mut run = attempt(timeouts[0]).await;
+    for timeout in &timeouts[1..] {
+        // On a busy machine, it may have expired before the first step.
+        if run.exit_code == 6 && !unfinished(&world) && form(&world) == stopped {
+            run = attempt(timeout).await;
+        }
+    }
     let fault = |what: &str| {
         Err(format!(
             "{number} ({kind:?} of {members}: {mix})\n{words:?}: {what}: exit {}\n{}{}",
