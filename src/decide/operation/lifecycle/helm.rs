@@ -1,4 +1,4 @@
-//! The values that a Helm release needs after an operation, so that `helm upgrade` keeps its result.
+//! What Helm values or a manifest need after an operation, so that their next use keeps its result.
 
 #[cfg(test)]
 mod tests;
@@ -35,6 +35,20 @@ pub(super) fn helm_values_remark(
         "Set {value} in the values of the Helm release {release}: otherwise the next `helm \
          upgrade` restores the old {subject}."
     ))
+}
+
+/// The remark for a cluster without a Helm release, if the task has changed its image.
+pub(super) fn manifest_remark(task: &Task) -> Option<String> {
+    let Task::Upgrade(upgrade) = task else {
+        return None;
+    };
+    let (old, new) = (&upgrade.from.image, &upgrade.to.image);
+    (old != new).then(|| {
+        format!(
+            "Set the image to {new} in your manifest: otherwise the next `kubectl apply` restores \
+             {old}."
+        )
+    })
 }
 
 /// No value of a chart moves a Service to another pod.

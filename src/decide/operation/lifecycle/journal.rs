@@ -200,9 +200,11 @@ impl Operation {
     #[must_use]
     pub fn final_remarks(&self, snapshot: &Snapshot) -> Vec<String> {
         let task_remarks = self.task.final_remarks(snapshot);
-        let helm_remark = (self.memo.helm_release.as_deref())
-            .filter(|_| self.memo.gitops.is_none())
-            .and_then(|release| super::helm::helm_values_remark(release, &self.task, snapshot));
+        let source_remark = match &self.memo.helm_release {
+            _ if self.memo.gitops.is_some() => None,
+            Some(release) => super::helm::helm_values_remark(release, &self.task, snapshot),
+            None => super::helm::manifest_remark(&self.task),
+        };
         let operator_remark = match &self.task {
             Task::Switchover(failover) => operator_remark(snapshot, &self.memo, failover),
             _ => None,
@@ -210,7 +212,7 @@ impl Operation {
         termination::pod_shutdown_time_remark(&self.memo)
             .into_iter()
             .chain(task_remarks)
-            .chain(helm_remark)
+            .chain(source_remark)
             .chain(operator_remark)
             .collect()
     }
