@@ -428,6 +428,19 @@ pub fn refuse_pending_pvc_deletion(snapshot: &Snapshot) -> Result<Option<Refusal
     refuse_pending_deletion_of_selected_pvcs(snapshot, |_| true)
 }
 
+/// Like [`refuse_pending_pvc_deletion`], for an operation that stops the pods of all workloads.
+///
+/// # Errors
+/// The PVCs are not known.
+pub fn refuse_pending_pvc_deletion_in_cluster(snapshot: &Snapshot) -> Result<Option<Refusal>, Why> {
+    for peer in snapshot.with_each_peer_as_target() {
+        if let Some(refusal) = refuse_pending_pvc_deletion(&peer)? {
+            return Ok(Some(refusal));
+        }
+    }
+    refuse_pending_pvc_deletion(snapshot)
+}
+
 /// Refuses if a PVC of an ordinal that `is_selected` accepts would be deleted as soon as its pod
 /// stops.
 ///

@@ -11,7 +11,7 @@ use crate::decide::galera::stop_record::{
 };
 use crate::decide::manager;
 use crate::decide::operation::checks::gates::check_external_changes;
-use crate::decide::operation::checks::preflight::refuse_pending_pvc_deletion;
+use crate::decide::operation::checks::preflight::refuse_pending_pvc_deletion_in_cluster;
 use crate::decide::operation::galera::start::{changed_image_refusal, missing_stop_record_refusal};
 use crate::decide::operation::operator_settings::revert_operator_settings_steps;
 use crate::decide::operation::plan::action::Action;
@@ -399,7 +399,7 @@ impl Procedure for StartServers {
             .members
             .keys()
             .all(|it| snapshot.folder_lost_with_pod(*it).is_none())
-            && matches!(refuse_pending_pvc_deletion(snapshot), Ok(None));
+            && matches!(refuse_pending_pvc_deletion_in_cluster(snapshot), Ok(None));
         if !sets.is_empty() && !keeps_data {
             let name = &snapshot.target.name;
             let summary = format!(

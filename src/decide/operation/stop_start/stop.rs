@@ -14,7 +14,7 @@ use crate::decide::galera::stop_record::{
 };
 use crate::decide::manager;
 use crate::decide::operation::checks::gates::{check_external_changes, require_complete_snapshot};
-use crate::decide::operation::checks::preflight::refuse_pending_pvc_deletion;
+use crate::decide::operation::checks::preflight::refuse_pending_pvc_deletion_in_cluster;
 use crate::decide::operation::checks::writable_replicas::starts_writable;
 use crate::decide::operation::operator_settings::{
     revert_operator_settings_steps, wait_for_operator_object,
@@ -232,13 +232,8 @@ impl Procedure for StopServers {
         {
             return Ok(decision);
         }
-        for view in snapshot
-            .with_each_peer_as_target()
-            .chain([snapshot.clone()])
-        {
-            if let Some(refusal) = refuse_pending_pvc_deletion(&view)? {
-                return Ok(Decision::Refuse(refusal));
-            }
+        if let Some(refusal) = refuse_pending_pvc_deletion_in_cluster(snapshot)? {
+            return Ok(Decision::Refuse(refusal));
         }
 
         let workloads = self.servers.existing_workloads(snapshot);

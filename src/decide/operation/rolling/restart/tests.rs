@@ -1,5 +1,10 @@
 use super::*;
-use crate::model::testing::{server_report_mut, snapshot_from_servers, writable_server};
+use crate::decide::goal::Goal;
+use crate::decide::operation::testing::{default_intent, try_begin_operation};
+use crate::model::fact::Fact;
+use crate::model::testing::{
+    noon, replication_in_two_sets, server_report_mut, snapshot_from_servers, writable_server,
+};
 
 #[test]
 fn independent_servers_restart_unless_one_may_be_a_replica() {
@@ -18,4 +23,20 @@ fn independent_servers_restart_unless_one_may_be_a_replica() {
         begin_restart(None, &snapshot),
         Ok(BeginDecision::Refuse(_))
     ));
+}
+
+#[test]
+fn a_terminating_pvc_of_the_primary_prevents_a_restart_under_either_name() {
+    let mut cluster = replication_in_two_sets();
+    let mut claims = cluster.objects.claims.as_result().unwrap().clone();
+    claims[0].deletion_timestamp = Some(noon());
+    cluster.objects.claims = Fact::Known(claims);
+    for name in ["db", "db-replica"] {
+        let snapshot = cluster.targeting(name).unwrap();
+        let Err(Ok(refusal)) = try_begin_operation(&default_intent(Goal::Restart), &snapshot)
+        else {
+            panic!("the restart of {name} is not refused")
+        };
+        assert_eq!(refusal.rule.code, "MDB709", "{name}");
+    }
 }
