@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use bed::progress::ProgressReporter;
 use bed::testing::plugin::BINARY_ENV_VAR;
 use bed::{Bed, UpOptions};
@@ -35,12 +35,7 @@ pub struct LifeArgs {
     #[arg(long, group = "lives", value_name = "DURATION", value_parser = parse_duration)]
     within: Option<Duration>,
     /// With --within: only lives that contain this text, such as galera; may be repeated
-    #[arg(
-        long,
-        requires = "within",
-        value_name = "TEXT",
-        allow_hyphen_values = true
-    )]
+    #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     with: Vec<String>,
     /// Number of lives at once
     #[arg(long, value_name = "N", default_value = "4")]
@@ -58,7 +53,7 @@ fn parse_duration(text: &str) -> Result<Duration> {
         .parse()
         .ok()
         .context("write a number with its unit, such as 40m")?;
-    anyhow::ensure!(duration.is_positive(), "it must be above zero");
+    ensure!(duration.is_positive(), "it must be above zero");
     Ok(duration.unsigned_abs())
 }
 
@@ -98,7 +93,7 @@ pub fn run(bed: &Bed, args: &LifeArgs) -> Result<ExitCode> {
 
     let kept = bed.layout().root().join("kept");
     println!(
-        "Each life writes {}/life-NAME/transcript.txt.",
+        "The transcripts of running and failed lives are in {}.",
         kept.display()
     );
     let start = Instant::now();
@@ -122,6 +117,10 @@ pub fn run(bed: &Bed, args: &LifeArgs) -> Result<ExitCode> {
 
 /// The lives that are known before the first one starts.
 fn first_lives(args: &LifeArgs) -> Result<Vec<NamedLife>> {
+    ensure!(
+        args.with.is_empty() || args.within.is_some(),
+        "--with requires --within."
+    );
     let stored = if args.stored {
         stored_lives()?
     } else {

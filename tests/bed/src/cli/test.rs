@@ -15,7 +15,13 @@ use bed::testing::reliability;
 use bed::{Bed, UpOptions, components, host, images};
 use jiff::SignedDuration;
 
-use super::cargo::{BuildArtifacts, cargo_build, cargo_command, workspace_root};
+use super::cargo::{BuildArtifacts, build_for_tests, cargo_command, workspace_root};
+use crate::life::batch::{Batch, NamedLife};
+use crate::life::known::stored_lives;
+
+/// How the names of the lives begin that run without `--all`. While `s01` is a known failure, it
+/// shows that the checks can fail.
+const SELECTED_LIVES: [&str; 2] = ["smoke-", "s01-"];
 
 /// What is asked for.
 #[derive(clap::Args)]
@@ -102,11 +108,7 @@ pub fn run(bed: &Bed, args: &TestArgs) -> Result<ExitCode> {
 
     let mut built = None;
     outcomes.push(run_tier("build", || {
-        // Build everything at once: a build of fewer packages enables other features in the
-        // dependencies and would rebuild them.
-        built = Some(cargo_build(&[
-            "test", "--no-run", "--lib", "--bins", "--test=*",
-        ])?);
+        built = Some(build_for_tests()?);
         Ok(TestCounts::default())
     }));
     if let Some(bed_build) = bed_build {
@@ -132,6 +134,7 @@ pub fn run(bed: &Bed, args: &TestArgs) -> Result<ExitCode> {
         outcomes.push(run_tier("tier 4: the bed", || {
             run_tests_on_bed(bed, &UpOptions::default(), &["images", "e2e"], built, args)
         }));
+        outcomes.push(run_tier("tier 4: lives", || run_lives(bed, built, args)));
     }
 
     if args.all {
@@ -269,9 +272,7 @@ fn check_shell_scripts() -> Result<TestCounts> {
     Ok(TestCounts::from_check(status.success()))
 }
 
-/// Runs the test executables `names` on `bed`, and leaves the bed up or down as it was. It is not
-/// started if no test matches. An API-only bed starts empty, because it has no controllers to
-/// delete what an interrupted run left.
+/// Runs the test executables `names` on `bed`. It is not started if no test matches.
 fn run_tests_on_bed(
     bed: &Bed,
     options: &UpOptions,
@@ -303,19 +304,66 @@ fn run_tests_on_bed(
         return Ok(TestCounts::default());
     }
 
+    let counts: Vec<TestCounts> = with_bed_up(bed, options, || {
+        tests.iter_mut().map(run_and_count).collect()
+    })?;
+    Ok(counts
+        .into_iter()
+        .fold(TestCounts::default(), TestCounts::plus))
+}
+
+/// Plays the stored lives, which filters know as `life::NAME`.
+fn run_lives(bed: &Bed, built: &BuildArtifacts, args: &TestArgs) -> Result<TestCounts> {
+    let mut lives = Vec::new();
+    for file in stored_lives()? {
+        let life = NamedLife::from_file(&file)?;
+        let is_selected = if args.filter.is_empty() {
+            (args.all && args.within.is_none())
+                || SELECTED_LIVES
+                    .iter()
+                    .any(|start| life.name.starts_with(start))
+        } else {
+            let mut parts = args
+                .filter
+                .iter()
+                .filter_map(|it| it.strip_prefix("life::"));
+            parts.any(|part| life.name.contains(part))
+        };
+        lives.extend(is_selected.then_some(life));
+    }
+    if lives.is_empty() {
+        return Ok(TestCounts::default());
+    }
+
+    let options = UpOptions {
+        with_operator: lives.iter().any(NamedLife::needs_operator),
+        ..UpOptions::default()
+    };
+    let outcomes = with_bed_up(bed, &options, || {
+        // A life mostly has one server, and waits more than a trial.
+        Batch::new(bed, built.binary_path("kubectl-mariadb")?)?
+            .play_all(lives.into_iter().map(Ok), 2 * args.clusters.get())
+    })?;
+    Ok(outcomes
+        .iter()
+        .map(|(verdict, _)| TestCounts::from_check(verdict.is_expected()))
+        .fold(TestCounts::default(), TestCounts::plus))
+}
+
+/// Starts the bed for `work`, and leaves it up or down as it was. An API-only bed starts empty,
+/// because it has no controllers to delete what an interrupted run left.
+fn with_bed_up<T>(bed: &Bed, options: &UpOptions, work: impl FnOnce() -> Result<T>) -> Result<T> {
     let was_up = !options.api_only && bed.status().has_anything_up();
     if options.api_only {
         bed.down(true)?;
     }
     bed.up(options)?;
-    let counts: Result<Vec<TestCounts>> = tests.iter_mut().map(run_and_count).collect();
+    let result = work();
     if !was_up {
         // Only an API-only bed is purged: the state of a full bed holds the logs of failed tests.
         bed.down(options.api_only)?;
     }
-    Ok(counts?
-        .into_iter()
-        .fold(TestCounts::default(), TestCounts::plus))
+    result
 }
 
 /// Whether the test executable lists any test for its arguments.

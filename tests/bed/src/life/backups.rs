@@ -98,7 +98,7 @@ impl Backups {
         )
     }
 
-    /// Lists the backups that claim to be complete, from the files themselves.
+    /// Lists the backups whose description says that they are complete, and has their size.
     pub fn find_places(&mut self, site: &Site) -> Result<BTreeSet<String>> {
         let mut places = complete_backups(&site.folder.join(BACKUP_FOLDER), BACKUP_FOLDER)?;
         for claim in site.list("pvc")? {
@@ -133,8 +133,10 @@ fn complete_backups(folder: &Path, prefix: &str) -> Result<BTreeSet<String>> {
     for entry in fs::read_dir(folder).with_context(|| folder.display().to_string())? {
         let name = entry?.file_name().to_string_lossy().into_owned();
         let is_complete = match fs::read(folder.join(format!("{name}.json"))) {
-            Ok(description) => serde_json::from_slice::<Value>(&description)
-                .is_ok_and(|it| it["incomplete"] != true),
+            Ok(description) => serde_json::from_slice::<Value>(&description).is_ok_and(|it| {
+                let file = folder.join(&name).metadata();
+                it["incomplete"] != true && file.is_ok_and(|file| it["sizeBytes"] == file.len())
+            }),
             // mariadb-operator writes no description.
             Err(_) => name.starts_with("backup.") && name.contains(".sql"),
         };

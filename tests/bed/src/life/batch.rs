@@ -9,9 +9,8 @@ use anyhow::{Context, Result, anyhow};
 use bed::Bed;
 use bed::progress::format_duration;
 use bed::testing::artifacts::create_artifact_dir;
-use bed::testing::plugin::Plugin;
+use bed::testing::plugin::{BINARY_ENV_VAR, Plugin};
 
-use super::backups::BACKUP_FOLDER;
 use super::draw::draw_life;
 use super::installation::Workload;
 use super::known::{KnownFailure, known_failures};
@@ -157,6 +156,13 @@ impl<'a> Batch<'a> {
             report.commands,
             format_duration(report.duration),
         );
+        if report.missed_interruptions > 0 {
+            writeln!(
+                screen,
+                "  interruptions that came too late: {}",
+                report.missed_interruptions
+            )?;
+        }
         for harm in &report.harms {
             writeln!(screen, "  {harm}")?;
             let similar = self.known.iter().find(|known| known.matches(harm));
@@ -165,7 +171,7 @@ impl<'a> Batch<'a> {
             }
         }
         if verdict.is_expected() {
-            fs::remove_dir_all(folder.join(BACKUP_FOLDER))?;
+            fs::remove_dir_all(&folder)?;
         } else {
             let doubt = match &verdict {
                 Verdict::Inconclusive(doubt) => Some(doubt),
@@ -176,7 +182,7 @@ impl<'a> Batch<'a> {
             }
             let mut played = life.clone();
             played.events.truncate(report.events);
-            screen += &save_replay(&played, &folder)?;
+            screen += &save_replay(name, &played, &folder)?;
         }
         print!("{screen}");
         Ok((verdict, report))
@@ -188,7 +194,7 @@ impl<'a> Batch<'a> {
         life: &Life,
         enough: &dyn Fn(&[Harm]) -> bool,
     ) -> Result<(Report, PathBuf)> {
-        let folder = create_artifact_dir(self.bed, &format!("life-{name}"))?;
+        let folder = create_artifact_dir(self.bed, &format!("life-{name}-{}", std::process::id()))?;
         let report =
             play(self.bed, &self.plugin, life, &folder, enough).unwrap_or_else(|why| Report {
                 obstacle: Some(format!("{why:#}")),
@@ -218,8 +224,13 @@ impl<'a> Batch<'a> {
             if !is_closing_event && !has_event(shorter) {
                 return Ok(false);
             }
-            let (attempt, _) = self.play(&format!("{name}-attempt"), shorter, &shows_it)?;
+            let (attempt, attempt_folder) =
+                self.play(&format!("{name}-attempt"), shorter, &shows_it)?;
             let still_fails = shows_it(&attempt.harms);
+            if still_fails {
+                fs::remove_dir_all(&folder)?;
+                fs::rename(attempt_folder, &folder)?;
+            }
             let outcome = if still_fails {
                 "the same harm"
             } else {
@@ -228,23 +239,22 @@ impl<'a> Batch<'a> {
             println!("{} events: {outcome}", shorter.events.len());
             Ok(still_fails)
         })?;
-        print!("{}", save_replay(&shortest, &folder)?);
+        print!("{}", save_replay(&name, &shortest, &folder)?);
         Ok(())
     }
 }
 
 /// Writes a life into the folder of its transcript. Returns its lines and the command to replay it.
-fn save_replay(life: &Life, folder: &Path) -> Result<String> {
-    // Named after the folder, so that the replay gets another one.
-    let file = folder.join(format!(
-        "{}.life",
-        folder.file_name().unwrap_or_default().display()
-    ));
+fn save_replay(name: &str, life: &Life, folder: &Path) -> Result<String> {
+    let file = folder.join(format!("{name}.life"));
     let lines = life.to_string();
     fs::write(&file, &lines)?;
+    let plugin = std::env::var(BINARY_ENV_VAR)
+        .map(|path| format!("{BINARY_ENV_VAR}={} ", shell_words::quote(&path)))
+        .unwrap_or_default();
     let indented = lines.trim_end().replace('\n', "\n    ");
     Ok(format!(
-        "\n    {indented}\n\n  → cargo bed life {}\n\n",
+        "\n    {indented}\n\n  → {plugin}cargo bed life {}\n\n",
         file.display()
     ))
 }

@@ -78,12 +78,13 @@ impl Contents {
             }
         }
 
-        let tables: Vec<(String, String)> = server.query(
-            "SELECT table_schema, table_name FROM tables WHERE table_schema NOT IN \
+        let tables: Vec<(String, String, Option<String>)> = server.query(
+            "SELECT table_schema, table_name, engine FROM tables WHERE table_schema NOT IN \
              ('mysql', 'sys', 'information_schema', 'performance_schema') \
              AND table_schema NOT LIKE '%lost+found' AND table_type <> 'VIEW'",
         )?;
-        for (database, table) in tables {
+        for (database, table, engine) in tables {
+            contents.insert(&database, &table, "table".to_owned(), engine.as_slice());
             contents.read_rows(server, &database, &table)?;
         }
 
@@ -96,6 +97,13 @@ impl Contents {
              GROUP BY grantee"
         ))?;
         contents.accounts.extend(accounts);
+        // No event changes this password.
+        contents
+            .accounts
+            .extend(server.query::<(String, String), _>(
+                "SELECT 'clerk with its password', JSON_VALUE(priv, '$.authentication_string') \
+             FROM mysql.global_priv WHERE user = 'clerk'",
+            )?);
         Ok(contents)
     }
 
@@ -142,7 +150,7 @@ impl Contents {
         result.entries.retain(|key, _| !is_replaced(key));
         for (mut key, value) in backup.entries.clone() {
             if let Scope::Copy { from, into } = *scope {
-                if key.database != from || !key.part.starts_with("row ") {
+                if key.database != from || !(key.part == "table" || key.part.starts_with("row ")) {
                     continue;
                 }
                 into.clone_into(&mut key.database);

@@ -319,7 +319,10 @@ impl Author {
     }
 
     fn add_jobs(&mut self) {
-        self.add_one_of(&[(2, "jobs"), (only_if(self.has_binary_log(), 1), "jobs logs")]);
+        self.add_one_of(&[
+            (2, "jobs"),
+            (only_if(self.has_binary_log(), 1), "jobs logs"),
+        ]);
     }
 
     fn add_backup_care(&mut self) {

@@ -59,6 +59,8 @@ pub struct Report {
     pub commands: usize,
     /// Those of them that were refused, or lacked a backup to work on.
     pub refusals: usize,
+    /// Those of them that ended before they could be interrupted.
+    pub missed_interruptions: usize,
     pub duration: Duration,
 }
 

@@ -11,6 +11,14 @@ use jiff::SignedDuration;
 use super::faults::Fault;
 use super::installation::Installation;
 
+const PLACEHOLDERS: [&str; 5] = [
+    "{backup}",
+    "{now}",
+    "{after-backup}",
+    "{replica}",
+    "{patch-image}",
+];
+
 #[derive(Clone, Debug)]
 pub struct Life {
     pub installation: Line<Installation>,
@@ -152,7 +160,7 @@ impl FromStr for Event {
             let usage = "write `at STEP[+DELAY] CAUSE: mariadb …`";
             let (interruption, args) = rest.split_once(": mariadb ").context(usage)?;
             return Ok(Self::Command(
-                shell_words::split(args)?,
+                parse_arguments(args)?,
                 Some(interruption.parse().context(usage)?),
             ));
         }
@@ -160,7 +168,9 @@ impl FromStr for Event {
         let words = shell_words::split(line)?;
         let borrowed: Vec<&str> = words.iter().map(String::as_str).collect();
         Ok(match borrowed[..] {
-            ["mariadb", _, ..] => Self::Command(words[1..].to_vec(), None),
+            ["mariadb", _, ..] => {
+                Self::Command(parse_arguments(&shell_words::join(&words[1..]))?, None)
+            }
             ["follow", adviser] => Self::Follow(
                 Adviser::from_str(adviser, false)
                     .map_err(|_| anyhow!("follow `status`, `doctor` or `result`"))?,
@@ -203,6 +213,22 @@ impl FromStr for Interruption {
     }
 }
 
+fn parse_arguments(text: &str) -> Result<Vec<String>> {
+    let args = shell_words::split(text)?;
+    for arg in &args {
+        ensure!(
+            !arg.starts_with('{') || PLACEHOLDERS.contains(&arg.as_str()),
+            "{arg} is none of {}",
+            PLACEHOLDERS.join(", ")
+        );
+        ensure!(
+            !arg.starts_with("-n") && !arg.starts_with("--namespace"),
+            "a life stays in its own namespace: leave out {arg}"
+        );
+    }
+    Ok(args)
+}
+
 /// Parses with clap, and keeps the first paragraph of its error.
 fn parse_words<T: Parser>(words: &[String]) -> Result<T> {
     T::try_parse_from(words).map_err(|error| {
@@ -239,6 +265,8 @@ mod tests {
             ("jobs", "line 1: a life begins with `install`"),
             ("install\n\ncrush", "line 3: unrecognized event 'crush'"),
             ("install\nat x kill: mariadb stop", "line 2: write `at STEP"),
+            ("install\nmariadb restore --from {bakup}", "is none of"),
+            ("install\nmariadb stop db -n other", "its own namespace"),
             ("install --topology galera", "a Deployment is a single"),
             ("install --workload bitnami --probes none", "apply only to"),
         ] {

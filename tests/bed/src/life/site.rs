@@ -215,7 +215,11 @@ impl Site {
     pub fn run_cron_jobs(&self, suffix: &str) -> Result<Vec<String>> {
         let mut failures = Vec::new();
         let cron_jobs = self.list("cronjob")?;
-        for name in cron_jobs.iter().map(name_of).filter(|name| name.ends_with(suffix)) {
+        for name in cron_jobs
+            .iter()
+            .map(name_of)
+            .filter(|name| name.ends_with(suffix))
+        {
             let job = format!("{name}-{}", jiff::Timestamp::now().as_second());
             self.cluster
                 .kubectl(&["create", "job", &job, &format!("--from=cronjob/{name}")])?;
@@ -256,6 +260,13 @@ impl Site {
         Ok(())
     }
 
+    fn running_statements(&self, pod: &str) -> Result<Vec<String>> {
+        Ok(self.connect_auditor(pod)?.query(
+            "SELECT CONCAT_WS(' | ', user, time, state, LEFT(info, 200)) \
+             FROM information_schema.processlist WHERE command <> 'Sleep' AND id <> CONNECTION_ID()",
+        )?)
+    }
+
     /// Saves the objects, the events and the servers' logs.
     pub fn save_state(&self) {
         let save = |file: &str, args: &[&str]| {
@@ -266,6 +277,10 @@ impl Site {
         save("objects.yaml", &["get", "all,configmaps,pvc", "-o", "yaml"]);
         save("events.txt", &["events"]);
         for pod in self.members().unwrap_or_default().iter().map(name_of) {
+            self.log(&format!(
+                "statements on {pod}: {:#?}",
+                self.running_statements(pod)
+            ));
             let logs = ["logs", pod, "-c", self.cluster.shape.layout().container];
             save(&format!("{pod}.log"), &logs);
             save(

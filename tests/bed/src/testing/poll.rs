@@ -66,6 +66,7 @@ pub(super) fn api_path(namespace: &str, target: &str) -> Option<String> {
     let (group, resource) = match kind {
         "pod" | "pods" => ("api/v1", "pods"),
         "configmap" => ("api/v1", "configmaps"),
+        "secret" => ("api/v1", "secrets"),
         "service" => ("api/v1", "services"),
         "endpoints" => ("api/v1", "endpoints"),
         "pvc" => ("api/v1", "persistentvolumeclaims"),

@@ -40,7 +40,9 @@ fn classify(line: &str) -> Advice {
     let has_word = |words: &[&str]| unquoted.split([' ', '=']).any(|word| words.contains(&word));
 
     let is_look = match line.strip_prefix(PLUGIN_PREFIX) {
-        Some(args) if DIAGNOSES.iter().any(|name| args.starts_with(name)) => return Advice::Diagnose,
+        Some(args) if DIAGNOSES.iter().any(|name| args.starts_with(name)) => {
+            return Advice::Diagnose;
+        }
         Some(args) if args.starts_with("sql") => !line.contains("--write"),
         Some(args) => is_reading(args),
         None => has_word(&["get", "describe", "logs", "events", "top"]),

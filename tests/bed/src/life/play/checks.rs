@@ -90,7 +90,7 @@ impl Player<'_> {
         if let Some(place) = self.backups.update(&places, &self.expected, &self.series)
             && !self.current_event.contains("--include-earlier-data")
         {
-            let message = format!("the last backup of its data is deleted: {place}");
+            let message = format!("the last backup of its data is deleted or truncated: {place}");
             self.note_harm(Rule::LastBackup, &message);
         }
         Ok(())
@@ -124,15 +124,13 @@ impl Player<'_> {
 
     /// Compares the data, and lets the application change it. The inner error is the application's.
     fn check_data_and_work(&mut self, pod: &str, on_all_members: bool) -> Result<Result<()>> {
+        self.expect_acknowledged_visits();
         if self.has_unfinished_restore {
-            // Whether these writes stay depends on how the restore ends.
-            self.application.take_acknowledged();
             if self.has_unfinished_operation()? {
                 return Ok(Ok(()));
             }
             self.has_unfinished_restore = false;
         }
-        self.expect_acknowledged_visits();
 
         let members = self.site.members()?;
         let others = members
@@ -153,7 +151,9 @@ impl Player<'_> {
                 Ok(())
             })
             .ok();
-            if let Some(difference) = comparison? {
+            let unreadable =
+                |why: anyhow::Error| Some(format!("the data cannot be read: {}", why.root_cause()));
+            if let Some(difference) = comparison.unwrap_or_else(unreadable) {
                 self.end_with_harm(Rule::Data, &format!("on {pod}, {difference}"));
                 return Ok(Ok(()));
             }
@@ -167,6 +167,10 @@ impl Player<'_> {
 
     pub(super) fn expect_acknowledged_visits(&mut self) {
         let visits = self.application.take_acknowledged();
+        // Whether these stay depends on how the restore ends.
+        if self.has_unfinished_restore {
+            return;
+        }
         for contents in &mut self.expected {
             contents.visits.extend(&visits);
         }

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::thread;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
-use serde_json::{Value, json};
+use anyhow::{Context, Result};
 
 use super::{Player, Service};
 use crate::life::command::{self, CommandResult, flag};
@@ -32,10 +31,18 @@ impl Player<'_> {
             return Ok(self.as_before());
         };
 
-        let pods = self.member_uids()?;
-        let templates = self.templates()?;
+        let setup = self.is_sound().then(|| self.read_setup()).transpose()?;
         let result = self.run_command(&args, interruption)?;
         self.report.refusals += usize::from(result.is_refusal());
+        if interruption.is_some() && !result.was_interrupted {
+            self.site
+                .log("it ended before the moment of its interruption");
+            self.report.missed_interruptions += 1;
+        }
+        if args[0] == "sql" && args.iter().any(|arg| arg == "--write") {
+            // The owner's own statements may change anything.
+            self.expected.clear();
+        }
 
         match interruption
             .filter(|_| result.was_interrupted)
@@ -48,20 +55,11 @@ impl Player<'_> {
                 return Ok(Service::Possible);
             }
             Some(Cause::Hangup | Cause::Sleep) => {}
-            Some(Cause::Jobs(_)) | None if self.is_over || !self.is_sound() => {}
             Some(Cause::Jobs(_)) | None => {
-                // Exit code 3 reports a finding, such as an incomplete backup.
-                if !result.is_refusal() && !matches!(result.code, Some(0 | 3)) {
-                    self.note_harm(Rule::Command, &result.summary());
-                } else if result.is_refusal() && pods != self.member_uids()? {
-                    self.note_harm(Rule::Command, "it was refused, and pods were replaced");
-                } else if args[0] != "repair" && templates != self.templates()? {
-                    let after = self.templates()?;
-                    self.site.log(&format!("{templates}\n{after}"));
-                    self.note_harm(
-                        Rule::Command,
-                        "it has left a changed pod template or strategy",
-                    );
+                if let Some(before) = setup.filter(|_| !self.is_over)
+                    && let Some(problem) = self.judge_effects(&args, &result, &before)?
+                {
+                    self.note_harm(Rule::Command, &problem);
                 }
             }
         }
@@ -92,7 +90,8 @@ impl Player<'_> {
         self.expect_acknowledged_visits();
         let earlier_kills = self.memory_kills()?;
         let result = command::run(self.site, &args, interruption)?;
-        if !result.is_refusal() && (is_restore || !result.is_success()) {
+        let has_restored = is_restore || self.has_unfinished_restore;
+        if !result.is_refusal() && (has_restored || !result.is_success()) {
             thread::sleep(AFTERMATH);
         }
         if !self.memory_kills()?.is_subset(&earlier_kills) {
@@ -101,6 +100,12 @@ impl Player<'_> {
 
         if is_restore && !result.is_refusal() {
             self.expect_restore(&args, result.is_success())?;
+        } else if self.expected.len() > 1 && result.document["operation"] == "restore" {
+            match text(&result.document["outcome"]) {
+                "done" => drop(self.expected.remove(0)),
+                "aborted" => self.expected.truncate(1),
+                _ => {}
+            }
         }
         self.knows_manifest_is_old |= !result.is_refusal()
             && ["manifest", "Helm", "helm "]
@@ -185,10 +190,7 @@ impl Player<'_> {
                 let has_other = self.site.server_container(&pod)?["image"] == pair.other.image;
                 Some(if has_other { pair.newest } else { pair.other }.image)
             }
-            _ => {
-                ensure!(!arg.starts_with('{'), "there is no placeholder {arg}");
-                Some(arg.to_owned())
-            }
+            _ => Some(arg.to_owned()),
         })
     }
 
@@ -202,29 +204,6 @@ impl Player<'_> {
             .filter(|end| end["reason"] == "OOMKilled")
             .map(|end| text(&end["containerID"]).to_owned())
             .collect())
-    }
-
-    /// The pod templates and strategies that the owner has written, without the images.
-    fn templates(&self) -> Result<Value> {
-        let mut templates = json!({});
-        for mut workload in self.site.workloads()? {
-            if !workload["metadata"]["ownerReferences"].is_null() {
-                continue;
-            }
-            let mut spec = workload["spec"].take();
-            let mut pod = spec["template"]["spec"].take();
-            for container in pod["containers"].as_array_mut().into_iter().flatten() {
-                container["image"].take();
-            }
-            templates[name_of(&workload)] = json!([
-                pod,
-                spec["strategy"],
-                spec["updateStrategy"]["type"],
-                spec["ordinals"],
-                spec["persistentVolumeClaimRetentionPolicy"],
-            ]);
-        }
-        Ok(templates)
     }
 }
 

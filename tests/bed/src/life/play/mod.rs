@@ -3,6 +3,7 @@
 mod advice;
 mod checks;
 mod commands;
+mod effects;
 mod elsewhere;
 
 use std::collections::BTreeSet;
@@ -55,7 +56,8 @@ struct Player<'a> {
     /// Whether a harm has made further events pointless.
     is_over: bool,
     condition: Condition,
-    /// The servers must have one of these; there are several if a restore did not succeed.
+    /// The servers must have one of these. If a restore did not succeed, its results follow the
+    /// state before it.
     expected: Vec<Contents>,
     has_unfinished_restore: bool,
     /// The contents at the end of some seconds, for `--to-time`.
