@@ -15,7 +15,7 @@ use super::site::Site;
 use super::{items, name_of, text};
 
 /// The commands that change neither an installation nor its backups.
-pub const READING_COMMANDS: [&str; 21] = [
+pub const READING_COMMANDS: [&str; 20] = [
     "backup errant",
     "backup list",
     "backup show",
@@ -29,7 +29,6 @@ pub const READING_COMMANDS: [&str; 21] = [
     "operation show",
     "options",
     "password check",
-    "pvc list",
     "pvc usage",
     "report",
     "status",

@@ -168,6 +168,9 @@ fn draw_habits(rng: &mut Rng) -> u64 {
     }
 }
 
+/// Adds one event, or a few that belong together.
+type Episode = fn(&mut Author);
+
 /// Writes events that make sense after those before them, assuming that these have succeeded.
 struct Author {
     rng: Rng,
@@ -180,7 +183,7 @@ struct Author {
 
 impl Author {
     fn add_episode(&mut self) {
-        let episodes: [(u32, fn(&mut Self)); 11] = [
+        let episodes: [(u32, Episode); 11] = [
             (if self.has_backup { 2 } else { 8 }, Self::add_backup),
             (if self.has_schedule { 1 } else { 5 }, Self::add_schedule),
             (only_if(self.has_schedule, 4), Self::add_jobs),
@@ -498,7 +501,8 @@ impl Author {
             (false, _) => ("DB", 4, 3),
         };
         let scale = format!(
-            "mariadb scale {set} --replicas {more}; mariadb scale {set} --replicas {as_before}; mariadb pvc prune {set}"
+            "mariadb scale {set} --replicas {more}; mariadb scale {set} --replicas {as_before}; \
+             mariadb pvc list {set} --inspect; mariadb pvc prune {set}"
         );
         let choices = [
             (2, "rebuild {replica}"),

@@ -60,6 +60,7 @@ impl Player<'_> {
                     && let Some(problem) = self.judge_effects(&args, &result, &before)?
                 {
                     self.note_harm(Rule::Command, &problem);
+                    self.is_over |= result.code.is_none();
                 }
             }
         }

@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result};
 use bed::testing::run::wait_until;
+use bed::testing::shape::WRITER_DATABASE;
 use mysql::Conn;
 
 use super::checks::differences;
@@ -10,7 +11,7 @@ use crate::life::backups::BACKUP_FOLDER;
 use crate::life::contents::Contents;
 use crate::life::installation::Installation;
 use crate::life::report::Rule;
-use crate::life::site::{START_TIMEOUT, connect};
+use crate::life::site::{START_TIMEOUT, connect, execute_all};
 use crate::life::{command, text};
 
 /// The new server. It is in the same namespace, to reach the PVCs with backups.
@@ -43,6 +44,12 @@ impl Player<'_> {
         wait_until("the new server runs", START_TIMEOUT, || {
             self.connect_spare().map(drop)
         })?;
+
+        // A dump of another program would keep the character set of an existing database.
+        execute_all(
+            &mut self.connect_spare()?,
+            &format!("DROP DATABASE {WRITER_DATABASE}"),
+        )?;
 
         let restore = [
             "restore",

@@ -169,7 +169,7 @@ impl Player<'_> {
                 Event::Faults(faults) => self.play_faults(faults),
                 Event::RestoreElsewhere => self.restore_elsewhere(),
             }?;
-            if !self.is_over {
+            if !self.is_over && !enough(&self.report.harms) {
                 self.check(service, was_sound).context("the checks")?;
             }
         }
