@@ -536,7 +536,7 @@ const COMMANDS: &[Command] = &[
 const AT_ONCE: usize = 16;
 
 /// All runs share one thread with their servers, so a response can take seconds.
-const PATIENT: &str = "--pod-timeout=1m";
+const PATIENT: &[&str] = &["--pod-timeout=1m", "--request-timeout=1m"];
 
 const RBAC: &str = "rbac.authorization.k8s.io";
 
@@ -591,7 +591,7 @@ async fn permissions_of(
             .collect()
     };
     if !command.first.is_empty() {
-        let first = own(&[command.first, &[PATIENT]].concat());
+        let first = own(&[command.first, PATIENT].concat());
         let first: Vec<&str> = first.iter().map(String::as_str).collect();
         assert_eq!(
             run_quickly(&world.serve().await, &first).await.exit_code,
@@ -617,7 +617,7 @@ async fn permissions_of(
         world.respond(request)
     })
     .await;
-    let patient = [command.args, &[PATIENT]].concat();
+    let patient = [command.args, PATIENT].concat();
     let args = own(if command.args[0] == "__complete" {
         command.args
     } else {

@@ -33,7 +33,8 @@ async fn no_habit_costs_data_or_leaves_a_lock() {
     let numbers = 0..if is_exhaustive() { 200 } else { 16 };
     let cases = numbers.flat_map(|number| COMMANDS.map(|args| (number, args)));
     let judged = |(number, args): (u64, &'static [&'static str])| async move {
-        let ended = tokio::time::timeout(HANG_TIMEOUT, judge(number, args)).await;
+        // A case runs up to six commands.
+        let ended = tokio::time::timeout(6 * HANG_TIMEOUT, judge(number, args)).await;
         ended.unwrap_or_else(|_| Err(format!("{number} {args:?}: no end in sight")))
     };
     let wrong = stream::iter(cases)
