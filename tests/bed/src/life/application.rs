@@ -61,17 +61,19 @@ impl<'a> Application<'a> {
             self.site.execute(include_str!("sql/links.sql"))?;
         }
 
+        // These come first, while the buffer pool leaves memory for them.
+        for id in 1..=installation.blobs {
+            self.site.execute(&format!(
+                "INSERT INTO files VALUES (-{id}, REPEAT(MD5({id}), 437500))"
+            ))?;
+        }
         for first in (1..=installation.rows).step_by(ROWS_PER_INSERT as usize) {
             let last = installation.rows.min(first + ROWS_PER_INSERT - 1);
             self.site.execute(&format!(
                 "INSERT INTO files SELECT seq, REPEAT(MD5(seq), 32) FROM seq_{first}_to_{last}"
             ))?;
         }
-        (1..=installation.blobs).try_for_each(|id| {
-            self.site.execute(&format!(
-                "INSERT INTO files VALUES (-{id}, REPEAT(MD5({id}), 437500))"
-            ))
-        })
+        Ok(())
     }
 
     /// Writes visits over one lasting connection, until the sender of `stop` is dropped.
