@@ -22,7 +22,7 @@ use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::quote::quote_string;
 use crate::model::storage::binlog_files::BinlogFiles;
-use crate::observe::binlog_files::{list_binlog_files, read_binlog_files};
+use crate::observe::volumes::binlog_files::{list_binlog_files, read_binlog_files};
 
 /// Deletes each file in `$files` with its GTID index.
 const UNLINK_SCRIPT: &str = "printf '%s\\n' \"$files\" | while IFS= read -r f; do \

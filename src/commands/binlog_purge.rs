@@ -19,7 +19,7 @@ use crate::decide::unsupported::ensure_is_supported;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::{Ordinal, Target};
-use crate::observe::{self, ObserveOptions, cron_jobs};
+use crate::observe::{self, ObserveOptions, objects::cron_jobs};
 use crate::output::Printer;
 use crate::output::binlog_purge::{BinlogPurgeReport, PurgeOutcomes, PurgeReportContext};
 use crate::output::command_line::InheritedFlags;

@@ -13,7 +13,7 @@ use crate::cli::doctor::DoctorArgs;
 use crate::decide::doctor::{audit_cluster, audit_without_stateful_set};
 use crate::failure::{Exit, Failure};
 use crate::model::cluster::audit::AuditFacts;
-use crate::observe::audit::read_audit_facts;
+use crate::observe::checks::audit::read_audit_facts;
 use crate::observe::{self, Fleet, ObserveOptions};
 use crate::output::Printer;
 use crate::output::command_line::InheritedFlags;

@@ -27,7 +27,7 @@ use crate::model::cluster::sessions::clients::ClientDirectory;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
-use crate::observe::clients::observe_with_clients;
+use crate::observe::applications::clients::observe_with_clients;
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
 use crate::output::command_line::InheritedFlags;

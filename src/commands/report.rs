@@ -17,7 +17,7 @@ use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Target;
 use crate::model::text_log::LogKind;
-use crate::observe::raw_objects::RawObjects;
+use crate::observe::objects::raw_objects::RawObjects;
 use crate::observe::text_logs::{LogQuery, LogUpdate, MergedLogs};
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;

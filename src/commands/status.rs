@@ -94,7 +94,7 @@ pub fn run_status(
             observe::add_facts_of_endangered_volumes(&api, only, observe_options).await;
             let (namespace, limit) = (&only.target.namespace, observe_options.pod_timeout);
             let scheduled =
-                observe::cron_jobs::ScheduleCronJobs::list(&api, namespace, limit).await;
+                observe::objects::cron_jobs::ScheduleCronJobs::list(&api, namespace, limit).await;
             scheduled.add_to_snapshot(only);
             add_denied_clients(&api, only, limit).await;
         }

@@ -15,7 +15,7 @@ use crate::model::cluster::sessions::clients::ClientDirectory;
 use crate::model::cluster::sessions::rates::{MIN_RATE_INTERVAL, RateMeter};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::target_name::TargetName;
-use crate::observe::clients::{observe_with_clients, unknown_client_ips};
+use crate::observe::applications::clients::{observe_with_clients, unknown_client_ips};
 use crate::observe::watch::{ClusterWatch, ClustersView, WatchSelection};
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;

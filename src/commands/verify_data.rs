@@ -17,8 +17,10 @@ use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::sql::database_name::is_database_name;
 use crate::model::table_check::{MemberTables, StoredTable, TableCondition};
-use crate::observe::comparison::{ComparedServerConnection, add_extra_definitions, compare_table};
-use crate::observe::table_check::{check_tables, list_checkable_tables};
+use crate::observe::checks::comparison::{
+    ComparedServerConnection, add_extra_definitions, compare_table,
+};
+use crate::observe::checks::table_check::{check_tables, list_checkable_tables};
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
 use crate::output::checked_tables::TableCheckReport;

@@ -4,7 +4,7 @@ use super::cluster::connect_and_select;
 use crate::cli::CommandLine;
 use crate::cli::pvc::PvcUsageArgs;
 use crate::failure::Exit;
-use crate::observe::volume_contents::list_server_folders;
+use crate::observe::volumes::volume_contents::list_server_folders;
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
 use crate::output::volume_usage::VolumeUsageReport;

@@ -1,44 +1,18 @@
 //! Reads a cluster into a snapshot: API server and pods in parallel.
 
-pub mod activity;
-pub mod audit;
-pub mod binlog_files;
-pub mod client_access;
-pub mod clients;
-pub mod comparison;
+pub mod applications;
+pub mod checks;
 pub mod credentials;
-mod datadirs;
+pub mod objects;
 pub mod probe;
 pub mod progress;
-pub mod raw_objects;
-pub mod restores;
-pub mod storage;
-pub mod table_check;
 pub mod text_logs;
-pub mod volume_contents;
+pub mod volumes;
 pub mod watch;
 
-mod assemble;
-mod binary_logs;
-mod bootstrap_node;
-mod certificate;
-mod claim_nodes;
-pub mod cron_jobs;
-mod extras;
-mod fleet;
-mod jobs;
-mod journals;
-mod logs;
-mod manager;
-mod members;
+mod cluster;
 mod options;
-mod outside;
-mod peer_sets;
 mod reading_script;
-mod server;
-pub mod sessions;
-mod without_stateful_set;
-mod witnesses;
 
 use futures::future::{join, join3, join5};
 
@@ -55,23 +29,25 @@ use crate::model::kubernetes::{VolumeSource, WorkloadKind};
 use crate::model::names::Target;
 use crate::model::target_name::TargetName;
 
-pub use binary_logs::{add_binlog_starts, add_binlog_starts_including_galera};
-pub use bootstrap_node::add_bootstrap_node;
-pub use claim_nodes::{add_claim_nodes, add_facts_of_endangered_volumes};
-pub use datadirs::{
+pub use cluster::binary_logs::{add_binlog_starts, add_binlog_starts_including_galera};
+pub use cluster::bootstrap_node::add_bootstrap_node;
+pub use cluster::datadirs::{
     find_volume_nodes, observe_datadirs, recovered_positions_in_logs, sample_crash_looping_members,
 };
-pub use extras::{add_node, read_all_nodes};
-pub use fleet::{Fleet, observe_clusters, observe_fleet, unlisted_kinds};
-pub use journals::{find_operation_target, find_stop_target, read_stop_record};
+pub use cluster::fleet::{Fleet, observe_clusters, observe_fleet, unlisted_kinds};
+pub use cluster::outside::observe_members_outside_stateful_set;
+pub use cluster::peer_sets::observe_if_it_has_peers;
+pub use objects::extras::{add_node, read_all_nodes};
+pub use objects::journals::{find_operation_target, find_stop_target, read_stop_record};
 pub use options::{ObserveOptions, unknown_on_timeout};
-pub use outside::observe_members_outside_stateful_set;
-pub use peer_sets::observe_if_it_has_peers;
+pub use volumes::claim_nodes::{add_claim_nodes, add_facts_of_endangered_volumes};
 
-use extras::OptionalObjectRequests;
-use journals::ListedJournals;
-use members::{apply_samples, member_node_names, observe_members, owned_pods};
-use peer_sets::{Extent, Neighbours};
+use cluster::members::{apply_samples, member_node_names, observe_members, owned_pods};
+use cluster::peer_sets::{Extent, Neighbours};
+use cluster::{binary_logs, witnesses};
+use objects::extras::OptionalObjectRequests;
+use objects::journals::ListedJournals;
+use objects::{assemble, cron_jobs, extras, jobs, logs, manager, without_stateful_set};
 
 /// The ordinals whose pods are requested in advance, while the StatefulSet's size is still unknown.
 /// This covers nearly every cluster.

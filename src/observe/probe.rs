@@ -3,13 +3,16 @@
 #[cfg(test)]
 mod tests;
 
+mod certificate;
+mod server;
+pub mod sessions;
+
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::{certificate, server, sessions};
 use crate::api::{script, sql};
 use crate::model::cluster::server::Server;
 use crate::model::cluster::sessions::{ServerSessions, SessionScope};

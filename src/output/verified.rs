@@ -9,7 +9,7 @@ use super::styled::{Span, StyledText};
 use crate::failure::Exit;
 use crate::model::comparison::{ComparedTable, RowDifference, TableMatch};
 use crate::model::names::Target;
-use crate::observe::comparison::MAX_REPORTED_ROWS;
+use crate::observe::checks::comparison::MAX_REPORTED_ROWS;
 
 /// The result of comparing the rows of all servers of a cluster.
 #[derive(Debug, Serialize)]

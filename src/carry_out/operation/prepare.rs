@@ -37,7 +37,7 @@ use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::Workload;
 use crate::model::names::{Ordinal, Target};
-use crate::observe::activity::{read_activity, read_replicated_events};
+use crate::observe::applications::activity::{read_activity, read_replicated_events};
 use crate::observe::credentials::check_probe_credentials;
 use crate::observe::{ObserveOptions, add_backups, add_binlog_starts, unknown_on_timeout};
 use crate::process::Pace;

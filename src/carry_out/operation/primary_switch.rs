@@ -38,7 +38,7 @@ use crate::model::cluster::replication_source::upstream_channel;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
 use crate::model::replication::gtid::GtidList;
-use crate::observe::activity::describe_long_statements;
+use crate::observe::applications::activity::describe_long_statements;
 
 use super::OperationRunner;
 use super::steps::{StepError, journal_error_to_operation_end, record_step_start};

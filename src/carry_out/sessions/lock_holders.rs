@@ -16,7 +16,7 @@ use crate::api::{Api, PodRef};
 use crate::carry_out::in_pod::{PodScriptError, build_sql_script, run_script_for_text};
 use crate::decide::sessions::kill::kill_holder_statement;
 use crate::model::cluster::sessions::{LockedObject, ServerSessions, Session};
-use crate::observe::sessions::{
+use crate::observe::probe::sessions::{
     HAS_LOCK_PLUGIN_SQL, LOCKS_RESULT_SET, PLUGIN_LOCKS_QUERY, available_locks_statements,
     parse_session_lists, session_list_queries,
 };

@@ -27,7 +27,7 @@ use crate::model::backup::place::{BackupLocation, OperatorBackupName};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::operator::BackupKind;
-use crate::observe::restores::list_restores;
+use crate::observe::objects::restores::list_restores;
 use crate::output::Printer;
 use crate::output::operator_restore::OperatorRestoreReport;
 use crate::output::prompt::Prompter;

@@ -23,7 +23,7 @@ use crate::model::client_access::{ClientFacts, ClientName};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::target_name::TargetName;
-use crate::observe::client_access::observe_client;
+use crate::observe::applications::client_access::observe_client;
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
 use crate::output::command_line::InheritedFlags;

@@ -10,7 +10,7 @@ use crate::api::{Api, PodRef};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::credentials::account::LoginOutcome;
 use crate::model::denied_login::{DeniedLogin, LOCAL_HOSTS};
-use crate::observe::logs::read_log_with_timeout;
+use crate::observe::objects::logs::read_log_with_timeout;
 
 const RECENT: Duration = Duration::from_secs(300);
 

@@ -9,7 +9,7 @@ use crate::api::watch::Watcher;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::failing_container::FailingContainer;
 use crate::model::names::{Ordinal, Target};
-use crate::observe::{ObserveOptions, logs};
+use crate::observe::{ObserveOptions, objects::logs};
 
 /// Caches, for each watched cluster, why its containers failed according to their logs.
 #[derive(Default)]

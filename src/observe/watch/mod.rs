@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::peer_sets::observe_if_it_has_peers;
+use super::cluster::peer_sets::observe_if_it_has_peers;
 use crate::api::objects::{NamespaceScope, OwnedPod, PodFilter};
 use crate::api::reachability::ApiReachability;
 use crate::api::watch::{WatchHandle, Watcher};
@@ -29,8 +29,8 @@ use crate::model::kubernetes::{
 use crate::model::names::Target;
 use crate::model::operator::{MariaDbObject, OperatorApiGroup};
 
-use super::assemble;
-use super::extras::OptionalObjects;
+use super::objects::assemble;
+use super::objects::extras::OptionalObjects;
 use super::options::ObserveOptions;
 use failure_reasons::FailureReasonCache;
 use polling::{PollerHandle, PollingMode};

@@ -14,7 +14,7 @@ use crate::api::watch::Watcher;
 use crate::api::{Api, Password, PodRef};
 use crate::model::fact::Why;
 use crate::model::kubernetes::PodLayout;
-use crate::observe::members::sample_member;
+use crate::observe::cluster::members::sample_member;
 use crate::observe::options::ObserveOptions;
 use crate::observe::probe::{self, PodSample, ProbeMode, SAMPLE_END_LINE};
 

@@ -9,9 +9,9 @@ use crate::api::volumes::get_reclaim_policies;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
 
-use super::extras;
-use super::members::member_node_names;
-use super::options::ObserveOptions;
+use crate::observe::cluster::members::member_node_names;
+use crate::observe::objects::extras;
+use crate::observe::options::ObserveOptions;
 
 /// Adds to the snapshot the nodes that the cluster's PVCs are bound to, and whether each volume is
 /// on a local disk. Only information that the snapshot lacks is requested.

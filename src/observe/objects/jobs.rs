@@ -17,7 +17,7 @@ use crate::model::operator::MariaDbObject;
 use crate::model::start_failure::parse_start_failure;
 
 use super::logs::{last_failed_run, read_log_with_timeout};
-use super::options::unknown_on_timeout;
+use crate::observe::options::unknown_on_timeout;
 
 /// Finds the failing Jobs of one `MariaDB` object. No request is sent while the object is Ready.
 pub async fn find_failing_jobs(

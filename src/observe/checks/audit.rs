@@ -23,9 +23,9 @@ use crate::model::kubernetes::{Node, POD_NAME_LABEL, Workload};
 use crate::model::names::Ordinal;
 use crate::model::storage::quantity::Quantity;
 
-use super::credentials::check_credentials;
-use super::cron_jobs::list_backup_cron_jobs;
-use super::options::unknown_on_timeout;
+use crate::observe::credentials::check_credentials;
+use crate::observe::objects::cron_jobs::list_backup_cron_jobs;
+use crate::observe::options::unknown_on_timeout;
 
 /// Lists the tables outside InnoDB or without a primary key, from their definitions alone. A join
 /// of the two lists would take quadratic time. The first column of each table is selected so that a

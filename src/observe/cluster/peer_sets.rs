@@ -2,8 +2,6 @@
 
 use futures::future::{join, try_join_all};
 
-use super::journals::ListedJournals;
-use super::{ObserveOptions, ObservedTarget, observe_target};
 use crate::api::Api;
 use crate::api::objects::NamespaceScope;
 use crate::api::workloads::list_stateful_sets;
@@ -15,6 +13,8 @@ use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::kubernetes::Workload;
 use crate::model::names::Target;
+use crate::observe::objects::journals::ListedJournals;
+use crate::observe::{ObserveOptions, ObservedTarget, observe_target};
 
 /// The maximum number of StatefulSets that are queried only because they might be peers. Those
 /// that a spec or a journal names are queried in any case.
@@ -22,14 +22,14 @@ const MAX_POSSIBLE_PEERS: usize = 16;
 
 /// Which StatefulSets an observation covers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Extent {
+pub enum Extent {
     TargetOnly,
     WholeCluster,
 }
 
 /// The other MariaDB StatefulSets in a target's namespace.
 #[derive(Default)]
-pub(super) struct Neighbours {
+pub struct Neighbours {
     observed: Vec<Snapshot>,
     unobserved: Vec<Workload>,
     /// `None` if there are no neighbours.
@@ -39,7 +39,7 @@ pub(super) struct Neighbours {
 
 impl Neighbours {
     /// Lists the neighbours of `own`, and observes those whose specs relate them to it.
-    pub(super) async fn observe_related(
+    pub async fn observe_related(
         api: &Api,
         own: &Workload,
         extent: Extent,
@@ -82,7 +82,7 @@ impl Neighbours {
 
     /// Returns the snapshot of the whole cluster. More neighbours are observed if a journal names
     /// them, or if the servers report a partner that is still unidentified.
-    pub(super) async fn complete_cluster(
+    pub async fn complete_cluster(
         mut self,
         api: &Api,
         mut target: Snapshot,
@@ -139,7 +139,12 @@ pub async fn observe_if_it_has_peers(
         return Ok(None);
     }
 
-    let cluster = Box::pin(super::observe_cluster(api, target, observe_options)).await?;
+    let cluster = Box::pin(crate::observe::observe_cluster(
+        api,
+        target,
+        observe_options,
+    ))
+    .await?;
     Ok(Some(cluster).filter(|cluster| cluster.has_peers()))
 }
 

@@ -96,7 +96,7 @@ fn number_pods(set: &Workload, mut pods: Vec<Pod>) -> BTreeMap<Ordinal, Pod> {
     (0..).map(|number| set.ordinal(number)).zip(pods).collect()
 }
 
-pub(super) fn initial_member(set: &Workload, ordinal: Ordinal, pod: Option<Pod>) -> Member {
+pub fn initial_member(set: &Workload, ordinal: Ordinal, pod: Option<Pod>) -> Member {
     let why = match &pod {
         None if !set.is_stateful_set() => Why::NotRunning(format!("{} has no pod", set.name)),
         None => Why::NotRunning(format!("there is no pod {}", ordinal.name())),

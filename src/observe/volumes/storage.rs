@@ -13,7 +13,7 @@ use crate::failure::Failure;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::storage::volumes::PvcDetails;
 
-use super::options::{ObserveOptions, unknown_on_timeout};
+use crate::observe::options::{ObserveOptions, unknown_on_timeout};
 
 /// Adds to the snapshot what is needed to delete unused PVCs: the PVCs, the pods that mount them,
 /// and the reclaim policies of the PVCs whose ordinal the StatefulSet no longer has.

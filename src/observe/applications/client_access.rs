@@ -6,8 +6,6 @@ use std::time::Duration;
 use futures::future::join_all;
 use serde_json::Value;
 
-use super::credentials::{check_login, read_declared_credentials, resolve_with_data};
-use super::options::unknown_on_timeout;
 use crate::api::exec::{ExecOutcome, exec_command};
 use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::{ChangeFailure, ResourceKind, read_all_objects, read_object};
@@ -28,6 +26,8 @@ use crate::model::fact::{Fact, Why};
 use crate::model::json::items;
 use crate::model::names::Ordinal;
 use crate::model::quote::quote_string;
+use crate::observe::credentials::{check_login, read_declared_credentials, resolve_with_data};
+use crate::observe::options::unknown_on_timeout;
 
 /// How many pods of a client are read. The oldest are the most likely to be outdated.
 const MAX_PODS: usize = 10;

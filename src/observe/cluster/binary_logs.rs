@@ -12,7 +12,7 @@ use crate::model::quote::quote_string;
 use crate::model::replication::binary_log::BinlogStart;
 use crate::model::replication::gtid::GtidList;
 
-use super::options::{ObserveOptions, unknown_on_timeout};
+use crate::observe::options::{ObserveOptions, unknown_on_timeout};
 
 /// How many events are read from the start of a binary log to find its first transaction. Only a
 /// few events precede it: the format description, an encryption marker, the GTID list, and
@@ -110,7 +110,7 @@ async fn read_binlog_start(
 
 /// Adds the start positions of binary logs to the snapshot with [`add_binlog_starts`], but only if
 /// they are needed to tell whether a server has errant transactions.
-pub(super) async fn add_binlog_starts_if_needed(
+pub async fn add_binlog_starts_if_needed(
     api: &Api,
     snapshot: &mut Snapshot,
     observe_options: ObserveOptions,

@@ -3,7 +3,6 @@
 use futures::future::join_all;
 
 use super::jobs;
-use super::options::{ObserveOptions, unknown_on_timeout};
 use crate::api::Api;
 use crate::api::objects::{OwnedPod, get_mariadb_object};
 use crate::failure::{Failure, FailureKind};
@@ -11,6 +10,7 @@ use crate::model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
 use crate::model::fact::Fact;
 use crate::model::names::Target;
 use crate::model::operator::{MariaDbObject, OperatorApiGroup};
+use crate::observe::options::{ObserveOptions, unknown_on_timeout};
 
 /// Looks for a `MariaDB` object with the name of `target`, after no StatefulSet of that name was
 /// found. `current_view` is the result of that search in the operator's current API group. Returns

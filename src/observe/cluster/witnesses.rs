@@ -5,9 +5,6 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::sync::Semaphore;
 
-use super::options::ObserveOptions;
-use super::probe::SECTION_MARK;
-use super::reading_script::read_with_script;
 use crate::api::script::CLIENT_SHELL_FUNCTIONS;
 use crate::api::sql::{parse_error_line, parse_result_sets};
 use crate::api::{Api, Password, PodRef};
@@ -17,13 +14,16 @@ use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::testimony::{SignOfLife, Testimony};
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
+use crate::observe::options::ObserveOptions;
+use crate::observe::probe::SECTION_MARK;
+use crate::observe::reading_script::read_with_script;
 
 const WITNESS_FUNCTIONS: [&str; 2] = [CLIENT_SHELL_FUNCTIONS, include_str!("witnesses.sh")];
 /// The time that a witness gets in addition to the pod timeout. It waits for the suspect meanwhile.
 const WITNESS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Adds what the other members see of each server whose state is in doubt.
-pub(super) async fn add_testimonies(
+pub async fn add_testimonies(
     api: &Api,
     snapshot: &mut Snapshot,
     options: ObserveOptions,

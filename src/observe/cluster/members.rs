@@ -15,20 +15,20 @@ use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{Pod, PodLayout, Workload};
 use crate::model::names::Ordinal;
 
-use super::options::ObserveOptions;
-use super::probe::{self, PodSample, ProbeMode, SAMPLE_END_LINE};
+use crate::observe::options::ObserveOptions;
+use crate::observe::probe::{self, PodSample, ProbeMode, SAMPLE_END_LINE};
 
 /// The size limit for the output of the probe script in one pod. The output is normally a few
 /// kilobytes, and several megabytes with the most sessions that are read.
 const MAX_OUTPUT_BYTES: usize = 8 << 20;
 
-pub(super) fn owned_pods(set: &Workload, pods: impl Iterator<Item = OwnedPod>) -> Vec<Pod> {
+pub fn owned_pods(set: &Workload, pods: impl Iterator<Item = OwnedPod>) -> Vec<Pod> {
     pods.filter(|it| it.belongs_to(set))
         .map(|it| it.pod)
         .collect()
 }
 
-pub(super) fn member_node_names(snapshot: &Snapshot) -> Vec<String> {
+pub fn member_node_names(snapshot: &Snapshot) -> Vec<String> {
     let names = snapshot
         .members
         .values()
@@ -41,7 +41,7 @@ pub(super) fn member_node_names(snapshot: &Snapshot) -> Vec<String> {
 
 /// Queries every member whose database container is running. The queries run in parallel, limited
 /// by the semaphore `permits`.
-pub(super) async fn observe_members(
+pub async fn observe_members(
     api: &Api,
     snapshot: &Snapshot,
     observe_options: ObserveOptions,
@@ -82,7 +82,7 @@ pub(super) async fn observe_members(
 
 /// Checks the pod of a member. If its server rejects the container's root password, the Secret
 /// that the pod names is tried: a container keeps its variables when the password is rotated.
-pub(super) async fn sample_member(
+pub async fn sample_member(
     api: &Api,
     pod: &PodRef,
     layout: &PodLayout,
@@ -134,7 +134,7 @@ pub(super) async fn sample_member(
     sample
 }
 
-pub(super) async fn sample_pod(
+pub async fn sample_pod(
     api: &Api,
     pod: &PodRef,
     script: &[u8],
@@ -178,7 +178,7 @@ pub(super) async fn sample_pod(
     }
 }
 
-pub(super) fn apply_samples(snapshot: &mut Snapshot, samples: Vec<(Ordinal, PodSample)>) {
+pub fn apply_samples(snapshot: &mut Snapshot, samples: Vec<(Ordinal, PodSample)>) {
     for (ordinal, sample) in samples {
         if let Some(member) = snapshot.members.get_mut(&ordinal) {
             member.server = sample.server;

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::reading_script::read_with_script;
 use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
@@ -17,6 +16,7 @@ use crate::model::names::Ordinal;
 use crate::model::quote::quote_string;
 use crate::model::storage::binlog_files::{BinlogFile, BinlogFiles, BinlogHead, BinlogServerState};
 use crate::model::storage::file_system::{FileSystemUsage, STAT_FORMAT};
+use crate::observe::reading_script::read_with_script;
 
 const LIST_FUNCTIONS: &str = include_str!("binlog_files.sh");
 /// The time limit for listing the files, and for the queries. There may be thousands of files.

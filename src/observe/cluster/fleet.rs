@@ -7,11 +7,8 @@ use futures::future::{FutureExt, join_all, join3, join4, try_join, try_join_all}
 use futures::stream::{FuturesUnordered, StreamExt};
 use tokio::sync::Semaphore;
 
-use super::extras::{self, OptionalObjectRequests};
-use super::journals::ListedJournals;
 use super::members::{apply_samples, member_node_names, observe_members, owned_pods};
-use super::options::ObserveOptions;
-use super::{ObservedTarget, assemble, jobs, logs, manager, witnesses};
+use super::witnesses;
 use crate::api::Api;
 use crate::api::objects::{NamespaceScope, PodFilter, list_pods};
 use crate::api::workloads::{ListedWorkloads, list_pods_of, list_workloads};
@@ -23,6 +20,11 @@ use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
 use crate::model::kubernetes::Workload;
 use crate::model::names::Target;
+use crate::observe::ObservedTarget;
+use crate::observe::objects::extras::{self, OptionalObjectRequests};
+use crate::observe::objects::journals::ListedJournals;
+use crate::observe::objects::{assemble, jobs, logs, manager};
+use crate::observe::options::ObserveOptions;
 
 /// The maximum number of parallel execs.
 const MAX_PARALLEL_EXECS: usize = 32;

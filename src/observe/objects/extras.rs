@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
-use super::options::{join_read_task, unknown_on_timeout};
 use crate::api::Api;
 use crate::api::objects::{
     ByNamespace, NamespaceScope, OwnedNamespaceScope, get_nodes, is_event_about_set, list_claims,
@@ -17,6 +16,7 @@ use crate::model::kubernetes::{
     Claim, EndpointSlice, Event, Node, POD_NAME_LABEL, Service, Workload,
 };
 use crate::model::names::Ordinal;
+use crate::observe::options::{join_read_task, unknown_on_timeout};
 
 /// The in-flight requests for a cluster's optional objects: PVCs, Services, EndpointSlices and
 /// events. They run in the background, so they do not delay querying the pods.

@@ -16,8 +16,8 @@ use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::Topology;
 use crate::model::names::{Ordinal, Target};
 
-use super::journals::ListedJournals;
-use super::{ObserveOptions, add_bootstrap_node, observe_datadirs};
+use crate::observe::objects::journals::ListedJournals;
+use crate::observe::{ObserveOptions, add_bootstrap_node, observe_datadirs};
 
 /// Finds the members of a Galera cluster that do not belong to the StatefulSet `home`. Members in
 /// other StatefulSets are also queried. Fails if `home` cannot be read.

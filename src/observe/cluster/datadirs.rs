@@ -20,10 +20,10 @@ use crate::model::galera::recovered::{
 use crate::model::kubernetes::{ContainerState, Node, Pod};
 use crate::model::names::{Ordinal, Target};
 
-use super::assemble;
 use super::members::{owned_pods, sample_pod};
-use super::options::ObserveOptions;
-use super::probe::{ProbeMode, probe_script_with_password};
+use crate::observe::objects::assemble;
+use crate::observe::options::ObserveOptions;
+use crate::observe::probe::{ProbeMode, probe_script_with_password};
 
 /// The pause between two polls of crash-looping containers.
 const CRASH_LOOP_POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -34,7 +34,7 @@ const MAX_INFERRED_MEMBERS: usize = 64;
 /// How many lines at the end of a log are searched for the recovered position.
 const LOG_LINES: i64 = 2000;
 
-/// Like [`super::observe_cluster`], but includes a member for every ordinal that has a PVC, even if
+/// Like [`crate::observe::observe_cluster`], but includes a member for every ordinal that has a PVC, even if
 /// the StatefulSet is scaled down below that ordinal.
 pub async fn observe_datadirs(
     api: &Api,
@@ -43,7 +43,7 @@ pub async fn observe_datadirs(
 ) -> Result<Snapshot, Failure> {
     let claims = list_claims(api, NamespaceScope::Namespace(&target.namespace));
     let (snapshot, claims) = join(
-        super::observe_stateful_set(api, target, observe_options),
+        crate::observe::observe_stateful_set(api, target, observe_options),
         claims,
     )
     .await;

@@ -7,10 +7,10 @@ use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
 
-use super::assemble;
-use super::logs;
 use super::members::{apply_samples, observe_members};
-use super::options::ObserveOptions;
+use crate::observe::objects::assemble;
+use crate::observe::objects::logs;
+use crate::observe::options::ObserveOptions;
 
 /// Reads the temporary bootstrap pod `name`, and adds it to the snapshot as the member `ordinal`.
 /// Does nothing if that member has a regular pod.

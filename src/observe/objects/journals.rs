@@ -6,7 +6,6 @@ use std::time::Duration;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
-use super::options::unknown_on_timeout;
 use crate::api::Api;
 use crate::api::objects::{NamespaceScope, list_journals};
 use crate::api::writes::gitops::has_pause_ended;
@@ -17,6 +16,7 @@ use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::Workload;
 use crate::model::kubernetes::gitops::record::GitOpsRecord;
 use crate::model::names::{Target, in_journal_of};
+use crate::observe::options::unknown_on_timeout;
 
 /// The label with the name of a journal's StatefulSet.
 const SET_LABEL: &str = "kubectl-mariadb/set";

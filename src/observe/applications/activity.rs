@@ -10,7 +10,7 @@ use crate::model::cluster::activity::{PrimaryClientActivity, ReplicatedEvents};
 use crate::model::fact::Fact;
 use crate::model::quote::quote_qualified_name;
 
-use super::options::unknown_on_timeout;
+use crate::observe::options::unknown_on_timeout;
 
 /// Lists transactions that have changed rows, and have been open for 3 s or more. The query
 /// compares times in the system's time zone, because InnoDB reports them in that zone.

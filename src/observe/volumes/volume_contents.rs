@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use futures::future::join_all;
 
-use super::reading_script::read_with_script;
 use crate::api::script::CLIENT_SHELL_FUNCTIONS;
 use crate::api::{Api, PodRef};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::volume_contents::{FolderEntry, FolderListings};
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
+use crate::observe::reading_script::read_with_script;
 
 const MEASURE_FUNCTIONS: &str = include_str!("volume_contents.sh");
 /// The time limit for one pod, whose directories may contain very many files.

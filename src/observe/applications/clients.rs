@@ -13,7 +13,7 @@ use crate::model::cluster::sessions::clients::{ClientDirectory, ClientPod, ip_of
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 
-use super::options::unknown_on_timeout;
+use crate::observe::options::unknown_on_timeout;
 
 /// How many addresses are looked up in all namespaces. The others are usually in the namespaces
 /// that these lead to.

@@ -7,7 +7,6 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::task::JoinHandle;
 
-use super::options::{join_read_task, unknown_on_timeout};
 use crate::api::objects::{
     BackupOwner, ByNamespace, NamespaceScope, OwnedNamespaceScope, get_mariadb_object,
     list_backup_runs, list_backups, list_mariadb_objects,
@@ -21,6 +20,7 @@ use crate::model::operator::operator_version::OperatorDeployment;
 use crate::model::operator::{
     BackupKind, BackupRun, MariaDbObject, OperatorApiGroup, OperatorBackup,
 };
+use crate::observe::options::{join_read_task, unknown_on_timeout};
 
 /// An in-flight request for the `MariaDB` object that has the same name as a StatefulSet. It is
 /// sent before the StatefulSet's owner is known, so it assumes the operator's current API group.

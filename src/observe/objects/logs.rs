@@ -25,7 +25,7 @@ use crate::model::start_failure::{
 };
 use crate::model::storage::disk::ServerProcess;
 
-use super::options::unknown_on_timeout;
+use crate::observe::options::unknown_on_timeout;
 
 /// How many lines of a log are read. A failed start logs a few hundred at most.
 const LOG_LINES: i64 = 500;

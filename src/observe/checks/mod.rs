@@ -1,0 +1,5 @@
+//! Checks of configuration and data that run only on request.
+
+pub mod audit;
+pub mod comparison;
+pub mod table_check;

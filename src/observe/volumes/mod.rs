@@ -1,0 +1,6 @@
+//! Observes PVCs, their nodes and their files.
+
+pub mod binlog_files;
+pub(super) mod claim_nodes;
+pub mod storage;
+pub mod volume_contents;
