@@ -1,7 +1,19 @@
 //! Parses the result sets of the client's `--xml` while they arrive.
 //!
-//! An XML parser cannot be used: the client writes control characters, and one document after the
-//! other. It escapes `<`, `>`, `&` and `"` in data, so everything between `<` and `>` is a tag.
+//! quick-xml cannot wait for more input, so it gets one complete row at a time. The client escapes
+//! `<` in data, so an end tag can be found without parsing.
+
+use std::sync::LazyLock;
+
+use quick_xml::Reader;
+use quick_xml::escape::unescape;
+use quick_xml::events::Event;
+use regex::bytes::Regex;
+
+const END_OF_RESULT_SET: &[u8] = b"</resultset>";
+
+static END_OF_ITEM: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new("</row>|</resultset>").expect("the pattern is valid"));
 
 /// The value of a column; `None` is NULL.
 pub type SqlValue = Option<String>;
@@ -23,13 +35,11 @@ pub struct XmlReader {
     bytes: Vec<u8>,
     /// The offset in `bytes` up to which the output has been parsed.
     parsed_byte_count: usize,
-    /// The offset in `bytes` at which the search for the next tag continues.
+    /// The offset in `bytes` at which the search for the next end tag continues.
     next_search_offset: usize,
-    columns: Vec<String>,
-    row: Vec<SqlValue>,
     has_emitted_columns: bool,
-    is_in_field: bool,
-    parsed_items: std::collections::VecDeque<XmlItem>,
+    /// The first row of a result set, which follows its columns.
+    pending_row: Option<Vec<SqlValue>>,
 }
 
 impl XmlReader {
@@ -45,100 +55,56 @@ impl XmlReader {
 
     /// The next item, if it has completely arrived.
     pub fn next_item(&mut self) -> Option<XmlItem> {
-        while self.parsed_items.is_empty() {
-            self.parse_next_tag()?;
+        if let Some(row) = self.pending_row.take() {
+            return Some(XmlItem::Row(row));
         }
-        self.parsed_items.pop_front()
-    }
-
-    /// Reads up to the end of the next tag.
-    fn parse_next_tag(&mut self) -> Option<()> {
-        let Some(open) = find_byte(
-            &self.bytes,
-            self.next_search_offset.max(self.parsed_byte_count),
-            b'<',
-        ) else {
-            self.next_search_offset = self.bytes.len();
+        let Some(end_tag) = END_OF_ITEM.find_at(&self.bytes, self.next_search_offset) else {
+            // A part of the tag may have arrived.
+            let tail = self.bytes.len().saturating_sub(END_OF_RESULT_SET.len());
+            self.next_search_offset = tail.max(self.parsed_byte_count);
             return None;
         };
-        let Some(close) = find_byte(&self.bytes, open, b'>') else {
-            self.next_search_offset = open;
-            return None;
-        };
+        let item = &self.bytes[self.parsed_byte_count..end_tag.start()];
+        self.parsed_byte_count = end_tag.end();
+        self.next_search_offset = end_tag.end();
 
-        let text = self
-            .is_in_field
-            .then(|| unescape_xml(&self.bytes[self.parsed_byte_count..open]));
-        let tag = String::from_utf8_lossy(&self.bytes[open + 1..close]).into_owned();
-        self.parsed_byte_count = close + 1;
-        self.next_search_offset = self.parsed_byte_count;
-        self.handle_tag(&tag, text);
-        Some(())
-    }
-
-    fn handle_tag(&mut self, tag: &str, text: Option<String>) {
-        if let Some(field) = tag.strip_prefix("field ") {
-            if !self.has_emitted_columns {
-                self.columns.push(name_attribute(field));
-            }
-            if field.ends_with('/') {
-                self.row.push(None);
-            } else {
-                self.is_in_field = true;
-            }
-            return;
+        if end_tag.as_bytes() == END_OF_RESULT_SET {
+            self.has_emitted_columns = false;
+            return Some(XmlItem::EndOfResultSet);
         }
+        // The client may print plain text between documents.
+        let start = memchr::memmem::find(item, b"<row>").unwrap_or(0);
+        let mut reader = Reader::from_reader(&item[start..]);
+        reader.config_mut().allow_dangling_amp = true;
+        let (columns, row) = std::iter::from_fn(|| read_field(&mut reader)).unzip();
+        if std::mem::replace(&mut self.has_emitted_columns, true) {
+            return Some(XmlItem::Row(row));
+        }
+        self.pending_row = Some(row);
+        Some(XmlItem::Columns(columns))
+    }
+}
 
-        match tag {
-            "/field" => {
-                self.is_in_field = false;
-                self.row.push(Some(text.unwrap_or_default()));
+/// Reads the name and the value of the next field of a row.
+fn read_field(reader: &mut Reader<&[u8]>) -> Option<(String, SqlValue)> {
+    let (value, tag) = loop {
+        match reader.read_event().ok()? {
+            Event::Start(tag) if tag.name().as_ref() == b"field" => {
+                break (Some(decode_text(&reader.read_text(tag.name()).ok()?)), tag);
             }
-            "/row" => {
-                if !self.has_emitted_columns {
-                    self.has_emitted_columns = true;
-                    self.parsed_items
-                        .push_back(XmlItem::Columns(std::mem::take(&mut self.columns)));
-                }
-                self.parsed_items
-                    .push_back(XmlItem::Row(std::mem::take(&mut self.row)));
-            }
-            "/resultset" => {
-                self.has_emitted_columns = false;
-                self.columns.clear();
-                self.parsed_items.push_back(XmlItem::EndOfResultSet);
-            }
-            // The beginning of a document, a result set or a row.
+            Event::Empty(tag) => break (None, tag),
+            Event::Eof => return None,
             _ => {}
         }
-    }
+    };
+    let name = tag.try_get_attribute("name").ok()??;
+    Some((decode_text(&name.value), value))
 }
 
-fn find_byte(bytes: &[u8], from: usize, wanted: u8) -> Option<usize> {
-    bytes[from..]
-        .iter()
-        .position(|byte| *byte == wanted)
-        .map(|offset| from + offset)
-}
-
-/// Extracts the value of the leading `name="…"` attribute of a tag.
-fn name_attribute(attributes: &str) -> String {
-    let value = attributes
-        .strip_prefix("name=\"")
-        .and_then(|rest| rest.split('"').next());
-    unescape_xml(value.unwrap_or_default().as_bytes())
-}
-
-fn unescape_xml(bytes: &[u8]) -> String {
+/// The decoders of quick-xml would normalize line ends, and reject invalid UTF-8.
+fn decode_text(bytes: &[u8]) -> String {
     let text = String::from_utf8_lossy(bytes);
-    if !text.contains('&') {
-        return text.into_owned();
-    }
-    // `&amp;` is replaced last: otherwise `&amp;lt;` would be decoded twice.
-    text.replace("&lt;", "<")
-        .replace("&gt;", ">")
-        .replace("&quot;", "\"")
-        .replace("&amp;", "&")
+    unescape(&text).map_or_else(|_| text.to_string(), String::from)
 }
 
 #[cfg(test)]

@@ -137,7 +137,7 @@ pub async fn take_snapshot_for_goal(
             *snapshot.members_outside_stateful_set = Box::pin(outside).await.unwrap_or_default();
         }
         Goal::PrunePvcs => {
-            Box::pin(observe::volumes::storage::add_storage_for_deletion(
+            Box::pin(observe::storage::add_storage_for_deletion(
                 api,
                 &mut snapshot,
                 observe_options,
@@ -145,7 +145,7 @@ pub async fn take_snapshot_for_goal(
             .await;
         }
         Goal::ExpandPvcs => {
-            Box::pin(observe::volumes::storage::add_storage_for_expansion(
+            Box::pin(observe::storage::add_storage_for_expansion(
                 api,
                 &mut snapshot,
             ))

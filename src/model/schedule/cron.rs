@@ -4,6 +4,8 @@ use std::fmt;
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
+use croner::CronComponent;
+
 /// Cron shorthands such as `@daily`, each with its five-field form. They are expanded because
 /// mariadb-operator accepts only five fields.
 const CRON_SHORTHANDS: [(&str, &str); 5] = [
@@ -16,7 +18,7 @@ const CRON_SHORTHANDS: [(&str, &str); 5] = [
 
 struct CronField {
     name: &'static str,
-    range: RangeInclusive<usize>,
+    range: RangeInclusive<u16>,
     /// The names of the field's values (`jan feb …`), separated by spaces and starting with the
     /// lowest value.
     value_names: &'static str,
@@ -37,7 +39,7 @@ const CRON_FIELDS: [CronField; 5] = [
 impl CronField {
     const fn new(
         name: &'static str,
-        range: RangeInclusive<usize>,
+        range: RangeInclusive<u16>,
         value_names: &'static str,
     ) -> Self {
         Self {
@@ -47,23 +49,22 @@ impl CronField {
         }
     }
 
-    fn parse_value(&self, text: &str) -> Option<usize> {
-        let mut words = self.value_names.split_whitespace();
-        let named = words.position(|word| word.eq_ignore_ascii_case(text));
-        let value = named.map(|index| index + self.range.start());
-        value
-            .or_else(|| text.parse().ok())
-            .filter(|value| self.range.contains(value))
+    fn replace_name(&self, text: &str) -> String {
+        let mut names = self.value_names.split_whitespace().zip(self.range.clone());
+        let named = names.find(|(name, _)| name.eq_ignore_ascii_case(text));
+        named.map_or_else(|| text.replace('?', "*"), |(_, value)| value.to_string())
     }
 
     /// Whether `part` is valid in this field: `*`, a value or a range, with an optional step.
+    /// croner's parser of whole expressions accepts more than Kubernetes: `L`, `5#2`, `mon-sun`.
     fn is_valid_part(&self, part: &str) -> bool {
         let (span, step) = part.split_once('/').unwrap_or((part, "1"));
-        let (first, last) = span.split_once('-').unwrap_or((span, span));
-        let bounds = self.parse_value(first).zip(self.parse_value(last));
-
-        step.parse::<u8>().is_ok_and(|step| step > 0)
-            && (matches!(span, "*" | "?") || bounds.is_some_and(|(first, last)| first <= last))
+        let span = Vec::from_iter(span.split('-').map(|it| self.replace_name(it))).join("-");
+        let mut field = CronComponent::new(*self.range.start(), *self.range.end(), 0, 0);
+        field.set_sloppy_ranges(true);
+        !span.is_empty()
+            && step.parse::<u8>().is_ok()
+            && field.parse(&format!("{span}/{step}")).is_ok()
     }
 }
 
@@ -81,7 +82,7 @@ pub enum InvalidCron {
     InvalidValue {
         text: String,
         field: &'static str,
-        range: RangeInclusive<usize>,
+        range: RangeInclusive<u16>,
     },
 }
 

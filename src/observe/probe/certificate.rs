@@ -2,6 +2,8 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use der::asn1::BitStringRef;
+use der::{AnyRef, Decode as _, Encode as _, Tag, Tagged as _};
 use jiff::Timestamp;
 use sha2::{Digest as _, Sha256};
 
@@ -52,21 +54,21 @@ fn parse_authority(text: &str, chain: &[Vec<u8>]) -> Option<CertificateAuthority
 /// The name alone proves nothing: a replaced CA often keeps it.
 fn is_signed_by(der: &[u8], issuer: &[u8]) -> Option<bool> {
     let (certificate, issuer) = (split_certificate(der)?, split_certificate(issuer)?);
-    let (_, key_algorithm, rest) = split_der_element(issuer.public_key_info)?;
-    let key = split_der_element(rest)?.1.get(1..)?;
+    let [key_algorithm, key] = decode_sequence(issuer.public_key_info)?;
+    let key = key.decode_as::<BitStringRef>().ok()?.raw_bytes();
 
     #[allow(deprecated, reason = "kube uses ring, too")]
     let algorithms = rustls::crypto::ring::default_provider()
         .signature_verification_algorithms
         .all;
     let algorithm = algorithms.iter().find(|algorithm| {
-        algorithm.public_key_alg_id().as_ref() == key_algorithm
+        algorithm.public_key_alg_id().as_ref() == key_algorithm.value()
             && algorithm.signature_alg_id().as_ref() == certificate.signature_algorithm
     });
     match algorithm {
         Some(algorithm) => Some(
             algorithm
-                .verify_signature(key, certificate.signed, certificate.signature)
+                .verify_signature(key, &certificate.signed, certificate.signature)
                 .is_ok(),
         ),
         None => (certificate.issuer != issuer.subject).then_some(false),
@@ -75,46 +77,41 @@ fn is_signed_by(der: &[u8], issuer: &[u8]) -> Option<bool> {
 
 /// The parts of a DER certificate (RFC 5280, 4.1).
 struct CertificateParts<'a> {
-    signed: &'a [u8],
-    issuer: &'a [u8],
-    validity: &'a [u8],
-    subject: &'a [u8],
-    public_key_info: &'a [u8],
+    signed: Vec<u8>,
+    issuer: AnyRef<'a>,
+    validity: AnyRef<'a>,
+    subject: AnyRef<'a>,
+    public_key_info: AnyRef<'a>,
     signature_algorithm: &'a [u8],
     signature: &'a [u8],
 }
 
 fn split_certificate(der: &[u8]) -> Option<CertificateParts<'_>> {
-    const VERSION_TAG: u8 = 0xa0;
-    let (_, certificate, _) = split_der_element(der)?;
-    let (_, fields, after_signed) = split_der_element(certificate)?;
-    let (_, signature_algorithm, rest) = split_der_element(after_signed)?;
-
-    // The optional version is followed by serialNumber and signature.
-    let mut fields = std::iter::successors(split_der_element(fields), |it| split_der_element(it.2))
-        .skip_while(|(tag, ..)| *tag == VERSION_TAG)
-        .skip(2)
-        .map(|(_, content, _)| content);
+    let (certificate, _) = AnyRef::from_der_partial(der).ok()?;
+    let [signed, algorithm, signature] = decode_sequence(certificate)?;
+    let mut fields: Vec<AnyRef> = signed.decode_as().ok()?;
+    // The optional fields, such as the version.
+    fields.retain(|field| !field.tag().is_context_specific());
+    let [_serial, _, issuer, validity, subject, public_key_info] = *fields.first_chunk()?;
     Some(CertificateParts {
-        signed: certificate.strip_suffix(after_signed)?,
-        issuer: fields.next()?,
-        validity: fields.next()?,
-        subject: fields.next()?,
-        public_key_info: fields.next()?,
-        signature_algorithm,
-        // A bit string begins with the number of its unused bits.
-        signature: split_der_element(rest)?.1.get(1..)?,
+        signed: signed.to_der().ok()?,
+        issuer,
+        validity,
+        subject,
+        public_key_info,
+        signature_algorithm: algorithm.value(),
+        signature: signature.decode_as::<BitStringRef>().ok()?.raw_bytes(),
     })
+}
+
+fn decode_sequence<const N: usize>(sequence: AnyRef<'_>) -> Option<[AnyRef<'_>; N]> {
+    sequence.decode_as::<Vec<AnyRef>>().ok()?.try_into().ok()
 }
 
 /// Extracts `notBefore` and `notAfter` from a DER certificate.
 fn parse_validity(der: &[u8]) -> Option<(Timestamp, Timestamp)> {
-    let (start_tag, starts, rest) = split_der_element(split_certificate(der)?.validity)?;
-    let (end_tag, ends, _) = split_der_element(rest)?;
-    Some((
-        parse_der_time(start_tag, starts)?,
-        parse_der_time(end_tag, ends)?,
-    ))
+    let [not_before, not_after] = decode_sequence(split_certificate(der)?.validity)?;
+    parse_der_time(not_before).zip(parse_der_time(not_after))
 }
 
 /// Parses a time as the server's status has it, such as `Jul  5 21:50:49 2027 GMT`.
@@ -122,43 +119,17 @@ fn parse_status_time(text: &str) -> Option<Timestamp> {
     Timestamp::strptime("%b %d %H:%M:%S %Y %z", text.replace("GMT", "+0000")).ok()
 }
 
-/// Splits DER bytes into the tag and content of the first element, and the bytes after it.
-fn split_der_element(der: &[u8]) -> Option<(u8, &[u8], &[u8])> {
-    let (&[tag, length], mut rest) = der.split_first_chunk::<2>()?;
-    let mut size = usize::from(length);
-    if length & 0x80 != 0 {
-        let (digits, after) = rest.split_at_checked(usize::from(length & 0x7f))?;
-        size = digits.iter().try_fold(0_usize, |size, digit| {
-            size.checked_mul(256)?.checked_add(usize::from(*digit))
-        })?;
-        rest = after;
-    }
-
-    let (content, rest) = rest.split_at_checked(size)?;
-    Some((tag, content, rest))
-}
-
-/// Parses an ASN.1 time: `YYMMDDhhmmssZ` (from 1950 on) or `YYYYMMDDhhmmssZ`.
-fn parse_der_time(tag: u8, text: &[u8]) -> Option<Timestamp> {
-    const UTC_TIME_TAG: u8 = 0x17;
-    const GENERALIZED_TIME_TAG: u8 = 0x18;
-    let text = std::str::from_utf8(text).ok()?;
-    let text = match tag {
-        UTC_TIME_TAG => format!(
-            "{}{text}",
-            if text.as_bytes().first()? < &b'5' {
-                "20"
-            } else {
-                "19"
-            }
-        ),
-        GENERALIZED_TIME_TAG => text.to_owned(),
+/// The time types of `der` reject years before 1970, and Go writes the year 1 for an unset time.
+fn parse_der_time(time: AnyRef<'_>) -> Option<Timestamp> {
+    let text = std::str::from_utf8(time.value()).ok()?;
+    let century = match time.tag() {
+        Tag::UtcTime if text < "50" => "20",
+        Tag::UtcTime => "19",
+        Tag::GeneralizedTime => "",
         _ => return None,
     };
-
-    let [year, month, day, hour, minute, second] = [0..4, 4..6, 6..8, 8..10, 10..12, 12..14]
-        .map(|digits| text.get(digits).unwrap_or_default());
-    format!("{year}-{month}-{day}T{hour}:{minute}:{second}Z")
+    let text = format!("{century}{text}");
+    format!("{}T{}Z", text.get(..8)?, text.get(8..14)?)
         .parse()
         .ok()
 }

@@ -72,3 +72,25 @@ fn memory_holds_one_row() {
         reader.bytes.capacity()
     );
 }
+
+#[test]
+fn names_and_values_are_not_normalized() {
+    let raw: &[u8] = b"\xef\xbb\xbf \r\n\r\t\x00\x1b\xff'&amp;#10;&lt;/row&gt; ";
+    let text = "\u{feff} \r\n\r\t\0\u{1b}\u{fffd}'&#10;</row> ";
+    let output = [
+        b"Note: 1 < 'a\n<resultset><row><field name=\"",
+        raw,
+        b"\">",
+        raw,
+        b"</field></row>",
+    ]
+    .concat();
+
+    assert_eq!(
+        parse_pieces(&Vec::from_iter(output.chunks(1))),
+        [
+            XmlItem::Columns(vec![text.to_owned()]),
+            XmlItem::Row(vec![Some(text.to_owned())])
+        ]
+    );
+}

@@ -24,3 +24,27 @@ fn a_cron_expression_has_five_valid_fields() {
         assert!(parse(text).is_err(), "{text}");
     }
 }
+
+#[test]
+fn the_dialect_is_that_of_kubernetes() {
+    for text in [
+        "? ?/2 ? ? ?",
+        "5/15 +1 01 JUL/2 sun-3",
+        "*/255 *,1 31 2 wed",
+    ] {
+        assert!(text.parse::<Cron>().is_ok(), "{text}");
+    }
+    for days in [
+        "L * *",
+        "15W * *",
+        "/5 * *",
+        "* * 5L",
+        "* * 5#2",
+        "* * 1/2#2",
+        "* * mon-sun",
+        "* * +mon",
+        "* */jan *",
+    ] {
+        assert!(format!("0 0 {days}").parse::<Cron>().is_err(), "{days}");
+    }
+}

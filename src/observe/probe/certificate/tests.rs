@@ -21,6 +21,9 @@ fn pem_body(pem: &str) -> String {
 fn both_ways_of_writing_a_time_are_read() {
     for (to, expected) in [
         ((2027, 3, 5), "2027-03-05T00:00:00Z"),
+        ((1, 1, 1), "0001-01-01T00:00:00Z"),
+        ((1950, 1, 1), "1950-01-01T00:00:00Z"),
+        ((2049, 1, 1), "2049-01-01T00:00:00Z"),
         ((2061, 12, 31), "2061-12-31T00:00:00Z"),
     ] {
         let certificate = parse_certificate(
