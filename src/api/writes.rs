@@ -3,6 +3,8 @@
 pub mod gitops;
 pub mod ownership;
 
+use k8s_openapi::api::policy::v1::Eviction;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{self as meta, DeleteOptions, ObjectMeta};
 use kube::api::{DeleteParams, Preconditions, PropagationPolicy};
 use kube::core::Request;
 use kube::core::params::{ListParams, PostParams};
@@ -359,12 +361,20 @@ pub async fn evict_pod(
         name: Some(name),
     };
 
-    let mut options = json!({ "preconditions": { "uid": uid } });
-    if dry_run {
-        options["dryRun"] = json!(["All"]);
-    }
-    let eviction = json!({
-        "apiVersion": "policy/v1", "kind": "Eviction", "metadata": { "name": name, "namespace": namespace }, "deleteOptions": options,
+    let eviction = json!(Eviction {
+        metadata: ObjectMeta {
+            name: Some(name.to_owned()),
+            namespace: Some(namespace.to_owned()),
+            ..Default::default()
+        },
+        delete_options: Some(DeleteOptions {
+            preconditions: Some(meta::Preconditions {
+                uid: Some(uid.to_owned()),
+                resource_version: None
+            }),
+            dry_run: dry_run.then(|| vec!["All".to_owned()]),
+            ..Default::default()
+        })
     });
 
     let dry_run_query = if dry_run { "&dryRun=All" } else { "" };
@@ -439,7 +449,7 @@ pub struct ObservedSpecVersion<'a> {
 ///
 /// The object is read first to compute the patch, because a JSON patch cannot add a field whose
 /// parent is missing.
-pub async fn edit_spec<E: std::error::Error>(
+pub async fn edit_spec<E: std::fmt::Display>(
     api: &Api,
     resource_kind: ResourceKind,
     observed: ObservedSpecVersion<'_>,

@@ -41,6 +41,7 @@ pub use objects::extras::{add_node, read_all_nodes};
 pub use objects::journals::{find_operation_target, find_stop_target, read_stop_record};
 pub use options::{ObserveOptions, unknown_on_timeout};
 pub use volumes::claim_nodes::{add_claim_nodes, add_facts_of_endangered_volumes};
+pub use volumes::storage;
 
 use cluster::members::{apply_samples, member_node_names, observe_members, owned_pods};
 use cluster::peer_sets::{Extent, Neighbours};

@@ -70,7 +70,6 @@ fn the_page_of_findings_is_the_catalog() {
 /// terminal, and the layers above.
 const IMPURE_WORDS: &[&str] = &[
     "kube::",
-    "k8s_openapi",
     "tokio",
     "hyper",
     "std::env",

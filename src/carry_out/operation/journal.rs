@@ -2,6 +2,8 @@
 
 use std::time::{Duration, Instant};
 
+use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -404,8 +406,18 @@ pub async fn record_backup(
 
 /// Builds the journal ConfigMap for a cluster that has none yet.
 fn new_config_map(target: &Target, data: &Value) -> Value {
-    let labels = json!({LABEL.0: LABEL.1, "kubectl-mariadb/set": target.name});
-    json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": journal_name(&target.name), "labels": labels}, "data": data})
+    let labels = [LABEL, ("kubectl-mariadb/set", &target.name)];
+    let metadata = ObjectMeta {
+        name: Some(journal_name(&target.name)),
+        labels: Some(labels.map(|(key, value)| (key.into(), value.into())).into()),
+        ..Default::default()
+    };
+    let mut config_map = json!(ConfigMap {
+        metadata,
+        ..Default::default()
+    });
+    config_map["data"] = data.clone();
+    config_map
 }
 
 /// The stored journal, whether it can be parsed or not.

@@ -6,6 +6,8 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use k8s_openapi::api::core::v1::{Event, EventSource, ObjectReference};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use serde_json::{Value, json};
 
 use crate::api::PodRef;
@@ -247,14 +249,37 @@ impl StepExecutor<'_> {
         change: &AccountChange,
     ) -> Result<(), ChangeFailure> {
         let set = snapshot.target_workload();
-        let now = format!("{:.0}", self.clock.now());
-        let event = json!({
-            "apiVersion": "v1", "kind": "Event",
-            "metadata": {"generateName": format!("{}-password-", set.object_name)},
-            "involvedObject": {"apiVersion": set.kind.api_version(), "kind": set.kind, "namespace": set.namespace, "name": set.object_name, "uid": set.uid},
-            "type": "Normal", "reason": if change.is_reset { "PasswordReset" } else { "PasswordRotated" },
-            "message": format!("Set the password of {}", Vec::from_iter(change.users.iter().cloned()).join(", ")),
-            "source": {"component": "kubectl-mariadb"}, "count": 1, "firstTimestamp": now, "lastTimestamp": now,
+        let now = self.clock.now();
+        let reason = if change.is_reset {
+            "PasswordReset"
+        } else {
+            "PasswordRotated"
+        };
+        let users = Vec::from_iter(change.users.iter().cloned()).join(", ");
+        let event = json!(Event {
+            metadata: ObjectMeta {
+                generate_name: Some(format!("{}-password-", set.object_name)),
+                ..Default::default()
+            },
+            involved_object: ObjectReference {
+                api_version: Some(set.kind.api_version().to_owned()),
+                kind: Some(set.kind.to_string()),
+                namespace: Some(set.namespace.clone()),
+                name: Some(set.object_name.clone()),
+                uid: Some(set.uid.clone()),
+                ..Default::default()
+            },
+            type_: Some("Normal".to_owned()),
+            reason: Some(reason.to_owned()),
+            message: Some(format!("Set the password of {users}")),
+            source: Some(EventSource {
+                component: Some("kubectl-mariadb".to_owned()),
+                host: None
+            }),
+            count: Some(1),
+            first_timestamp: Some(Time(now)),
+            last_timestamp: Some(Time(now)),
+            ..Default::default()
         });
         create_object(
             self.api,

@@ -94,8 +94,7 @@ pub fn build_bootstrap_pod_with_host_name(
 
     // The StatefulSet must not be the controller, or the pod would be a member. As a plain owner,
     // it makes the garbage collector delete the pod with it.
-    let owner =
-        json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": set.name, "uid": set.uid});
+    let owner = set.owner_reference();
     Ok(json!({
         "apiVersion": "v1", "kind": "Pod",
         "metadata": {

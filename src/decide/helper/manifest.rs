@@ -2,6 +2,7 @@
 
 mod pod_spec;
 
+use k8s_openapi::api::batch::v1::{Job, JobSpec};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -23,7 +24,7 @@ pub const HELPER_LABEL: &str = "kubectl-mariadb/helper";
 pub const STATEFUL_SET_LABEL: &str = "kubectl-mariadb/set";
 
 /// How long a finished Job is kept, so that its log can be read.
-const FINISHED_JOB_TTL_SECONDS: u64 = 60;
+const FINISHED_JOB_TTL_SECONDS: i32 = 60;
 
 /// How much of a StatefulSet's name is used in helper names. Job names are limited to 63
 /// characters, and their pods get five more.
@@ -54,21 +55,25 @@ pub(super) fn helper_job(name: &str, kind: HelperKind, spec: &Value) -> Value {
     let labels =
         json!({HELPER_LABEL: kind.name(), "app.kubernetes.io/managed-by": "kubectl-mariadb"});
     let metadata = metadata_without_sidecars(labels, json!({}));
-    let labels = &metadata["labels"];
-    let annotations = &metadata["annotations"];
 
-    json!({
-        "apiVersion": "batch/v1", "kind": "Job",
-        "metadata": {"name": name, "labels": labels, "annotations": annotations},
-        "spec": {
-            "parallelism": 1, "completions": 1, "backoffLimit": 0,
-            // This also covers a pod that is never scheduled: the pod's own deadline starts only on
-            // a node.
-            "activeDeadlineSeconds": kind.max_lifetime().as_secs(),
-            "ttlSecondsAfterFinished": FINISHED_JOB_TTL_SECONDS,
-            "template": {"metadata": {"labels": labels, "annotations": annotations}, "spec": spec},
-        },
-    })
+    let job_spec = JobSpec {
+        parallelism: Some(1),
+        completions: Some(1),
+        backoff_limit: Some(0),
+        // This also covers a pod that is never scheduled: the pod's own deadline starts only on
+        // a node.
+        active_deadline_seconds: Some(kind.max_lifetime().as_secs().cast_signed()),
+        ttl_seconds_after_finished: Some(FINISHED_JOB_TTL_SECONDS),
+        ..Default::default()
+    };
+    let mut job = json!(Job {
+        spec: Some(job_spec),
+        ..Default::default()
+    });
+    job["spec"]["template"] = json!({"metadata": metadata, "spec": spec});
+    job["metadata"] = metadata;
+    job["metadata"]["name"] = json!(name);
+    job
 }
 
 /// Builds helper pods from the pod template of a StatefulSet.
@@ -448,8 +453,7 @@ impl HelperBuilder<'_> {
 
         // The StatefulSet is an owner, so that the Job is deleted with it. It is not the
         // controller, or the pod would count as a member.
-        let owner = json!({"apiVersion": self.set.kind.api_version(), "kind": self.set.kind, "name": self.set.object_name, "uid": self.set.uid});
-        job["metadata"]["ownerReferences"] = json!([owner]);
+        job["metadata"]["ownerReferences"] = json!([self.set.owner_reference()]);
         job
     }
 }

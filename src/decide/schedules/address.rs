@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use k8s_openapi::api::core::v1::{self, ServicePort, ServiceSpec};
 use serde_json::{Value, json};
 
 use super::plan::object_metadata;
@@ -150,11 +151,19 @@ fn build_own_service(
         return Err(ScheduleError::LabelsOfOtherPod(pod.clone()));
     }
 
-    Ok(json!({
-        "apiVersion": "v1",
-        "kind": "Service",
-        "metadata": object_metadata(&schedule.service_name(), schedule, &snapshot.target),
-        "spec": {"clusterIP": "None", "selector": selector, "ports": [{"name": "mysql", "port": port}]},
+    Ok(json!(v1::Service {
+        metadata: object_metadata(&schedule.service_name(), schedule, &snapshot.target),
+        spec: Some(ServiceSpec {
+            cluster_ip: Some("None".to_owned()),
+            selector: Some(selector),
+            ports: Some(vec![ServicePort {
+                name: Some("mysql".to_owned()),
+                port: port.into(),
+                ..Default::default()
+            }]),
+            ..Default::default()
+        }),
+        status: None
     }))
 }
 

@@ -1,5 +1,7 @@
 //! The CronJobs of a schedule, which run `backup.sh` in the image of the cluster.
 
+use k8s_openapi::api::batch::v1::{CronJob, CronJobSpec, JobSpec, JobTemplateSpec};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
 use super::address::{DEFAULT_SQL_PORT, ServerAddresses};
@@ -185,10 +187,11 @@ struct CronJobBuilder<'a> {
 }
 
 impl CronJobBuilder<'_> {
-    fn metadata(&self, name: &str) -> Value {
+    fn metadata(&self, name: &str) -> ObjectMeta {
         let mut metadata = object_metadata(name, &self.request.name, &self.snapshot.target);
         if let Some(kind) = self.snapshot.target_workload().recorded_kind() {
-            metadata["labels"][KIND_LABEL] = json!(kind);
+            let labels = metadata.labels.get_or_insert_default();
+            labels.insert(KIND_LABEL.to_owned(), kind.to_string());
         }
         metadata
     }
@@ -219,27 +222,32 @@ impl CronJobBuilder<'_> {
         let mut pod = self.base_pod_spec.clone();
         pod["containers"][0]["command"] = json!(["sh", format!("{SCRIPT_FOLDER}/backup.sh"), task]);
         let labels = schedule_labels(&self.request.name, &self.snapshot.target);
-        let pod_metadata = metadata_without_sidecars(labels.clone(), json!({}));
+        let pod_metadata = metadata_without_sidecars(json!(labels), json!({}));
 
-        let mut cron_job = json!({
-            "apiVersion": "batch/v1",
-            "kind": "CronJob",
-            "metadata": self.metadata(name),
-            "spec": {
-                "schedule": cron.to_string(),
-                "concurrencyPolicy": "Forbid",
-                "successfulJobsHistoryLimit": 3,
-                "failedJobsHistoryLimit": 1,
-                "jobTemplate": {
-                    "metadata": {"labels": labels},
-                    "spec": {
-                        "backoffLimit": 2,
-                        "activeDeadlineSeconds": deadline_seconds,
-                        "template": {"metadata": pod_metadata, "spec": pod},
-                    },
+        let mut cron_job = json!(CronJob {
+            metadata: self.metadata(name),
+            spec: Some(CronJobSpec {
+                schedule: cron.to_string(),
+                concurrency_policy: Some("Forbid".to_owned()),
+                successful_jobs_history_limit: Some(3),
+                failed_jobs_history_limit: Some(1),
+                job_template: JobTemplateSpec {
+                    metadata: Some(ObjectMeta {
+                        labels: Some(labels),
+                        ..Default::default()
+                    }),
+                    spec: Some(JobSpec {
+                        backoff_limit: Some(2),
+                        active_deadline_seconds: Some(deadline_seconds.into()),
+                        ..Default::default()
+                    })
                 },
-            },
+                ..Default::default()
+            }),
+            status: None
         });
+        cron_job["spec"]["jobTemplate"]["spec"]["template"] =
+            json!({"metadata": pod_metadata, "spec": pod});
 
         cron_job["metadata"]["annotations"][STORAGE_ANNOTATION] =
             json!(self.request.storage.to_string());

@@ -1,6 +1,7 @@
 //! How the pod of a CronJob gets the password of the servers: by reference, never as a value.
 
-use base64::prelude::{BASE64_STANDARD, Engine as _};
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::Secret;
 use serde_json::{Value, json};
 
 use super::plan::object_metadata;
@@ -136,11 +137,10 @@ impl CredentialSources<'_> {
 
     fn password_in_own_secret(&self, variable: &str, password: &str) -> BackupJobCredentials {
         let name = self.request.name.secret_name();
-        let secret = json!({
-            "apiVersion": "v1",
-            "kind": "Secret",
-            "metadata": object_metadata(&name, &self.request.name, self.target),
-            "data": {SECRET_KEY: BASE64_STANDARD.encode(password)},
+        let secret = json!(Secret {
+            metadata: object_metadata(&name, &self.request.name, self.target),
+            data: Some([(SECRET_KEY.to_owned(), ByteString(password.into()))].into()),
+            ..Default::default()
         });
         BackupJobCredentials {
             own_secret: Some(secret),

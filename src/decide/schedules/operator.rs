@@ -35,7 +35,11 @@ pub fn operator_manifests(
         return Err(ScheduleError::UnsupportedByOperator("--db-user"));
     }
 
-    let metadata = object_metadata(request.name.as_str(), &request.name, target);
+    let metadata = json!(object_metadata(
+        request.name.as_str(),
+        &request.name,
+        target
+    ));
     let mut object = build_backup_object(
         request.kind,
         metadata,

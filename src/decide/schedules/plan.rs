@@ -1,5 +1,12 @@
 //! The changes that create, change or remove a schedule.
 
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::{
+    PersistentVolumeClaim, PersistentVolumeClaimSpec, VolumeResourceRequirements,
+};
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
 use super::login::ScheduleAccount;
@@ -126,8 +133,14 @@ pub fn object_reference(object: &Value) -> String {
     )
 }
 
-pub(super) fn schedule_labels(schedule: &ScheduleName, target: &Target) -> Value {
-    json!({SCHEDULE_LABEL: schedule.as_str(), CLUSTER_LABEL: target.name})
+pub(super) fn schedule_labels(
+    schedule: &ScheduleName,
+    target: &Target,
+) -> BTreeMap<String, String> {
+    BTreeMap::from([
+        (SCHEDULE_LABEL.to_owned(), schedule.as_str().to_owned()),
+        (CLUSTER_LABEL.to_owned(), target.name.clone()),
+    ])
 }
 
 pub(super) fn is_object_of_schedule(
@@ -139,29 +152,40 @@ pub(super) fn is_object_of_schedule(
     labels[SCHEDULE_LABEL] == schedule.as_str() && labels[CLUSTER_LABEL] == *target.name
 }
 
-pub(super) fn object_metadata(name: &str, schedule: &ScheduleName, target: &Target) -> Value {
-    let labels = schedule_labels(schedule, target);
-    json!({"name": name, "namespace": target.namespace, "labels": labels})
+pub(super) fn object_metadata(name: &str, schedule: &ScheduleName, target: &Target) -> ObjectMeta {
+    ObjectMeta {
+        name: Some(name.to_owned()),
+        namespace: Some(target.namespace.clone()),
+        labels: Some(schedule_labels(schedule, target)),
+        ..Default::default()
+    }
 }
 
 /// Builds the manifest of a PVC for backups. It has no owner and no schedule label, so that it
 /// outlives both the cluster and the schedule.
 #[must_use]
 pub fn backup_pvc_manifest(namespace: &str, name: &str, new_pvc: &NewPvcSpec) -> Value {
-    json!({
-        "apiVersion": "v1",
-        "kind": "PersistentVolumeClaim",
-        "metadata": {"name": name, "namespace": namespace},
-        "spec": backup_pvc_spec(new_pvc),
+    json!(PersistentVolumeClaim {
+        metadata: ObjectMeta {
+            name: Some(name.to_owned()),
+            namespace: Some(namespace.to_owned()),
+            ..Default::default()
+        },
+        spec: Some(backup_pvc_spec(new_pvc)),
+        status: None
     })
 }
 
-pub(super) fn backup_pvc_spec(new_pvc: &NewPvcSpec) -> Value {
-    let mut spec = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": new_pvc.size}}});
-    if let Some(class) = &new_pvc.storage_class {
-        spec["storageClassName"] = json!(class);
+pub(super) fn backup_pvc_spec(new_pvc: &NewPvcSpec) -> PersistentVolumeClaimSpec {
+    PersistentVolumeClaimSpec {
+        access_modes: Some(vec!["ReadWriteOnce".to_owned()]),
+        resources: Some(VolumeResourceRequirements {
+            requests: Some([("storage".to_owned(), Quantity(new_pvc.size.to_string()))].into()),
+            limits: None,
+        }),
+        storage_class_name: new_pvc.storage_class.clone(),
+        ..Default::default()
     }
-    spec
 }
 
 /// Returns the manifest of a schedule's PVC, if the user has given a size.

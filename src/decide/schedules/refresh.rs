@@ -1,6 +1,7 @@
 //! The parts of a schedule that follow the plugin and the cluster: its script, its image and its
 //! list of servers.
 
+use k8s_openapi::api::core::v1::ConfigMap;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
@@ -127,11 +128,15 @@ pub fn plan_refresh(
 }
 
 pub(super) fn script_config_map(name: &ScheduleName, snapshot: &Snapshot) -> Value {
-    json!({
-        "apiVersion": "v1",
-        "kind": "ConfigMap",
-        "metadata": object_metadata(name.as_str(), name, &snapshot.target),
-        "data": {"backup.sh": BACKUP_SCRIPT, "bucket.sh": BUCKET_SCRIPT},
+    let scripts = [("backup.sh", BACKUP_SCRIPT), ("bucket.sh", BUCKET_SCRIPT)];
+    json!(ConfigMap {
+        metadata: object_metadata(name.as_str(), name, &snapshot.target),
+        data: Some(
+            scripts
+                .map(|(file, text)| (file.into(), text.into()))
+                .into()
+        ),
+        ..Default::default()
     })
 }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -161,6 +162,18 @@ impl ControllerRef {
 }
 
 impl Workload {
+    /// A reference to this workload as an owner that is not the controller.
+    #[must_use]
+    pub fn owner_reference(&self) -> OwnerReference {
+        OwnerReference {
+            api_version: self.kind.api_version().to_owned(),
+            kind: self.kind.to_string(),
+            name: self.object_name.clone(),
+            uid: self.uid.clone(),
+            ..Default::default()
+        }
+    }
+
     #[must_use]
     pub const fn is_stateful_set(&self) -> bool {
         matches!(self.kind, WorkloadKind::StatefulSet)
