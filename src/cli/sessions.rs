@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use anyhow::{Context as _, bail};
 use clap::{ArgGroup, Args, ValueEnum};
 
 use super::duration;
@@ -85,29 +86,23 @@ impl From<&KillArgs> for KillRequest {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-enum InvalidSelector {
-    #[error("write a session as POD:N, such as db-0:42")]
-    Session,
-    #[error("write a client as KIND/NAME, NAMESPACE/KIND/NAME or an address, such as deploy/web")]
-    Client,
-}
-
-fn parse_session(text: &str) -> Result<(String, u64), InvalidSelector> {
+fn parse_session(text: &str) -> anyhow::Result<(String, u64)> {
     let parts = text.trim_start_matches("pod/").split_once(':');
     parts
         .filter(|(pod, _)| !pod.is_empty())
         .and_then(|(pod, id)| Some((pod.to_owned(), id.parse().ok()?)))
-        .ok_or(InvalidSelector::Session)
+        .context("write a session as POD:N, such as db-0:42")
 }
 
-fn parse_client(text: &str) -> Result<String, InvalidSelector> {
+fn parse_client(text: &str) -> anyhow::Result<String> {
+    const USAGE: &str =
+        "write a client as KIND/NAME, NAMESPACE/KIND/NAME or an address, such as deploy/web";
     let parts: Vec<&str> = text.split('/').collect();
     match parts[..] {
-        _ if parts.contains(&"") => Err(InvalidSelector::Client),
+        _ if parts.contains(&"") => bail!(USAGE),
         [address] => Ok(address.to_owned()),
         [kind, name] => Ok(format!("{}/{name}", short_kind(kind))),
         [namespace, kind, name] => Ok(format!("{namespace}/{}/{name}", short_kind(kind))),
-        _ => Err(InvalidSelector::Client),
+        _ => bail!(USAGE),
     }
 }

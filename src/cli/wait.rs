@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use anyhow::bail;
 use clap::Args;
 
 use super::duration;
-use super::pod_name::{InvalidPodName, PodName};
+use super::pod_name::PodName;
 use crate::decide::wait_condition::WaitCondition;
 use crate::model::target_name::TargetName;
 
@@ -29,21 +30,12 @@ pub struct WaitArgs {
     pub timeout: Duration,
 }
 
-/// Why the value of `--for` is not a condition.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-enum InvalidWaitCondition {
-    #[error("wait for healthy, synced or primary=POD")]
-    Unknown,
-    #[error(transparent)]
-    MalformedPodName(#[from] InvalidPodName),
-}
-
 /// Parses the value of `--for`: `healthy`, `synced` or `primary=POD`.
-fn parse_condition(text: &str) -> Result<WaitCondition, InvalidWaitCondition> {
+fn parse_condition(text: &str) -> anyhow::Result<WaitCondition> {
     match text.split_once('=') {
         None if text == "healthy" => Ok(WaitCondition::Healthy),
         None if text == "synced" => Ok(WaitCondition::Synced),
         Some(("primary", pod)) => Ok(WaitCondition::Primary(pod.parse::<PodName>()?.0)),
-        _ => Err(InvalidWaitCondition::Unknown),
+        _ => bail!("wait for healthy, synced or primary=POD"),
     }
 }

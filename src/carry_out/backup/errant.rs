@@ -3,9 +3,11 @@
 
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use crate::api::transfer::{FileTransferError, TransferError, receive_file};
+use anyhow::{anyhow, bail};
+
+use crate::api::transfer::{FileTransferError, receive_file};
 use crate::api::{Api, PodRef};
 use crate::carry_out::in_pod;
 use crate::model::replication::changes::{ExtractedTransactions, LoggedTransaction};
@@ -15,17 +17,6 @@ use super::SEND_BACKUP_SCRIPT;
 use super::storage::local::PartialFile;
 
 const SEND_ERRANT_TRANSACTIONS_SCRIPT: &str = include_str!("errant.sh");
-
-/// Why the errant transactions of a server were not saved.
-#[derive(Debug, thiserror::Error)]
-pub enum ErrantSaveError {
-    #[error(transparent)]
-    Transfer(#[from] TransferError),
-    #[error("{} cannot be written: {source}", .file.display())]
-    FileWriteFailed { file: PathBuf, source: io::Error },
-    #[error("the binary log of {pod} does not contain {missing} any more")]
-    BinlogPurged { pod: String, missing: ErrantRange },
-}
 
 /// Writes the errant transactions from the binary log of `pod` to `file`, and returns a summary of
 /// the file.
@@ -37,11 +28,8 @@ pub async fn save_errant_transactions(
     pod: &PodRef,
     errant: &[ErrantRange],
     file: &Path,
-) -> Result<ExtractedTransactions, ErrantSaveError> {
-    let write_error = |source| ErrantSaveError::FileWriteFailed {
-        file: file.to_owned(),
-        source,
-    };
+) -> anyhow::Result<ExtractedTransactions> {
+    let write_error = |source: io::Error| anyhow!("{} cannot be written: {source}", file.display());
     let start_gtids: Vec<String> = errant
         .iter()
         .map(|gtids| {
@@ -76,10 +64,10 @@ pub async fn save_errant_transactions(
         .iter()
         .find(|gtids| !extracted.includes_end_of(gtids))
     {
-        return Err(ErrantSaveError::BinlogPurged {
-            pod: pod.name.clone(),
-            missing: *missing,
-        });
+        bail!(
+            "the binary log of {} does not contain {missing} any more",
+            pod.name
+        );
     }
 
     part.commit().map_err(write_error)?;

@@ -1,5 +1,6 @@
 //! Edits the spec of a StatefulSet, or of an object of mariadb-operator.
 
+use anyhow::bail;
 use serde_json::{Value, json};
 
 use crate::decide::manager::rollout::RolloutSettings;
@@ -9,25 +10,14 @@ use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::operator::{ClusterMode, MariaDbSpec, OperatorControls};
 use crate::model::storage::quantity::Quantity;
 
-/// Why a spec cannot be edited.
-#[derive(Debug, thiserror::Error)]
-pub enum SpecEditError {
-    #[error("spec/{path} cannot be set: one of the fields around it is no object")]
-    ParentIsNoObject { path: String },
-    #[error("the pod template has no container {name}")]
-    MissingContainer { name: String },
-}
-
-pub type SpecEditResult = Result<(), SpecEditError>;
+pub type SpecEditResult = anyhow::Result<()>;
 
 /// Sets a field, and creates the objects around it if they are missing.
 pub fn set_field(spec: &mut Value, path: &str, value: Value) -> SpecEditResult {
     let mut field = spec;
     for name in path.split('/') {
         if !field.is_object() && !field.is_null() {
-            return Err(SpecEditError::ParentIsNoObject {
-                path: path.to_owned(),
-            });
+            bail!("spec/{path} cannot be set: one of the fields around it is no object");
         }
         field = &mut field[name];
     }
@@ -198,9 +188,7 @@ pub fn set_stateful_set_rollout(
             }
         }
         if !has_server_container {
-            return Err(SpecEditError::MissingContainer {
-                name: server.to_owned(),
-            });
+            bail!("the pod template has no container {server}");
         }
     }
 

@@ -21,7 +21,6 @@ use super::replication_source::{
     read_replication_account, server_with_replication_account,
 };
 use crate::carry_out::executor::{StepExecutor, scheduled_pod};
-use crate::carry_out::helper::HelperPodError;
 use crate::carry_out::in_pod::{self, PodScriptError, run_script};
 use crate::carry_out::relay::{MissingPodIp, RelayEndpoint, RelayError, relay_between_pods};
 
@@ -32,19 +31,6 @@ pub const PHYSICAL_COPY_SCRIPT: &str = concat!(
     include_str!("../../decide/helper/folders.sh"),
     include_str!("../copy.sh")
 );
-
-/// Why a helper pod that receives, installs or deletes a copy of a donor's data returned no log.
-#[derive(Debug, thiserror::Error)]
-enum SeedError {
-    #[error(transparent)]
-    HelperPodFailed(#[from] HelperPodError),
-    #[error(transparent)]
-    MissingIp(#[from] MissingPodIp),
-    #[error(transparent)]
-    MasterInfoNotWritten(#[from] PodScriptError),
-    #[error(transparent)]
-    TransferFailed(#[from] RelayError),
-}
 
 impl StepExecutor<'_> {
     /// Creates the PVCs for the new member `ordinal`, with the same sizes as the PVCs of the member
@@ -283,10 +269,7 @@ fn donor_ip(snapshot: &Snapshot, donor: Ordinal) -> Result<&str, ChangeFailure> 
 
 /// Fails unless a helper pod's log confirms that it has received, installed or deleted a copy of a
 /// donor's data.
-fn ensure_log_confirms_copy(
-    log: Result<String, SeedError>,
-    pod: &str,
-) -> Result<(), ChangeFailure> {
+fn ensure_log_confirms_copy(log: anyhow::Result<String>, pod: &str) -> Result<(), ChangeFailure> {
     let failed = |why: String| ChangeFailure::Rejected(format!("the copy for {pod} failed: {why}"));
     confirm_copy_task_finished(&log.map_err(|why| failed(why.to_string()))?)
         .map_err(|error| failed(error.to_string()))
@@ -338,7 +321,7 @@ impl SeedDonor<'_> {
         receiver_pod: Pod,
         namespace: &str,
         master_info: Option<&MasterInfo>,
-    ) -> Result<(), SeedError> {
+    ) -> anyhow::Result<()> {
         let to = PodRef {
             namespace: namespace.to_owned(),
             name: receiver_pod.name.clone(),

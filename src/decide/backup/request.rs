@@ -1,5 +1,6 @@
 //! What the flags of `backup create` ask for.
 
+use anyhow::bail;
 use jiff::Timestamp;
 
 use crate::model::backup::BackupCreationMethod;
@@ -15,35 +16,12 @@ pub struct BackupRequest<'a> {
     pub has_no_accounts_flag: bool,
 }
 
-/// Flags of `backup create` that contradict each other.
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BackupFlagConflict {
-    #[error(
-        "the object of mariadb-operator describes the backup: leave out --method, --from and -D"
-    )]
-    FlagsWithOperatorObject,
-    #[error(
-        "--method snapshot and --to volumesnapshot/NAME belong together: leave out one of the flags"
-    )]
-    SnapshotDestinationMismatch,
-    #[error("--snapshot-class requires --method snapshot")]
-    SnapshotClassWithoutSnapshot,
-    #[error(
-        "a physical backup or a snapshot contains all databases: leave out -D, or use --method logical"
-    )]
-    DatabasesRequireLogical,
-    #[error(
-        "--no-accounts requires a logical backup to a file: all other backups contain the accounts"
-    )]
-    NoAccountsRequiresLogical,
-}
-
 impl BackupRequest<'_> {
     /// Returns the backup method that the flags select.
     ///
     /// # Errors
     /// If the flags contradict each other.
-    pub fn resolve_method(&self) -> Result<BackupCreationMethod, BackupFlagConflict> {
+    pub fn resolve_method(&self) -> anyhow::Result<BackupCreationMethod> {
         let is_to_snapshot = matches!(
             self.destination,
             Some(NewBackupDestination::BackupLocation(
@@ -63,15 +41,21 @@ impl BackupRequest<'_> {
             Some(NewBackupDestination::OperatorObject(..))
         ) && describes_backup
         {
-            Err(BackupFlagConflict::FlagsWithOperatorObject)
+            bail!(
+                "the object of mariadb-operator describes the backup: leave out --method, --from and -D"
+            )
         } else if self.destination.is_some()
             && is_to_snapshot != (method == BackupCreationMethod::Snapshot)
         {
-            Err(BackupFlagConflict::SnapshotDestinationMismatch)
+            bail!(
+                "--method snapshot and --to volumesnapshot/NAME belong together: leave out one of the flags"
+            )
         } else if self.has_snapshot_class_flag && method != BackupCreationMethod::Snapshot {
-            Err(BackupFlagConflict::SnapshotClassWithoutSnapshot)
+            bail!("--snapshot-class requires --method snapshot")
         } else if method != BackupCreationMethod::Logical && self.has_database_flag {
-            Err(BackupFlagConflict::DatabasesRequireLogical)
+            bail!(
+                "a physical backup or a snapshot contains all databases: leave out -D, or use --method logical"
+            )
         } else if self.has_no_accounts_flag
             && (method != BackupCreationMethod::Logical
                 || matches!(
@@ -79,7 +63,9 @@ impl BackupRequest<'_> {
                     Some(NewBackupDestination::OperatorObject(..))
                 ))
         {
-            Err(BackupFlagConflict::NoAccountsRequiresLogical)
+            bail!(
+                "--no-accounts requires a logical backup to a file: all other backups contain the accounts"
+            )
         } else {
             Ok(method)
         }

@@ -22,6 +22,7 @@ pub mod variables;
 
 use std::time::Duration;
 
+use anyhow::bail;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -212,22 +213,10 @@ impl Helper {
     }
 }
 
-/// A change by an admission controller that makes a helper pod unsafe to run.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum UnsafePodMutation {
-    #[error(
-        "an admission controller adds the container {0} to the helper pod, which would then never \
-         end"
-    )]
-    InjectedContainer(String),
-    #[error("an admission controller makes a volume of the helper pod writable")]
-    WritableVolume,
-}
-
 /// Checks that admission controllers have not made a helper pod unsafe (safety C3). `stored` is the
 /// pod as the API server returned it. It must have no injected container, which would keep it
 /// running, and no writable volume that should be read-only.
-pub fn check_admitted_pod(helper: &Helper, stored: &Value) -> Result<(), UnsafePodMutation> {
+pub fn check_admitted_pod(helper: &Helper, stored: &Value) -> anyhow::Result<()> {
     let spec_items = |field: &str| stored["spec"][field].as_array().into_iter().flatten();
 
     // An init container ends before the helper begins, unless it is a native sidecar.
@@ -238,7 +227,10 @@ pub fn check_admitted_pod(helper: &Helper, stored: &Value) -> Result<(), UnsafeP
         .filter_map(|container| container["name"].as_str())
         .find(|name| !helper.container_names.iter().any(|own| own == name));
     if let Some(name) = injected {
-        return Err(UnsafePodMutation::InjectedContainer(name.to_owned()));
+        bail!(
+            "an admission controller adds the container {name} to the helper pod, which would then never \
+         end"
+        );
     }
 
     let is_read_only = |volume: &Value| {
@@ -246,7 +238,7 @@ pub fn check_admitted_pod(helper: &Helper, stored: &Value) -> Result<(), UnsafeP
         claim.is_null() || claim["readOnly"] == true
     };
     if helper.kind == HelperKind::Inspect && !spec_items("volumes").all(is_read_only) {
-        return Err(UnsafePodMutation::WritableVolume);
+        bail!("an admission controller makes a volume of the helper pod writable");
     }
 
     Ok(())

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use anyhow::bail;
 use jiff::Timestamp;
 
 use crate::model::cluster::snapshot::Snapshot;
@@ -49,17 +50,6 @@ pub struct LogSelection {
     pub operator: OperatorChoice,
 }
 
-/// Why a selection does not fit a cluster.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NoSuchLog {
-    #[error("{pod} is no pod of {cluster}")]
-    ForeignPod { pod: String, cluster: String },
-    #[error("the pods have no container {container}, only {names}")]
-    Container { container: String, names: String },
-    #[error("{cluster} is not managed by mariadb-operator")]
-    NoOperator { cluster: String },
-}
-
 /// A log that is to be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SelectedLog {
@@ -96,16 +86,15 @@ impl LogSelection {
     }
 
     /// Checks that the cluster has the pods, the container and the operator that are asked for.
-    pub fn check(&self, snapshot: &Snapshot) -> Result<(), NoSuchLog> {
-        let cluster = snapshot.target.name.clone();
+    pub fn check(&self, snapshot: &Snapshot) -> anyhow::Result<()> {
+        let cluster = &snapshot.target.name;
         if let Some(pod) = (self.pods.iter()).find(|pod| snapshot.ordinal_of_pod(pod).is_none()) {
-            let pod = pod.clone();
-            return Err(NoSuchLog::ForeignPod { pod, cluster });
+            bail!("{pod} is no pod of {cluster}");
         }
         if self.operator == OperatorChoice::Required
             && snapshot.objects.manager.operator().is_none()
         {
-            return Err(NoSuchLog::NoOperator { cluster });
+            bail!("{cluster} is not managed by mariadb-operator");
         }
 
         let ContainerChoice::Named(container) = &self.containers else {
@@ -119,10 +108,8 @@ impl LogSelection {
         if names.contains(container) {
             return Ok(());
         }
-        Err(NoSuchLog::Container {
-            container: container.clone(),
-            names: Vec::from_iter(names.into_iter().cloned()).join(", "),
-        })
+        let names = Vec::from_iter(names.into_iter().cloned()).join(", ");
+        bail!("the pods have no container {container}, only {names}")
     }
 
     /// The selected logs of a pod of `set`.

@@ -7,6 +7,7 @@ pub mod place;
 
 use std::fmt::Display;
 
+use anyhow::{anyhow, bail};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -202,35 +203,18 @@ impl BackupFileInfo {
         file: impl Display,
         size: u64,
         sha256: &str,
-    ) -> Result<(), BackupFileMismatch> {
+    ) -> anyhow::Result<()> {
         if size != self.size_bytes {
-            return Err(BackupFileMismatch::Size {
-                file: file.to_string(),
-                actual: size,
-                recorded: self.size_bytes,
-            });
+            bail!("{file} has {size} bytes instead of {}", self.size_bytes);
         }
 
         match &self.sha256 {
-            Some(recorded) if recorded != sha256 => Err(BackupFileMismatch::Checksum {
-                file: file.to_string(),
-            }),
+            Some(recorded) if recorded != sha256 => {
+                bail!("{file} was changed since it was made: its checksum differs")
+            }
             _ => Ok(()),
         }
     }
-}
-
-/// How a backup file differs from its description.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BackupFileMismatch {
-    #[error("{file} has {actual} bytes instead of {recorded}")]
-    Size {
-        file: String,
-        actual: u64,
-        recorded: u64,
-    },
-    #[error("{file} was changed since it was made: its checksum differs")]
-    Checksum { file: String },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -334,21 +318,12 @@ pub struct LastBackup {
     pub description: Option<Box<BackupDescription>>,
 }
 
-/// Why a text is not a usable backup description. The message follows the name of the file.
-#[derive(Debug, thiserror::Error)]
-pub enum InvalidDescription {
-    #[error("describes no backup: {0}")]
-    Malformed(serde_json::Error),
-    #[error("was written by a newer version of kubectl mariadb")]
-    NewerFormat,
-}
-
-/// Parses the JSON description of a backup.
-pub fn parse_description_json(text: &str) -> Result<BackupDescription, InvalidDescription> {
+/// Parses the JSON description of a backup. An error's message follows the name of the file.
+pub fn parse_description_json(text: &str) -> anyhow::Result<BackupDescription> {
     let mut backup: BackupDescription =
-        serde_json::from_str(text).map_err(InvalidDescription::Malformed)?;
+        serde_json::from_str(text).map_err(|error| anyhow!("describes no backup: {error}"))?;
     if backup.format_version > NEWEST_DESCRIPTION_FORMAT {
-        return Err(InvalidDescription::NewerFormat);
+        bail!("was written by a newer version of kubectl mariadb");
     }
 
     // Earlier releases listed every folder of the data directory.

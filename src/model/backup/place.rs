@@ -5,6 +5,8 @@ use std::ffi::OsString;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use anyhow::{Context as _, bail};
+
 use crate::model::kubernetes::secret_key::SecretKey;
 use crate::model::operator::BackupKind;
 
@@ -84,23 +86,6 @@ pub enum NewBackupDestination {
     OperatorObject(BackupKind, String),
 }
 
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BackupLocationError {
-    #[error("write {}://BUCKET/KEY, with another extension than .json", .0.scheme())]
-    InvalidBucketUrl(ObjectStoreProvider),
-    #[error("{0}:// is not supported: use s3://, gs:// or az://")]
-    UnsupportedScheme(String),
-    #[error("`{0}` is not a valid name of a VolumeSnapshot")]
-    InvalidSnapshotName(String),
-    #[error("`{0}` is not a valid name of a PVC; a local file in a folder `pvc` is ./pvc/…")]
-    InvalidPvcName(String),
-    #[error(
-        "`{0}` cannot be the path of a backup on a PVC: no part may begin with `.` or `-`, and the \
-         extensions .json and .part are reserved"
-    )]
-    InvalidPvcPath(String),
-}
-
 impl ObjectStoreProvider {
     const ALL: [Self; 3] = [Self::S3, Self::Gcs, Self::Azure];
 
@@ -142,10 +127,7 @@ impl NewBackupDestination {
     /// Parses the destination of `backup create`. `backup/NAME` and `physicalbackup/NAME` mean an
     /// object of mariadb-operator, unless a local folder `backup` or `physicalbackup` exists.
     /// Returns the errors of [`BackupLocation::parse`].
-    pub fn parse(
-        text: OsString,
-        is_folder: impl Fn(&Path) -> bool,
-    ) -> Result<Self, BackupLocationError> {
+    pub fn parse(text: OsString, is_folder: impl Fn(&Path) -> bool) -> anyhow::Result<Self> {
         let object = text.to_str().and_then(OperatorBackupName::parse);
         match object.filter(|_| !Path::new(&text).parent().is_some_and(is_folder)) {
             Some(OperatorBackupName { kind, name }) => Ok(Self::OperatorObject(kind, name)),
@@ -160,7 +142,7 @@ impl BackupLocation {
     /// # Errors
     /// The text begins with `pvc/`, `volumesnapshot/` or a URL scheme, but is not a valid location
     /// of that kind.
-    pub fn parse(text: OsString) -> Result<Self, BackupLocationError> {
+    pub fn parse(text: OsString) -> anyhow::Result<Self> {
         let Some((first, rest)) = text.to_str().and_then(|text| text.split_once('/')) else {
             return Ok(Self::Local(text.into()));
         };
@@ -170,24 +152,27 @@ impl BackupLocation {
             ("volumesnapshot", _) if rest.is_empty() || is_valid_object_name(rest) => {
                 Ok(Self::Snapshot(rest.to_owned()))
             }
-            ("volumesnapshot", _) => Err(BackupLocationError::InvalidSnapshotName(rest.to_owned())),
+            ("volumesnapshot", _) => bail!("`{rest}` is not a valid name of a VolumeSnapshot"),
             // A single letter is a drive of Windows.
             (_, Some((scheme, rest))) if scheme.len() > 1 => Self::parse_url(scheme, rest),
             _ => Ok(Self::Local(text.into())),
         }
     }
 
-    fn parse_url(scheme: &str, rest: &str) -> Result<Self, BackupLocationError> {
+    fn parse_url(scheme: &str, rest: &str) -> anyhow::Result<Self> {
         let provider = ObjectStoreProvider::ALL
             .into_iter()
             .find(|provider| provider.scheme() == scheme);
-        let provider =
-            provider.ok_or_else(|| BackupLocationError::UnsupportedScheme(scheme.to_owned()))?;
+        let provider = provider
+            .with_context(|| format!("{scheme}:// is not supported: use s3://, gs:// or az://"))?;
 
         let (name, key) = rest.split_once('/').unwrap_or((rest, ""));
         let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "-._:$".contains(letter);
         if name.is_empty() || !name.chars().all(is_allowed) || key.ends_with(".json") {
-            return Err(BackupLocationError::InvalidBucketUrl(provider));
+            bail!(
+                "write {}://BUCKET/KEY, with another extension than .json",
+                provider.scheme()
+            );
         }
 
         let name = name.to_owned();
@@ -286,10 +271,12 @@ fn is_windows_device_name(name: &str) -> bool {
 }
 
 impl PvcPath {
-    fn parse(text: &str) -> Result<Self, BackupLocationError> {
+    fn parse(text: &str) -> anyhow::Result<Self> {
         let (claim, path) = text.split_once('/').unwrap_or((text, ""));
         if !is_valid_object_name(claim) {
-            return Err(BackupLocationError::InvalidPvcName(claim.to_owned()));
+            bail!(
+                "`{claim}` is not a valid name of a PVC; a local file in a folder `pvc` is ./pvc/…"
+            );
         }
 
         let is_valid_segment = |part: &str| {
@@ -297,7 +284,10 @@ impl PvcPath {
         };
         let is_reserved = path.ends_with(".json") || path.ends_with(".part");
         if is_reserved || !path.split_terminator('/').all(is_valid_segment) {
-            return Err(BackupLocationError::InvalidPvcPath(path.to_owned()));
+            bail!(
+                "`{path}` cannot be the path of a backup on a PVC: no part may begin with `.` or `-`, and the \
+                 extensions .json and .part are reserved"
+            );
         }
 
         Ok(Self {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::time::Duration;
 
+use anyhow::{Context as _, anyhow};
 use jiff::Timestamp;
 use serde_json::Value;
 
@@ -15,7 +16,7 @@ use crate::model::cluster::server::{
 };
 use crate::model::cluster::sessions::unread_sessions;
 use crate::model::galera::wsrep;
-use crate::model::replication::replica::{InvalidReplicaStatus, ReplicationChannel};
+use crate::model::replication::replica::ReplicationChannel;
 
 /// The global variables that are read. None of them contains a secret.
 const VARIABLE_NAMES: &[&str] = &[
@@ -122,48 +123,16 @@ pub fn closing_probe_statements(mark: &str) -> String {
     )
 }
 
-/// Why the SQL result sets that describe a server's state cannot be parsed.
-#[derive(Debug, thiserror::Error)]
-pub enum InvalidServerReport {
-    #[error("the server did not report its {0}")]
-    MissingResultSet(&'static str),
-    #[error("the server's {name} are no JSON: {error}")]
-    InvalidJson {
-        name: &'static str,
-        error: serde_json::Error,
-    },
-    #[error("the server did not report {0}")]
-    MissingValue(String),
-    #[error("{name} is no number: {text}")]
-    NotANumber { name: String, text: String },
-    #[error("{name} is unreadable ({error}): {text}")]
-    UnreadableValue {
-        name: String,
-        text: String,
-        error: Box<dyn Error>,
-    },
-    #[error("the server returned no result for SHOW ALL SLAVES STATUS")]
-    NoReplicaStatus,
-    #[error(transparent)]
-    InvalidReplicaStatus(#[from] InvalidReplicaStatus),
-    #[error(transparent)]
-    InvalidWsrepStatus(#[from] wsrep::InvalidWsrepStatus),
-    #[error("a row of mysql.wsrep_cluster_members has no {0}")]
-    MissingViewColumn(&'static str),
-    #[error("{0} in mysql.wsrep_cluster_members is no UUID")]
-    InvalidViewUuid(&'static str),
-}
-
 /// Parses a server's state from the result sets of the probe script's SQL statements.
 pub fn parse_server(
     sets: &BTreeMap<String, Vec<NamedRow>>,
     requested_at: Timestamp,
-) -> Result<Server, InvalidServerReport> {
+) -> anyhow::Result<Server> {
     let variables = ServerValues::from_result_sets(sets, "variables")?;
     let status = ServerValues::from_result_sets(sets, "status")?;
     let channels = sets
         .get("replicas")
-        .ok_or(InvalidServerReport::NoReplicaStatus)?;
+        .context("the server returned no result for SHOW ALL SLAVES STATUS")?;
 
     Ok(Server {
         queried_at: requested_at,
@@ -241,9 +210,7 @@ pub fn parse_server(
     })
 }
 
-fn parse_client_access_settings(
-    variables: &ServerValues,
-) -> Result<ClientAccessSettings, InvalidServerReport> {
+fn parse_client_access_settings(variables: &ServerValues) -> anyhow::Result<ClientAccessSettings> {
     let is_on = |name: &str| variables.optional_value(name).is_some_and(is_on);
     Ok(ClientAccessSettings {
         skip_networking: is_on("skip_networking"),
@@ -353,7 +320,7 @@ fn parse_galera(
     variables: &ServerValues,
     status: &ServerValues,
     sets: &BTreeMap<String, Vec<NamedRow>>,
-) -> Result<Option<GaleraState>, InvalidServerReport> {
+) -> anyhow::Result<Option<GaleraState>> {
     // Builds without Galera have no wsrep variables.
     let provider = variables.optional_value("wsrep_provider").unwrap_or("none");
     if provider.is_empty() || provider == "none" || !variables.is_enabled("wsrep_on")? {
@@ -376,16 +343,16 @@ fn parse_galera(
     }))
 }
 
-fn parse_view_member(row: &NamedRow) -> Result<wsrep::ViewMember, InvalidServerReport> {
+fn parse_view_member(row: &NamedRow) -> anyhow::Result<wsrep::ViewMember> {
     let field = |name: &'static str| {
         row.get(name)
             .and_then(Option::as_deref)
-            .ok_or(InvalidServerReport::MissingViewColumn(name))
+            .with_context(|| format!("a row of mysql.wsrep_cluster_members has no {name}"))
     };
     let uuid = |name: &'static str| {
         field(name)?
             .parse()
-            .map_err(|_| InvalidServerReport::InvalidViewUuid(name))
+            .map_err(|_| anyhow!("{name} in mysql.wsrep_cluster_members is no UUID"))
     };
     Ok(wsrep::ViewMember {
         uuid: uuid("node_uuid")?,
@@ -402,13 +369,13 @@ impl ServerValues {
     fn from_result_sets(
         sets: &BTreeMap<String, Vec<NamedRow>>,
         name: &'static str,
-    ) -> Result<Self, InvalidServerReport> {
+    ) -> anyhow::Result<Self> {
         let json = sets
             .get(name)
             .and_then(|rows| rows.first()?.get("json")?.as_deref())
-            .ok_or(InvalidServerReport::MissingResultSet(name))?;
+            .with_context(|| format!("the server did not report its {name}"))?;
         let values: BTreeMap<String, Value> = serde_json::from_str(json)
-            .map_err(|error| InvalidServerReport::InvalidJson { name, error })?;
+            .map_err(|error| anyhow!("the server's {name} are no JSON: {error}"))?;
 
         let text = |(name, value)| match value {
             Value::String(text) => (name, text),
@@ -421,33 +388,24 @@ impl ServerValues {
         self.0.get(name).map(String::as_str)
     }
 
-    fn required_value(&self, name: &str) -> Result<&str, InvalidServerReport> {
+    fn required_value(&self, name: &str) -> anyhow::Result<&str> {
         self.optional_value(name)
-            .ok_or_else(|| InvalidServerReport::MissingValue(name.to_owned()))
+            .with_context(|| format!("the server did not report {name}"))
     }
 
-    fn required_number<T: std::str::FromStr>(&self, name: &str) -> Result<T, InvalidServerReport> {
-        let text = self.required_value(name)?;
-        text.parse().map_err(|_| InvalidServerReport::NotANumber {
-            name: name.to_owned(),
-            text: text.to_owned(),
-        })
-    }
-
-    fn parse<T: std::str::FromStr<Err: Error + 'static>>(
-        &self,
-        name: &str,
-    ) -> Result<T, InvalidServerReport> {
+    fn required_number<T: std::str::FromStr>(&self, name: &str) -> anyhow::Result<T> {
         let text = self.required_value(name)?;
         text.parse()
-            .map_err(|error| InvalidServerReport::UnreadableValue {
-                name: name.to_owned(),
-                text: text.to_owned(),
-                error: Box::new(error),
-            })
+            .map_err(|_| anyhow!("{name} is no number: {text}"))
     }
 
-    fn is_enabled(&self, name: &str) -> Result<bool, InvalidServerReport> {
+    fn parse<T: std::str::FromStr<Err: Error + 'static>>(&self, name: &str) -> anyhow::Result<T> {
+        let text = self.required_value(name)?;
+        text.parse()
+            .map_err(|error| anyhow!("{name} is unreadable ({error}): {text}"))
+    }
+
+    fn is_enabled(&self, name: &str) -> anyhow::Result<bool> {
         self.required_value(name).map(is_on)
     }
 }

@@ -555,7 +555,7 @@ fn a_pod_that_admission_changed_is_not_accepted() {
     let snapshot = healthy_galera();
     for kind in [HelperKind::Inspect, HelperKind::RecoverPosition] {
         let helper = build_helper(kind, 0, &snapshot);
-        assert_eq!(check_admitted_pod(&helper, &helper.pod_manifest()), Ok(()));
+        check_admitted_pod(&helper, &helper.pod_manifest()).unwrap();
         let mut injected = helper.pod_manifest();
         injected["spec"]["initContainers"]
             .as_array_mut()

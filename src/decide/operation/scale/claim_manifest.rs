@@ -1,18 +1,10 @@
 //! The manifest of a PVC that is created for a new replica before its pod.
 
+use anyhow::{Context as _, bail};
 use serde_json::{Value, json};
 
 /// The annotation that says which operation created a PVC.
 pub const CREATED_BY_ANNOTATION: &str = "kubectl-mariadb/made-by";
-
-/// Why the PVC of a new replica cannot be built.
-#[derive(Debug, thiserror::Error)]
-pub enum ClaimManifestError {
-    #[error("the StatefulSet has no volumeClaimTemplate {template}")]
-    NoTemplate { template: String },
-    #[error("the size of the PVC {template} of the copied replica is unknown")]
-    SizeUnknown { template: String },
-}
 
 /// Builds the manifest of a pod's PVC from the volume claim template, as the StatefulSet controller
 /// would. The size is taken from `example_claim` instead of the template. `set` is the StatefulSet
@@ -26,20 +18,17 @@ pub fn build_claim_manifest(
     pod: &str,
     example_claim: &Value,
     operation_id: &str,
-) -> Result<Value, ClaimManifestError> {
+) -> anyhow::Result<Value> {
     let templates = set["spec"]["volumeClaimTemplates"].as_array();
     let claim_template = templates
         .into_iter()
         .flatten()
         .find(|candidate| candidate["metadata"]["name"] == template);
-    let claim_template = claim_template.ok_or_else(|| ClaimManifestError::NoTemplate {
-        template: template.to_owned(),
-    })?;
+    let claim_template = claim_template
+        .with_context(|| format!("the StatefulSet has no volumeClaimTemplate {template}"))?;
     let size = &example_claim["spec"]["resources"]["requests"]["storage"];
     if size.is_null() {
-        return Err(ClaimManifestError::SizeUnknown {
-            template: template.to_owned(),
-        });
+        bail!("the size of the PVC {template} of the copied replica is unknown");
     }
 
     let mut metadata = json!({"name": format!("{template}-{pod}"), "labels": claim_template["metadata"]["labels"]});
