@@ -5,6 +5,7 @@
 
 pub mod deadline;
 pub mod keys;
+pub(crate) mod presence;
 pub mod windows;
 
 use std::collections::BTreeMap;

@@ -1,6 +1,7 @@
 //! PVCs with their sizes and labels, their PersistentVolumes and StorageClasses, and the pods that
 //! mount them.
 
+use k8s_openapi::api::core::v1::ObjectReference;
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
@@ -302,6 +303,7 @@ struct RawVolume {
 #[serde(rename_all = "camelCase", default)]
 struct VolumeSpec {
     persistent_volume_reclaim_policy: String,
+    claim_ref: Option<ObjectReference>,
 }
 
 /// The reclaim policy of each of these `PersistentVolume`s, by name. Those that do not exist are
@@ -310,6 +312,28 @@ pub async fn get_reclaim_policies(
     api: &Api,
     names: BTreeSet<&str>,
 ) -> Fact<BTreeMap<String, String>> {
+    let policy = |it: RawVolume| (it.metadata.name, it.spec.persistent_volume_reclaim_policy);
+    let found = get_volumes(api, names).await.map_err(Into::into);
+    Fact::from(found.map(|it| it.into_iter().map(policy).collect()))
+}
+
+/// Those of the volumes that are known to have the policy `Retain`, each with the name of the future
+/// PVC for which it is reserved.
+pub async fn get_retained_volumes(
+    api: &Api,
+    names: BTreeSet<&str>,
+) -> BTreeMap<String, Option<String>> {
+    let found = get_volumes(api, names).await.into_iter().flatten();
+    found
+        .filter(|it| it.spec.persistent_volume_reclaim_policy == "Retain")
+        .map(|volume| {
+            let reservation = volume.spec.claim_ref.filter(|it| it.uid.is_none());
+            (volume.metadata.name, reservation.and_then(|it| it.name))
+        })
+        .collect()
+}
+
+async fn get_volumes(api: &Api, names: BTreeSet<&str>) -> Result<Vec<RawVolume>, ApiError> {
     let gets = names.into_iter().map(|name| async move {
         let api_request = ApiRequest {
             verb: "get",
@@ -318,21 +342,13 @@ pub async fn get_reclaim_policies(
             namespace: None,
             name: Some(name),
         };
-        let found = none_if_not_found(api.get_object::<RawVolume>(&api_request).await)?;
-        Ok(found.map(|volume| {
-            (
-                name.to_owned(),
-                volume.spec.persistent_volume_reclaim_policy,
-            )
-        }))
+        none_if_not_found(api.get_object::<RawVolume>(&api_request).await)
     });
-
-    let found: Result<Vec<_>, ApiError> = join_all(gets).await.into_iter().collect();
-    Fact::from(
-        found
-            .map(|found| found.into_iter().flatten().collect())
-            .map_err(Into::into),
-    )
+    join_all(gets)
+        .await
+        .into_iter()
+        .filter_map(Result::transpose)
+        .collect()
 }
 
 /// Lists the reclaim policy of every `PersistentVolume`, by name.

@@ -219,6 +219,22 @@ const READ_ONLY_COMMANDS: &[&str] = &[
 ];
 
 impl CommandLine {
+    #[must_use]
+    pub const fn skips_rehearsal(&self) -> bool {
+        use operation::ChangeVerb::{Rebuild, Restart, Scale, Upgrade};
+        match &self.verb {
+            TopLevelCommand::Change(Upgrade(args)) => args.skip_rehearsal,
+            TopLevelCommand::Change(Restart(args)) => args.skip_rehearsal,
+            TopLevelCommand::Change(Rebuild(args)) => args.skip_rehearsal,
+            TopLevelCommand::Change(Scale(args)) => args.skip_rehearsal,
+            TopLevelCommand::Restore(args) => args.skip_rehearsal,
+            TopLevelCommand::Password(args) => {
+                matches!(&args.verb, password::PasswordVerb::Reset(args) if args.skip_rehearsal)
+            }
+            _ => false,
+        }
+    }
+
     /// How long a command waits for work that makes no progress. `--timeout` replaces this limit.
     #[must_use]
     pub const fn stall_timeout(&self) -> Duration {

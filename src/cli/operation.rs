@@ -72,18 +72,6 @@ pub struct StartArgs {
     pub cluster_change: ClusterChangeArgs,
 }
 
-impl ChangeVerb {
-    #[must_use]
-    pub const fn skips_rehearsal(&self) -> bool {
-        match self {
-            Self::Upgrade(args) => args.skip_rehearsal,
-            Self::Restart(args) => args.skip_rehearsal,
-            Self::Rebuild(args) => args.skip_rehearsal,
-            _ => false,
-        }
-    }
-}
-
 /// Replace the data of a Galera member or a replica by a copy
 ///
 /// A Galera member takes an SST. The other members must form one primary component with a Synced
@@ -246,6 +234,9 @@ pub struct RestoreArgs {
     /// With --method physical: number of members of a StatefulSet that is scaled to 0
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..), help_heading = "Changes")]
     pub replicas: Option<u32>,
+    /// Do not try the next start on scratch volumes first
+    #[arg(long, help_heading = "Changes")]
+    pub skip_rehearsal: bool,
     #[command(flatten)]
     pub cluster_change: ClusterChangeArgs,
 }
@@ -360,6 +351,9 @@ pub struct ScaleArgs {
         requires = "prune_pvcs"
     )]
     pub accept_data_loss: Vec<String>,
+    /// Do not try the next start on scratch volumes first
+    #[arg(long, help_heading = "Changes")]
+    pub skip_rehearsal: bool,
     #[command(flatten)]
     pub cluster_change: ClusterChangeArgs,
 }

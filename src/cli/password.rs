@@ -67,6 +67,9 @@ pub struct PasswordResetArgs {
     /// Only this user [default: all whose declared password is not accepted]
     #[arg(long, value_name = "USER", help_heading = "Changes")]
     pub account: Option<String>,
+    /// Do not try the next start on scratch volumes first
+    #[arg(long, help_heading = "Changes")]
+    pub skip_rehearsal: bool,
     #[command(flatten)]
     pub cluster_change: ClusterChangeArgs,
 }

@@ -15,6 +15,7 @@ use crate::cli::pod_name::PodName;
 use crate::cli::write::DryRun;
 use crate::decide::binlog_purge::{LogsByMember, PurgeGoal, PurgePlan, PurgeRequest, plan_purge};
 use crate::decide::helper::HelperKind;
+use crate::decide::lock::{Conflict, ensure_unlocked};
 use crate::decide::unsupported::ensure_is_supported;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::cluster::snapshot::Snapshot;
@@ -119,6 +120,14 @@ impl<'a> PurgeCommand<'a> {
             plan = plan_purge(&snapshot, &logs, &request).within(&plan);
         }
 
+        // A running server keeps its files consistent. An operation may be working on those of a stopped one.
+        if plan
+            .servers
+            .iter()
+            .any(|it| it.has_work() && crash_looping.contains(&it.ordinal))
+        {
+            ensure_unlocked(&self.observe().await?, Conflict::Running)?;
+        }
         self.has_begun_deleting = true;
         let outcomes = self.carry_out(&snapshot, &plan).await;
         Ok(self.report(&snapshot, &request, &plan, Some(&outcomes)))

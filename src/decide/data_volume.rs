@@ -1,6 +1,6 @@
 //! Finds the volume that holds the data directory, and the node on which it depends.
 
-use crate::decide::finding::NextCommand;
+use crate::decide::finding::{NextCommand, Verb};
 use crate::model::cluster::folders::is_within_folder;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::{Claim, VolumeSource, Workload};
@@ -97,8 +97,6 @@ pub fn commands_to_save_each_server(snapshot: &Snapshot) -> impl Iterator<Item =
         .filter(|(_, it)| it.server.as_result().is_ok());
     responding.map(|(ordinal, _)| {
         let (name, pod) = (&snapshot.target.name, snapshot.pod_name(*ordinal));
-        NextCommand::plugin(&format!(
-            "backup create {name} --from {pod} --to {pod}.sql.zst"
-        ))
+        Verb::CreateBackup.command(&format!("{name} --from {pod} --to {pod}.sql.zst"))
     })
 }

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::decide::advice::{ManualChange, can_stop_server};
+
 /// How serious a finding is. Each rule has a fixed severity, so a problem that can be more or less
 /// serious needs two rules.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
@@ -112,6 +114,12 @@ impl Finding {
         self
     }
 
+    #[must_use]
+    pub fn with_command(mut self, command: NextCommand) -> Self {
+        self.next_commands.push(command);
+        self
+    }
+
     /// Adds a `kubectl` command to run next. The arguments are separated by spaces.
     #[must_use]
     pub fn suggest_kubectl(mut self, arguments: &str) -> Self {
@@ -143,7 +151,9 @@ pub enum NextCommand {
     Known(Verb, String),
     /// Any other `kubectl mariadb` command, given as its arguments.
     Plugin(Vec<String>),
-    /// A `kubectl` command, given as its arguments.
+    /// A `kubectl` command that changes a workload or its pods.
+    Change(ManualChange),
+    /// Any other `kubectl` command, given as its arguments.
     Kubectl(Vec<String>),
     /// A `kubectl` command whose output is redirected to a file.
     KubectlToFile { args: Vec<String>, file: String },
@@ -161,8 +171,7 @@ pub enum Verb {
     Scale,
     PurgeBinlogs,
     Explain,
-    /// Takes all arguments of `kubectl`, because they depend on the workload.
-    ReplaceHungPod,
+    CreateBackup,
 }
 
 impl Verb {
@@ -185,7 +194,7 @@ impl NextCommand {
     /// Whether the program is `kubectl mariadb`, and not `kubectl` itself.
     #[must_use]
     pub fn is_plugin(&self) -> bool {
-        matches!(self, Self::Plugin(_)) || self.verb().is_some_and(|it| it != Verb::ReplaceHungPod)
+        matches!(self, Self::Plugin(_) | Self::Known(..))
     }
 
     /// Whether this is one of the `operation …` commands.
@@ -210,7 +219,8 @@ impl NextCommand {
             Self::Known(Verb::Scale, arguments) => format!("scale {arguments}"),
             Self::Known(Verb::PurgeBinlogs, arguments) => format!("binlog purge {arguments}"),
             Self::Known(Verb::Explain, code) => format!("explain {code}"),
-            Self::Known(Verb::ReplaceHungPod, arguments) => arguments.clone(),
+            Self::Known(Verb::CreateBackup, arguments) => format!("backup create {arguments}"),
+            Self::Change(change) => return change.words(),
             Self::Plugin(args) | Self::Kubectl(args) | Self::KubectlToFile { args, .. } => {
                 return args.clone();
             }
@@ -224,9 +234,10 @@ impl NextCommand {
         Self::Plugin(arguments.split(' ').map(str::to_owned).collect())
     }
 
-    /// A `kubectl` command. The arguments are separated by spaces.
+    /// A `kubectl` command that stops no server. The arguments are separated by spaces.
     #[must_use]
     pub fn kubectl(arguments: &str) -> Self {
+        debug_assert!(!can_stop_server(arguments), "{arguments}");
         Self::Kubectl(arguments.split(' ').map(str::to_owned).collect())
     }
 

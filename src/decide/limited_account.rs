@@ -3,7 +3,8 @@
 use super::finding::Finding;
 use super::refusal::Refusal;
 use super::rules::unreadable::LIMITED_ACCOUNT;
-use crate::decide::finding::Verb;
+use crate::decide::advice::SpecChange;
+use crate::decide::finding::{NextCommand, Verb};
 use crate::model::cluster::snapshot::Snapshot;
 
 pub const ADMINISTRATOR_HINT: &str = "name the root password with --password-from secret/NAME:KEY; `kubectl mariadb explain MDB910` shows a way without it";
@@ -56,14 +57,18 @@ pub fn refuse_unconverted_upgrade(snapshot: &Snapshot, image: &str) -> Option<Re
         return Some(refusal);
     };
 
-    let (path, container) = (workload.path(), &layout.server_container);
+    let path = workload.path();
+    let change = SpecChange::SetVariable {
+        container: layout.server_container.clone(),
+        assignment: format!("{variable}={value}"),
+    };
     if workload.overlapping_strategy.is_some() {
         let spec = serde_json::json!({});
-        refusal = refusal.suggest_kubectl(&workload.merge_patch_arguments(spec));
+        refusal = refusal.with_command(NextCommand::merge_into_spec(workload, spec));
     }
     Some(refusal
         .with_evidence([format!("or let the image convert them: set {variable}={value}, which restarts the server, and repeat the upgrade")])
-        .suggest_kubectl(&format!("set env {path} -c {container} {variable}={value}"))
+        .with_command(change.of(&path))
         .suggest_kubectl(&format!("rollout status {path}")))
 }
 

@@ -1,5 +1,6 @@
 //! Interprets snapshots: findings, verdicts and plans. Like `model/`, it performs no I/O.
 
+pub mod advice;
 pub mod age;
 pub mod backup;
 pub mod binlog_purge;
@@ -14,9 +15,11 @@ pub mod galera;
 pub mod goal;
 pub mod helper;
 pub mod limited_account;
+pub mod lock;
 pub mod logins;
 pub mod manager;
 pub mod operation;
+pub mod pod_loss;
 pub mod progress;
 pub mod recover;
 pub mod refusal;

@@ -427,7 +427,8 @@ impl Printer {
             .write_all(text.as_bytes())
             .and_then(|()| self.stdout.flush())
         {
-            Err(error) if error.kind() != io::ErrorKind::BrokenPipe => {
+            // No one reads a closed pipe or terminal, and the exit code is that of the work.
+            Err(error) if error.kind() != io::ErrorKind::BrokenPipe && !self.terminal.stdout_is => {
                 self.write_failure_to_stderr(&Failure::new(
                     FailureKind::Other,
                     format!("the output cannot be written: {error}"),

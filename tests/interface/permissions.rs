@@ -641,7 +641,7 @@ async fn permissions_of(
 ///
 /// An operation takes seconds for each permission. Its requests are recorded each time; which
 /// permissions it requires is taken from `page`, if its row has all of them, unless `EXHAUSTIVE=1`.
-async fn table(command: &Command, page: &str) -> BTreeMap<Permission, bool> {
+async fn table(command: &Command, page: &str, at_once: usize) -> BTreeMap<Permission, bool> {
     let (whole, asked) = permissions_of(command, None).await;
     let row = page
         .lines()
@@ -664,5 +664,5 @@ async fn table(command: &Command, page: &str) -> BTreeMap<Permission, bool> {
         let (without, _) = permissions_of(command, Some(&permission)).await;
         (permission, without != whole)
     });
-    without.buffered(AT_ONCE).collect().await
+    without.buffered(at_once).collect().await
 }

@@ -1,4 +1,4 @@
-# A temporary server on a backup. It listens on a socket in its own pod only. POSIX sh, after client.sh, common.sh, load.sh, files.sh and unpack.sh.
+# A temporary server on a backup. It listens on a socket in its own pod only. POSIX sh, after client.sh, common.sh, load.sh, files.sh, unpack.sh and launch.sh.
 # Set by the caller: volume, a mount path; lower, the lower_case_table_names of the backup, if it is known; datadir_of_cluster, if the files
 # will be copied there.
 
@@ -6,14 +6,15 @@ home=$volume/.kubectl-mariadb
 
 begin() {
   umask 077
-  mkdir -p "$home/data" "$home/tmp" || fail "the volume of the temporary server cannot be written"
+  mkdir -p "$home/data" || fail "the volume of the temporary server cannot be written"
   as_owner=''
-  [ "$(id -u)" != 0 ] || { as_owner=--user=mysql && chown mysql: "$home" "$home/data" "$home/tmp"; }
+  [ "$(id -u)" != 0 ] || { as_owner=--user=mysql && chown mysql: "$home" "$home/data"; }
   beat
   write_settings
 }
 
-# The options of the cluster without which its files cannot be read.
+# The options of the cluster that decide how files are read, and what a statement writes. The others are left out, because they size memory
+# for the real load, name its files and peers, or restrict clients.
 write_settings() {
   option_file=$(print_defaults_file)
   [ -z "$option_file" ] || defaults=--defaults-file=$option_file
@@ -21,6 +22,9 @@ write_settings() {
   printf '%s\n%s\n' "$configured" "$SERVER_OPTIONS" | sed 's/^--\(loose.\)\{0,1\}//' >"$home/options"
   wanted='innodb.(page.size|data.file.path|undo.tablespaces|encrypt)|aria.(encrypt|block.size)|plugin.(load|dir|maturity)|[a-z]+.key.management'
   { echo '[mysqld]'; grep -E "^($wanted|lower.case.table|character.set.server|collation.server)" "$home/options" | sed 's/^\([a-z]*.key.m\)/loose-\1/'; } >"$home/my.cnf"
+  wanted='div.precision.increment|group.concat.max.len|default.(week.format|regex.flags|storage.engine)|block.encryption.mode|old.mode'
+  wanted="$wanted|max.(sort.length|recursive.iterations)|character.set.collations|innodb.default.row.format"
+  grep -E "^($wanted)=" "$home/options" | sed 's/^/loose-/' >>"$home/my.cnf"
   [ -z "$lower" ] || echo "lower-case-table-names=$lower" >>"$home/my.cnf"
   [ -n "$datadir_of_cluster" ] || return 0
   # Old files would remain there, beside the new data.
@@ -29,24 +33,15 @@ write_settings() {
   [ -z "$other" ] || fail "the cluster keeps files in another directory than its data ($other): restore it with --method logical"
 }
 
-# Starts the server, with an additional account without a password: binary logs that are applied may change all other accounts.
+# Starts the server. $1: the option for its binary log.
 serve() {
-  find_tool mariadbd mysqld
-  account="'$MARIADB_ROOT_USER'@localhost"
-  printf '%s\n' "CREATE OR REPLACE USER $account;" "GRANT ALL PRIVILEGES ON *.* TO $account WITH GRANT OPTION;" >"$home/init.sql"
+  run=$home owner=mysql:
   [ -z "$as_owner" ] || chown -R mysql: "$home"
   # Files for the cluster must work with the options of the cluster.
   settings=--defaults-file=$home/my.cnf
   [ ! -e "$home/data/backup-my.cnf" ] || [ -n "$datadir_of_cluster" ] || settings=--defaults-file=$home/data/backup-my.cnf
-  "$tool" "$settings" $as_owner --datadir="$home/data" --socket="$home/socket" --pid-file="$home/pid" --tmpdir="$home/tmp" \
-    --init-file="$home/init.sql" --skip-networking "${1:---skip-log-bin}" --skip-slave-start --event-scheduler=OFF --wsrep-on=OFF \
-    ${lower:+--lower-case-table-names="$lower"} --max-allowed-packet=1G --innodb-flush-log-at-trx-commit=0 --innodb-doublewrite=OFF \
-    --loose-simple-password-check=OFF --loose-cracklib-password-check=OFF </dev/null >"$home/log" 2>&1 &
-  server=$!
-  until [ -S "$home/socket" ] && grep -q 'ready for connections' "$home/log"; do
-    kill -0 "$server" 2>/dev/null || fail "no server starts on the backup: $(print_cause "$home/log")"
-    sleep 0.2
-  done
+  launch_on_copy "$settings" --datadir="$home/data" "${1:---skip-log-bin}" ${lower:+--lower-case-table-names="$lower"} \
+    --innodb-flush-log-at-trx-commit=0 --innodb-doublewrite=OFF || fail "no server starts on the backup: $(print_cause "$home/log")"
 }
 
 # Starts it without data, and with the time zones of the image, which a dump may name.

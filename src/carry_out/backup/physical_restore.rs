@@ -519,7 +519,7 @@ impl PhysicalRestoreStep<'_> {
     fn build_datadir_archive_helper_pod(&self, ordinal: Ordinal) -> Result<Helper, ChangeFailure> {
         let template = self
             .executor
-            .helper_builder(self.snapshot.target_workload());
+            .helper_builder(self.snapshot.workload_of(ordinal));
         let claim = self.volumes.old_data_pvc_name(ordinal);
         template
             .datadir_archive_helper(

@@ -198,7 +198,7 @@ impl StepExecutor<'_> {
         ordinal: Ordinal,
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
-        let set = snapshot.target_workload();
+        let set = snapshot.workload_of(ordinal);
         let pod = build_member_pod(set, self.workload_json, ordinal);
         match create_object(self.api, ResourceKind::Pods, &set.namespace, &pod, dry_run).await {
             // A dry run reports this after admission.
@@ -277,10 +277,15 @@ impl StepExecutor<'_> {
                     .into(),
             );
         let deadline = Instant::now() + limit;
-        let container = &snapshot.layout_of_pod(&pod.name).server_container;
+        let container = snapshot
+            .layout_of_pod(&pod.name)
+            .map(|it| &it.server_container);
         loop {
             match read_pod(self.api, namespace, &pod.name).await {
-                Ok(current) if current.uid != pod.uid || current.has_ended(container) => {
+                Ok(current)
+                    if current.uid != pod.uid
+                        || container.is_some_and(|it| current.has_ended(it)) =>
+                {
                     return Ok(());
                 }
                 Ok(_) if Instant::now() >= deadline => {

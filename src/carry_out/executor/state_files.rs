@@ -169,7 +169,7 @@ impl StepExecutor<'_> {
         datadir: &str,
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
-        let set = snapshot.target_workload();
+        let set = snapshot.workload_of(ordinal);
         let helper = self
             .helper_builder(set)
             .reset_position_helper(ordinal, scheduled_pod(snapshot, ordinal), datadir)

@@ -22,7 +22,7 @@ impl StepExecutor<'_> {
         reads: &[Ordinal],
         dry_run: bool,
     ) -> Result<Option<BootstrapTestResult>, ChangeFailure> {
-        let set = snapshot.target_workload();
+        let set = snapshot.workload_of(ordinal);
         // It mounts no data, so it may run elsewhere.
         let pod = scheduled_pod(snapshot, ordinal).filter(|pod| is_on_ready_node(snapshot, pod));
         let trial_helper = match self

@@ -77,11 +77,20 @@ impl HelperRunner<'_> {
         let reading = read_object(self.api, set.kind.into(), self.namespace, &set.object_name);
         let template = reading.await?["spec"]["template"].take();
         let config_maps = read_config_maps(self.api, self.namespace, &template).await?;
-        let settings = timeout(MEMBER_QUERY_TIMEOUT, self.read_settings(member))
-            .await
-            .map_err(|_| {
-                ChangeFailure::NotRun(format!("{} did not report its settings", member.name))
-            })??;
+        let state = &snapshot.members[&request.ordinal];
+        let settings =
+            if let (Fact::Unknown(_), Fact::Known(files)) = (&state.server, &state.data_dir) {
+                // The server lets no one in, so only the plugins of its options are loaded.
+                SettingsInUse {
+                    datadir: files.datadir.trim_end_matches('/').to_owned(),
+                    plugins: Vec::new(),
+                }
+            } else {
+                let reading = timeout(MEMBER_QUERY_TIMEOUT, self.read_settings(member));
+                reading.await.map_err(|_| {
+                    ChangeFailure::NotRun(format!("{} did not report its settings", member.name))
+                })??
+            };
 
         HelperBuilder {
             set,

@@ -9,6 +9,7 @@ mod tables;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::executor::StepExecutor;
 use crate::carry_out::passwords::DeclaredPasswords;
+use crate::carry_out::passwords::read_accounts_of_pods;
 use crate::decide::evidence::start_fault::StartFault;
 use crate::decide::finding::NextCommand;
 use crate::decide::helper::MaintenancePurpose as Purpose;
@@ -63,15 +64,25 @@ impl StepExecutor<'_> {
                 .await?;
         }
 
+        let diagnoser = Diagnoser {
+            snapshot,
+            ordinal,
+            sources: &member.sources,
+            given_image: repair.and_then(|it| it.given_image.as_deref()),
+            salvage_file: repair.map_or("", |it| &it.salvage_file),
+            survey: None,
+        };
         let (result, failure_prefix, treatment) = match work {
             Maintenance::RemoveHelper => return Ok(ActionResults::default()),
             Maintenance::Revert(remedy) => return Box::pin(member.revert(remedy)).await,
-            Maintenance::SetPasswords(change) => {
+            Maintenance::SetPasswords(_) | Maintenance::AddPasswordsOfPods => {
+                let change = match work {
+                    Maintenance::SetPasswords(change) => change.clone(),
+                    _ => Box::pin(read_accounts_of_pods(self.api, snapshot)).await?,
+                };
                 let declared =
-                    Box::pin(DeclaredPasswords::read(self.api, snapshot, change)).await?;
-                let setting = member.in_pod(Purpose::Server, async |pod| {
-                    pod.set_passwords(&declared).await.map(results_with_remarks)
-                });
+                    Box::pin(DeclaredPasswords::read(self.api, snapshot, &change)).await?;
+                let setting = member.set_passwords(&declared, &diagnoser);
                 (
                     Box::pin(setting).await,
                     "could not set the passwords".to_owned(),
@@ -79,14 +90,6 @@ impl StepExecutor<'_> {
                 )
             }
             Maintenance::TestStart => {
-                let diagnoser = Diagnoser {
-                    snapshot,
-                    ordinal,
-                    sources: &member.sources,
-                    given_image: repair.and_then(|it| it.given_image.as_deref()),
-                    salvage_file: repair.map_or("", |it| &it.salvage_file),
-                    survey: None,
-                };
                 let testing = member.in_pod(Purpose::Server, async |pod| {
                     member
                         .test_start(pod, diagnoser)
@@ -132,6 +135,39 @@ impl StepExecutor<'_> {
 }
 
 impl HeldMember<'_> {
+    /// If the image is older than the data, a server of the data's own series sets them (safety D4).
+    async fn set_passwords(
+        &self,
+        declared: &DeclaredPasswords<'_>,
+        diagnoser: &Diagnoser<'_>,
+    ) -> Result<ActionResults, ChangeFailure> {
+        let set = async |pod: &MaintenancePod<'_>| {
+            pod.set_passwords(declared).await.map(results_with_remarks)
+        };
+        let mut newer_image = None;
+        let attempt = self.in_pod(Purpose::Server, async |pod| {
+            newer_image = pod
+                .survey()
+                .await?
+                .newer_data_version()
+                .map(|it| diagnoser.image_of(it));
+            if newer_image.is_some() {
+                Ok(ActionResults::default())
+            } else {
+                set(pod).await
+            }
+        });
+        let results = Box::pin(attempt).await?;
+        let Some(image) = newer_image else {
+            return Ok(results);
+        };
+
+        let mut results = Box::pin(self.in_pod(Purpose::ServerOfImage(&image), set)).await?;
+        let name = self.ordinal.workload_name();
+        results.remarks.push(format!("Warning: the image is older than the data, which needs {image}. `kubectl mariadb status {name}` prints the upgrade."));
+        Ok(results)
+    }
+
     async fn test_start(
         &self,
         pod: &MaintenancePod<'_>,

@@ -115,11 +115,8 @@ copy_for_salvage() {
 # $1: the value of innodb_force_recovery.
 start_forced() {
   kill_server
-  account="'$MARIADB_ROOT_USER'@localhost"
-  printf '%s\n' "CREATE OR REPLACE USER $account;" "GRANT ALL ON *.* TO $account WITH GRANT OPTION;" >"$run/init.sql"
   for logging in ${binlog:+"--log-bin=${binlog##*/}"} --skip-log-bin; do
-    launch "--defaults-file=$home/my.cnf" "--datadir=$home/data" "$logging" "--innodb-force-recovery=$1" --max-allowed-packet=1G \
-      --loose-simple-password-check=OFF --loose-cracklib-password-check=OFF || continue
+    launch_on_copy "--defaults-file=$home/my.cnf" "--datadir=$home/data" "$logging" "--innodb-force-recovery=$1" || continue
     report started yes
     return
   done

@@ -1,12 +1,12 @@
 # shellcheck shell=sh disable=SC2154,SC2086,SC2015,SC2034
-# A server without network on the files of a stopped member. After client.sh, common.sh, folders.sh and files.sh. Set by the caller: mounts
-# (the paths of the lasting volumes), default_datadir, run_id, and has_start_script (yes or empty). SERVER_OPTIONS has one option per line.
+# A server without network on the files of a stopped member. After client.sh, common.sh, folders.sh, files.sh and launch.sh.
+# Set by the caller: mounts (the paths of the lasting volumes), default_datadir, run_id, and has_start_script (yes or empty).
+# SERVER_OPTIONS has one option per line.
 run=/tmp/kubectl-mariadb
 
 report() { echo "kubectl-mariadb: $*"; }
 read_option() { printf '%s\n' "$all_options" | sed -n "s/^--\(loose.\)\{0,1\}$1=//p" | tail -n 1; }
 has_option() { printf '%s\n' "$all_options" | grep -qE "^--($1)(=|\$)"; }
-give_to_owner() { [ "$(id -u)" != 0 ] || chown "$owner" "$@"; }
 is_on_volume() {
   for mount in $mounts; do case $1/ in "${mount%/}"/*) return 0 ;; esac; done
   return 1
@@ -46,35 +46,6 @@ locate() {
     esac
   done
 }
-
-run_as_owner() {
-  name=$(stat -c %U "$run")
-  [ "$(id -u)" = 0 ] || exec "$@"
-  [ "$name" = UNKNOWN ] || exec "$@" "--user=$name"
-  for switch in gosu su-exec s6-setuidgid; do ! command -v "$switch" >/dev/null || exec "$switch" "$owner" "$@"; done
-  exec setpriv "--reuid=${owner%:*}" "--regid=${owner#*:}" --clear-groups "$@"
-}
-
-# Fails if the server ends, or logs nothing for ten minutes. It neither listens nor connects, and runs no event and no init file.
-launch() { # launch OPTIONS…
-  find_tool mariadbd mysqld
-  touch "$run/init.sql" && : >"$run/log" && give_to_owner "$run/init.sql"
-  (run_as_owner "$tool" "$@" --skip-networking --extra-port=0 --skip-slave-start --loose-wsrep-on=OFF --loose-wsrep-provider=none \
-    "--socket=$run/socket" "--pid-file=$run/pid" "--tmpdir=$run" "--init-file=$run/init.sql" --event-scheduler=OFF --skip-log-error \
-    --skip-general-log --skip-slow-query-log --expire-logs-days=0 --loose-binlog-expire-logs-seconds=0 --loose-max-binlog-total-size=0 \
-    --loose-innodb-buffer-pool-load-at-startup=0 --loose-innodb-buffer-pool-dump-at-shutdown=0 --loose-innodb-fast-shutdown=1 \
-    --skip-core-file) </dev/null >>"$run/log" 2>&1 &
-  echo $! >"$run/process"
-  until grep -q 'ready for connections' "$run/log"; do
-    [ -z "$(find "$run/log" -mmin +10)" ] || kill_server
-    is_server_running || return 1
-    sleep 0.2
-  done
-}
-
-is_server_running() { [ -s "$run/process" ] && grep -qs '^State:.[^Z]' "/proc/$(cat "$run/process")/status"; }
-await_end() { while is_server_running; do sleep 0.2; done; }
-kill_server() { ! is_server_running || kill -9 "$(cat "$run/process")"; await_end; }
 
 start_server() { # start_server OPTIONS…
   count=$#

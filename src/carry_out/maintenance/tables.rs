@@ -4,8 +4,7 @@ use crate::api::PodRef;
 use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::executor::StepExecutor;
-use crate::carry_out::in_pod::build_plain_script;
-use crate::carry_out::in_pod::run_long_script;
+use crate::carry_out::in_pod::{build_plain_script, run_long_script};
 use crate::carry_out::require_datadir;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::model::backup::catalog::QualifiedName;
@@ -173,7 +172,11 @@ impl StepExecutor<'_> {
                 ];
                 let script = build_plain_script(
                     &variables,
-                    &[include_str!("server.sh"), include_str!("aside.sh")],
+                    &[
+                        include_str!("../launch.sh"),
+                        include_str!("server.sh"),
+                        include_str!("aside.sh"),
+                    ],
                     "copy_table",
                 );
                 let copied = run_long_script(self.api, &pod, &script).await;

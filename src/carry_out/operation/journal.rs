@@ -147,7 +147,7 @@ impl<'a> JournalHandle<'a> {
     /// has taken over the operation. A stop request from another client is not a conflict, and is
     /// preserved.
     pub async fn write(&mut self, change: impl Fn(&mut Journal)) -> Result<(), JournalWriteError> {
-        let started_at = Instant::now();
+        let mut failing_since = None;
         let now = self.clock.now();
         self.previous_operation
             .clone_from(&self.journal.current_operation);
@@ -169,6 +169,8 @@ impl<'a> JournalHandle<'a> {
                 }
                 Err(cause) => cause,
             };
+            // The process may have slept during the first attempt.
+            let started_at = *failing_since.get_or_insert_with(Instant::now);
             if matches!(
                 cause,
                 ChangeFailure::Forbidden(_) | ChangeFailure::Rejected(_)

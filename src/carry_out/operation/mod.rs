@@ -40,6 +40,7 @@ use crate::model::names::{Ordinal, Target};
 use crate::observe::{self, ObserveOptions};
 use crate::process::Pace;
 use crate::process::deadline::Deadline;
+use crate::process::presence::SleepDetector;
 
 use super::operation::journal::JournalHandle;
 use loop_state::{ObservationConclusion, OperationLoopState};
@@ -60,6 +61,7 @@ pub struct OperationRunner<'a> {
     /// How long the operation may make no progress.
     pub stall_timeout: Duration,
     pub step_counter: Cell<StepCounter>,
+    pub sleep_detector: SleepDetector,
 }
 
 /// Takes a snapshot of the cluster. If `bootstrap_node` is given, the temporary bootstrap pod is
@@ -180,8 +182,26 @@ impl OperationRunner<'_> {
         handle: &mut JournalHandle<'_>,
         report_progress: &mut dyn FnMut(&OperationEvent<'_>),
     ) -> OperationEnd {
+        tokio::select! {
+            biased;
+            never = self.sleep_detector.watch() => match never {},
+            end = Box::pin(self.run_loop(handle, report_progress)) => end,
+        }
+    }
+
+    async fn run_loop(
+        &self,
+        handle: &mut JournalHandle<'_>,
+        report_progress: &mut dyn FnMut(&OperationEvent<'_>),
+    ) -> OperationEnd {
         let mut state = OperationLoopState::new();
         loop {
+            // What was seen before a sleep is outdated, and that time counts for no limit.
+            if self.sleep_detector.take_sleep() {
+                let attempts = std::mem::take(&mut state.step_id_and_attempt_count);
+                state = OperationLoopState::new();
+                state.step_id_and_attempt_count = attempts;
+            }
             match Box::pin(self.run_iteration(handle, &mut state, report_progress)).await {
                 Ok(()) => {}
                 Err(end) => return end,
@@ -223,7 +243,7 @@ impl OperationRunner<'_> {
             return Err(OperationEnd::TakenOverByOtherClient);
         };
         let snapshot = self.try_take_snapshot(handle, &operation, state).await?;
-        let Some(snapshot) = snapshot else {
+        let Some(snapshot) = snapshot.filter(|_| !self.sleep_detector.has_slept()) else {
             return Ok(());
         };
         let operation = Box::pin(self.record_observations(handle, operation, &snapshot)).await?;
@@ -488,6 +508,7 @@ impl OperationRunner<'_> {
                 }
                 Ok(Some(snapshot))
             }
+            Err(_) if self.sleep_detector.has_slept() => Ok(None),
             Err(failure) if failure.kind == FailureKind::Unreachable => {
                 state.wait_reason.clone_from(&failure.message);
                 state.has_waited_for_joiner = false;
@@ -589,7 +610,9 @@ impl OperationRunner<'_> {
         // The current step is completed even after a request to stop, so that the journal describes
         // the real state.
         let has_stalled = self.has_stalled(state);
-        if !is_overdue && !has_stalled && !self.is_past_deadline() {
+        if self.sleep_detector.has_slept()
+            || (!is_overdue && !has_stalled && !self.is_past_deadline())
+        {
             return Ok(());
         }
 

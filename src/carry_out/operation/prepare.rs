@@ -9,10 +9,13 @@ use crate::api::other_writers::find_other_controllers;
 use crate::api::workloads::get_workload_json;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
+use crate::decide::backup::operator_restore::running_restore_refusal;
 use crate::decide::evidence::exit::ensure_exec_is_permitted;
 use crate::decide::goal::{Goal, GoalEffect};
-use crate::decide::logins::new_pods::{judge_probe_passwords, needs_probe_passwords};
 use crate::decide::logins::with_reset_hint;
+use crate::decide::operation::guards::{
+    OPERATOR_RESTORE, judge_probe_passwords, needs_probe_passwords,
+};
 use crate::decide::operation::lifecycle::events::JournalWriteError;
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::lifecycle::journal::Operation;
@@ -39,6 +42,7 @@ use crate::model::kubernetes::Workload;
 use crate::model::names::{Ordinal, Target};
 use crate::observe::applications::activity::{read_activity, read_replicated_events};
 use crate::observe::credentials::check_probe_credentials;
+use crate::observe::objects::restores::list_restores;
 use crate::observe::{ObserveOptions, add_backups, add_binlog_starts, unknown_on_timeout};
 use crate::process::Pace;
 
@@ -172,13 +176,16 @@ impl OperationPreparer<'_> {
             if custody.gitops_owner.is_some() || services.any(|it| it.gitops.is_some()) {
                 ready.memo.gitops = Some(self.paused_by);
             }
-            if needs_probe_passwords(goal, &ready.snapshot) {
+            if let Some(refusal) = refuse_during_operator_restore(self.api, ready).await {
+                return Ok(OperationPreview::Refused(refusal));
+            }
+            if needs_probe_passwords(goal, &ready.impact()) {
                 let limit = self.observe_options.pod_timeout;
                 let checked =
                     Box::pin(check_probe_credentials(self.api, &ready.snapshot, limit)).await;
-                match judge_probe_passwords(goal, &ready.snapshot, &checked) {
-                    Ok(note) => ready.plan.notes.extend(note),
-                    Err(refusal) => return Ok(OperationPreview::Refused(refusal)),
+                let objection = judge_probe_passwords(&ready.impact(), &checked);
+                if let Some(refusal) = objection.and_then(|it| ready.heed(it)) {
+                    return Ok(OperationPreview::Refused(refusal));
                 }
             }
             for query in ready.task.preflight_queries(&ready.snapshot) {
@@ -328,6 +335,16 @@ impl OperationPreparer<'_> {
 
         results
     }
+}
+
+/// A `Restore` object outlives the command that has created it, so it is a lock of its own.
+pub async fn refuse_during_operator_restore(
+    api: &Api,
+    ready: &PreparedOperation,
+) -> Option<Refusal> {
+    OPERATOR_RESTORE.applies_to(ready.goal).then_some(())?;
+    let runs = Box::pin(list_restores(api, &ready.snapshot)).await.ok()?;
+    running_restore_refusal(&ready.snapshot.target.name, &runs)
 }
 
 /// Takes the lock by writing the new operation to the journal.

@@ -215,6 +215,7 @@ impl OperationRunner<'_> {
             .as_ref()
             .is_some_and(|operation| {
                 handle.time_since_write() <= operation.lease_duration(self.pace.lease)
+                    && !self.sleep_detector.has_slept()
             }))
     }
 
@@ -311,11 +312,7 @@ impl OperationRunner<'_> {
         }
         match step.action {
             Action::PauseForDataCheck { ordinal } => {
-                let container = snapshot
-                    .target_workload()
-                    .pod_layout
-                    .server_container
-                    .clone();
+                let container = snapshot.layout_of(ordinal).server_container.clone();
                 Err(release_lock(
                     handle,
                     OperationEnd::PausedForDataCheck {
@@ -372,8 +369,8 @@ impl OperationRunner<'_> {
         let has_failed_slowly = matches!(error, ChangeFailure::Rejected(_))
             && state.last_step_duration >= self.stall_timeout
             && operation.is_some_and(|it| !it.goal.elects_bootstrap_node());
-        if should_retry
-            && !has_failed_slowly
+        // Connections and helper pods end during a sleep. Deciding again is what a resume would do.
+        if (self.sleep_detector.has_slept() || (should_retry && !has_failed_slowly))
             && state.step_id_and_attempt_count.1 < MAX_STEP_ATTEMPTS
         {
             report_progress(&OperationEvent::Retrying { why: &why });

@@ -12,8 +12,7 @@ use crate::decide::helper::variables::array_items;
 use crate::decide::operation::password::statements::{WantedLogin, is_password_hash};
 use crate::decide::operation::plan::passwords::AccountChange;
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::credentials::account::ServerAccount;
-use crate::model::credentials::account::stored_methods;
+use crate::model::credentials::account::{ServerAccount, stored_methods};
 use crate::model::credentials::environment::{ContainerEnvironment, ReferencedData};
 use crate::model::credentials::{
     CheckedCredential, Credential, CredentialRole, MemberLogin, SecretText, ValueOrigin,
@@ -90,6 +89,33 @@ pub async fn read_settable_credentials(api: &Api, snapshot: &Snapshot) -> Vec<Ch
         },
     );
     credentials
+}
+
+/// The change that adds the declared passwords of root, and of the accounts that the pods log in with.
+pub async fn read_accounts_of_pods(
+    api: &Api,
+    snapshot: &Snapshot,
+) -> Result<AccountChange, ChangeFailure> {
+    let mut change = AccountChange {
+        is_reset: true,
+        ..AccountChange::default()
+    };
+    for CheckedCredential { credential, .. } in read_settable_credentials(api, snapshot).await {
+        if credential.role != CredentialRole::Root && !credential.is_used_by_pods() {
+            continue;
+        }
+        match (credential.user, credential.hash) {
+            (_, Fact::Unknown(Why::Forbidden(permission))) => {
+                return Err(ChangeFailure::Forbidden(permission));
+            }
+            (Fact::Known(user), Fact::Known(hash)) if is_password_hash(&hash) => {
+                change.users.extend([user]);
+            }
+            _ => {}
+        }
+    }
+    change.users_keeping_old.clone_from(&change.users);
+    Ok(change)
 }
 
 pub struct DeclaredPasswords<'a> {

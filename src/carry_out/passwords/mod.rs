@@ -30,7 +30,7 @@ use crate::model::fact::Fact;
 use crate::model::names::Ordinal;
 use crate::model::quote::quote_string;
 
-pub use accounts::{DeclaredPasswords, read_settable_credentials};
+pub use accounts::{DeclaredPasswords, read_accounts_of_pods, read_settable_credentials};
 
 const ROTATION_ANNOTATION: &str = "kubectl-mariadb/rotated";
 /// How often a server that can get the change only by replication is checked.

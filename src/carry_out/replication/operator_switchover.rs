@@ -65,7 +65,6 @@ impl StepExecutor<'_> {
         }
 
         let flushes = snapshot
-            .target_workload()
             .desired_ordinals()
             .map(|ordinal| self.keep_flushing_logs(PodRef::for_member(snapshot, ordinal)));
         let flushes = join_all(flushes);

@@ -43,7 +43,7 @@ impl StepExecutor<'_> {
         mark: &str,
         dry_run: bool,
     ) -> Result<BTreeMap<String, String>, ChangeFailure> {
-        let set = snapshot.target_workload();
+        let set = snapshot.workload_of(ordinal);
         let namespace = &set.namespace;
         let model_templates = || snapshot.workload_of(like).server_claim_templates();
         let pod = ordinal.name();
@@ -112,7 +112,7 @@ impl StepExecutor<'_> {
         datadir: &str,
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
-        let set = snapshot.target_workload();
+        let set = snapshot.workload_of(ordinal);
         let seed_donor = self.seed_donor(snapshot, donor, datadir)?;
         let helper = self
             .helper_builder(set)
@@ -134,7 +134,7 @@ impl StepExecutor<'_> {
         (datadir, operation_id): (&str, &str),
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
-        let set = snapshot.target_workload();
+        let set = snapshot.workload_of(ordinal);
         let seed_donor = self.seed_donor(snapshot, donor, datadir)?;
         let task = ReseedTask::Copy {
             operation_id,
@@ -226,7 +226,7 @@ impl StepExecutor<'_> {
         mark: Option<&str>,
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
-        let set = snapshot.target_workload();
+        let set = snapshot.workload_of(ordinal);
         let task = mark.map_or(ReseedTask::Discard, |operation_id| ReseedTask::Install {
             operation_id,
             checked_at: snapshot.taken_at,

@@ -18,6 +18,7 @@ use crate::decide::backup::operator_restore::{
     DumpedTables, OperatorRestoreError, build_restore_object, decompressed_copy_path,
     restore_runs_to_replace,
 };
+use crate::decide::lock::{Conflict, ensure_unlocked};
 use crate::decide::restore::scope::RestoreSelection;
 use crate::decide::schedules::object_reference;
 use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
@@ -25,7 +26,6 @@ use crate::decide::unsupported::ensure_is_supported;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::backup::place::{BackupLocation, OperatorBackupName};
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::fact::Why;
 use crate::model::operator::BackupKind;
 use crate::observe::objects::restores::list_restores;
 use crate::output::Printer;
@@ -72,25 +72,7 @@ async fn run_restore(
         .ok_or_else(|| OperatorRestoreError::NoOperator(target.name.clone()))?
         .api_group;
     let check_cluster = async |snapshot: &Snapshot| {
-        let journal = snapshot
-            .objects
-            .journal_summary
-            .as_result()
-            .map_err(|why| {
-                let kind = match why {
-                    Why::Forbidden(_) => FailureKind::Forbidden,
-                    _ => FailureKind::Unobserved,
-                };
-                Failure::new(
-                    kind,
-                    format!("it is unknown whether another operation is running: {why}"),
-                )
-            })?;
-        if let Some(unfinished) = &journal.unfinished_operation {
-            let cluster = target.name.clone();
-            let goal = unfinished.name.clone();
-            return Err(OperatorRestoreError::OtherOperationUnfinished { cluster, goal }.into());
-        }
+        ensure_unlocked(snapshot, Conflict::Unfinished)?;
 
         let primary =
             choose_server(snapshot, &ServerSelector::Primary, SqlEffect::ChangesData)?.ordinal;

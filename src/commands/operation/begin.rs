@@ -345,6 +345,7 @@ const fn recovery_request(
         bootstrap_choice,
         member_count_from_user: flags.replicas,
         holds_traffic: flags.hold_traffic,
+        adds_passwords: false,
     }
 }
 

@@ -12,16 +12,16 @@ use crate::api::Api;
 use crate::api::connect::connect;
 use crate::api::secret::with_password_from_secret;
 use crate::api::workloads::get_workload;
+use crate::carry_out::executor::server::MAX_READ_ONLY_DELAY;
 use crate::carry_out::operation::journal::JournalHandle;
 use crate::carry_out::operation::{OperationRunner, take_cluster_snapshot};
+use crate::cli::CommandLine;
 use crate::cli::global::OutputFormat;
 use crate::cli::write::ChangeFlags;
-use crate::cli::{CommandLine, TopLevelCommand};
 use crate::commands::backup::save_errant_to_file;
 use crate::commands::cluster::select_target_to_change;
 use crate::decide::operation::lifecycle::events::{OperationEnd, OperationEvent};
-use crate::decide::operation::lifecycle::journal::Outcome;
-use crate::decide::operation::lifecycle::journal::{LockHolder, Operation};
+use crate::decide::operation::lifecycle::journal::{LockHolder, Operation, Outcome};
 use crate::decide::operation::lifecycle::step_numbers::StepCounter;
 use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::Plan;
@@ -39,7 +39,8 @@ use crate::output::operation::{OperationMessages, OperationOutput, ProgressEvent
 use crate::output::progress::WaitIndicator;
 use crate::output::prompt::{self, Prompter};
 use crate::process::deadline::Deadline;
-use crate::process::{Process, SignalListener, run_async, run_until_interrupted};
+use crate::process::presence::{SessionFile, SleepDetector, outlive_terminal};
+use crate::process::{Pace, Process, SignalListener, run_async, run_until_interrupted};
 
 /// The environment and options of a command that changes a cluster.
 pub struct OperationContext<'a> {
@@ -60,6 +61,27 @@ pub struct OperationContext<'a> {
     pub interrupt_count: &'a Cell<u32>,
 }
 
+impl OperationContext<'_> {
+    /// The proof that the process of `holder` is gone, if it ran on this machine.
+    pub fn find_abandoned_session(&self, holder: Option<&LockHolder>) -> Option<SessionFile> {
+        SessionFile::find_abandoned(
+            &holder
+                .filter(|it| it.user_at_host == self.process.who)?
+                .session_id,
+        )
+    }
+
+    /// The pace at which the heartbeat of `holder` is watched before a takeover (safety E1). If that
+    /// process is gone, only the requests that it has sent are awaited.
+    pub fn takeover_pace(&self, holder: Option<&LockHolder>) -> Pace {
+        let mut pace = self.process.pace;
+        if self.find_abandoned_session(holder).is_some() {
+            pace.silence = pace.silence.min(MAX_READ_ONLY_DELAY);
+        }
+        pace
+    }
+}
+
 /// Connects, finds the cluster, runs `work`, and shows its result.
 pub fn run_with_context(
     request: &CommandLine,
@@ -74,7 +96,7 @@ pub fn run_with_context(
         prompter: Prompter::new(process),
         flags: InheritedFlags::new(&request.connection, request.password_from.as_ref(), false),
         change_flags,
-        skips_rehearsal: matches!(&request.verb, TopLevelCommand::Change(verb) if verb.skips_rehearsal()),
+        skips_rehearsal: request.skips_rehearsal(),
         observe_options: ObserveOptions::new(request.pod_timeout, process.clock),
         paused_by: PausedBy::Plugin,
         last_step_number: 0,
@@ -142,7 +164,7 @@ async fn exit_on_second_interrupt<T>(
         biased;
         result = work => result,
         () = second_interrupt => Err(Failure::new(FailureKind::Interrupted, "exited at once; the current step may be incomplete")
-            .with_hint("`kubectl mariadb operation show` shows its progress; `operation resume` continues after 60 s")),
+            .with_hint("`kubectl mariadb operation show` shows its progress; `operation resume` continues it")),
     }
 }
 
@@ -212,11 +234,25 @@ pub async fn run_confirmed_operation(
     workload_json: &Value,
     handle: &mut JournalHandle<'_>,
 ) -> Result<OperationOutput, Failure> {
+    let mut session_file = None;
+    if context.process.signals {
+        // The plan is confirmed, and stopping halfway could leave a server down.
+        outlive_terminal();
+        session_file = SessionFile::create(&context.own_lock_identity.session_id);
+    }
     let output = match Box::pin(pause_gitops(context, api, messages, handle)).await {
         Ok(()) => Box::pin(run_steps(context, api, messages, workload_json, handle)).await,
         Err(failure) => Err(failure),
     };
     let report = Box::pin(GitOpsSteps::new(context, api, messages.target).conclude(handle)).await;
+    let holder = handle
+        .journal
+        .current_operation
+        .as_ref()
+        .and_then(|it| it.lock_holder.as_ref());
+    if let Some(file) = session_file.filter(|_| holder.is_none()) {
+        file.remove();
+    }
     if output.is_err() && report.is_some() {
         context
             .printer
@@ -278,6 +314,7 @@ async fn run_steps(
         deadline: context.deadline.clone(),
         stall_timeout: context.stall_timeout,
         step_counter: Cell::new(StepCounter::after(context.last_step_number)),
+        sleep_detector: SleepDetector::new(context.process.clock),
     };
     let wait_indicator = WaitIndicator::new(context.process.terminal, "running");
 
@@ -305,7 +342,7 @@ async fn run_steps(
             OperationEnd::PlanChanged(plan)
                 if handle
                     .current_or_last_operation()
-                    .is_some_and(|operation| operation.goal.plans_after_reading_volumes()) =>
+                    .is_some_and(Operation::expects_further_plan) =>
             {
                 let messages = &mut messages.with_progress_from(handle.current_or_last_operation());
                 if handle

@@ -60,7 +60,7 @@ async fn give_up_operation(
     let messages = OperationMessages::for_give_up(target, operation, context.flags.clone());
 
     if let Some(holder) = stored_journal.holder() {
-        let pace = context.process.pace;
+        let pace = context.takeover_pace(holder);
         context
             .printer
             .print_to_stderr(|out| messages.render_heartbeat_wait(holder, pace.silence, out));

@@ -244,6 +244,9 @@ async fn resume_operation(
     {
         return messages.lock_not_acquired_output(why);
     }
+    if let Some(file) = context.find_abandoned_session(current.lock_holder.as_ref()) {
+        file.remove();
+    }
 
     Box::pin(run_confirmed_operation(
         context,
@@ -270,9 +273,10 @@ async fn refuse_if_running_elsewhere(
             .lock_holder
             .clone()
     };
-    let (Some(previous_holder), pace) = (current_holder(handle), context.process.pace) else {
+    let Some(previous_holder) = current_holder(handle) else {
         return Ok(None);
     };
+    let pace = context.takeover_pace(Some(&previous_holder));
 
     context.printer.print_to_stderr(|out| {
         messages.render_heartbeat_wait(Some(&previous_holder), pace.silence, out);

@@ -11,7 +11,9 @@ use crate::api::Api;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::operation::journal::JournalHandle;
 use crate::carry_out::operation::peer_sets::{ReplaceableOperation, refuse_if_peer_is_locked};
-use crate::carry_out::operation::prepare::{OperationPreparer, acquire_lock, read_workload_json};
+use crate::carry_out::operation::prepare::{
+    OperationPreparer, acquire_lock, read_workload_json, refuse_during_operator_restore,
+};
 use crate::cli::write::DryRun;
 use crate::commands::operation::gitops::GitOpsSteps;
 use crate::decide::operation::lifecycle::events::OperationEvent;
@@ -163,6 +165,11 @@ pub async fn begin_operation(
     let rehearsal = Box::pin(rehearse_starts(context, api, &messages, intent, &prepared));
     if let Some(output) = rehearsal.await.map_err(add_nothing_changed_note)? {
         return Ok(output);
+    }
+
+    // The question and the rehearsal may have taken long.
+    if let Some(refusal) = refuse_during_operator_restore(api, &prepared).await {
+        return Ok(messages.refusal_output(&refusal, false));
     }
 
     let peers = prepared.snapshot.peer_workloads().to_vec();

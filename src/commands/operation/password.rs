@@ -1,6 +1,7 @@
 //! `password reset` and `password rotate`: reads the Secrets and their users, and begins the operation.
 
 use std::collections::BTreeMap;
+use std::time::Instant;
 
 use super::context::{OperationContext, run_with_context};
 use super::new_operation::begin_operation;
@@ -12,16 +13,24 @@ use crate::carry_out::operation::prepare::missing_information_failure;
 use crate::carry_out::passwords::read_settable_credentials;
 use crate::cli::CommandLine;
 use crate::cli::operation::ClusterChangeArgs;
+use crate::cli::write::DryRun;
+use crate::commands::operation::stages::recover_cluster;
+use crate::decide::operation::galera::chosen_bootstrap_node::RecoveryRequest;
+use crate::decide::operation::lifecycle::events::OperationEvent;
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::password::begin::{PasswordFacts, PasswordMode, PasswordRequest};
+use crate::decide::operation::password::cluster::{ResetRoute, choose_reset_route};
 use crate::decide::operation::password::secrets::{SecretReader, refers_to};
+use crate::decide::operation::repair::running::can_administer;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::credentials::ValueOrigin;
+use crate::model::credentials::{CheckedCredential, ValueOrigin};
 use crate::model::fact::Why;
 use crate::model::kubernetes::secret_key::SecretKey;
 use crate::model::names::Target;
+use crate::observe::observe_cluster;
 use crate::output::Printer;
+use crate::output::operation::{OperationOutput, ProgressEvent};
 use crate::process::{Process, run_until_interrupted};
 
 pub fn run_password_change(
@@ -37,18 +46,180 @@ pub fn run_password_change(
         process,
         printer,
         async |context, api, target| {
-            let planning = Box::pin(plan_change(context, api, target, mode, account));
-            let change = run_until_interrupted(context.process.signals, planning).await?;
-            begin_operation(
+            if mode == PasswordMode::Reset {
+                let check = reject_needless_password(context, api, target);
+                run_until_interrupted(context.process.signals, Box::pin(check)).await?;
+            }
+            let mut command = PasswordCommand {
                 context,
                 api,
                 target,
-                &Intent::ChangePasswords(Box::new(change)),
-                args.gitops_paused,
-            )
-            .await
+                is_gitops_paused: args.gitops_paused,
+            };
+            if mode == PasswordMode::Reset && account.is_none_or(|it| it == "root") {
+                return Box::pin(command.reset_root(request, account)).await;
+            }
+            let change = command.plan(mode, account).await?;
+            command.run(change).await
         },
     )
+}
+
+/// A wrong `--password-from` looks like a lock-out, for which servers would be restarted.
+async fn reject_needless_password(
+    context: &OperationContext<'_>,
+    api: &Api,
+    target: &Target,
+) -> Result<(), Failure> {
+    if api.password().is_none() {
+        return Ok(());
+    }
+    let plain_api = api.without_password();
+    let (with, without) = tokio::try_join!(
+        observe_cluster(api, target, context.observe_options),
+        observe_cluster(&plain_api, target, context.observe_options)
+    )?;
+    let is_needless = without
+        .desired_ordinals()
+        .any(|it| can_administer(&without, it) && !can_administer(&with, it));
+    // If the pods declare none, it is the new password.
+    let is_new = |it: &CheckedCredential| it.credential.origin == ValueOrigin::Flag;
+    if !is_needless
+        || read_settable_credentials(api, &with)
+            .await
+            .iter()
+            .any(is_new)
+    {
+        return Ok(());
+    }
+    let message = format!(
+        "{} rejects the password of --password-from, but accepts that of its pods",
+        target.name
+    );
+    Err(Failure::new(FailureKind::Usage, message).with_hint("leave out --password-from"))
+}
+
+/// How many operations may precede the reset of a cluster that is down.
+const MAX_ROUNDS: usize = 4;
+
+struct PasswordCommand<'a, 'b> {
+    context: &'a mut OperationContext<'b>,
+    api: &'a Api,
+    target: &'a Target,
+    is_gitops_paused: bool,
+}
+
+impl PasswordCommand<'_, '_> {
+    /// First brings back a Galera cluster that is down for lack of the password.
+    async fn reset_root(
+        &mut self,
+        request: &CommandLine,
+        account: Option<&str>,
+    ) -> Result<OperationOutput, Failure> {
+        let mut was_down = false;
+        for _ in 0..MAX_ROUNDS {
+            let signals = self.context.process.signals;
+            let output = match run_until_interrupted(signals, Box::pin(self.await_route())).await? {
+                ResetRoute::Recovery => {
+                    let recovery = RecoveryRequest {
+                        adds_passwords: true,
+                        ..RecoveryRequest::default()
+                    };
+                    let cluster = (self.api, self.target);
+                    Box::pin(recover_cluster(
+                        request,
+                        self.context,
+                        cluster,
+                        &recovery,
+                        self.is_gitops_paused,
+                    ))
+                    .await?
+                }
+                ResetRoute::UnblockOperator(_) => {
+                    let change = self.plan(PasswordMode::Reset, account).await?;
+                    self.run(change).await?
+                }
+                ResetRoute::MemberByMember
+                | ResetRoute::AwaitProbes
+                | ResetRoute::AwaitOperator => break,
+            };
+            // Members that are still down cannot confirm the password yet.
+            if !(output.is_completed() || output.has_missed_goal())
+                || self.context.interrupt_count.get() > 0
+            {
+                return Ok(output);
+            }
+            was_down = true;
+        }
+
+        let mut change = self.plan(PasswordMode::Reset, account).await?;
+        if was_down && matches!(change.change, Ok(None)) {
+            // This ends the old password, and reads the new one back from all members.
+            change = self.plan(PasswordMode::Reset, Some("root")).await?;
+        }
+        self.run(change).await
+    }
+
+    async fn await_route(&mut self) -> Result<ResetRoute, Failure> {
+        let context = &mut *self.context;
+        let (began, pace) = (Instant::now(), context.process.pace);
+        let mut reported = "";
+        loop {
+            let route = choose_reset_route(
+                &observe_cluster(self.api, self.target, context.observe_options).await?,
+            );
+            let (why, limit) = match route {
+                ResetRoute::AwaitProbes => (
+                    "all servers reject the password, so their probes may end the cluster",
+                    pace.reform,
+                ),
+                ResetRoute::AwaitOperator => (
+                    "mariadb-operator is recovering the cluster",
+                    context.stall_timeout,
+                ),
+                _ => return Ok(route),
+            };
+            if context.deadline.has_passed() {
+                return Err(Failure::new(
+                    FailureKind::TimedOut,
+                    format!("time limit exceeded: {why}"),
+                )
+                .with_hint("run the command again"));
+            }
+            if began.elapsed() >= limit || context.change_flags.dry_run != DryRun::None {
+                return Ok(route);
+            }
+            if std::mem::replace(&mut reported, why) != why {
+                context
+                    .printer
+                    .print_operation_progress(&ProgressEvent::new(&OperationEvent::Waiting {
+                        why,
+                    }));
+            }
+            tokio::time::sleep(pace.check * 5).await;
+        }
+    }
+
+    async fn plan(
+        &self,
+        mode: PasswordMode,
+        account: Option<&str>,
+    ) -> Result<PasswordRequest, Failure> {
+        let planning = plan_change(self.context, self.api, self.target, mode, account);
+        run_until_interrupted(self.context.process.signals, Box::pin(planning)).await
+    }
+
+    async fn run(&mut self, change: PasswordRequest) -> Result<OperationOutput, Failure> {
+        let intent = Intent::ChangePasswords(Box::new(change));
+        Box::pin(begin_operation(
+            self.context,
+            self.api,
+            self.target,
+            &intent,
+            self.is_gitops_paused,
+        ))
+        .await
+    }
 }
 
 async fn plan_change(

@@ -26,7 +26,7 @@ pub(super) async fn rehearse_starts(
     prepared: &PreparedOperation,
 ) -> Result<Option<OperationOutput>, Failure> {
     let (snapshot, process) = (&prepared.snapshot, context.process);
-    let requests = starts_to_rehearse(&prepared.task, snapshot);
+    let requests = starts_to_rehearse(prepared);
     if requests.is_empty() || context.skips_rehearsal {
         return Ok(None);
     }

@@ -1,6 +1,7 @@
 //! Commands that run one operation after the other on the StatefulSets of a cluster. Each operation
 //! has its own plan and journal, so an interrupted command leaves what `operation resume` continues.
 
+use crate::cli::write::DryRun;
 use crate::decide::evidence::start_fault::outdated_system_tables;
 use crate::decide::operation::repair::running::TableRepairRequest;
 use crate::observe::progress::ProgressClock;
@@ -47,10 +48,11 @@ pub(super) async fn upgrade_cluster(
         None => vec![(target.clone(), request.clone())],
     };
 
+    let mut has_changed = false;
     loop {
         let (set, request) = stages.remove(0);
         let intent = Intent::Upgrade(request);
-        let output = Box::pin(begin_operation(
+        let mut output = Box::pin(begin_operation(
             context,
             api,
             &set,
@@ -58,6 +60,11 @@ pub(super) async fn upgrade_cluster(
             is_gitops_paused,
         ))
         .await?;
+        if let OperationOutput::Refused(refusal) = &mut output {
+            refusal.follows_other_stage = has_changed;
+        }
+        has_changed |= !output.had_nothing_to_do() && context.change_flags.dry_run == DryRun::None;
+
         if stages.is_empty() && output.had_nothing_to_do() {
             // Another client may have changed the image.
             let cluster = Box::pin(observe::observe_cluster(

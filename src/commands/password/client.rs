@@ -15,6 +15,7 @@ use crate::decide::client_access::check_client;
 use crate::decide::client_access::set_password::{SetPasswordObstacle, plan_set_password};
 use crate::decide::doctor::Audit;
 use crate::decide::finding::Severity;
+use crate::decide::lock::{Conflict, ensure_unlocked};
 use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
 use crate::decide::unsupported::ensure_is_supported;
 use crate::decide::{MissingFacts, exit_code_of_unread};
@@ -119,17 +120,22 @@ async fn set_password(
     }
     if !args.write.yes {
         ensure_confirmed(prompter.confirm("Change the account?", printer).await)?;
-        // After a switchover during the question, the statement would be an errant transaction.
-        let options = ObserveOptions::new(request.pod_timeout, process.clock);
-        if writable_pod(&observe::observe_cluster(&api, &snapshot.target, options).await?)?
-            != primary
-        {
-            return Err(Failure::new(
-                FailureKind::Refused,
-                "the primary has changed; nothing was changed",
-            )
-            .with_hint("run the command again"));
-        }
+    }
+    // After a switchover, the statement would be an errant transaction. A restore would undo it.
+    let options = ObserveOptions::new(request.pod_timeout, process.clock);
+    let current = Box::pin(observe::observe_with_journal(
+        &api,
+        &snapshot.target,
+        options,
+    ))
+    .await?;
+    ensure_unlocked(&current, Conflict::Running)?;
+    if writable_pod(&current)? != primary {
+        return Err(Failure::new(
+            FailureKind::Refused,
+            "the primary has changed; nothing was changed",
+        )
+        .with_hint("run the command again"));
     }
 
     let writer = api.clone().with_change_logging(args.write.show_requests);

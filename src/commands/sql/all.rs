@@ -5,10 +5,12 @@ use futures::future::join_all;
 use super::context::{ChosenServer, SqlContext};
 use super::input::ValidatedSqlInput;
 use super::run::{ResultSink, StatementRunner, connect_failure, load_context};
+use crate::api::PodRef;
 use crate::api::sql::client::SqlSessionError;
 use crate::cli::{self, CommandLine};
 use crate::decide::sql::{ChosenServerRole, SqlEffect, ensure_has_members};
 use crate::failure::{Exit, Failure};
+use crate::model::names::Ordinal;
 use crate::model::sql::{Quoting, SplitStatement};
 use crate::output::Printer;
 use crate::output::sql::SqlResultWriter;
@@ -34,7 +36,9 @@ pub fn run_on_all_servers(
             let interrupts = SignalListener::new(process.signals);
             async move {
                 match member.server.as_result() {
-                    Ok(_) => query_server(request, args, input, context, pod, interrupts).await,
+                    Ok(_) => {
+                        query_server(request, args, input, context, *ordinal, interrupts).await
+                    }
                     Err(why) => BufferedServerResults {
                         failure: Some(connect_failure(
                             &pod,
@@ -74,12 +78,12 @@ async fn query_server(
     args: &cli::SqlArgs,
     input: &ValidatedSqlInput,
     context: &SqlContext,
-    pod: String,
+    member: Ordinal,
     mut interrupts: SignalListener,
 ) -> BufferedServerResults {
     let mut output = ResultSink::buffering();
     let server = ChosenServer {
-        pod: context.pod_ref(pod.clone()),
+        pod: PodRef::for_member(&context.snapshot, member),
         role: ChosenServerRole::NamedByUser,
         statement_effect: SqlEffect::ReadsOnly,
     };
@@ -99,7 +103,7 @@ async fn query_server(
         Vec::new()
     };
     BufferedServerResults {
-        pod,
+        pod: context.snapshot.pod_name(member),
         statement_results,
         failure,
     }

@@ -117,21 +117,10 @@ impl SqlContext {
     ) -> Result<ChosenServer, Failure> {
         let choice = choose_server(&self.snapshot, &args.server(), statement_effect)?;
         Ok(ChosenServer {
-            pod: self.pod_ref(self.snapshot.pod_name(choice.ordinal)),
+            pod: PodRef::for_member(&self.snapshot, choice.ordinal),
             role: choice.role,
             statement_effect,
         })
-    }
-
-    /// Returns a reference to the database container in the pod `name`.
-    #[must_use]
-    pub fn pod_ref(&self, name: String) -> PodRef {
-        let container = self.snapshot.layout_of_pod(&name).server_container.clone();
-        PodRef {
-            namespace: self.snapshot.target.namespace.clone(),
-            name,
-            container,
-        }
     }
 }
 

@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use super::context::{ChosenServer, SqlContext};
 use super::run::{ResultSink, StatementEnd, StatementRunner, load_context, print_chosen_server};
+use crate::api::PodRef;
 use crate::api::workloads::list_pods_of;
 use crate::cli::global::OutputFormat;
 use crate::cli::{self, CommandLine};
@@ -77,8 +78,7 @@ struct SqlShell<'a> {
     /// Runs the statements on the server. `None` after the connection was lost, until the next
     /// statement reconnects.
     runner: Option<StatementRunner<'a>>,
-    /// The name of the pod, which is shown in the prompt.
-    pod: String,
+    pod: PodRef,
     statement_effect: SqlEffect,
     database: Option<String>,
     /// Lines that do not form a complete statement yet.
@@ -109,7 +109,7 @@ impl<'a> SqlShell<'a> {
         print_chosen_server(&server, printer);
 
         let statement_effect = server.statement_effect;
-        let pod = server.pod.name.clone();
+        let pod = server.pod.clone();
         let runner = StatementRunner::open(context, server, args, request.pod_timeout).await?;
         runner.warn_if_commit_is_required(printer);
 
@@ -193,8 +193,8 @@ impl<'a> SqlShell<'a> {
 
     fn prompt(&self) -> String {
         let label = self.database.as_ref().map_or_else(
-            || self.pod.clone(),
-            |database| format!("{}/{database}", self.pod),
+            || self.pod.name.clone(),
+            |database| format!("{}/{database}", self.pod.name),
         );
         if self.pending_input.is_empty() {
             format!("{label}> ")
@@ -266,7 +266,7 @@ impl<'a> SqlShell<'a> {
         }
 
         let started_at = Instant::now();
-        let mut output = ResultSink::printing_to(printer, &self.pod);
+        let mut output = ResultSink::printing_to(printer, &self.pod.name);
         let result = runner.run_one(statement, interrupts, &mut output).await;
         drop(output);
 
@@ -278,7 +278,7 @@ impl<'a> SqlShell<'a> {
                     Some(error) => {
                         return Err(Failure::new(
                             FailureKind::Other,
-                            format!("{} reports {error}", self.pod),
+                            format!("{} reports {error}", self.pod.name),
                         ));
                     }
                     None => printer
@@ -302,10 +302,10 @@ impl<'a> SqlShell<'a> {
             && workload.replicas == 1
             && let [pod] = &list_pods_of(&self.context.api, workload).await?[..]
         {
-            self.pod.clone_from(&pod.name);
+            self.pod.name.clone_from(&pod.name);
         }
         let server = ChosenServer {
-            pod: self.context.pod_ref(self.pod.clone()),
+            pod: self.pod.clone(),
             role: ChosenServerRole::NamedByUser,
             statement_effect: self.statement_effect,
         };

@@ -7,6 +7,8 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::decide::helper::variables::array_items;
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::operations::OPERATOR_BUSY;
 use crate::decide::schedules::on_demand::{MAX_OBJECT_NAME_LENGTH, name_with_suffix};
 use crate::decide::schedules::{common_job_spec, existing_pvc_storage_spec};
 use crate::failure::{Failure, FailureKind};
@@ -31,8 +33,7 @@ pub enum OperatorRestoreError {
     NoTimeInFileName(String),
     #[error("{0} has not ended")]
     AlreadyRunning(String),
-    #[error("the operation `{goal}` on {cluster} is not finished")]
-    OtherOperationUnfinished { cluster: String, goal: String },
+
     #[error("{file} cannot be restored: {source}")]
     DamagedDump { file: String, source: DumpError },
     #[error(
@@ -49,10 +50,7 @@ impl From<OperatorRestoreError> for Failure {
                 (FailureKind::Usage, "leave out --method operator")
             }
             E::AlreadyRunning(_) => (FailureKind::Refused, "wait for its end, or delete it"),
-            E::OtherOperationUnfinished { .. } => (
-                FailureKind::Refused,
-                "end it with `operation resume` or `operation abort`",
-            ),
+
             E::DamagedDump { .. } => (FailureKind::Other, "`backup list` shows older backups"),
             E::TablesNotLoaded { .. } => (
                 FailureKind::Other,
@@ -279,6 +277,21 @@ pub fn restore_runs_to_replace(
         ))),
         None => Ok(runs.iter().filter(|run| run.is_from_plugin).collect()),
     }
+}
+
+/// A restart or a switchover would leave the databases half loaded.
+#[must_use]
+pub fn running_restore_refusal(cluster: &str, runs: &[RestoreRun]) -> Option<Refusal> {
+    let run = runs.iter().find(|it| it.state == RestoreState::Running)?;
+    let summary = format!(
+        "mariadb-operator is loading restore/{} into {cluster}",
+        run.name
+    );
+    Some(
+        Refusal::new(&OPERATOR_BUSY, summary)
+            .with_evidence(["wait for its end, or delete that object".to_owned()])
+            .suggest_plugin_command(&format!("backup show {cluster}")),
+    )
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Chooses the server to back up.
 
+use crate::decide::replication::copy_source::ensure_replica_is_sound;
 use crate::failure::{Failure, FailureKind};
-use crate::model::cluster::replication_source::{ReplicationSource, resolve_channel_source};
 use crate::model::cluster::server::Server;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::{ReplicationPrimary, Topology, replication_ring};
@@ -32,7 +32,11 @@ pub fn choose_backup_source(
             snapshot,
             &ServerSelector::Pod(pod.to_owned()),
             SqlEffect::ReadsOnly,
-        );
+        )
+        .map_err(|mut failure| {
+            failure.hint = failure.hint.map(|it| it.replace("--on ", "--from "));
+            failure
+        });
     }
 
     choose_current_server(snapshot).map_err(|failure| match failure.kind {
@@ -57,15 +61,13 @@ fn choose_current_server(snapshot: &Snapshot) -> Result<ServerChoice, Failure> {
             if matches!(source, ReplicationPrimary::OutsideStatefulSet { .. })
                 || !replication_ring(snapshot).is_empty() =>
         {
-            least_lagging_full_replica(snapshot, |_, _| true).map_or(primary, Ok)
+            least_lagging_full_replica(snapshot, None).map_or(primary, Ok)
         }
         _ => {
             let primary = primary
                 .or_else(|failure| server_behind_writer_services(snapshot).ok_or(failure))?;
-            let is_copy = |ordinal, replica: &Server| {
-                is_copy_of_primary(snapshot, ordinal, replica, primary.ordinal)
-            };
-            Ok(least_lagging_full_replica(snapshot, is_copy).unwrap_or(primary))
+
+            Ok(least_lagging_full_replica(snapshot, Some(primary.ordinal)).unwrap_or(primary))
         }
     }
 }
@@ -85,30 +87,11 @@ fn server_behind_writer_services(snapshot: &Snapshot) -> Option<ServerChoice> {
     })
 }
 
-/// Whether a replica follows `primary` closely, and has no transactions of its own. A replica of a
-/// former primary reports no lag either.
-fn is_copy_of_primary(
-    snapshot: &Snapshot,
-    ordinal: Ordinal,
-    replica: &Server,
-    primary: Ordinal,
-) -> bool {
-    let follows = |channel: &ReplicationChannel| {
-        resolve_channel_source(snapshot, ordinal, channel) == ReplicationSource::Pod(primary)
-            && channel
-                .lag_seconds
-                .is_some_and(|lag| lag <= MAX_REPLICA_LAG_SECONDS)
-    };
-    let primary_server = snapshot.members[&primary].server.as_result();
-    replica.channels.iter().all(follows)
-        && primary_server.is_ok_and(|it| replica.errant_ranges_missing_from_primary(it).is_empty())
-}
-
 /// Returns the most up-to-date replica among those that replicate every row. Replicas that filter
 /// or skip rows are excluded, because their GTID position does not show what they lack.
 fn least_lagging_full_replica(
     snapshot: &Snapshot,
-    is_eligible: impl Fn(Ordinal, &Server) -> bool,
+    primary: Option<Ordinal>,
 ) -> Option<ServerChoice> {
     let lag = |server: &Server| {
         server
@@ -124,8 +107,8 @@ fn least_lagging_full_replica(
         .filter_map(|(ordinal, member)| Some((*ordinal, member.server.as_result().ok()?)));
     let full_replicas = servers.filter(|(ordinal, server)| {
         server.replicates_all_rows()
-            && server.channels.iter().all(ReplicationChannel::is_running)
-            && is_eligible(*ordinal, server)
+            && ensure_replica_is_sound(snapshot, *ordinal, primary).is_ok()
+            && (primary.is_none() || lag(server) <= Some(MAX_REPLICA_LAG_SECONDS))
     });
     let (ordinal, _) = full_replicas.min_by_key(|(ordinal, server)| (lag(server), *ordinal))?;
     Some(ServerChoice {

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{ClientContext, Remedy, StepResult};
+use crate::decide::advice::SpecChange;
 use crate::decide::doctor::CheckOutcome;
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::manager::mariadb_object;
@@ -512,19 +513,18 @@ pub(super) fn check_listener(context: &ClientContext, member: Ordinal) -> StepRe
                 arguments,
                 &["--skip-networking=OFF", "--bind-address=*"].map(str::to_owned),
             );
-            let patch =
-                NextCommand::kubectl(&format!("patch {} --type=json -p {patch}", set.path()));
+            let patch = SpecChange::JsonPatch(patch).of(set.path());
             // A StatefulSet does not replace a pod that is not Ready.
             let is_stuck = set.is_stateful_set()
                 && member_pod(snapshot, member).is_some_and(|it| !it.is_ready);
             let replace = if is_stuck {
-                format!("delete pod {pod}")
+                NextCommand::replace_pod(snapshot, member)
             } else {
-                format!("rollout status {}", set.path())
+                NextCommand::kubectl(&format!("rollout status {}", set.path()))
             };
             Remedy::new(
                 "Override the option. This restarts the server.",
-                [patch, NextCommand::kubectl(&replace)],
+                [patch, replace],
             )
         }
         None => Remedy::new(

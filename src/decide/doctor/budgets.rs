@@ -2,6 +2,7 @@
 
 use serde_json::json;
 
+use crate::decide::advice::SpecChange;
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::rules::audit as rules;
 use crate::model::cluster::member_lookup::member_pod;
@@ -12,7 +13,7 @@ use crate::model::kubernetes::{POD_NAME_LABEL, Workload, WorkloadKind};
 
 use super::CheckOutcome;
 use super::context::{AuditContext, required};
-use super::fix::{AuditFinding, KnownChart, KnownRelease, patch_command};
+use super::fix::{AuditFinding, KnownChart, KnownRelease};
 
 /// A pod of the cluster, and the budgets that cover it.
 struct Coverage<'a> {
@@ -113,7 +114,7 @@ fn unsuitable_budget_finding<'a>(
         return Some(fix_by_chart(&release, finding));
     }
     let patch = json!({"spec": {"minAvailable": null, "maxUnavailable": 1}});
-    let command = patch_command("pdb", name, "merge", &patch);
+    let command = SpecChange::Merge(patch["spec"].clone()).of(format!("pdb {name}"));
     Some(AuditFinding::new(finding, format!("{ALLOW_ONE}.")).with_commands([command]))
 }
 

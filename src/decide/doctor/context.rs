@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::decide::Verdict;
-use crate::decide::finding::NextCommand;
+use crate::decide::finding::{NextCommand, Verb};
 use crate::model::cluster::audit::{AuditFacts, GlobalVariables, SetDefinition, container_named};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::{ReplicationPrimary, Topology};
@@ -57,7 +57,7 @@ impl<'a> AuditContext<'a> {
     }
 
     pub fn backup_command(&self) -> NextCommand {
-        NextCommand::plugin(&format!("backup create {}", self.cluster_name()))
+        Verb::CreateBackup.command(self.cluster_name())
     }
 
     pub fn definition(&self, set: &Workload) -> Result<&'a SetDefinition, Why> {

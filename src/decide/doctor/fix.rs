@@ -3,6 +3,7 @@
 
 use serde_json::{Value, json};
 
+use crate::decide::advice::SpecChange;
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::manager::{grace_period_field, mariadb_object};
 use crate::model::kubernetes::{ChartKind, Workload, WorkloadKind};
@@ -154,8 +155,10 @@ pub(super) fn fix_by_pod_change<'a>(
     let mut action = change.action;
     if !context.can_replace_pods {
         action.push_str(" (this replaces the pods, which is not known to be safe now)");
-    } else if set.kind == WorkloadKind::Deployment {
+    } else if set.replicas == 1 {
         action.push_str(" (this restarts the server)");
+    } else {
+        action.push_str(" (this restarts every pod)");
     }
     if let Some((release, values)) = KnownRelease::of_set(context, set).zip(change.chart_values) {
         return release
@@ -171,9 +174,9 @@ pub(super) fn fix_by_pod_change<'a>(
         }
         (Some(object), Some(spec)) => {
             let patch = json!({ "spec": spec });
-            let kind = format!("mariadbs.{}", object.api_group.name());
-            let command = patch_command(&kind, name, "merge", &patch);
-            (patch, vec![command])
+            let command = SpecChange::Merge(spec).of_mariadb(object.api_group, name);
+            let wait = NextCommand::plugin(&format!("wait {name} --for healthy"));
+            (patch, vec![command, wait])
         }
         (None, _) => patch_pod_spec(set, &change.pod_spec),
     };
@@ -228,7 +231,7 @@ pub(super) fn recreate_strategy() -> Value {
 /// The part of the manifest of `set` that changes its pods, and the commands that roll it out.
 fn patch_pod_spec(set: &Workload, pod_spec: &Value) -> (Value, Vec<NextCommand>) {
     let command =
-        |patch: &Value| patch_command(set.kind.argument(), &set.object_name, "strategic", patch);
+        |patch: &Value| SpecChange::MergeByKeys(patch["spec"].clone()).of(set.reference());
     let mut patch = json!({"spec": {"template": {"spec": pod_spec}}});
     let commands = match set.kind {
         WorkloadKind::Pod => return (json!({"spec": pod_spec}), Vec::new()),
@@ -256,13 +259,6 @@ pub(super) fn commands_to_await_pod(set: &Workload) -> Vec<NextCommand> {
         NextCommand::kubectl(&format!("rollout status {}", set.path())),
         NextCommand::plugin(&format!("wait {} --for healthy", set.name)),
     ]
-}
-
-/// A `kubectl patch` command. The patch may contain spaces.
-pub(super) fn patch_command(kind: &str, name: &str, format: &str, patch: &Value) -> NextCommand {
-    let (format, patch) = (format!("--type={format}"), patch.to_string());
-    let arguments = ["patch", kind, name, &format, "-p", &patch];
-    NextCommand::Kubectl(arguments.map(str::to_owned).to_vec())
 }
 
 /// Fixes `finding` by server options, each written as `NAME=VALUE`, for the servers of `set`.

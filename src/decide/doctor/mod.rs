@@ -151,12 +151,19 @@ pub fn audit_cluster(snapshot: &Snapshot, facts: &AuditFacts) -> Audit {
         ("advice", true, status_findings::check_advice),
     ];
 
+    let rollout = status_findings::running_rollout(&context);
     let checks = all_checks
         .into_iter()
         .filter(|(_, applies, _)| *applies)
         .map(|(name, _, run)| Check {
             name,
-            result: run(&context),
+            result: match (&rollout, name) {
+                (Some(rollout), "status") => Ok(CheckOutcome::Found(vec![rollout.clone().into()])),
+                (Some(_), "failover" | "recover" | "upgrade" | "budget" | "advice") => {
+                    Err(Why::Failed("a rollout is running".to_owned()))
+                }
+                _ => run(&context),
+            },
         });
     Audit {
         checks: checks.collect(),

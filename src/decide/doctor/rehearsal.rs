@@ -4,7 +4,7 @@
 use crate::decide::finding::{Finding, NextCommand, Rule, Verb};
 use crate::decide::helper::bootstrap_pod::build_bootstrap_pod;
 use crate::decide::helper::server_option::ServerOption;
-use crate::decide::logins::new_pods::find_lockout;
+use crate::decide::logins::find_lockout;
 use crate::decide::operation::galera::chosen_bootstrap_node::RecoveryRequest;
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::lifecycle::journal::Journal;
@@ -242,10 +242,7 @@ fn upgrade_refusal_finding(context: &AuditContext, refusal: &Refusal) -> AuditFi
     let general = refusal_finding(&rules::UPGRADE_REFUSED, "upgrade", refusal);
     let set = context.snapshot.target_workload();
     let mut commands = vec![context.backup_command()];
-    let patch = refusal
-        .suggested_commands
-        .iter()
-        .find(|it| matches!(it, NextCommand::Kubectl(_)));
+    let patch = refusal.suggested_commands.iter().find(|it| !it.is_plugin());
 
     let remedy = match (refusal.rule, patch) {
         _ if context.snapshot.desired_member_count() > 1 => return general,

@@ -2,10 +2,15 @@
 
 use crate::decide::finding::{Finding, NextCommand, Severity, Verb};
 use crate::decide::manager::mariadb_object;
+use crate::decide::manager::rollout::is_rolling_out;
 use crate::decide::rules::audit::is_advice;
-use crate::decide::rules::{backup, galera, managers, replication, storage, unreadable};
+use crate::decide::rules::{
+    backup, galera, kubernetes, managers, replication, storage, unreadable,
+};
+use crate::decide::verdict::ClusterState;
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::fact::Why;
+use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 
 use super::CheckOutcome;
@@ -114,4 +119,43 @@ fn add_fix(context: &AuditContext, original: &Finding) -> AuditFinding {
         }
         _ => original.clone().into(),
     }
+}
+
+/// The one finding about a cluster whose pods are being replaced without trouble. The member that is
+/// away at the moment says nothing about its configuration.
+pub(super) fn running_rollout(context: &AuditContext) -> Option<Finding> {
+    const USUAL_RESTART_SECONDS: i64 = 120;
+    let snapshot = context.snapshot;
+    let pods = || snapshot.members.values().filter_map(|it| it.pod.as_ref());
+    let is_being_replaced = |pod: &Pod| {
+        let changed_at = pod.deletion_timestamp.unwrap_or(pod.created_at);
+        snapshot.taken_at.duration_since(changed_at).as_secs() < USUAL_RESTART_SECONDS
+    };
+    let mut away = pods().filter(|it| !it.is_ready || it.deletion_timestamp.is_some());
+    let pod = away
+        .next()
+        .filter(|it| is_being_replaced(it) && away.next().is_none())?;
+    let has_failed =
+        pod.deletion_timestamp.is_none() && pod.all_containers().any(|it| it.restart_count > 0);
+    let mut errors = context
+        .verdict
+        .findings
+        .iter()
+        .filter(|it| it.rule.severity == Severity::Error);
+
+    let name = context.cluster_name();
+    (is_rolling_out(snapshot)
+        && snapshot.desired_member_count() > 1
+        && !has_failed
+        && context.verdict.state != ClusterState::Critical
+        && errors.all(|it| it.pods.contains(&pod.name)))
+    .then(|| {
+        Finding::new(
+            &kubernetes::ROLLOUT_UNFINISHED,
+            format!("a rollout is replacing the pods, now {}", pod.name),
+        )
+        .with_pods([&pod.name])
+        .suggest_plugin_command(&format!("wait {name} --for healthy"))
+        .suggest_plugin_command(&format!("doctor {name}"))
+    })
 }

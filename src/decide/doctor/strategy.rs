@@ -41,7 +41,7 @@ pub(super) fn check_strategy(context: &AuditContext) -> Result<CheckOutcome, Why
 
     let action = "Use the strategy Recreate. This does not restart the pod";
     let patch = json!({"spec": {"strategy": recreate_strategy()}});
-    let command = NextCommand::kubectl(&set.merge_patch_arguments(json!({})));
+    let command = NextCommand::merge_into_spec(set, json!({}));
     Ok(CheckOutcome::Found(vec![fix_by_patch(
         context,
         set,

@@ -595,9 +595,10 @@ fn the_operator_gets_a_patch_of_its_object() {
     let patch = json!({"spec": {"resources": {"limits": {"memory": "1536Mi"}}}});
     assert_eq!(
         commands(&cluster.find(&rules::MEMORY_LIMIT_LOW).unwrap()),
-        [format!(
-            "patch mariadbs.k8s.mariadb.com db --type=merge -p {patch}"
-        )]
+        [
+            format!("patch mariadbs.k8s.mariadb.com db --type=merge -p {patch}"),
+            "wait db --for healthy".to_owned()
+        ]
     );
 }
 

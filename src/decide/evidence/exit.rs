@@ -228,11 +228,7 @@ pub fn server_availability(snapshot: &Snapshot, ordinal: Ordinal) -> ServerAvail
 
 /// The container that runs the server.
 pub fn database_container<'a>(snapshot: &Snapshot, member: &'a Member) -> Option<&'a Container> {
-    let pod = member.pod.as_ref()?;
-    let name = &snapshot.layout_of_pod(&pod.name).server_container;
-    pod.containers
-        .iter()
-        .find(|container| container.name == *name)
+    snapshot.server_container_in(member.pod.as_ref()?)
 }
 
 /// Whether the database container of this member runs, as the API server reports.

@@ -2,12 +2,14 @@
 
 use serde_json::{Value, json};
 
+use crate::decide::helper::rehearsal::ConfigMapData;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 use crate::model::storage::quantity::Quantity;
 
 use super::containers::container_with_small_limits;
 use super::manifest::remove_service_account_token;
+use super::server_option::set_env_variable;
 use super::variables::array_items;
 use super::{Helper, HelperBuilder, HelperKind, PodTemplateError};
 
@@ -25,18 +27,15 @@ pub const TEMPORARY_SERVER_PATH: &str = "/kubectl-mariadb/server";
 /// The account of a temporary server. The scripts read it from `MARIADB_ROOT_USER`.
 pub(super) const TEMPORARY_SERVER_ACCOUNT: &str = "kubectl-mariadb";
 
-/// Prefixes of the server options that must match the data files. A temporary server inherits these
-/// options from the cluster.
-const INHERITED_SERVER_OPTION_PREFIXES: [&str; 9] = [
-    "--relay",
-    "--character",
-    "--collation",
-    "--innodb",
-    "--aria",
-    "--plugin",
-    "--file",
-    "--log",
-    "--lower",
+/// Prefixes of the variables that a temporary server does not inherit: they are for the start script
+/// and the real accounts, or name files that its pod may lack.
+const OMITTED_VARIABLE_PREFIXES: [&str; 5] = ["MARIADB_", "MYSQL_", "LD_", "PATH", "TMPDIR"];
+/// The variables with which a client would miss the temporary server or its account.
+const CLIENT_VARIABLES: [&str; 4] = [
+    "MARIADB_ROOT_PASSWORD",
+    "MYSQL_ROOT_PASSWORD",
+    "MYSQL_PWD",
+    "MYSQL_HOST",
 ];
 
 /// The volume that holds the files of a temporary server.
@@ -210,18 +209,11 @@ impl HelperBuilder<'_> {
         }
 
         let database = self.database_container()?;
-        let words = array_items(&database["command"])
-            .chain(array_items(&database["args"]))
-            .filter_map(Value::as_str)
-            .flat_map(str::split_whitespace);
-        let options: Vec<&str> = words
-            .filter(|word| {
-                INHERITED_SERVER_OPTION_PREFIXES
-                    .iter()
-                    .any(|start| word.starts_with(start))
-            })
-            .collect();
-        helper.job_manifest["spec"]["template"]["spec"]["containers"][0]["env"] = json!([{"name": "MARIADB_ROOT_USER", "value": TEMPORARY_SERVER_ACCOUNT}, {"name": "SERVER_OPTIONS", "value": options.join("\n")}]);
+        let options = self.options_of_start_command(database, &ConfigMapData::default());
+        let container = &mut helper.job_manifest["spec"]["template"]["spec"]["containers"][0];
+        inherit_environment(container, database);
+        set_env_variable(container, "MARIADB_ROOT_USER", TEMPORARY_SERVER_ACCOUNT);
+        set_env_variable(container, "SERVER_OPTIONS", &options.join("\n"));
 
         self.with_server_resource_limits(helper)
     }
@@ -270,6 +262,43 @@ impl HelperBuilder<'_> {
         helper.name = format!("{}-{name_suffix}", helper.name);
         helper.job_manifest["metadata"]["name"] = json!(helper.name);
         Ok(helper)
+    }
+}
+
+/// `TZ` decides what replayed statements write, and key plugins read their access data from
+/// variables. A lost Secret must not prevent a restore, so all references become optional.
+fn inherit_environment(container: &mut Value, database: &Value) {
+    let as_optional = |entry: &Value| {
+        let mut entry = entry.clone();
+        for path in [
+            "/secretRef",
+            "/configMapRef",
+            "/valueFrom/secretKeyRef",
+            "/valueFrom/configMapKeyRef",
+        ] {
+            if let Some(reference) = entry.pointer_mut(path) {
+                reference["optional"] = json!(true);
+            }
+        }
+        entry
+    };
+    let is_inherited = |variable: &&Value| {
+        let name = variable["name"].as_str().unwrap_or_default();
+        !OMITTED_VARIABLE_PREFIXES
+            .iter()
+            .any(|it| name.starts_with(it))
+            && variable["valueFrom"]["resourceFieldRef"].is_null()
+    };
+
+    container["env"] = array_items(&database["env"])
+        .filter(is_inherited)
+        .map(as_optional)
+        .collect();
+    if !database["envFrom"].is_null() {
+        container["envFrom"] = array_items(&database["envFrom"]).map(as_optional).collect();
+        for name in CLIENT_VARIABLES {
+            set_env_variable(container, name, "");
+        }
     }
 }
 

@@ -15,12 +15,14 @@ use super::{
 use crate::model::kubernetes::VolumeSource;
 use crate::model::names::Ordinal;
 
-/// The options in a start script that decide how the files are read.
-const FILE_OPTION_PREFIXES: [&str; 9] = [
+/// The options in a start script that decide how the files are read and written.
+const FILE_OPTION_PREFIXES: [&str; 11] = [
+    "--character-set-server=",
+    "--collation-server=",
     "--datadir=",
     "--innodb",
     "--aria",
-    "--plugin-load",
+    "--plugin-",
     "--file-key",
     "--lower-case",
     "--log-bin=",
@@ -146,7 +148,7 @@ impl HelperBuilder<'_> {
         })
     }
 
-    fn options_of_start_command(
+    pub(super) fn options_of_start_command(
         &self,
         database: &Value,
         config_maps: &ConfigMapData,

@@ -295,19 +295,13 @@ impl HelperBuilder<'_> {
     /// The mounts of the database container that come from ConfigMaps, Secrets or projected
     /// volumes, each with its volume. They hold configuration, certificates and keys.
     pub(super) fn configuration_mounts_and_volumes(&self) -> Vec<(&Value, &Value)> {
-        let is_configuration = |volume: &&Value| {
-            ["configMap", "secret", "projected"]
-                .iter()
-                .any(|kind| !volume[*kind].is_null())
-        };
-        let volumes: Vec<&Value> = array_items(&self.pod_template["spec"]["volumes"])
-            .filter(is_configuration)
-            .collect();
         let volume_of = |mount: &'_ Value| {
-            volumes
-                .iter()
-                .find(|volume| volume["name"] == mount["name"])
-                .copied()
+            let mut volumes = array_items(&self.pod_template["spec"]["volumes"]);
+            let volume = volumes.find(|it| it["name"] == mount["name"])?;
+            let has = |kind: &str| !volume[kind].is_null();
+            let is_time_zone = has("hostPath") && mount["mountPath"] == "/etc/localtime";
+            (is_time_zone || ["configMap", "secret", "projected"].into_iter().any(has))
+                .then_some(volume)
         };
 
         let mounts = self

@@ -1,6 +1,5 @@
 //! What the check of a cluster's credentials means: its findings, and what it could not tell.
 
-pub mod new_pods;
 #[cfg(test)]
 mod tests;
 
@@ -8,6 +7,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use crate::decide::MissingFact;
+use crate::decide::advice::SpecChange;
 use crate::decide::finding::{Finding, NextCommand, Verb};
 use crate::decide::rules::logins as rule;
 use crate::failure::Failure;
@@ -74,6 +74,16 @@ pub fn login_findings(snapshot: &Snapshot, checked: &CheckedCredentials) -> Vec<
     }
     findings.sort_by_key(|it| Reverse(it.rule.severity));
     findings
+        .into_iter()
+        .map(|it| it.with_safe_advice(snapshot))
+        .collect()
+}
+
+/// The finding that the probes of a new pod would be denied.
+#[must_use]
+pub fn find_lockout(snapshot: &Snapshot, checked: &CheckedCredentials) -> Option<Finding> {
+    let mut findings = login_findings(snapshot, checked).into_iter();
+    findings.find(|it| it.rule == &rule::RESTART_LOCKS_OUT)
 }
 
 fn find_problem(
@@ -202,8 +212,7 @@ fn problem_finding(
             let is_stray_copy = user == "root"
                 && credential.role != CredentialRole::Root
                 && matches!(origin, ValueOrigin::Literal | ValueOrigin::DataSourceName);
-            let edit =
-                NextCommand::kubectl(&format!("edit {}", snapshot.target_workload().reference()));
+            let edit = SpecChange::Edit.of(snapshot.workload_of(members[0].0).reference());
             (
                 &rule::PASSWORD_REJECTED,
                 summary,

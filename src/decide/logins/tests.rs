@@ -1,6 +1,6 @@
-use super::new_pods::judge_probe_passwords;
 use super::*;
-use crate::decide::goal::Goal;
+use crate::decide::operation::guards::{Impact, Objection, judge_probe_passwords};
+use crate::decide::operation::plan::effect::Effect;
 use crate::model::credentials::account::LoginOutcome::{
     Accepted, Locked, NoAccount, WrongPassword,
 };
@@ -75,30 +75,30 @@ fn only_a_replication_account_may_be_missing_on_some_members() {
 
 #[test]
 fn a_restart_is_refused_only_if_it_would_lock_a_probe_out() {
+    let judge = |snapshot, effect: fn(Ordinal) -> Effect, checked: &CheckedCredentials| {
+        let mut impact = Impact::of_steps(snapshot, &[], &[]);
+        impact.effects.push(effect(Ordinal::new(0)));
+        judge_probe_passwords(&impact, checked)
+    };
     let snapshot = healthy_replication();
     let mut changed = probed(&[(WrongPassword, Accepted)]);
-    let refusal = judge_probe_passwords(Goal::Upgrade, &snapshot, &changed).unwrap_err();
+    let Some(Objection::Refusal(refusal)) = judge(&snapshot, Effect::Replaces, &changed) else {
+        panic!("no refusal")
+    };
     assert_eq!(
         refusal.suggested_commands,
         [NextCommand::plugin("password reset db")]
     );
-    assert!(
-        judge_probe_passwords(Goal::Stop, &snapshot, &changed)
-            .unwrap()
-            .is_some()
-    );
+    assert!(matches!(
+        judge(&snapshot, Effect::Removes, &changed),
+        Some(Objection::Warning(_))
+    ));
 
     let mut sclorg = snapshot.clone();
     sclorg.target_workload_mut().pod_layout.profile =
         ImageProfile::detect("sclorg/mariadb", &[], &[]);
-    assert_eq!(
-        judge_probe_passwords(Goal::Restart, &sclorg, &changed),
-        Ok(None)
-    );
+    assert_eq!(judge(&sclorg, Effect::Replaces, &changed), None);
 
     changed.credentials[0].credential.uses[0].probes.clear();
-    assert_eq!(
-        judge_probe_passwords(Goal::Restart, &snapshot, &changed),
-        Ok(None)
-    );
+    assert_eq!(judge(&snapshot, Effect::Replaces, &changed), None);
 }

@@ -4,6 +4,7 @@
 
 use serde_json::{Value, json};
 
+use crate::decide::advice::SpecChange;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::primary::OPERATOR_CANNOT_SWITCH;
 use crate::model::cluster::snapshot::Snapshot;
@@ -104,7 +105,7 @@ pub fn failover_refusal(snapshot: &Snapshot) -> Option<Refusal> {
 pub fn restart_refusal(snapshot: &Snapshot, pods: &[Ordinal]) -> Option<Refusal> {
     let max_scale = MaxScale::of_cluster(snapshot).filter(MaxScale::is_for_replication)?;
     let primary = max_scale.mariadb.status.current_primary_index?;
-    let mut members = snapshot.target_workload().desired_ordinals();
+    let mut members = snapshot.desired_ordinals();
     let successor = members.find(|member| *member != primary && pods.contains(&primary))?;
 
     let name = &snapshot.target.name;
@@ -129,16 +130,12 @@ pub fn upgrade_refusal(snapshot: &Snapshot, image: Option<&str>) -> Option<Refus
     let MariaDbObject {
         api_group, name, ..
     } = max_scale.mariadb;
-    let patch = json!({"spec": spec});
-    let command = format!(
-        "patch mariadbs.{} {name} --type=merge -p {patch}",
-        api_group.name()
-    );
+    let command = SpecChange::Merge(spec).of_mariadb(*api_group, name);
     Some(
         max_scale
             .refusal()
             .with_evidence(["the operator's own rollout has MaxScale move the primary, but cannot stop at a partition".to_owned()])
-            .suggest_kubectl(&command)
+            .with_command(command)
             .suggest_plugin_command(&format!("status {name} --watch")),
     )
 }

@@ -1,5 +1,8 @@
 //! The rebuild of a replica that mariadb-operator manages.
 
+use serde_json::json;
+
+use crate::decide::advice::SpecChange;
 use crate::decide::finding::NextCommand;
 use crate::decide::manager::replica_backup::missing_backup_template_refusal;
 use crate::decide::refusal::Refusal;
@@ -28,21 +31,15 @@ pub fn operator_rebuild_refusal(
             "spec.replication.replica.recovery.enabled of MariaDB {}: must be true",
             view.name
         );
-        let change = r#"{"spec":{"replication":{"replica":{"recovery":{"enabled":true}}}}}"#;
-        let patch = format!(
-            "patch mariadbs.{} {} --type=merge -p {change}",
-            view.api_group.name(),
-            view.name
-        );
+        let spec = json!({"replication": {"replica": {"recovery": {"enabled": true}}}});
+        let patch = SpecChange::Merge(spec).of_mariadb(view.api_group, &view.name);
         let summary = format!("mariadb-operator creates new volumes for replicas of {name} itself");
         return Some(
             missing_backup_template_refusal(snapshot, view).unwrap_or_else(|| {
                 if view.spec.is_replica_recovery_enabled {
                     return enabled_recovery_refusal(snapshot, ordinal, refuse(summary));
                 }
-                refuse(summary)
-                    .with_evidence([because])
-                    .suggest_kubectl(&patch)
+                refuse(summary).with_evidence([because]).with_command(patch)
             }),
         );
     }
@@ -79,7 +76,7 @@ pub fn operator_rebuild_refusal(
     let (summary, because) = if is_rolling_out(snapshot) {
         let revision = format!(
             "status.updateRevision: {}",
-            snapshot.target_workload().update_revision
+            snapshot.workload_of(ordinal).update_revision
         );
         (
             format!(
@@ -127,5 +124,5 @@ fn enabled_recovery_refusal(snapshot: &Snapshot, ordinal: Ordinal, refusal: Refu
     refusal
         .with_evidence([format!("its recovery is enabled, and begins when {pod} runs on an empty volume; what only the old one has is lost")])
         .suggest_kubectl(&format!("delete pvc {} --wait=false", names.join(" ")))
-        .suggest_kubectl(&format!("delete pod {pod}"))
+        .with_command(NextCommand::delete_pods([&pod]))
 }

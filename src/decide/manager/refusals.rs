@@ -105,7 +105,7 @@ pub fn volume_prune_refusal(snapshot: &Snapshot) -> Result<Option<Refusal>, Why>
     };
 
     let name = &snapshot.target.name;
-    let replicas = snapshot.target_workload().replicas;
+    let replicas = snapshot.desired_member_count();
     let desired = operator
         .mariadb_object
         .as_result()

@@ -2,8 +2,11 @@
 //! `MariaDB` object from which mariadb-operator creates it.
 
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
+use crate::decide::advice::SpecChange;
 use crate::decide::age::format_age;
+use crate::decide::finding::NextCommand;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::snapshot::Snapshot;
@@ -153,11 +156,13 @@ pub fn ensure_partition_is_respected(snapshot: &Snapshot) -> Result<RolloutSetti
                 refusal
                     .with_evidence([advice])
                     .suggest_plugin_command(&format!("can-stop {}", pod.name))
-                    .suggest_kubectl(&format!("delete pod {}", pod.name))
+                    .with_command(NextCommand::delete_pods([&pod.name]))
             }
             None => {
-                let change = r#"{"spec":{"updateStrategy":{"type":"RollingUpdate","rollingUpdate":{"partition":0}}}}"#;
-                refusal.suggest_kubectl(&format!("patch sts {name} --type merge -p {change}"))
+                let change = SpecChange::Merge(
+                    json!({"updateStrategy": {"type": "RollingUpdate", "rollingUpdate": {"partition": 0}}}),
+                );
+                refusal.with_command(change.of_stateful_set(name))
             }
         });
     };
@@ -168,12 +173,14 @@ pub fn ensure_partition_is_respected(snapshot: &Snapshot) -> Result<RolloutSetti
         .filter(|max_unavailable| *max_unavailable != "1")
     {
         let summary = format!("{name} lets Kubernetes replace several pods at once");
-        let change = r#"{"spec":{"updateStrategy":{"rollingUpdate":{"maxUnavailable":null}}}}"#;
+        let change = SpecChange::Merge(
+            json!({"updateStrategy": {"rollingUpdate": {"maxUnavailable": null}}}),
+        );
         return Err(Refusal::new(&rules::NO_PARTITION_CONTROL, summary)
             .with_evidence([format!(
                 "spec.updateStrategy.rollingUpdate.maxUnavailable: {max_unavailable}"
             )])
-            .suggest_kubectl(&format!("patch sts {name} --type merge -p {change}")));
+            .with_command(change.of_stateful_set(name)));
     }
 
     Ok(rollout)
@@ -193,16 +200,15 @@ fn operator_rollout_refusal(snapshot: &Snapshot, view: &MariaDbObject) -> Option
 
     if operator_update_strategy(view) == "Never" {
         let because = format!("spec.updateStrategy.type of MariaDB {}: Never", view.name);
-        let change = r#"{"spec":{"updateStrategy":{"type":"ReplicasFirstPrimaryLast"}}}"#;
+        let change =
+            SpecChange::Merge(json!({"updateStrategy": {"type": "ReplicasFirstPrimaryLast"}}));
         return refuse(format!(
             "mariadb-operator is configured never to change the StatefulSet {name}"
         ))
         .map(|refusal| {
-            refusal.with_evidence([because]).suggest_kubectl(&format!(
-                "patch mariadbs.{} {} --type merge -p {change}",
-                view.api_group.name(),
-                view.name
-            ))
+            refusal
+                .with_evidence([because])
+                .with_command(change.of_mariadb(view.api_group, &view.name))
         });
     }
 

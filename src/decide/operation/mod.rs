@@ -15,6 +15,8 @@
 pub mod checks;
 pub mod galera;
 pub mod gitops;
+pub mod guards;
+pub mod hold;
 pub mod lifecycle;
 pub mod operator;
 pub mod operator_settings;

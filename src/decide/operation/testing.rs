@@ -2,6 +2,7 @@
 
 use std::ops::{Deref, DerefMut};
 
+use crate::decide::operation::guards::{Impact, Objection, Scope, find_objections};
 use crate::decide::refusal::Refusal;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
@@ -98,6 +99,21 @@ impl NewOperation {
         super::decide_operation(self.goal, &self.task, snapshot, &self.memo)
     }
 
+    fn guard_refusal(&self, snapshot: &Snapshot) -> Option<Refusal> {
+        let Ok(Decision::Proceed(plan)) = self.decide_next(snapshot) else {
+            return None;
+        };
+        let impact = Impact::of_steps(snapshot, &plan.steps, &[]);
+        match find_objections(self.goal, &impact, Scope::WholePlan)
+            .ok()?
+            .into_iter()
+            .next()?
+        {
+            Objection::Refusal(refusal) => Some(refusal),
+            Objection::Wait(_) | Objection::Warning(_) => None,
+        }
+    }
+
     pub fn into_operation(self) -> Operation {
         Operation {
             goal: self.goal,
@@ -156,11 +172,15 @@ pub fn try_begin_operation(
     snapshot: &Snapshot,
 ) -> Result<NewOperation, Result<Refusal, String>> {
     match intent.decide_begin(snapshot, &NO_OTHER_CONTROLLERS, None) {
-        Ok(BeginDecision::Begin(memo, task)) => Ok(NewOperation {
-            goal: intent.goal(),
-            memo: *memo,
-            task,
-        }),
+        Ok(BeginDecision::Begin(memo, task)) => {
+            let new = NewOperation {
+                goal: intent.goal(),
+                memo: *memo,
+                task,
+            };
+            new.guard_refusal(snapshot)
+                .map_or(Ok(new), |it| Err(Ok(it)))
+        }
         Ok(BeginDecision::Refuse(refusal)) => Err(Ok(refusal)),
         Ok(BeginDecision::NothingToDo(why) | BeginDecision::Wait { why, .. }) => Err(Err(why)),
         Err(why) => Err(Err(why.to_string())),

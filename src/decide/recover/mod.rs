@@ -13,6 +13,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use crate::decide::verdict::do_probes_log_in;
 use crate::model::cluster::galera::GaleraComponents;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::Topology;
@@ -114,10 +115,11 @@ const IGNORABLE_FINDING_CODES: &[&str] = &[
 #[must_use]
 pub fn choose_recovery_strategy(snapshot: &Snapshot) -> RecoveryStrategy {
     let findings = compute_verdict_ignoring_sessions(snapshot).findings;
-    if let Some(blocking) = findings
-        .iter()
-        .find(|finding| FINDING_CODES_FORBIDDING_RECOVERY.contains(&finding.rule.code))
-    {
+    let is_locked_out = are_probes_denied(snapshot);
+    if let Some(blocking) = findings.iter().find(|finding| {
+        FINDING_CODES_FORBIDDING_RECOVERY.contains(&finding.rule.code)
+            && !(is_locked_out && finding.rule == &galera::PRIMARY_UNCERTAIN)
+    }) {
         return RecoveryStrategy::Refused(Box::new(blocking.clone()));
     }
 
@@ -143,6 +145,13 @@ pub fn choose_recovery_strategy(snapshot: &Snapshot) -> RecoveryStrategy {
         return RecoveryStrategy::Refused(Box::new(finding));
     }
 
+    // They may be Primary, but all are stopped before their files are read (safety A1).
+    if is_locked_out {
+        return RecoveryStrategy::Bootstrap {
+            running_members: BTreeSet::new(),
+        };
+    }
+
     let groups = GaleraComponents::from_snapshot(snapshot);
     if groups.primary_components().next().is_some() {
         return strategy_with_primary_component(snapshot, &findings);
@@ -158,6 +167,22 @@ pub fn choose_recovery_strategy(snapshot: &Snapshot) -> RecoveryStrategy {
     } else {
         strategy_without_quorum(snapshot, &groups, &findings)
     }
+}
+
+/// Whether no pod is Ready because every server that runs rejects the password of its probes.
+#[must_use]
+pub fn are_probes_denied(snapshot: &Snapshot) -> bool {
+    let denies = |member| {
+        matches!(server_availability(snapshot, member), ServerAvailability::Unknown(why) if why.is_wrong_password())
+            && do_probes_log_in(snapshot, member)
+    };
+    let mut members = snapshot.members.values();
+    snapshot.desired_member_count() > 1
+        && members.all(|it| {
+            it.server.as_result().is_err() && it.pod.as_ref().is_none_or(|pod| !pod.is_ready)
+        })
+        && unresponsive_members(snapshot).next().is_some()
+        && unresponsive_members(snapshot).all(denies)
 }
 
 /// Returns the members whose servers do not respond, but may still be running. They may form the
@@ -190,7 +215,7 @@ fn has_code_in(codes: &'static [&'static str]) -> impl Fn(&Finding) -> bool {
 /// Chooses the recovery for a cluster that still has a primary component. Only the members that are
 /// not Synced in it need attention.
 fn strategy_with_primary_component(snapshot: &Snapshot, findings: &[Finding]) -> RecoveryStrategy {
-    let wanted = snapshot.target_workload().desired_ordinals();
+    let wanted = snapshot.desired_ordinals();
     let not_synced: Vec<(Ordinal, String)> = wanted
         .filter(|ordinal| !is_synced(snapshot, *ordinal))
         .map(|ordinal| (ordinal, snapshot.pod_name(ordinal)))
@@ -246,7 +271,7 @@ fn strategy_with_primary_component(snapshot: &Snapshot, findings: &[Finding]) ->
 #[must_use]
 pub fn are_all_members_synced(snapshot: &Snapshot) -> bool {
     let groups = GaleraComponents::from_snapshot(snapshot);
-    let mut wanted = snapshot.target_workload().desired_ordinals();
+    let mut wanted = snapshot.desired_ordinals();
     match groups.primary_components().collect::<Vec<_>>()[..] {
         [only] => !only.state_uuid.is_nil() && wanted.all(|ordinal| is_synced(snapshot, ordinal)),
         _ => false,
@@ -336,7 +361,7 @@ fn is_waiting_for_lower_ordinal(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
 
 /// Chooses the recovery if servers respond but none is Primary. They regain the quorum by
 /// themselves when the missing members return, so a bootstrap is chosen only if those are proven
-/// dead.
+/// dead, or cannot get a pod.
 fn strategy_without_quorum(
     snapshot: &Snapshot,
     groups: &GaleraComponents,
@@ -347,7 +372,7 @@ fn strategy_without_quorum(
         .members
         .keys()
         .copied()
-        .chain(snapshot.target_workload().desired_ordinals())
+        .chain(snapshot.desired_ordinals())
         .filter(|ordinal| !component.ordinals.contains(ordinal))
         .collect();
     let dead: BTreeSet<Ordinal> = missing
@@ -359,9 +384,11 @@ fn strategy_without_quorum(
     // The only member has no others to wait for.
     let is_alone = component.ordinals.len() == 1
         && component.unconfirmed_members.is_empty()
-        && snapshot.target_workload().replicas == 1;
+        && snapshot.desired_member_count() == 1;
+    let stays_away =
+        |it: &Ordinal| dead.contains(it) || is_waiting_for_lower_ordinal(snapshot, *it);
     if groups.components.len() == 1
-        && dead.len() == missing.len()
+        && missing.iter().all(stays_away)
         && (!missing.is_empty() || is_alone)
     {
         return RecoveryStrategy::Bootstrap {

@@ -1,6 +1,7 @@
 //! The command to suggest after a refusal that has none of its own (safety H2).
 
-use crate::decide::finding::{NextCommand, Rule};
+use crate::decide::advice::SpecChange;
+use crate::decide::finding::{NextCommand, Rule, Verb};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::{operations, restore, volumes};
 
@@ -21,13 +22,13 @@ fn default_suggested_command(rule: &Rule, name: &str) -> NextCommand {
     match *rule {
         operations::TEMPLATE_BOOTSTRAPS
         | operations::KILLED_AT_STOP
-        | operations::START_UNPROVEN => NextCommand::kubectl(&format!("edit statefulset {name}")),
+        | operations::START_UNPROVEN => SpecChange::Edit.of_stateful_set(name),
         operations::UNPAUSABLE_CONTROLLER => {
             NextCommand::kubectl(&format!("describe statefulset {name}"))
         }
-        operations::NO_TEMPLATE => NextCommand::kubectl(&format!("edit mariadb {name}")),
+        operations::NO_TEMPLATE => SpecChange::Edit.of(format!("mariadb {name}")),
         operations::CANNOT_HOLD_TRAFFIC => NextCommand::kubectl("get services -o wide"),
-        operations::NO_CLAIM => NextCommand::plugin(&format!("backup create {name}")),
+        operations::NO_CLAIM => Verb::CreateBackup.command(name),
         volumes::ONE_POD_ONLY => NextCommand::plugin(&format!("pvc list {name}")),
         // Only the user can choose the image. The placeholder is refused before anything changes.
         operations::IMAGE_UNUSABLE

@@ -77,6 +77,11 @@ impl Refusal {
     }
 
     #[must_use]
+    pub fn with_command(self, command: NextCommand) -> Self {
+        self.with_commands(vec![command])
+    }
+
+    #[must_use]
     pub fn with_commands(mut self, commands: Vec<NextCommand>) -> Self {
         self.suggested_commands.extend(commands);
         self

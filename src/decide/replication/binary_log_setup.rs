@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::decide::advice::SpecChange;
 use crate::model::cluster::member_lookup::{member_pod, responding_server};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::{ServerArguments, UpdateStrategy};
@@ -35,22 +36,22 @@ pub fn commands_to_enable_binary_log(snapshot: &Snapshot, primary: Ordinal) -> V
             return vec![NextCommand::plugin(&format!("rebuild {pod}"))];
         }
         _ if is_outdated => {}
-        _ => commands.push(NextCommand::kubectl(
-            &match set.pod_layout.server_arguments {
-                Some(arguments) => {
-                    let patch = append_options_patch(arguments, &binary_log_options(snapshot));
-                    format!("patch statefulset {name} --type=json -p {patch}")
-                }
-                None => format!("edit statefulset {name}"),
-            },
-        )),
+        _ => {
+            let patch = |it| append_options_patch(it, &binary_log_options(snapshot));
+            let patch = set.pod_layout.server_arguments.map(patch);
+            commands.push(
+                patch
+                    .map_or(SpecChange::Edit, SpecChange::JsonPatch)
+                    .of(set.reference()),
+            );
+        }
     }
 
-    commands.push(NextCommand::kubectl(&if is_rolled_out {
-        format!("rollout status statefulset {name}")
+    commands.push(if is_rolled_out {
+        NextCommand::kubectl(&format!("rollout status statefulset {name}"))
     } else {
-        format!("delete pod {}", snapshot.pod_name(primary))
-    }));
+        NextCommand::replace_pod(snapshot, primary)
+    });
     commands.push(NextCommand::plugin(&format!(
         "status {}",
         snapshot.target.name

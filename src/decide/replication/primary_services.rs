@@ -1,10 +1,14 @@
 //! Finds the Services and the role label through which clients reach the primary (safety F2).
 
+use serde_json::json;
 use std::collections::BTreeMap;
 
+use crate::decide::finding::NextCommand;
 use crate::decide::manager;
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::cluster::writer_service::{has_contradictory_selector, pod_named_by_selector};
+use crate::model::cluster::writer_service::{
+    has_contradictory_selector, pod_named_by_selector, selector_for_pod,
+};
 use crate::model::fact::Why;
 use crate::model::kubernetes::{LabelledRole, POD_INDEX_LABEL, POD_NAME_LABEL, RoleLabel, Service};
 use crate::model::names::Ordinal;
@@ -113,17 +117,21 @@ fn selected_primary_label(snapshot: &Snapshot, service: &Service) -> Option<Role
 /// Whether a Service is known to belong to this StatefulSet. A pod index or role label in its
 /// selector is not enough, because other clusters in the namespace use the same ones.
 fn is_service_of_cluster(snapshot: &Snapshot, service: &Service) -> bool {
-    let set = snapshot.target_workload();
     let has_endpoint = snapshot
         .objects
         .endpoint_slices
         .as_result()
         .is_ok_and(|slices| slices.iter().any(|slice| slice.service == service.name));
-    let mut other_selectors = service.selector.iter().filter(|(key, value)| {
+    let other_selectors = service.selector.iter().filter(|(key, value)| {
         *key != POD_INDEX_LABEL && RoleLabel::from_label(key, value).is_none()
     });
 
-    has_endpoint || other_selectors.all(|(key, value)| set.selector.get(key) == Some(value))
+    has_endpoint
+        || snapshot.workloads().any(|set| {
+            other_selectors
+                .clone()
+                .all(|(key, value)| set.selector.get(key) == Some(value))
+        })
 }
 
 /// Whether `label` marks the primary and the plugin may move it to another pod. It may not if
@@ -168,4 +176,20 @@ pub fn primary_label(snapshot: &Snapshot, from: Ordinal) -> Option<RoleLabel> {
             .filter(|label| is_movable_primary_label(snapshot, label))
             .cloned()
     })
+}
+
+/// The command after which a Service selects only the pod of `member`.
+#[must_use]
+pub fn select_pod_command(snapshot: &Snapshot, service: &Service, member: Ordinal) -> NextCommand {
+    let wanted = selector_for_pod(snapshot, service, member);
+    let keys = service.selector.keys().chain(wanted.keys());
+    let changes: BTreeMap<&String, Option<&String>> = keys
+        .map(|key| (key, wanted.get(key)))
+        .filter(|(key, value)| service.selector.get(*key) != *value)
+        .collect();
+    let patch = json!({"spec": {"selector": changes}});
+    NextCommand::kubectl(&format!(
+        "patch service {} --type=merge -p {patch}",
+        service.name
+    ))
 }

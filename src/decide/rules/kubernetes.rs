@@ -194,10 +194,11 @@ uncordon NODE`.";
 unresponsive node, a finalizer, a volume that cannot be unmounted, or a hung container runtime.
 
 `kubectl describe pod POD` shows which. The finalizer `kubectl-mariadb/parked` belongs to an \
-unfinished `rebuild`: resume or abort that. Do not force-delete the pod unless a Ready node \
+unfinished `rebuild`, `repair` or `password reset`: resume or abort that. \
+Do not force-delete the pod unless a Ready node \
 reports its container as terminated: the server may still write to the volume.
 
-If the StatefulSet or the namespace of such a `rebuild` is being deleted, remove the finalizer: \
+If the StatefulSet or the namespace of such a pod is being deleted, remove the finalizer: \
 `kubectl patch pod POD --type=merge -p '{\"metadata\":{\"finalizers\":null}}'`. Otherwise that \
 would start a server on data that may be incomplete.";
 

@@ -96,8 +96,8 @@ Resume a paused Deployment. Otherwise make a backup, and restore it into a fitti
     "The PVC is marked for deletion, or belongs to its pod. Stopping the pod would delete it, \
 usually with the data, so no pod is stopped.
 
-Make a backup, and set the reclaim policy of the PersistentVolume to `Retain` (MDB411). Replace \
-that pod by hand only when all other members are Synced or have caught up.";
+The printed commands keep the volume for the next pod (MDB411). No helper pod can mount such a PVC, \
+so abort an operation that needs one, and repeat it after the restart.";
 
     UNSUPPORTED_TOPOLOGY = "MDB710", Error, "The command does not support this kind of cluster",
     "The command does not apply to this cluster, and has changed nothing. The refusal says why, \

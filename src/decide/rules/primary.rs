@@ -93,6 +93,14 @@ nothing was changed.
 The evidence is listed. Choose the primary with `kubectl mariadb switchover NAME --to POD`, then \
 run the command again.";
 
+    REPLICA_WOULD_TAKE_WRITES = "MDB813", Error, "A replica would accept writes while it starts",
+    "The configuration of this replica does not set `read_only`, and the only Service for writers \
+selects it as well as the primary. Rows that clients write there after its start would reach no \
+other server.
+
+The printed command lets that Service select only the primary. Or set `read_only=ON` in the \
+option file of the replicas. Then run the command again.";
+
     TARGET_WRITABLE = "MDB811", Error, "A server that accepts writes is not rebuilt",
     "`read_only` is OFF on this server, so a rebuild could delete rows that clients are writing \
 there. No flag overrides this. Only a replica that starts writable, and that no Service for writers \

@@ -24,8 +24,11 @@ Do not restart the server: it may not start on a full volume. Do not delete `ib_
     "The PVC was deleted, and exists only as long as its pod. Then Kubernetes removes it, usually \
 with the data. The deletion cannot be undone.
 
-Run the printed command now. It sets the reclaim policy of the PersistentVolume to `Retain`, which \
-keeps the data. Once that is set, it makes a backup. Until then, do not stop, restart, drain or evict this pod.";
+Run the printed commands now, and until then do not stop, drain or evict this pod. They set the \
+reclaim policy of the PersistentVolume to `Retain`, and reserve it for the next PVC of this name. \
+The old PVC then shows as `Lost`, and the server keeps running. After that, `status` prints how to \
+restart it on a new PVC with the same data. This requires the permission to get and patch \
+PersistentVolumes.";
 
     CLAIM_MISSING = "MDB412", Error, "A PVC that a pod needs does not exist",
     "The pod cannot start, because its PVC does not exist. Kubernetes creates a missing PVC only \

@@ -60,7 +60,7 @@ fn from_end(
 ) -> Option<Incident> {
     // After a reboot of the node, the time may be 1970.
     let at = end.finished_at.filter(|at| *at >= pod.created_at)?;
-    let is_server = container.name == snapshot.layout_of_pod(&pod.name).server_container;
+    let is_server = container.name == snapshot.layout_of_pod(&pod.name)?.server_container;
     let name = &container.name;
 
     let (kind, text) = match (end.reason.as_str(), end.exit_code) {
@@ -130,7 +130,7 @@ fn describe_pod_event(
     event: &Event,
     all: &[Event],
 ) -> Option<(IncidentKind, Severity, String)> {
-    let server = &snapshot.layout_of_pod(pod).server_container;
+    let server = &snapshot.layout_of_pod(pod)?.server_container;
     let with_reason = || format!("{}: {}", event.reason, short_message(event));
 
     Some(match event.reason.as_str() {

@@ -77,9 +77,6 @@ fn repair_commands(context: &VerdictContext, finding: &Finding) -> Vec<NextComma
             .map_or_else(|| plugin("galera grastate"), |command| vec![command]),
         cluster::SEVERAL_SAFE_TO_BOOTSTRAP => plugin("galera grastate"),
         cluster::ZERO_UUID => plugin("verify-data"),
-        cluster::BOOTSTRAP_IN_TEMPLATE => {
-            vec![NextCommand::kubectl(&format!("edit statefulset {name}"))]
-        }
 
         kubernetes::SCALED_TO_ZERO if !has_plugin_command(finding) => {
             pods::commands_to_start_from_zero(context)

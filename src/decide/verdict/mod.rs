@@ -23,6 +23,8 @@ mod volume_usage;
 
 use std::cmp::Reverse;
 
+pub use kubernetes::denied_probes::do_probes_log_in;
+
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::Topology;
 use crate::model::kubernetes::Pod;
@@ -122,6 +124,7 @@ fn verdict_with(
     });
 
     cure::add_next_commands(&context, &mut findings);
+    let mut findings = Vec::from_iter(findings.into_iter().map(|it| it.with_safe_advice(snapshot)));
     for command in findings
         .iter_mut()
         .flat_map(|finding| &mut finding.next_commands)
@@ -165,8 +168,12 @@ fn add_container_flag(context: &VerdictContext, command: &mut NextCommand) {
     let needs_container = context
         .pods()
         .any(|(_, other)| other.name == *pod && has_several_containers(other));
-    if verb == "logs" && needs_container && !args.iter().any(|word| word == "-c") {
-        let container = context.snapshot.layout_of_pod(pod).server_container.clone();
+    if verb == "logs"
+        && needs_container
+        && !args.iter().any(|word| word == "-c")
+        && let Some(layout) = context.snapshot.layout_of_pod(pod)
+    {
+        let container = layout.server_container.clone();
         args.splice(2..2, ["-c".to_owned(), container]);
     }
 }

@@ -1,8 +1,10 @@
 //! Volumes that Kubernetes deletes together with their StatefulSet.
 
+use crate::decide::advice::SpecChange;
 use crate::decide::finding::Finding;
+use crate::decide::pod_loss::retain_data_command;
 use crate::decide::rules::storage as rule;
-use crate::decide::verdict::storage::is_volume_retained;
+
 use crate::model::kubernetes::{Claim, Workload};
 use crate::model::operator::MariaDbObject;
 
@@ -51,37 +53,14 @@ pub(super) fn check_claim_retention(context: &VerdictContext, set: &Workload) ->
 
     if set.deletion_timestamp.is_none() {
         // The controller then removes the owner references from the PVCs.
-        let retain_patch =
-            r#"{"spec":{"persistentVolumeClaimRetentionPolicy":{"whenDeleted":"Retain"}}}"#;
-        return Some(finding.suggest_kubectl(&format!(
-            "patch statefulset {} --type=merge -p {retain_patch}",
-            set.name
-        )));
+
+        return Some(
+            finding.with_command(SpecChange::retain_pvcs("whenDeleted").of(set.reference())),
+        );
     }
 
-    Some(
-        own_claims
-            .into_iter()
-            .filter(|claim| !is_volume_retained(context, claim))
-            .filter_map(retain_data_arguments)
-            .fold(finding, |finding, arguments| {
-                finding.suggest_kubectl(&arguments)
-            }),
-    )
-}
-
-/// Returns the `kubectl` arguments that save the data of a PVC from deletion. If the PVC is already
-/// being deleted, they retain its PersistentVolume instead.
-fn retain_data_arguments(claim: &Claim) -> Option<String> {
-    Some(match (claim.deletion_timestamp, &claim.volume_name) {
-        (None, _) => format!(
-            "patch pvc {} --type=merge -p {}",
-            claim.name, r#"{"metadata":{"ownerReferences":null}}"#
-        ),
-        (Some(_), Some(volume)) => format!(
-            "patch pv {volume} -p {}",
-            r#"{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}"#
-        ),
-        (Some(_), None) => return None,
-    })
+    let commands = own_claims
+        .into_iter()
+        .filter_map(|it| retain_data_command(context.snapshot, it));
+    Some(commands.fold(finding, Finding::with_command))
 }

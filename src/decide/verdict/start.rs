@@ -1,12 +1,10 @@
 //! Why a container does not start: the error in its log becomes the cause in the finding about it.
 
 use crate::decide::finding::{Evidence, Finding, LoggedStartError, NextCommand, Verb};
-use crate::decide::rules::find_rule;
-use crate::decide::rules::{galera, kubernetes, start as rule};
+use crate::decide::rules::{find_rule, galera, kubernetes, start as rule};
 use crate::model::failing_container::FailingContainer;
 use crate::model::kubernetes::{Container, ContainerState};
-use crate::model::start_failure::{Cure, Recurrence};
-use crate::model::start_failure::{LoggedFailureCause, StartFailure};
+use crate::model::start_failure::{Cure, LoggedFailureCause, Recurrence, StartFailure};
 
 use crate::decide::evidence::exit::ServerAvailability;
 use crate::decide::verdict::context::VerdictContext;
@@ -63,8 +61,7 @@ pub(super) fn add_start_failure_causes(
             && let Some(advice) = context
                 .snapshot
                 .layout_of_pod(pod)
-                .profile
-                .hidden_error_advice
+                .and_then(|it| it.profile.hidden_error_advice)
         {
             finding.evidence.push(Evidence {
                 source: "to see the errors that this image hides".to_owned(),

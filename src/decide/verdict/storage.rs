@@ -1,6 +1,7 @@
 //! Volumes and PVCs.
 
-use crate::decide::finding::{Finding, Rule};
+use crate::decide::finding::{Finding, Rule, Verb};
+use crate::decide::pod_loss::{VolumeFate, commands_to_keep_volumes, commands_to_renew_claims};
 use crate::decide::rules::storage as rule;
 use crate::model::kubernetes::{Claim, ContainerState, Pod, VolumeSource};
 use crate::model::names::Ordinal;
@@ -17,7 +18,7 @@ pub(super) fn storage_findings(context: &VerdictContext) -> Vec<Finding> {
     findings.extend(
         context
             .pods()
-            .filter_map(|(_, pod)| check_terminating_claims(context, pod)),
+            .filter_map(|(member, pod)| check_terminating_claims(context, member, pod)),
     );
     findings.extend(check_ephemeral_data(context));
     findings.extend(check_flush_log_at_commit(context));
@@ -40,6 +41,8 @@ fn check_claim_status(context: &VerdictContext, pod: &Pod) -> Option<Finding> {
                 &rule::CLAIM_MISSING,
                 format!("PVC {name} of {} does not exist", pod.name),
             ),
+            // A reservation of its volume has this effect on the old PVC.
+            Some("Lost") if claim.is_some_and(|it| it.deletion_timestamp.is_some()) => return None,
             Some("Lost") => (
                 &rule::CLAIM_LOST,
                 format!("PVC {name} of {} has lost its volume", pod.name),
@@ -88,8 +91,13 @@ fn waits_for_claim(pod: &Pod) -> bool {
 }
 
 /// The finding for a PVC that is deleted as soon as its pod stops (safety B11).
-fn check_terminating_claims(context: &VerdictContext, pod: &Pod) -> Option<Finding> {
-    let claims = context.snapshot.objects.claims.as_result().ok()?;
+fn check_terminating_claims(
+    context: &VerdictContext,
+    member: Ordinal,
+    pod: &Pod,
+) -> Option<Finding> {
+    let snapshot = context.snapshot;
+    let claims = snapshot.objects.claims.as_result().ok()?;
     let terminating: Vec<&Claim> = claims
         .iter()
         .filter(|claim| pod.claim_names.contains(&claim.name) && claim.deletion_timestamp.is_some())
@@ -105,9 +113,15 @@ fn check_terminating_claims(context: &VerdictContext, pod: &Pod) -> Option<Findi
     } else {
         "of"
     };
+    let fate = terminating
+        .iter()
+        .map(|it| VolumeFate::of(snapshot, it))
+        .min()?;
     let summary = format!(
-        "PVC {} {pod_phrase} {} is being deleted: its data is deleted when the pod stops",
-        first.name, pod.name
+        "PVC {} {pod_phrase} {} is being deleted: {}",
+        first.name,
+        pod.name,
+        fate.describe()
     );
     let mut finding = Finding::new(&rule::CLAIM_DELETED, summary);
 
@@ -118,35 +132,21 @@ fn check_terminating_claims(context: &VerdictContext, pod: &Pod) -> Option<Findi
                 deleted_at,
             );
         }
-        if is_volume_retained(context, claim) {
-            finding =
-                finding.with_evidence(format!("reclaim policy for pvc/{}", claim.name), "Retain");
-        } else if let Some(volume) = &claim.volume_name {
-            finding = finding
-                .with_evidence(format!("volume of pvc/{}", claim.name), volume)
-                .suggest_kubectl(&format!("patch pv {volume} -p {{\"spec\":{{\"persistentVolumeReclaimPolicy\":\"Retain\"}}}}"));
+        if let Some(volume) = &claim.volume_name {
+            finding = finding.with_evidence(format!("volume of pvc/{}", claim.name), volume);
         }
     }
 
-    if terminating
-        .iter()
-        .all(|claim| is_volume_retained(context, claim))
-    {
-        finding.summary = format!(
-            "PVC {} {pod_phrase} {} is being deleted: its volume is retained, but the next pod does not get it",
-            first.name, pod.name
-        );
-        finding = finding
-            .suggest_plugin_command(&format!("backup create {}", context.snapshot.target.name));
+    if fate == VolumeFate::Reserved {
+        finding.next_commands = commands_to_renew_claims(snapshot, member, &terminating);
+    } else {
+        finding.next_commands = commands_to_keep_volumes(snapshot, &terminating);
+        if context.availability(member) == ServerAvailability::Responding {
+            finding = finding.suggest(Verb::CreateBackup, &snapshot.target.name);
+        }
+        finding = finding.suggest_plugin_command(&format!("status {}", snapshot.target.name));
     }
     Some(finding.with_pods([&pod.name]))
-}
-
-/// Whether the volume of this PVC is known to outlast it.
-pub(super) fn is_volume_retained(context: &VerdictContext, claim: &Claim) -> bool {
-    let policies = context.snapshot.storage.reclaim_policies.as_result().ok();
-    let policy = policies.and_then(|policies| policies.get(claim.volume_name.as_ref()?));
-    policy.is_some_and(|policy| policy == "Retain")
 }
 
 /// Returns a finding if a database folder is on storage that is deleted with the pod. Checking one
@@ -171,7 +171,7 @@ fn check_ephemeral_data(context: &VerdictContext) -> Option<Finding> {
     .with_evidence(format!("{path} in {pod} is on"), &folder.medium);
 
     let claim_mounts = snapshot
-        .layout_of_pod(pod)
+        .layout_of_pod(pod)?
         .mounts
         .iter()
         .filter(|mount| mount.source == VolumeSource::Claim);
@@ -183,8 +183,7 @@ fn check_ephemeral_data(context: &VerdictContext) -> Option<Finding> {
     }
 
     if snapshot.desired_member_count() == 1 {
-        finding =
-            finding.suggest_plugin_command(&format!("backup create {}", snapshot.target.name));
+        finding = finding.suggest(Verb::CreateBackup, &snapshot.target.name);
     }
     Some(finding.with_pods(context.pods().map(|(_, pod)| pod.name.clone())))
 }

@@ -200,7 +200,7 @@ fn retry_command(context: &VerdictContext, ordinal: Ordinal) -> Option<NextComma
         && context
             .pods()
             .all(|(other, pod)| other >= ordinal || pod.is_ready))
-    .then(|| NextCommand::kubectl(&format!("delete pod {pod}")))
+    .then(|| NextCommand::replace_pod(snapshot, ordinal))
 }
 
 pub(super) fn certificate_file<'a>(

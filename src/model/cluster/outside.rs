@@ -58,7 +58,7 @@ impl OtherStatefulSet {
     #[must_use]
     pub fn has_pods(&self) -> bool {
         let mut members = self.snapshot.members.values();
-        self.snapshot.target_workload().replicas > 0 || members.any(|member| member.pod.is_some())
+        self.snapshot.desired_member_count() > 0 || members.any(|member| member.pod.is_some())
     }
 }
 

@@ -3,8 +3,9 @@
 use super::folders::StorageMedium;
 use super::snapshot::Snapshot;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
-use crate::model::kubernetes::{PodLayout, RESTARTED_AT_ANNOTATION, Workload, WorkloadKind};
+use crate::model::kubernetes::{Container, Pod, PodLayout, Workload, WorkloadKind};
 use crate::model::names::Ordinal;
+use std::sync::LazyLock;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Workloads {
@@ -72,13 +73,14 @@ impl Snapshot {
         self.target_workload().ordinal_range()
     }
 
-    /// The workload of a member. If a peer is deleted during a failover, the journal still names
-    /// its members. They have no pods, and the target's template describes them.
+    /// The workload of a member. A journal may name a member whose StatefulSet was deleted since: its
+    /// workload is one without name, pods and volumes.
     #[must_use]
     pub fn workload_of(&self, ordinal: Ordinal) -> &Workload {
-        let mut peers = self.peer_workloads().iter();
-        let peer = peers.find(|peer| peer.owns_member(ordinal));
-        peer.unwrap_or(self.target_workload())
+        static DELETED: LazyLock<Workload> = LazyLock::new(Workload::default);
+        self.workloads()
+            .find(|it| it.owns_member(ordinal))
+            .unwrap_or(&DELETED)
     }
 
     #[must_use]
@@ -86,26 +88,24 @@ impl Snapshot {
         &self.workload_of(ordinal).pod_layout
     }
 
-    /// The layout of a member's pod, or of a bootstrap pod, which is made from the target.
+    /// The layout of a member's pod, or of the bootstrap pod in its place. `None` for any other pod.
     #[must_use]
-    pub fn layout_of_pod(&self, pod: &str) -> &PodLayout {
-        self.layout_of(
-            self.ordinal_of_pod(pod)
-                .unwrap_or(self.ordinal_range().first),
-        )
+    pub fn layout_of_pod(&self, pod: &str) -> Option<&PodLayout> {
+        let owner = self
+            .members
+            .iter()
+            .find(|(_, member)| member.pod.as_ref().is_some_and(|it| it.name == pod));
+        let member = owner
+            .map(|(ordinal, _)| *ordinal)
+            .or_else(|| self.ordinal_of_pod(pod))?;
+        Some(self.layout_of(member))
     }
 
-    /// The arguments of kubectl that replace a member's pod (safety B12).
+    /// The container that runs the server.
     #[must_use]
-    pub fn replace_pod_arguments(&self, ordinal: Ordinal) -> String {
-        let workload = self.workload_of(ordinal);
-        match (workload.kind, &workload.overlapping_strategy) {
-            (WorkloadKind::Deployment, None) => format!("rollout restart {}", workload.reference()),
-            (WorkloadKind::Deployment, Some(_)) => workload.merge_patch_arguments(serde_json::json!(
-                {"template": {"metadata": {"annotations": {RESTARTED_AT_ANNOTATION: self.taken_at}}}}
-            )),
-            _ => format!("delete pod {}", self.pod_name(ordinal)),
-        }
+    pub fn server_container_in<'a>(&self, pod: &'a Pod) -> Option<&'a Container> {
+        let name = &self.layout_of_pod(&pod.name)?.server_container;
+        pod.containers.iter().find(|it| it.name == *name)
     }
 
     /// Whether the pods are those of a Deployment, and all have the same data directory.

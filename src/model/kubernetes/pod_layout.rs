@@ -7,7 +7,7 @@ use crate::model::galera::bootstrap_switch::StartScripts;
 use crate::model::image_profile::ImageProfile;
 
 /// How a pod template runs MariaDB, whether it was written by hand or by a chart.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PodLayout {
     /// The name of the container that runs the server.
     pub server_container: String,
@@ -60,6 +60,12 @@ pub struct PodLayout {
     pub pinned_node: Option<String>,
     /// The labels of the template.
     pub pod_labels: BTreeMap<String, String>,
+}
+
+impl Default for &'static ImageProfile {
+    fn default() -> Self {
+        &crate::model::image_profile::OFFICIAL
+    }
 }
 
 impl PodLayout {

@@ -6,7 +6,7 @@ use std::fmt;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::ordinal_range::OrdinalRange;
 use super::{Claim, PodLayout};
@@ -19,9 +19,10 @@ pub const RESTARTED_AT_ANNOTATION: &str = "kubectl.kubernetes.io/restartedAt";
 pub const OUTDATED_REVISION: &str = "earlier";
 
 /// The kind of object that runs the servers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub enum WorkloadKind {
+    #[default]
     StatefulSet,
     Deployment,
     /// A pod that belongs to neither.
@@ -86,7 +87,7 @@ pub fn give_aliases_to_namesakes(workloads: &mut [Workload]) {
 
 /// What runs members. A Deployment or a pod has no governing Service, claim templates or partition,
 /// and its members are numbered from the oldest pod.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Workload {
     pub kind: WorkloadKind,
     /// The name in commands of this program.
@@ -225,20 +226,6 @@ impl Workload {
         format!("{}{group}/{}", self.kind.argument(), self.object_name)
     }
 
-    /// The arguments of kubectl that merge an object into the spec. A Deployment gets the strategy
-    /// `Recreate` in the same patch, so that no second server starts on its volume.
-    #[must_use]
-    pub fn merge_patch_arguments(&self, mut spec: Value) -> String {
-        if self.overlapping_strategy.is_some() {
-            spec["strategy"] = json!({"type": "Recreate", "rollingUpdate": null});
-        }
-        format!(
-            "patch {} --type=merge -p {}",
-            self.reference(),
-            json!({"spec": spec})
-        )
-    }
-
     #[must_use]
     pub fn label_selector(&self) -> String {
         let labels = self
@@ -348,17 +335,17 @@ impl Workload {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum UpdateStrategy {
+    #[default]
     OnDelete,
     /// Pods with an ordinal of at least `start_ordinal + partition` get the new revision.
-    RollingUpdate {
-        partition: u32,
-    },
+    RollingUpdate { partition: u32 },
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PodManagement {
+    #[default]
     OrderedReady,
     Parallel,
 }

@@ -306,6 +306,14 @@ impl fmt::Display for OperatorVersion {
 }
 
 impl MariaDbObject {
+    /// Whether the operator bootstraps the cluster by itself after an outage.
+    #[must_use]
+    pub fn recovers_galera(&self) -> bool {
+        !self.spec.is_suspended
+            && self.spec.recovery_enabled == Some(true)
+            && self.spec.mode == ClusterMode::Galera
+    }
+
     /// The maintenance mode that the operator enforces now. `None` if there is none, or if the
     /// operator is suspended.
     #[must_use]

@@ -81,6 +81,9 @@ pub struct StorageDetails {
     pub pods_by_pvc: Fact<PodsByPvc>,
     /// The reclaim policy of each `PersistentVolume`, by name.
     pub reclaim_policies: Fact<BTreeMap<String, String>>,
+    /// The volumes that are known to outlast a PVC that is being deleted, each with the name of the
+    /// future PVC for which it is reserved.
+    pub retained_volumes: BTreeMap<String, Option<String>>,
     /// The StorageClasses by name. `Known(None)` if there is no such class.
     pub storage_classes: BTreeMap<String, Fact<Option<StorageClass>>>,
     /// The size in each claim template.
@@ -93,6 +96,7 @@ impl Default for StorageDetails {
             pvcs: Fact::Unknown(Why::NotRequested),
             pods_by_pvc: Fact::Unknown(Why::NotRequested),
             reclaim_policies: Fact::Unknown(Why::NotRequested),
+            retained_volumes: BTreeMap::new(),
             storage_classes: BTreeMap::new(),
             claim_template_sizes: BTreeMap::new(),
         }

@@ -157,7 +157,7 @@ async fn read_memory_limits(
         let name = pod["metadata"]["name"]
             .as_str()
             .filter(|name| names.iter().any(|it| it == name))?;
-        let container = container_named(pod, &snapshot.layout_of_pod(name).server_container);
+        let container = container_named(pod, &snapshot.layout_of_pod(name)?.server_container);
         let limit = container["resources"]["limits"]["memory"].as_str()?;
         let bytes = limit.parse::<Quantity>().ok()?.bytes;
         Some((snapshot.ordinal_of_pod(name)?, u64::try_from(bytes).ok()?))

@@ -8,8 +8,7 @@ use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
 
 use super::members::{apply_samples, observe_members};
-use crate::observe::objects::assemble;
-use crate::observe::objects::logs;
+use crate::observe::objects::{assemble, logs};
 use crate::observe::options::ObserveOptions;
 
 /// Reads the temporary bootstrap pod `name`, and adds it to the snapshot as the member `ordinal`.
@@ -32,7 +31,7 @@ pub async fn add_bootstrap_node(
         return Ok(());
     };
 
-    let member = assemble::initial_member(snapshot.target_workload(), ordinal, Some(pod));
+    let member = assemble::initial_member(snapshot.workload_of(ordinal), ordinal, Some(pod));
     let mut single_member = Snapshot {
         members: [(ordinal, member)].into(),
         ..snapshot.clone()

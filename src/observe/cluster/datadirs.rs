@@ -252,11 +252,7 @@ fn database_container(snapshot: &Snapshot, ordinal: Ordinal) -> PodRef {
     PodRef {
         namespace: snapshot.target.namespace.clone(),
         name: snapshot.pod_name(ordinal),
-        container: snapshot
-            .target_workload()
-            .pod_layout
-            .server_container
-            .clone(),
+        container: snapshot.layout_of(ordinal).server_container.clone(),
     }
 }
 

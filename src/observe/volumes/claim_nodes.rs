@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::api::Api;
 use crate::api::disruption::get_local_volumes;
-use crate::api::volumes::get_reclaim_policies;
+use crate::api::volumes::get_retained_volumes;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
 
@@ -14,10 +14,11 @@ use crate::observe::objects::extras;
 use crate::observe::options::ObserveOptions;
 
 /// Adds to the snapshot the nodes that the cluster's PVCs are bound to, and whether each volume is
-/// on a local disk. Only information that the snapshot lacks is requested.
+/// on a local disk or is retained. Only information that the snapshot lacks is requested.
 pub async fn add_claim_nodes(api: &Api, snapshot: &mut Snapshot, observe_options: ObserveOptions) {
     add_nodes_without_member_pods(api, snapshot, observe_options).await;
     mark_local_claims(api, snapshot).await;
+    add_retained_volumes(api, snapshot).await;
 }
 
 /// Adds the nodes of the cluster's PVCs to the snapshot, but only if a pod cannot be scheduled.
@@ -34,16 +35,18 @@ pub async fn add_facts_of_endangered_volumes(
         .filter_map(|member| member.pod.as_ref());
     if pods.any(|pod| pod.unscheduled_reason.is_some()) {
         add_claim_nodes(api, snapshot, observe_options).await;
+    } else {
+        add_retained_volumes(api, snapshot).await;
     }
+}
 
+async fn add_retained_volumes(api: &Api, snapshot: &mut Snapshot) {
     let claims = snapshot.objects.claims.as_result().into_iter().flatten();
     let volumes: BTreeSet<&str> = claims
         .filter(|claim| claim.deletion_timestamp.is_some())
         .filter_map(|claim| claim.volume_name.as_deref())
         .collect();
-    if !volumes.is_empty() {
-        snapshot.storage.reclaim_policies = get_reclaim_policies(api, volumes).await;
-    }
+    snapshot.storage.retained_volumes = get_retained_volumes(api, volumes).await;
 }
 
 /// For each PVC whose node is down, records whether the volume is on that node's local disk.

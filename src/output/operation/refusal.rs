@@ -35,6 +35,9 @@ pub struct RefusalOutput {
     /// operation is unfinished.
     #[serde(rename = "unfinished")]
     pub is_operation_unfinished: bool,
+    /// Whether the command has already changed another StatefulSet of the cluster.
+    #[serde(skip)]
+    pub follows_other_stage: bool,
     /// Only for a cluster that Argo CD or Flux applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gitops: Option<Box<GitOpsReport>>,
@@ -62,6 +65,7 @@ impl RefusalOutput {
                 .map(|command| flags.format_command(command, &target.namespace))
                 .collect(),
             is_operation_unfinished,
+            follows_other_stage: false,
             gitops: None,
             exit_code: Exit::Refused.code(),
         }
@@ -92,6 +96,8 @@ impl CommandOutput for RefusalOutput {
             "The operation is unfinished."
         } else if self.code == REPLICATION_BROKEN.code {
             "The operation has ended."
+        } else if self.follows_other_stage {
+            "Nothing more was changed."
         } else {
             "Nothing was changed."
         };

@@ -88,7 +88,7 @@ impl PodStatus {
         role: Option<Role>,
     ) -> Self {
         let pod = member.pod.as_ref();
-        let container = pod.and_then(|pod| database_container(snapshot, pod));
+        let container = pod.and_then(|pod| snapshot.server_container_in(pod));
         let (server, server_unknown_reason) = value_or_unknown_reason(&member.server, |server| {
             ServerStatus::new(snapshot, ordinal, server)
         });
@@ -101,7 +101,7 @@ impl PodStatus {
             is_within_desired_replicas: snapshot.is_desired(ordinal),
             exists: pod.is_some(),
             role,
-            state: member_state(snapshot, member, role),
+            state: member_state(snapshot, ordinal, member, role),
             is_ready: pod.is_some_and(|pod| pod.is_ready),
             node: pod.and_then(|pod| pod.node.clone()),
             ip: pod.and_then(|pod| pod.ip.clone()),
@@ -117,15 +117,14 @@ impl PodStatus {
     }
 }
 
-fn database_container<'a>(snapshot: &Snapshot, pod: &'a Pod) -> Option<&'a Container> {
-    pod.containers
-        .iter()
-        .find(|container| container.name == snapshot.layout_of_pod(&pod.name).server_container)
-}
-
 /// Returns the state of a member in a word or two. This is the state of its server if the server
 /// responded, and otherwise the state of its pod.
-fn member_state(snapshot: &Snapshot, member: &Member, role: Option<Role>) -> String {
+fn member_state(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    member: &Member,
+    role: Option<Role>,
+) -> String {
     let Some(pod) = &member.pod else {
         return "no pod".to_owned();
     };
@@ -138,8 +137,8 @@ fn member_state(snapshot: &Snapshot, member: &Member, role: Option<Role>) -> Str
     }
 
     let init_containers =
-        pod.init_containers_awaited_by(&snapshot.layout_of_pod(&pod.name).server_container);
-    pod_state(pod, init_containers, database_container(snapshot, pod))
+        pod.init_containers_awaited_by(&snapshot.layout_of(ordinal).server_container);
+    pod_state(pod, init_containers, snapshot.server_container_in(pod))
 }
 
 fn server_state(server: &Server) -> String {

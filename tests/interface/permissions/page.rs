@@ -7,7 +7,10 @@ use std::path::Path;
 use bed::testing::markdown::link_finding_codes;
 use futures::stream::{self, StreamExt as _};
 
-use super::{COMMANDS, NEEDS_NOTHING, NOT_GRANTED, RBAC, table, unmeasured_operator_permissions};
+use super::{
+    AT_ONCE, COMMANDS, Command, NEEDS_NOTHING, NOT_GRANTED, RBAC, table,
+    unmeasured_operator_permissions,
+};
 use crate::support::permission::Permission;
 
 #[tokio::test]
@@ -39,10 +42,17 @@ async fn the_page_has_the_measured_permissions() {
         });
     }
     // Two or three of them wait for second checks.
-    let mut tables = stream::iter(COMMANDS)
-        .map(async |command| (command, table(command, &before).await))
-        .buffered(4);
-    while let Some((command, permissions)) = tables.next().await {
+    let tables: Vec<_> = stream::iter(COMMANDS)
+        .map(async |command| (command, table(command, &before, AT_ONCE).await))
+        .buffered(4)
+        .collect()
+        .await;
+    for (command, mut permissions) in tables {
+        // Among dozens of runs on a busy machine, one can reach a fixed time limit of the plugin. So a
+        // difference counts only if it shows again when the command runs alone.
+        if !before.contains(&table_row(command, &permissions)) {
+            permissions = table(command, &before, 1).await;
+        }
         let needs_nothing = NEEDS_NOTHING
             .iter()
             .any(|name| command.name.starts_with(name));
@@ -52,33 +62,7 @@ async fn the_page_has_the_measured_permissions() {
             "{}: {permissions:?}",
             command.name
         );
-        let in_all = |permission: &Permission| {
-            permissions.contains_key(&Permission {
-                is_namespaced: false,
-                ..permission.clone()
-            })
-        };
-        let named = |needed: bool| {
-            let own = permissions.iter().filter(|(permission, is)| {
-                **is == needed && !(permission.is_namespaced && in_all(permission))
-            });
-            let names: Vec<String> = own
-                .map(|(permission, _)| format!("`{}`", place(permission)))
-                .collect();
-            if names.is_empty() {
-                "–".to_owned()
-            } else {
-                names.join(", ")
-            }
-        };
-        writeln!(
-            rows,
-            "| `{}` | {} | {} |",
-            command.name,
-            named(true),
-            named(false)
-        )
-        .unwrap();
+        rows += &table_row(command, &permissions);
         all.extend(
             permissions
                 .into_keys()
@@ -98,10 +82,39 @@ async fn the_page_has_the_measured_permissions() {
         std::fs::write(&path, &page).unwrap();
         return;
     }
+    let changed = Vec::from_iter(page.lines().filter(|it| !before.contains(it))).join("\n");
     assert!(
         before == page,
-        "docs/rbac.md is outdated; run: UPDATE_DOCS=1 cargo thorough permissions"
+        "docs/rbac.md is outdated; run: UPDATE_DOCS=1 cargo thorough permissions\n{changed}"
     );
+}
+
+fn table_row(command: &Command, permissions: &BTreeMap<Permission, bool>) -> String {
+    let in_all = |permission: &Permission| {
+        permissions.contains_key(&Permission {
+            is_namespaced: false,
+            ..permission.clone()
+        })
+    };
+    let named = |needed: bool| {
+        let own = permissions.iter().filter(|(permission, is)| {
+            **is == needed && !(permission.is_namespaced && in_all(permission))
+        });
+        let names: Vec<String> = own
+            .map(|(permission, _)| format!("`{}`", place(permission)))
+            .collect();
+        if names.is_empty() {
+            "–".to_owned()
+        } else {
+            names.join(", ")
+        }
+    };
+    format!(
+        "| `{}` | {} | {} |\n",
+        command.name,
+        named(true),
+        named(false)
+    )
 }
 
 fn is_written_anew() -> bool {

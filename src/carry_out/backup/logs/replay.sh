@@ -5,7 +5,7 @@
 # The log is made of several, so that mariadb-binlog cannot check its GTIDs; the caller has.
 print_statements() {
   head -c "$size" | gzip -dc |
-    TZ=UTC "$tool" --no-defaults --verify-binlog-checksum --loose-skip-gtid-strict-mode --local-load="$volume/.kubectl-mariadb/tmp" - &&
+    TZ=UTC "$tool" --no-defaults --verify-binlog-checksum --loose-skip-gtid-strict-mode --local-load="$volume/.kubectl-mariadb" - &&
     echo "SELECT CONCAT('reached ', @@session.gtid_domain_id, '-', @@session.server_id, '-', @@session.gtid_seq_no, '.');"
 }
 

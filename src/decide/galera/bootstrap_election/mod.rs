@@ -224,7 +224,6 @@ fn were_killed_during_ddl(
             .is_ok_and(|disk| disk.gvwstate != StateFile::Absent)
     };
     let has_all_members = snapshot
-        .target_workload()
         .desired_ordinals()
         .all(|ordinal| candidates.contains_key(&ordinal));
     has_all_members

@@ -203,7 +203,7 @@ pub fn compare_external_members_with_elected_node(
     let files = members
         .filter_map(|(ordinal, member)| Some((*ordinal, member.data_dir.as_result().ok()?.clone())))
         .collect();
-    let was_scaled_in = snapshot.target_workload().replicas == 0;
+    let was_scaled_in = snapshot.desired_member_count() == 0;
     BootstrapNodeState::from_candidate(ordinal, election, &files, was_scaled_in)
         .map(|bootstrap_data| {
             assess_external_members(snapshot, &ExternalMembersRecord::default(), &bootstrap_data)

@@ -12,11 +12,11 @@ fn behind_max_scale(mut snapshot: Snapshot) -> Snapshot {
 /// The resource, the name and the body of the patch that the refusal suggests.
 fn suggested_patch(refusal: Option<Refusal>) -> (String, Value) {
     let commands = refusal.unwrap().suggested_commands;
-    let words = commands.iter().find_map(|command| match command {
-        NextCommand::Kubectl(words) => Some(words),
-        _ => None,
-    });
-    let words = words.unwrap();
+    let words = commands
+        .iter()
+        .find(|it| !NextCommand::is_plugin(it))
+        .unwrap()
+        .words();
     let patch = serde_json::from_str(words.last().unwrap()).unwrap();
     (words[1..3].join(" "), patch)
 }

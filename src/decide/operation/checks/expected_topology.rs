@@ -7,12 +7,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::decide::can_stop::{
-    MemberShutdownMode, PodBudgetsAndVolumes, PodStopRequest, StopReasonSeverity, ToleratedLoad,
-    decide_stop,
-};
 use crate::decide::evidence::exit::database_container;
 use crate::decide::evidence::stability::compare_snapshots;
+use crate::decide::finding::NextCommand;
 use crate::decide::galera::component::verify_component_allowing_arbitrator;
 use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::replication::disputed_primary::ambiguous_primary_refusal;
@@ -22,7 +19,7 @@ use crate::model::cluster::replication_source::{ReplicationSource, resolve_chann
 use crate::model::cluster::server::Server;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::{ReplicationPrimary, Topology, all_replicas_follow};
-use crate::model::fact::{Fact, Why};
+use crate::model::fact::Why;
 use crate::model::kubernetes::ContainerState;
 use crate::model::names::Ordinal;
 use crate::model::start_failure::{log_message_suffix, redact_log_line};
@@ -320,47 +317,6 @@ impl ExpectedTopology {
         Ok(())
     }
 
-    /// Returns the reason why this member of a healthy cluster must not be stopped now, if any
-    /// (safety D1, D2, D7). Always returns `None` for the primary, and in a cluster of fewer than
-    /// three members: a graceful shutdown of one of two Galera members leaves the other one
-    /// Primary.
-    #[must_use]
-    pub fn reason_not_to_stop(self, snapshot: &Snapshot, ordinal: Ordinal) -> Option<String> {
-        if snapshot.desired_member_count() < 3
-            || self == Self::SingleServer
-            || self.primary() == Some(ordinal)
-        {
-            return None;
-        }
-
-        let ordinals = BTreeSet::from([ordinal]);
-        // A server that replicates from this one waits for it to return, and then continues.
-        let shutdown_mode = if self.is_replica(ordinal) {
-            MemberShutdownMode::Restart
-        } else {
-            MemberShutdownMode::PossiblyAbrupt
-        };
-        let scope = PodStopRequest {
-            ordinals,
-            stops_nodes_too: false,
-            tolerated_load: ToleratedLoad::FullLoad,
-            shutdown_mode,
-        };
-        let pod_context = PodBudgetsAndVolumes {
-            disruption_budgets: Fact::Unknown(Why::NotRequested),
-            local_volumes: Fact::Unknown(Why::NotRequested),
-        };
-
-        let decision = decide_stop(snapshot, &scope, &pod_context);
-        let mut reasons = decision
-            .cluster_reasons
-            .into_iter()
-            .chain(decision.pod_reasons.into_values().flatten());
-        reasons
-            .find(|reason| reason.severity != StopReasonSeverity::Note)
-            .map(|reason| format!("{}: {}", snapshot.pod_name(ordinal), reason.text))
-    }
-
     /// The step that corrects a setting that a restart or a switchover has left wrong on a cluster of
     /// mariadb-operator: a replica that is writable, or a semi-sync timeout that is still lowered.
     #[must_use]
@@ -387,13 +343,12 @@ fn single_member_restart_refusal(snapshot: &Snapshot, verb: &str) -> Refusal {
 pub fn refuse_single_member_upgrade(snapshot: &Snapshot, image: &str) -> Option<Refusal> {
     let set = snapshot.target_workload();
     let name = &set.name;
-    let container = &set.pod_layout.server_container;
 
     // `start` would bring back what was stopped, with the image that it had.
     (snapshot.desired_member_count() < 2 && Topology::from_snapshot(snapshot) == Topology::Galera)
         .then(|| {
             single_member_refusal(name, "upgrade", "change its image and recover it")
-                .suggest_kubectl(&format!("set image statefulset/{name} {container}={image}"))
+                .with_command(NextCommand::set_image(set, image))
                 .suggest_plugin_command(&format!("galera recover {name}"))
         })
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::decide::advice::SpecChange;
 use crate::decide::can_stop::{
     PodBudgetsAndVolumes, PodStopRequest, StopReason, StopReasonSeverity, decide_stop,
 };
@@ -138,15 +139,19 @@ pub fn deletion_grace_seconds(member: &Member) -> Option<u32> {
 /// pods: those whose server waits for other members, or is between two starts. Init containers may
 /// be changing the data, so they keep the pod's own period.
 pub fn pods_without_open_databases(snapshot: &Snapshot) -> impl Iterator<Item = &Pod> {
-    let container = &snapshot.target_workload().pod_layout.server_container;
-    snapshot.members.values().filter_map(move |member| {
-        let pod = member.pod.as_ref()?;
-        let is_between_starts = matches!(member.server, Fact::Unknown(Why::NotRunning(_)))
-            && pod.blocking_init_container(container).is_none();
-        let has_nothing_to_close = is_between_starts || deletion_grace_seconds(member).is_some();
-        // The reported state of a terminating pod's containers may be out of date.
-        (has_nothing_to_close && pod.deletion_timestamp.is_none()).then_some(pod)
-    })
+    snapshot
+        .members
+        .iter()
+        .filter_map(move |(ordinal, member)| {
+            let container = &snapshot.layout_of(*ordinal).server_container;
+            let pod = member.pod.as_ref()?;
+            let is_between_starts = matches!(member.server, Fact::Unknown(Why::NotRunning(_)))
+                && pod.blocking_init_container(container).is_none();
+            let has_nothing_to_close =
+                is_between_starts || deletion_grace_seconds(member).is_some();
+            // The reported state of a terminating pod's containers may be out of date.
+            (has_nothing_to_close && pod.deletion_timestamp.is_none()).then_some(pod)
+        })
 }
 
 /// Whether a Galera member is joining the cluster. True if at least one expected member is not
@@ -193,19 +198,17 @@ pub fn should_delete_pod(snapshot: &Snapshot, member: &Member) -> bool {
     })
 }
 
-/// Decides to wait if the StatefulSet controller has not processed the latest spec yet, because the
+/// Decides to wait if a controller has not processed the latest spec of a workload yet, because the
 /// current pods may not reflect that spec.
 pub fn wait_for_controller(snapshot: &Snapshot) -> Option<Decision> {
-    let set = snapshot.target_workload();
-    (set.observed_generation < set.generation).then(|| {
-        wait_decision(
-            format!(
-                "the {} controller has not seen the last change yet",
-                set.kind
-            ),
-            STATEFUL_SET_CONTROLLER_TIMEOUT,
-        )
-    })
+    let set = snapshot
+        .workloads()
+        .find(|it| it.observed_generation < it.generation)?;
+    let why = format!(
+        "the {} controller has not seen the last change yet",
+        set.kind
+    );
+    Some(wait_decision(why, STATEFUL_SET_CONTROLLER_TIMEOUT))
 }
 
 /// The pod with the highest ordinal that is not in `range`. The StatefulSet controller is about to
@@ -299,10 +302,7 @@ pub fn refuse_if_ordinal_range_changed(
     let refusal = if current_range.start() == written_range.start()
         && scaling_back == RevertScaleAdvice::Suggested
     {
-        refusal.suggest_kubectl(&format!(
-            "scale {path} --replicas={}",
-            written_range.replicas
-        ))
+        refusal.with_command(SpecChange::Scale(written_range.replicas).of(path))
     } else {
         refusal
     };

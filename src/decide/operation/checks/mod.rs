@@ -1,5 +1,6 @@
 //! The conditions that several operations check before they begin, and before a step.
 
+pub mod donor;
 pub mod expected_topology;
 pub mod gates;
 pub mod member_volume;

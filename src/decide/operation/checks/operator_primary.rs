@@ -8,6 +8,7 @@
 use crate::decide::operation::checks::expected_topology::{
     ExpectedTopology, verify_replicas_follow, verify_still_primary,
 };
+use crate::decide::operation::checks::writable_replicas::demotion_step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::{Step, StepId};
 use crate::model::cluster::member_lookup::responding_server;
@@ -41,7 +42,6 @@ impl ExpectedTopology {
         mariadb_object(snapshot).filter(|_| primary == ordinal)?;
 
         let mut others: Vec<Ordinal> = snapshot
-            .target_workload()
             .desired_ordinals()
             .filter(|other| *other != ordinal)
             .collect();
@@ -122,29 +122,14 @@ impl ExpectedTopology {
             responding_server(snapshot, *ordinal)
                 .is_some_and(|server| !server.read_only && !server.channels.is_empty())
         };
-        let ordinal = snapshot
-            .target_workload()
-            .desired_ordinals()
-            .find(|ordinal| {
-                is_primary_stable
-                    && *ordinal != primary
-                    && was_restarted(ordinal)
-                    && is_writable(ordinal)
-            })?;
+        let ordinal = snapshot.desired_ordinals().find(|ordinal| {
+            is_primary_stable
+                && *ordinal != primary
+                && was_restarted(ordinal)
+                && is_writable(ordinal)
+        })?;
 
-        let pod = snapshot.pod_name(ordinal);
-        let description = (
-            format!("make {pod} read-only"),
-            ": it is a replica, and mariadb-operator has not done that since its restart",
-        );
-        Some(Step {
-            skips_confirmation: true,
-            ..Step::new(
-                StepId::MakeReadOnly(ordinal),
-                description,
-                Action::MakeReadOnly { ordinal },
-            )
-        })
+        Some(demotion_step(snapshot, ordinal))
     }
 }
 
@@ -170,7 +155,7 @@ pub fn restore_semi_sync_timeout_step(snapshot: &Snapshot) -> Option<Step> {
         return None;
     }
 
-    let ordinals = || snapshot.target_workload().desired_ordinals();
+    let ordinals = || snapshot.desired_ordinals();
     let milliseconds = ordinals()
         .filter_map(|ordinal| semi_sync_timeout_to_lower(snapshot, ordinal))
         .max()?;

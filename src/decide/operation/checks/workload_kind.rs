@@ -1,5 +1,6 @@
 //! What a Deployment or a single pod rules out.
 
+use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::goal::Goal;
 use crate::decide::manager::rollout::is_rolling_out;
 use crate::decide::refusal::Refusal;
@@ -26,7 +27,7 @@ pub(super) fn refuse_for_workload_kind(
         let summary = format!(
             "`{verb}` needs a Deployment or a StatefulSet that creates the pod again, and {name} has none"
         );
-        return Some(refuse(summary).suggest_plugin_command(&format!("backup create {name}")));
+        return Some(refuse(summary).suggest(Verb::CreateBackup, name));
     }
 
     let several_servers = [
@@ -65,13 +66,13 @@ pub(super) fn refuse_for_workload_kind(
                     .with_evidence([
                         "for several servers: restore a backup into a StatefulSet".to_owned()
                     ])
-                    .suggest_plugin_command(&format!("backup create {name}")),
+                    .suggest(Verb::CreateBackup, name),
             )
         }
         Goal::Restart | Goal::Upgrade | Goal::PhysicalRestore | Goal::Repair
             if set.is_paused && snapshot.folder_lost_with_pod(set.first_ordinal()).is_none() =>
         {
-            let resume = set.merge_patch_arguments(serde_json::json!({"paused": false}));
+            let resume = NextCommand::merge_into_spec(set, serde_json::json!({"paused": false}));
             Some(
                 refuse(format!(
                     "the Deployment {name} is paused, so Kubernetes would not replace its pod"
@@ -82,7 +83,7 @@ pub(super) fn refuse_for_workload_kind(
                         set.pod_layout.image
                     )
                 }))
-                .suggest_kubectl(&resume)
+                .with_command(resume)
                 .suggest_plugin_command(&request.command_line),
             )
         }

@@ -2,6 +2,8 @@
 //! whatever they did before.
 
 use crate::decide::manager;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::plan::{Step, StepId};
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
@@ -23,4 +25,20 @@ pub fn is_competing_writer(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
     responding_server(snapshot, ordinal).is_some_and(|server| {
         !server.read_only && (server.channels.is_empty() || !starts_writable(snapshot, ordinal))
     })
+}
+
+/// The step for a replica that has started writable.
+pub fn demotion_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
+    let description = (
+        format!("make {} read-only", snapshot.pod_name(ordinal)),
+        ": it is a replica, but has started writable",
+    );
+    Step {
+        skips_confirmation: true,
+        ..Step::new(
+            StepId::MakeReadOnly(ordinal),
+            description,
+            Action::MakeReadOnly { ordinal },
+        )
+    }
 }

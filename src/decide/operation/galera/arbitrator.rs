@@ -1,6 +1,7 @@
 //! An arbitrator (garbd) while all members are down. If they leave gracefully, it remains as a
 //! primary component without data, and every member that connects to it crashes.
 
+use crate::decide::advice::SpecChange;
 use crate::decide::finding::Verb;
 use crate::decide::galera::component::has_arbitrator;
 use crate::decide::operation::plan::Decision;
@@ -53,7 +54,7 @@ fn suggest_stopping(snapshot: &Snapshot, refusal: Refusal) -> Refusal {
         .iter();
     paths.fold(
         refusal.with_evidence([advice.to_owned()]),
-        |refusal, path| refusal.suggest_kubectl(&format!("scale {path} --replicas=0")),
+        |refusal, path| refusal.with_command(SpecChange::Scale(0).of(path)),
     )
 }
 

@@ -448,6 +448,14 @@ fn decide_with_bootstrap_pod(
         });
     }
 
+    if current_range.replicas == 0
+        && let Some(decision) = progress
+            .volume_passwords
+            .decide_if_denied(snapshot, bootstrap_node.ordinal)
+    {
+        return decision;
+    }
+
     let members: BTreeSet<Ordinal> = current_range
         .ordinals()
         .chain([bootstrap_node.ordinal])
@@ -487,9 +495,9 @@ fn missing_dns_name_reason(
     current_range: OrdinalRange,
 ) -> Option<String> {
     let services = snapshot.objects.services.as_result().ok()?;
-    let governing_service = services
-        .iter()
-        .find(|service| service.name == snapshot.target_workload().service_name)?;
+    let governing_service = services.iter().find(|service| {
+        service.name == snapshot.workload_of(bootstrap_node.ordinal).service_name
+    })?;
     let pod = find_bootstrap_pod(snapshot, bootstrap_node.ordinal)?;
 
     let first_joiner_needs_ready_pod = current_range.replicas == 0
@@ -631,7 +639,7 @@ pub fn second_cluster_refusal(snapshot: &Snapshot, step_id: &StepId) -> Refusal 
 pub fn running_cluster_summary(snapshot: &Snapshot) -> OperationSummary {
     let name = &snapshot.target.name;
     // A single member gets a new state UUID if its first start fails; see `single_member`.
-    if snapshot.target_workload().replicas == 1 {
+    if snapshot.desired_member_count() == 1 {
         return OperationSummary::new(format!(
             "{name} is running: its member is Synced in a primary component."
         ));

@@ -37,13 +37,16 @@ pub fn bootstrap_sequence_steps(
             current_range,
         );
     }
+    let mut keeping_data = members_joining_by_ist(snapshot, memo, progress, bootstrap_node);
+    keeping_data.insert(bootstrap_node.ordinal);
+    let mut steps = progress.volume_passwords.steps(&keeping_data);
     if is_bootstrapped_by_entrypoint(progress) {
         let description = (
             "start all members at once",
             ": their start program waits until all have reported, and then bootstraps one of \
              them by itself",
         );
-        return vec![
+        steps.push(
             Step::change_ordinal_range(
                 StepId::StartAll,
                 description,
@@ -51,7 +54,8 @@ pub fn bootstrap_sequence_steps(
                 memo.original_ordinal_range,
             )
             .into_irreversible(),
-        ];
+        );
+        return steps;
     }
 
     let bootstrap_member = snapshot.pod_name(bootstrap_node.ordinal);
@@ -61,7 +65,6 @@ pub fn bootstrap_sequence_steps(
         progress.recovery.borrowed_host_name_ordinal,
     )
     .with_replicas(0);
-    let mut steps = Vec::new();
     if current_range != idle_range {
         let description = (
             format!("set ordinals.start to {}", idle_range.start()),
@@ -251,7 +254,7 @@ fn steps_to_discard_unreadable_data(
 /// Otherwise it might join by IST and silently keep rows that no other member has. Returns `None`
 /// if its PVC was deleted, because the new one is empty.
 fn invalidate_data_step(snapshot: &Snapshot, memo: &Memo, ordinal: Ordinal) -> Option<Step> {
-    let set = snapshot.target_workload();
+    let set = snapshot.workload_of(ordinal);
     let pvc_names: Vec<String> = set.claim_names(ordinal).collect();
     if snapshot
         .objects

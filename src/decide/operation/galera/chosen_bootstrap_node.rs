@@ -28,6 +28,8 @@ pub struct RecoveryRequest {
     pub member_count_from_user: Option<u32>,
     /// Whether the recovery pauses before clients can reach the cluster (`--hold-traffic`).
     pub holds_traffic: bool,
+    /// Whether the recovery is part of a `password reset`.
+    pub adds_passwords: bool,
 }
 
 impl RecoveryRequest {
@@ -247,7 +249,7 @@ pub fn command_accepting_unreadable_data_loss(
 /// The `--accept-data-loss` value for a member's unreadable data. The value contains the volume's
 /// name, so that it cannot apply to any other volume.
 fn loss_token_for_unreadable_data(snapshot: &Snapshot, ordinal: Ordinal) -> String {
-    let set = snapshot.target_workload();
+    let set = snapshot.workload_of(ordinal);
     let is_data_pvc = |claim: &String| {
         set.pod_layout
             .mounts

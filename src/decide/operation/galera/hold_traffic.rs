@@ -85,7 +85,7 @@ pub fn pause_for_data_check_step(
             ", with {pod} alone, until you run `kubectl mariadb operation resume {name}`; then \
              the others join. Only the Service {} leads to this pod: the members find each \
              other by it",
-            snapshot.target_workload().service_name
+            snapshot.workload_of(bootstrap_node).service_name
         ),
     );
     Some(Step::new(

@@ -7,7 +7,8 @@
 use super::progress::RecoveryProgress;
 use std::time::Duration;
 
-use crate::decide::finding::Verb;
+use crate::decide::advice::SpecChange;
+use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::helper::BootstrapTestResult;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::galera::INIT_CONTAINER_BLOCKS;
@@ -61,7 +62,7 @@ pub fn handle_failed_startup_test(
     let summary = format!("{pod} is the member to bootstrap, but its pod does not start alone");
     let refusal = Refusal::new(&INIT_CONTAINER_BLOCKS, summary)
         .with_evidence([format!("trial start of {pod}: {cause}"), advice])
-        .suggest_kubectl(&format!("edit statefulset {name}"))
+        .with_command(SpecChange::Edit.of_stateful_set(name))
         .suggest(Verb::Resume, name);
     is_certain.then_some(Decision::Refuse(refusal))
 }
@@ -74,8 +75,7 @@ pub fn handle_blocking_init_container(
     elected: Ordinal,
     pod: &Pod,
 ) -> Option<Decision> {
-    let container =
-        pod.blocking_init_container(&snapshot.layout_of_pod(&pod.name).server_container)?;
+    let container = pod.blocking_init_container(&snapshot.layout_of(elected).server_container)?;
     let is_overdue = matches!(
         container.state,
         ContainerState::Running { since: Some(since) } if since + INIT_CONTAINER_TIMEOUT < snapshot.taken_at
@@ -99,8 +99,8 @@ pub fn handle_blocking_init_container(
     );
     let refusal = Refusal::new(&INIT_CONTAINER_BLOCKS, summary)
         .with_evidence([advice])
-        .suggest_kubectl(&format!("edit statefulset {name}"))
-        .suggest_kubectl(&format!("delete pod {}", pod.name))
+        .with_command(SpecChange::Edit.of_stateful_set(name))
+        .with_command(NextCommand::delete_pods([&pod.name]))
         .suggest(Verb::Resume, name);
     has_failed.then_some(Decision::Refuse(refusal))
 }
@@ -134,7 +134,7 @@ fn ordinal_to_borrow_host_name_from(
     elected: Ordinal,
 ) -> Option<Ordinal> {
     let first_ordinal = memo.original_ordinal_range.first;
-    let name_selects_data = snapshot.target_workload().pod_layout.has_subpath_per_pod;
+    let name_selects_data = snapshot.layout_of(elected).has_subpath_per_pod;
 
     let is_possible = elected != first_ordinal
         && memo.original_ordinal_range.replicas >= 3

@@ -8,6 +8,7 @@ pub mod chosen_bootstrap_node;
 pub mod hold_traffic;
 pub mod init_containers;
 pub mod outside_members;
+mod passwords;
 pub mod progress;
 pub mod recover;
 pub mod recovery_obstacles;

@@ -4,6 +4,7 @@
 use super::progress::{BootstrapProgress, RecoveryProgress};
 use std::collections::BTreeSet;
 
+use crate::decide::advice::SpecChange;
 use crate::decide::data_volume::member_count_from_claims;
 use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::galera::bootstrap_election::outside::{
@@ -182,7 +183,7 @@ pub fn wait_for_other_stateful_set_to_stop(snapshot: &Snapshot) -> Option<Decisi
         .other_stateful_sets
         .iter();
     let stopping = sets
-        .filter(|set| set.snapshot.target_workload().replicas == 0)
+        .filter(|set| set.snapshot.desired_member_count() == 0)
         .flat_map(|set| set.snapshot.members.values())
         .find_map(|member| {
             member
@@ -475,9 +476,7 @@ impl<'a> ExternalMembersComparison<'a> {
         let mut commands = vec![Verb::Abort.command(name)];
         if self.was_scaled_to_zero_at_start() {
             let replicas = self.memo.original_ordinal_range.replicas;
-            commands.push(NextCommand::kubectl(&format!(
-                "scale statefulset {name} --replicas={replicas}"
-            )));
+            commands.push(SpecChange::Scale(replicas).of_stateful_set(name));
         }
         commands.push(NextCommand::plugin(&format!("wait {name} --for=synced")));
         commands

@@ -7,6 +7,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::decide::helper::BootstrapTestResult;
+use crate::decide::operation::galera::passwords::VolumePasswords;
 use crate::model::cluster::outside::ExternalMembersRecord;
 use crate::model::names::Ordinal;
 
@@ -61,6 +62,8 @@ pub struct BootstrapProgress {
     /// a recovery if its bootstrap pod ends too early (safety A8).
     #[serde(default)]
     pub recovery: RecoveryProgress,
+    #[serde(default, skip_serializing_if = "VolumePasswords::is_unused")]
+    pub volume_passwords: VolumePasswords,
 }
 
 impl BootstrapProgress {
@@ -77,6 +80,7 @@ impl BootstrapProgress {
     }
 
     pub fn record_step_start(&mut self, step: &Step) {
+        self.volume_passwords.record_step_start(step);
         match &step.action {
             Action::DeletePods { ordinals } if step.skips_confirmation => {
                 self.restarted_joiners.extend(ordinals);
@@ -92,6 +96,7 @@ impl BootstrapProgress {
     }
 
     pub fn record_result(&mut self, action: &Action, results: &ActionResults, is_aborting: bool) {
+        self.volume_passwords.record_result(action, results);
         self.stopped_grastates
             .extend(results.grastates_of_stopped_members.clone());
         self.recovery
@@ -141,6 +146,7 @@ impl BootstrapProgress {
     /// Forgets the failed startup tests and the failed bootstrap, so that they are tried again.
     pub fn forget_failures(&mut self) {
         self.has_discarded_election = false;
+        self.volume_passwords.forget_attempts();
         self.startup_test_result
             .take_if(|trial| *trial != BootstrapTestResult::OptionRead);
         self.recovery

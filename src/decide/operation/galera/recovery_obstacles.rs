@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::decide::finding::NextCommand;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::snapshot::Snapshot;
@@ -33,7 +34,7 @@ pub fn refuse_unsafe_recovery(
         .collect();
 
     refuse_image_older_than_data(snapshot, memo, &files).or_else(|| {
-        let has_pods = snapshot.target_workload().replicas > 0;
+        let has_pods = snapshot.desired_member_count() > 0;
         refuse_if_primary_may_exist_elsewhere(snapshot, memo, recovery).filter(|_| has_pods)
     })
 }
@@ -68,10 +69,7 @@ fn refuse_image_older_than_data(
             .is_some_and(|image_version| image_version.series() == version.series())
     });
     Some(match previous_image {
-        Some(image) => refusal.suggest_kubectl(&format!(
-            "set image sts {} {}={image}",
-            set.name, set.pod_layout.server_container
-        )),
+        Some(image) => refusal.with_command(NextCommand::set_image(set, image)),
         None => refusal.suggest_plugin_command(&format!("status {}", set.name)),
     })
 }

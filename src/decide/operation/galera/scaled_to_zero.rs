@@ -1,7 +1,9 @@
 //! Recovers a Galera cluster whose StatefulSet was scaled to 0. There is no server to stop, and the
 //! number of members is no longer recorded.
 
+use crate::decide::advice::SpecChange;
 use crate::decide::data_volume::member_count_from_claims;
+use crate::decide::finding::NextCommand;
 use crate::decide::operation::plan::waiting::SHUTDOWN_TIMEOUT;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::kubernetes::SCALED_TO_ZERO;
@@ -187,7 +189,7 @@ fn check_remaining_pods(snapshot: &Snapshot) -> Option<BeginDecision<RecoveryPro
         .mark_as_transient();
     let refusal = refusal
         .suggest_plugin_command(&format!("status {name}"))
-        .suggest_kubectl(&format!("delete pod {}", names.join(" ")));
+        .with_command(NextCommand::delete_pods(names));
     Some(BeginDecision::Refuse(refusal))
 }
 
@@ -223,7 +225,7 @@ fn unknown_member_count_refusal(
     if snapshot.target_workload().claim_template_names.is_empty()
         && member_count_from_claims(snapshot) == Some(1)
     {
-        return refusal.suggest_kubectl(&format!("scale statefulset {name} --replicas=1"));
+        return refusal.with_command(SpecChange::Scale(1).of_stateful_set(name));
     }
 
     refusal

@@ -116,8 +116,7 @@ fn datadir_path(
     };
     let from_first_mount = || {
         snapshot
-            .target_workload()
-            .pod_layout
+            .layout_of(ordinal)
             .mounts
             .first()
             .map(|mount| mount.path.clone())

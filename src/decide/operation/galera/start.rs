@@ -2,8 +2,11 @@
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
+use crate::decide::advice::SpecChange;
 use crate::decide::data_volume::member_count_from_claims;
+use crate::decide::finding::NextCommand;
 use crate::decide::galera::bootstrap_election::outside::{
     BootstrapNodeState, LastPrimaryComponent,
 };
@@ -119,7 +122,7 @@ pub fn missing_stop_record_refusal(snapshot: &Snapshot) -> Refusal {
             .with_evidence([
                 "it has the volumes of a single server, which can start at once".to_owned(),
             ])
-            .suggest_kubectl(&format!("scale statefulset {name} --replicas=1")),
+            .with_command(SpecChange::Scale(1).of_stateful_set(name)),
         Some(members) => refusal
             .suggest_plugin_command(&format!("galera grastate {name}"))
             .suggest_plugin_command(&format!("galera recover {name} --replicas {members}")),
@@ -140,25 +143,17 @@ pub fn changed_image_refusal(
         let object = mariadb_object(snapshot)
             .filter(|it| it.spec.update_strategy.as_deref() != Some("Never"))?;
         let image = object.spec.image.as_ref().filter(|it| *it != old_image)?;
-        let patch = serde_json::json!({"spec": {"image": old_image}});
+        let change = SpecChange::Merge(json!({"image": old_image}));
         (
             "MariaDB object",
             image,
-            format!(
-                "patch mariadbs.{} {} --type=merge -p {patch}",
-                object.api_group.name(),
-                object.name
-            ),
+            change.of_mariadb(object.api_group, &object.name),
         )
     } else {
         (
             "pod template",
             &layout.image,
-            format!(
-                "set image {} {}={old_image}",
-                set.reference(),
-                layout.server_container
-            ),
+            NextCommand::set_image(set, old_image),
         )
     };
 
@@ -170,7 +165,7 @@ pub fn changed_image_refusal(
     Some(
         Refusal::new(&rules::IMAGE_CHANGED, summary)
             .with_evidence(evidence)
-            .suggest_kubectl(&way_back),
+            .with_command(way_back),
     )
 }
 

@@ -6,9 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::decide::advice::SpecChange;
 use crate::decide::finding::Verb;
-use crate::decide::galera::component::verify_single_primary_component;
-use crate::decide::galera::component::{has_arbitrator, verify_component_allowing_arbitrator};
+use crate::decide::galera::component::{
+    has_arbitrator, verify_component_allowing_arbitrator, verify_single_primary_component,
+};
 use crate::decide::operation::plan::waiting::{
     CONVERGENCE_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision,
 };
@@ -29,7 +31,6 @@ use crate::decide::helper::BootstrapTestResult;
 use crate::decide::operation::checks::gates::{
     check_external_changes, pod_outside_ordinal_range, require_complete_snapshot,
 };
-use crate::decide::operation::checks::preflight::refuse_pending_pvc_deletion;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
@@ -167,9 +168,6 @@ impl Procedure for StopProcedure {
             });
         }
 
-        if let Some(refusal) = refuse_pending_pvc_deletion(snapshot)? {
-            return Ok(Decision::Refuse(refusal));
-        }
         if let Some(pod) = pod_outside_ordinal_range(snapshot, current_range) {
             return Ok(wait_decision(
                 format!("{} is stopping", pod.name),
@@ -353,7 +351,10 @@ fn plan_remaining_steps(
             current_range.ordinals(),
         ));
     }
-    if snapshot.target_workload().deletes_claims_when_scaled {
+    if snapshot
+        .workload_of(last_member.ordinal)
+        .deletes_claims_when_scaled
+    {
         steps.push(Step::set_pvc_retention_to_retain());
     }
 
@@ -456,7 +457,7 @@ fn build_stop_record(
         state_uuid: last_member.state_uuid,
         grastates: stop.stopped_grastates.clone(),
         pod_images: memo.original_images_by_pod.clone(),
-        template_image: snapshot.target_workload().pod_layout.image.clone(),
+        template_image: snapshot.layout_of(last_member.ordinal).image.clone(),
         original_operator_settings: memo.original_operator_settings.clone(),
         servers: None,
     }
@@ -520,7 +521,7 @@ pub fn retention_policy_changed_refusal(snapshot: &Snapshot) -> Refusal {
         "another client changed {name} during this operation: stopping a member would delete its PVC"
     );
     let path = "spec.persistentVolumeClaimRetentionPolicy.whenScaled";
-    Refusal::new(&rules::CHANGED_OUTSIDE, summary).with_evidence([format!("{path}: Delete")]).suggest_kubectl(&format!(
-        "patch sts {name} --type merge -p {{\"spec\":{{\"persistentVolumeClaimRetentionPolicy\":{{\"whenScaled\":\"Retain\"}}}}}}"
-    ))
+    Refusal::new(&rules::CHANGED_OUTSIDE, summary)
+        .with_evidence([format!("{path}: Delete")])
+        .with_command(SpecChange::retain_pvcs("whenScaled").of_stateful_set(name))
 }

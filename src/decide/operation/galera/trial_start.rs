@@ -24,8 +24,7 @@ pub fn startup_test_step_if_required(
     ordinals_to_read: impl Iterator<Item = Ordinal>,
 ) -> Option<Step> {
     let is_required = snapshot
-        .target_workload()
-        .pod_layout
+        .layout_of(ordinal)
         .profile
         .bootstrap_variable
         .is_none();
@@ -62,7 +61,7 @@ fn startup_test_step(
     ordinal: Ordinal,
     ordinals_to_read: impl Iterator<Item = Ordinal>,
 ) -> Step {
-    let set = snapshot.target_workload();
+    let set = snapshot.workload_of(ordinal);
     let files = snapshot
         .members
         .get(&ordinal)

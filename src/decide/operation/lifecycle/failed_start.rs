@@ -1,6 +1,6 @@
 //! Ends the wait for a pod whose fault no waiting clears.
 
-use crate::decide::finding::Verb;
+use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::goal::Goal;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
@@ -50,7 +50,7 @@ impl Operation {
                     format!("{} does not become Ready: {fault}", pod.name),
                 )
                 .with_evidence([advice.to_owned()])
-                .suggest_kubectl(&snapshot.replace_pod_arguments(*ordinal))
+                .with_command(NextCommand::replace_pod(snapshot, *ordinal))
                 .suggest(verb, &snapshot.target.name),
             )
         })

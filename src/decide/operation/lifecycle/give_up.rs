@@ -5,9 +5,12 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 
+use crate::decide::advice::SpecChange;
 use crate::decide::finding::NextCommand;
 use crate::decide::helper::{BootstrapTestResult, GrastateChange};
 use crate::decide::manager::rollout::RolloutSettings;
+use crate::decide::operation::hold::{is_hold_requested, release_command};
+use crate::decide::pod_loss::{commands_to_keep_volumes, doomed_claims};
 use crate::model::cluster::galera::GaleraComponents;
 use crate::model::cluster::snapshot::{Member, Snapshot};
 use crate::model::cluster::topology::Topology;
@@ -26,7 +29,7 @@ use crate::decide::operation::galera::bootstrap_sequence::ordinals_joining_boots
 use crate::decide::operation::galera::init_containers::requires_template_change;
 use crate::decide::operation::galera::progress::RecoveryProgress;
 use crate::decide::operation::plan::action::Action;
-use crate::decide::operation::rebuild::replica::{ReplicaRebuild, has_plugin_finalizer};
+use crate::decide::operation::rebuild::replica::ReplicaRebuild;
 
 /// What the user needs after abandoning an operation with `--give-up`: the current state of the
 /// cluster, and the commands that finish the operation manually.
@@ -63,9 +66,12 @@ pub fn plan_manual_completion(snapshot: &Snapshot, journal: Option<&Journal>) ->
             .and_then(|operation| operation.blocked_writes_warning(snapshot)),
     );
 
+    // The later commands may remove the last pod of a PVC that is being deleted.
+    let members = Vec::from_iter(snapshot.members.keys().copied());
+    let doomed = doomed_claims(snapshot, &members).unwrap_or_default();
     let mut builder = ManualCommandList {
         snapshot,
-        commands: Vec::new(),
+        commands: commands_to_keep_volumes(snapshot, &doomed),
     };
     let has_stop_record = journal.is_some_and(|journal| journal.valid_stop_record().is_some());
     match operation.map(|operation| {
@@ -297,23 +303,9 @@ impl ManualCommandList<'_> {
         ));
     }
 
-    fn push_kubectl_command(&mut self, arguments: &[&str]) {
-        self.commands.push(NextCommand::Kubectl(
-            arguments.iter().map(|word| (*word).to_owned()).collect(),
-        ));
-    }
-
-    fn push_spec_patch(&mut self, spec: &serde_json::Value) {
-        let set = self.snapshot.target_workload();
-        let spec = json!({"spec": spec}).to_string();
-        self.push_kubectl_command(&[
-            "patch",
-            set.kind.argument(),
-            &set.object_name,
-            "--type=merge",
-            "-p",
-            &spec,
-        ]);
+    fn push_change(&mut self, change: SpecChange) {
+        self.commands
+            .push(change.of(self.snapshot.target_workload().reference()));
     }
 
     fn push_ordinal_range_patch(&mut self, to: OrdinalRange) {
@@ -322,7 +314,9 @@ impl ManualCommandList<'_> {
         } else {
             json!({"start": to.start()})
         };
-        self.push_spec_patch(&json!({"replicas": to.replicas, "ordinals": ordinals}));
+        self.push_change(SpecChange::Merge(
+            json!({"replicas": to.replicas, "ordinals": ordinals}),
+        ));
     }
 
     /// Adds the commands that get all members of the StatefulSet running again.
@@ -372,7 +366,7 @@ impl ManualCommandList<'_> {
                 }
                 self.push_plugin_command(&["wait", name, "--for=synced"]);
             }
-            self.push_kubectl_command(&["delete", "pod", &pod.name]);
+            self.commands.push(NextCommand::delete_pods([&pod.name]));
         }
 
         // After an unclear trial, the start program waits until all members run, and then
@@ -395,7 +389,7 @@ impl ManualCommandList<'_> {
                 && let Some(node) = operation.task.bootstrap_node()
                 && requires_template_change(snapshot, &operation.memo, recovery, node.ordinal)
             {
-                self.push_kubectl_command(&["edit", "statefulset", name]);
+                self.push_change(SpecChange::Edit);
             }
             if current_range.replicas == 0 && current_range.start() != original_range.start() {
                 current_range.first = original_range.first;
@@ -516,9 +510,9 @@ impl ManualCommandList<'_> {
         }
 
         if operation.memo.was_pvc_retention_delete && !set.deletes_claims_when_scaled {
-            self.push_spec_patch(
-                &json!({"persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}),
-            );
+            self.push_change(SpecChange::Merge(
+                json!({"persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}),
+            ));
         }
         if operation
             .memo
@@ -544,17 +538,11 @@ impl ManualCommandList<'_> {
                 .iter()
                 .any(|step| matches!(step.action, Action::ReplaceDataWithCopy { .. }));
 
-        if has_plugin_finalizer(self.snapshot, rebuild.ordinal)
+        if is_hold_requested(self.snapshot, rebuild.ordinal)
             && (rebuild.is_data_replaced || !is_replacing_data)
         {
-            self.push_kubectl_command(&[
-                "patch",
-                "pod",
-                &pod,
-                "--type=merge",
-                "-p",
-                r#"{"metadata":{"finalizers":null}}"#,
-            ]);
+            self.commands
+                .push(release_command(self.snapshot, rebuild.ordinal));
         }
         if !rebuild.is_data_replaced {
             self.push_plugin_command(&["rebuild", &pod]);

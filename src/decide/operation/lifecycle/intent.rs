@@ -264,19 +264,6 @@ impl Intent {
         {
             return Ok(BeginDecision::Refuse(refusal));
         }
-        let refuse_pvc_deletion = match self {
-            // These may stop a pod of another StatefulSet than the named one.
-            Self::Restart(_) | Self::ChangePasswords(_) => {
-                preflight::refuse_pending_pvc_deletion_in_cluster
-            }
-            _ => preflight::refuse_pending_pvc_deletion,
-        };
-        if goal.stops_or_starts_pods()
-            && !preflight_request.keeps_pods
-            && let Some(refusal) = refuse_pvc_deletion(snapshot)?
-        {
-            return Ok(BeginDecision::Refuse(refusal));
-        }
 
         let mut decision = self.begin_procedure(snapshot, controllers, stop_record)?;
         if let (Self::Upgrade(request), BeginDecision::Begin(..)) = (self, &decision)

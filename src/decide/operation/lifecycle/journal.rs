@@ -212,6 +212,12 @@ impl Operation {
         termination::pod_shutdown_time_remark(&self.memo)
             .into_iter()
             .chain(task_remarks)
+            .chain(
+                self.task
+                    .bootstrap_progress()
+                    .filter(|it| it.has_bootstrapped)
+                    .and_then(|it| it.volume_passwords.final_remark(&snapshot.target.name)),
+            )
             .chain(source_remark)
             .chain(operator_remark)
             .collect()

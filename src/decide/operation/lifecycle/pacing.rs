@@ -3,6 +3,9 @@
 
 use std::time::Duration;
 
+use crate::decide::finding::Verb;
+use crate::decide::operation::guards::{Impact, Objection, Scope, find_objections};
+use crate::decide::operation::plan::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
@@ -14,7 +17,6 @@ use crate::decide::manager;
 use crate::decide::operation::checks::gates::is_member_joining;
 use crate::decide::operation::decide_operation;
 use crate::decide::operation::plan::action::{Action, PrimaryMove, RequiredSnapshots};
-use crate::decide::operation::plan::waiting::MEMBER_JOIN_TIMEOUT;
 use crate::decide::operation::plan::{Decision, Plan, Step};
 use crate::decide::operation::primary_move::WRITE_OUTAGE_TIMEOUT;
 
@@ -36,6 +38,16 @@ pub fn check_interval_after(waited: Duration, shortest: Duration) -> Duration {
 }
 
 impl Operation {
+    /// Whether a changed plan is part of the operation's course, so that the user is asked at once.
+    #[must_use]
+    pub fn expects_further_plan(&self) -> bool {
+        self.goal.plans_after_reading_volumes()
+            || self
+                .task
+                .bootstrap_progress()
+                .is_some_and(|it| it.volume_passwords.are_needed)
+    }
+
     /// Whether a long wait may be checked less often. It may not while clients cannot write because
     /// of this operation, nor while a pod stops: how its server ended is visible only for a moment.
     #[must_use]
@@ -70,11 +82,45 @@ impl Operation {
     /// Required information about the cluster could not be read.
     pub fn decide_next(&self, snapshot: &Snapshot) -> Result<Decision, Why> {
         let decision = self.decide_by_procedure(snapshot)?;
-        // Only the waits for a pod to start or to join are this long.
-        let awaits_start =
-            matches!(decision, Decision::Wait { limit, .. } if limit >= MEMBER_JOIN_TIMEOUT);
-        let refusal = awaits_start.then(|| self.failed_start_refusal(snapshot));
-        Ok(refusal.flatten().map_or(decision, Decision::Refuse))
+        let overruling = match &decision {
+            Decision::Proceed(plan) => self.guard_next_step(snapshot, plan)?,
+            // Only the waits for a pod to start or to join are this long.
+            Decision::Wait { limit, .. } if *limit >= MEMBER_JOIN_TIMEOUT => {
+                self.failed_start_refusal(snapshot).map(Decision::Refuse)
+            }
+            _ => None,
+        };
+        Ok(match overruling.unwrap_or(decision) {
+            Decision::Refuse(refusal) => Decision::Refuse(refusal.with_safe_advice(snapshot)),
+            decision => decision,
+        })
+    }
+
+    /// What the guards decide instead of the first step of `plan`. Later steps do not count, so an
+    /// obstacle to them never delays the step that lets clients work again.
+    fn guard_next_step(&self, snapshot: &Snapshot, plan: &Plan) -> Result<Option<Decision>, Why> {
+        let Some(step) = plan.steps.first().filter(|it| !it.is_emergency) else {
+            return Ok(None);
+        };
+        let impact = Impact::of_steps(snapshot, std::slice::from_ref(step), &self.started_steps);
+        let mut objections = find_objections(self.goal, &impact, Scope::NextStep)?.into_iter();
+        Ok(objections.find_map(|objection| match objection {
+            Objection::Refusal(refusal) if self.has_changed_nothing() => {
+                Some(Decision::Refuse(refusal))
+            }
+            Objection::Refusal(refusal) => {
+                let way_out = if self.can_abort() && !self.is_aborting {
+                    Verb::Abort
+                } else {
+                    Verb::GiveUp
+                };
+                Some(Decision::Refuse(
+                    refusal.suggest(way_out, &snapshot.target.name),
+                ))
+            }
+            Objection::Wait(why) => Some(wait_decision(why, MEMBER_JOIN_TIMEOUT)),
+            Objection::Warning(_) => None,
+        }))
     }
 
     fn decide_by_procedure(&self, snapshot: &Snapshot) -> Result<Decision, Why> {

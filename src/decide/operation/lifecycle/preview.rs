@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use crate::decide::operation::guards::{Impact, Objection, Scope, find_objections};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::snapshot::Snapshot;
@@ -67,7 +68,9 @@ impl OperationPreview {
     ) -> Result<Self, Why> {
         let (mut memo, mut task) = match begin_decision {
             BeginDecision::NothingToDo(why) => return Ok(Self::NothingToDo(why)),
-            BeginDecision::Refuse(refusal) => return Ok(Self::Refused(refusal)),
+            BeginDecision::Refuse(refusal) => {
+                return Ok(Self::Refused(refusal.with_safe_advice(&snapshot)));
+            }
             BeginDecision::Wait {
                 why,
                 limit,
@@ -101,7 +104,7 @@ impl OperationPreview {
                     ends_current_operation,
                 }
             }
-            Decision::Refuse(refusal) => Self::Refused(refusal),
+            Decision::Refuse(refusal) => Self::Refused(refusal.with_safe_advice(&snapshot)),
             Decision::Wait { why, .. } => {
                 Self::Refused(cluster_changing_refusal(&snapshot.target, &why))
             }
@@ -109,19 +112,45 @@ impl OperationPreview {
                 if goal.effect() != GoalEffect::ChangesPvcs {
                     plan.notes.extend(other_controller_notes(controllers));
                 }
-                Self::ReadyToConfirm(Box::new(PreparedOperation {
+                let mut prepared = Box::new(PreparedOperation {
                     goal,
                     snapshot,
                     memo,
                     task,
                     plan,
-                }))
+                });
+                let objections = find_objections(goal, &prepared.impact(), Scope::WholePlan)?;
+                match objections.into_iter().find_map(|it| prepared.heed(it)) {
+                    Some(refusal) => Self::Refused(refusal),
+                    None => Self::ReadyToConfirm(prepared),
+                }
             }
         })
     }
 }
 
 impl PreparedOperation {
+    #[must_use]
+    pub fn impact(&self) -> Impact<'_> {
+        let mut impact = Impact::of_steps(&self.snapshot, &self.plan.steps, &[]);
+        impact.effects.extend(self.task.later_effects());
+        impact
+    }
+
+    /// Adds a warning to the plan. Any other objection keeps the operation from beginning.
+    pub fn heed(&mut self, objection: Objection) -> Option<Refusal> {
+        match objection {
+            Objection::Refusal(refusal) => Some(refusal),
+            Objection::Wait(why) => {
+                Some(cluster_changing_refusal(&self.snapshot.target, &why).mark_as_transient())
+            }
+            Objection::Warning(note) => {
+                self.plan.notes.push(note);
+                None
+            }
+        }
+    }
+
     /// Adapts the steps to the PodDisruptionBudgets.
     pub fn adapt_to_budgets(&mut self, budgets: &[DisruptionBudget]) {
         if self.task.adapt_to_budgets(&self.snapshot, budgets)
@@ -223,7 +252,7 @@ pub fn concurrent_eviction_note(
     }
 
     let name = &snapshot.target.name;
-    let first_pod = snapshot.target_workload().first_ordinal().name();
+    let first_pod = snapshot.ordinal_range().first.name();
     let budgets = match budgets {
         Fact::Known(budgets) => budgets,
         Fact::Unknown(why) => {

@@ -1,31 +1,31 @@
 //! Which starts are rehearsed before an operation begins, and what follows from the results.
 
+use std::collections::BTreeSet;
+
+use crate::decide::finding::Verb;
 use crate::decide::helper::rehearsal::{RehearsalOutcome, RehearsalRequest};
+use crate::decide::operation::guards::REHEARSAL;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
-use crate::model::version::Version;
-use crate::model::version::image_repository;
+use crate::model::version::{Version, image_repository};
 
-use super::task::Task;
+use super::preview::PreparedOperation;
 
-/// The members whose start is rehearsed. Of the running ones that the task replaces, these are the
+/// The members whose start is rehearsed. Of the serving ones that the plan restarts, these are the
 /// first and the last of each StatefulSet, because start scripts choose the role by the ordinal.
 #[must_use]
-pub fn starts_to_rehearse<'a>(task: &'a Task, snapshot: &'a Snapshot) -> Vec<RehearsalRequest<'a>> {
-    let (ordinals, new_image): (Vec<Ordinal>, _) = match task {
-        Task::Upgrade(upgrade) => (
-            upgrade.pods_to_replace.iter().copied().collect(),
-            Some(upgrade.to.image.as_str()),
-        ),
-        Task::Restart(restart) => (restart.old_pod_uids.keys().copied().collect(), None),
-        Task::Rebuild(_) | Task::RebuildReplica(_) => (Vec::from_iter(task.target_ordinal()), None),
-        _ => return Vec::new(),
-    };
+pub fn starts_to_rehearse(prepared: &PreparedOperation) -> Vec<RehearsalRequest<'_>> {
+    if !REHEARSAL.applies_to(prepared.goal) {
+        return Vec::new();
+    }
+    let snapshot = &prepared.snapshot;
+    let ordinals = BTreeSet::from_iter(prepared.impact().interrupted());
+    let mut steps = prepared.plan.steps.iter().rev();
+    let new_image = steps.find_map(|it| Some(it.action.old_and_new_rollout()?.1.image.as_str()));
     let request = |ordinal: &Ordinal| {
-        responding_server(snapshot, *ordinal)?;
         let member = snapshot.members.get(ordinal)?;
         Some(RehearsalRequest {
             ordinal: *ordinal,
@@ -98,7 +98,7 @@ impl RehearsalReport {
                 Some(match move_advice {
                     Some(advice) => refusal
                         .with_evidence([advice])
-                        .suggest_plugin_command(&format!("backup create {}", snapshot.target.name)),
+                        .suggest(Verb::CreateBackup, &snapshot.target.name),
                     None => refusal
                         .with_evidence([
                             format!("set datadir to {present}, and run the command again"),

@@ -153,7 +153,7 @@ fn begin_galera_failover(
             .as_ref()
             .is_none_or(|pod| *pod == snapshot.pod_name(*member))
     };
-    let mut members = snapshot.target_workload().desired_ordinals();
+    let mut members = snapshot.desired_ordinals();
     let to = members.find(|member| serves_clients(member) && is_requested(member))?;
 
     if view.spec.is_suspended {

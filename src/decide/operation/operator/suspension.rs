@@ -2,7 +2,9 @@
 //! cluster.
 
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
+use crate::decide::advice::SpecChange;
 use crate::decide::evidence::wait_reason::WaitReason;
 use crate::decide::galera::component::verify_component_allowing_arbitrator;
 use crate::decide::galera::stop_record::ClusterStopRecord;
@@ -289,14 +291,13 @@ fn unsuspend_refusal(
     }
 
     if let Some(pod) = &view.spec.force_bootstrap_pod {
-        let group = view.api_group.name();
-        let remove = r#"{"spec":{"galera":{"recovery":{"forceClusterBootstrapInPod":null}}}}"#;
+        let remove = SpecChange::Merge(
+            json!({"galera": {"recovery": {"forceClusterBootstrapInPod": null}}}),
+        );
         let summary = format!(
             "a forced bootstrap from {pod} is set: mariadb-operator would use it at the next outage"
         );
-        return Some(refuse(summary).suggest_kubectl(&format!(
-            "patch mariadbs.{group} {name} --type=merge -p {remove}"
-        )));
+        return Some(refuse(summary).with_command(remove.of_mariadb(view.api_group, name)));
     }
 
     let pod = pod_with_bootstrap_config(snapshot)?;

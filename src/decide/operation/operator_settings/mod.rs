@@ -22,9 +22,11 @@ use crate::decide::operation::plan::waiting::{
     CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, wait_decision,
 };
 use crate::decide::operation::plan::{Decision, Plan, StartedStep, Step, StepId};
-use crate::decide::recover::{RecoveryStrategy, are_all_members_synced, choose_recovery_strategy};
+use crate::decide::recover::{
+    RecoveryStrategy, are_all_members_synced, are_probes_denied, choose_recovery_strategy,
+};
 use crate::decide::refusal::Refusal;
-use crate::decide::rules::kubernetes::SCALED_TO_ZERO;
+use crate::decide::rules::kubernetes::{PROBE_DENIED, SCALED_TO_ZERO};
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::galera::bootstrap_switch::OPERATOR_BOOTSTRAP_FILE;
@@ -181,7 +183,7 @@ pub fn begin_operator_recovery(
     stop_record: Option<&ClusterStopRecord>,
 ) -> Option<BeginDecision<()>> {
     let view = mariadb_object(snapshot)?;
-    let replicas = snapshot.target_workload().replicas;
+    let replicas = snapshot.desired_member_count();
     let name = &snapshot.target.name;
     if stop_record.is_some() && replicas == 0 {
         let summary =
@@ -191,10 +193,17 @@ pub fn begin_operator_recovery(
         ));
     }
 
-    let operator_recovers = !view.spec.is_suspended
-        && view.spec.recovery_enabled == Some(true)
-        && view.spec.mode == ClusterMode::Galera;
+    let operator_recovers = view.recovers_galera();
     let leave_to_operator = || {
+        if are_probes_denied(snapshot) {
+            let summary = format!(
+                "mariadb-operator cannot recover {name}: the servers reject its root password"
+            );
+            let refusal = Refusal::new(&PROBE_DENIED, summary);
+            return Some(BeginDecision::Refuse(
+                refusal.suggest_plugin_command(&format!("password reset {name}")),
+            ));
+        }
         let why = format!(
             "mariadb-operator recovers {name} itself, without losing known data: {}",
             describe_operator_recovery(view)

@@ -7,12 +7,14 @@ use serde_json::Value;
 use super::PasswordChange;
 use super::secrets::{SecretReader, helm_release, source_of_secret};
 use super::statements::is_password_hash;
+use crate::decide::advice::SpecChange;
 use crate::decide::evidence::start_fault::StartFault;
 use crate::decide::finding::NextCommand;
 use crate::decide::manager;
+use crate::decide::operation::hold::ServerHold;
+use crate::decide::operation::password::cluster::{ResetRoute, choose_reset_route};
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::passwords::{AccountChange, Rotation};
-use crate::decide::operation::repair::hold::ServerHold;
 use crate::decide::operation::repair::is_login_denied;
 use crate::decide::operation::repair::running::can_administer;
 use crate::decide::refusal::Refusal;
@@ -107,6 +109,13 @@ fn outage_note(snapshot: &Snapshot, locked_out: &[Ordinal]) -> Option<String> {
     };
     let pods = Vec::from_iter(locked_out.iter().map(|it| snapshot.pod_name(*it)));
     (!pods.is_empty() && snapshot.desired_member_count() > 1 && !snapshot.desired_ordinals().any(is_serving)).then(|| format!("The whole cluster can go down: {} may have to restart, and probes that are denied end servers meanwhile. A Galera cluster then needs a recovery.", pods.join(", ")))
+}
+
+fn edit_commands(snapshot: &Snapshot) -> Vec<NextCommand> {
+    snapshot
+        .workloads()
+        .map(|it| SpecChange::Edit.of(it.path()))
+        .collect()
 }
 
 fn user_of(checked: &CheckedCredential) -> Option<&str> {
@@ -295,6 +304,9 @@ impl PasswordFacts<'_> {
                 .is_some_and(|it| it.has_replication_source)
         };
         locked_out.sort_by_key(|it| is_replica(it));
+        if let ResetRoute::UnblockOperator(member) = choose_reset_route(snapshot) {
+            locked_out.retain(|it| *it == member);
+        }
         change.locked_out = locked_out
             .into_iter()
             .map(|it| ServerHold::new(snapshot, it))
@@ -325,7 +337,7 @@ impl PasswordFacts<'_> {
                     "declare the password as MARIADB_ROOT_PASSWORD, and use it in the probes"
                         .to_owned(),
                 ])
-                .suggest_kubectl(&format!("edit {}", self.snapshot.target_workload().path()))
+                .with_commands(edit_commands(self.snapshot))
                 .suggest_plugin_command(&format!("password reset {name}")))
             }
             _ => Ok(()),
@@ -389,12 +401,18 @@ impl PasswordFacts<'_> {
         let (ValueOrigin::Secret(key), Fact::Known(password)) =
             (origin, &named.credential.password)
         else {
-            return Err(change_there(&origin.to_string()));
+            let mut refusal = change_there(&origin.to_string());
+            if *origin == ValueOrigin::Literal {
+                refusal
+                    .suggested_commands
+                    .splice(0..0, edit_commands(snapshot));
+            }
+            return Err(refusal);
         };
         let secret = self.secrets.get(&key.name).unwrap_or(&Value::Null);
         if let Some(source) = source_of_secret(
             secret,
-            snapshot.target_workload().pod_layout.chart.is_some(),
+            snapshot.workloads().any(|it| it.pod_layout.chart.is_some()),
         ) {
             return Err(change_there(&source));
         }

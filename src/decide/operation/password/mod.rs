@@ -3,6 +3,7 @@
 //! gets its passwords in a helper pod without network.
 
 pub mod begin;
+pub mod cluster;
 pub mod secrets;
 pub mod statements;
 #[cfg(test)]
@@ -16,15 +17,16 @@ use serde::{Deserialize, Serialize};
 use crate::decide::finding::NextCommand;
 use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::operation::checks::gates::why_pod_would_not_be_recreated;
+use crate::decide::operation::hold::{ServerHold, lacks_primary_component};
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
+use crate::decide::operation::plan::effect::Effect;
 use crate::decide::operation::plan::maintenance::Maintenance;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::passwords::{AccountChange, PasswordWork, Rotation};
 use crate::decide::operation::plan::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, StartedStep, Step, StepId};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
-use crate::decide::operation::repair::hold::{ServerHold, lacks_primary_component};
 use crate::decide::operation::repair::is_login_denied;
 use crate::decide::operation::repair::running::can_administer;
 use crate::model::cluster::member_lookup::galera_state_of;
@@ -226,6 +228,13 @@ impl Procedure for PasswordChange {
             ),
             next_commands: self.next_commands.clone(),
         }
+    }
+
+    fn later_effects(&self) -> Vec<Effect> {
+        self.locked_out
+            .iter()
+            .map(|it| Effect::Holds(it.ordinal))
+            .collect()
     }
 
     fn has_missed_goal(&self, _: &Snapshot) -> bool {

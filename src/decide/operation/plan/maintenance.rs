@@ -17,6 +17,8 @@ pub enum Maintenance {
     /// Removes the helper pod of a command that was killed.
     RemoveHelper,
     SetPasswords(super::passwords::AccountChange),
+    /// Adds the declared passwords that the pods themselves need, and keeps the old ones.
+    AddPasswordsOfPods,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

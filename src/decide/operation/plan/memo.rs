@@ -175,10 +175,9 @@ fn running_images_by_pod(snapshot: &Snapshot) -> BTreeMap<String, String> {
 
     pods.filter_map(|pod| {
         // A container that never ran has no image id.
-        let database_container = pod.containers.iter().find(|candidate| {
-            candidate.name == snapshot.layout_of_pod(&pod.name).server_container
-                && !candidate.image_id.is_empty()
-        })?;
+        let database_container = snapshot
+            .server_container_in(pod)
+            .filter(|it| !it.image_id.is_empty())?;
         Some((pod.name.clone(), database_container.image_id.clone()))
     })
     .collect()

@@ -4,6 +4,7 @@
 pub mod action;
 pub mod action_results;
 pub mod begin_decision;
+pub mod effect;
 pub mod maintenance;
 pub mod memo;
 pub mod passwords;

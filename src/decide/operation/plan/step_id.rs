@@ -113,6 +113,7 @@ step_ids! {
     Drain(member: Ordinal) = "drain {}",
     Elect(member: Ordinal) = "elect {}",
     EndBootstrapPod(member: Ordinal) = "end {}-bootstrap",
+    EndDeniedBootstrapPod(member: Ordinal) = "shut down the locked bootstrap pod of {}",
     Fence(member: Ordinal) = "fence {}",
     InvalidateData(member: Ordinal) = "mark {}",
     KeepPrimary(member: Ordinal) = "keep {} the primary",

@@ -6,6 +6,7 @@ pub mod undo;
 use jiff::Timestamp;
 
 use crate::decide::finding::NextCommand;
+use crate::decide::operation::plan::effect::Effect;
 use crate::decide::volumes::report::{PvcOperationOutcome, PvcOperationReport};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
@@ -169,6 +170,11 @@ pub trait Procedure {
     /// The desired number of members, if the operation scales the cluster.
     fn desired_member_count(&self) -> Option<u32> {
         None
+    }
+
+    /// The effects of steps that may follow the first plan. The guards judge them with it.
+    fn later_effects(&self) -> Vec<Effect> {
+        Vec::new()
     }
 
     /// The extra queries that this operation needs before its first step, in addition to the usual

@@ -169,7 +169,7 @@ fn revert_range_step(snapshot: &Snapshot, from: OrdinalRange, to: OrdinalRange) 
             ", and wait until it is Synced",
         )
     } else {
-        let kind = snapshot.target_workload().kind;
+        let kind = snapshot.workload_of(to.first).kind;
         let range = format!("replicas {}, ordinals.start {}", to.replicas, to.start());
         (format!("set the {kind} back to {range}"), "")
     };

@@ -334,8 +334,7 @@ fn forecast_rebuild_steps(
                 .map(|disk| disk.datadir.clone());
             let first_mount_path = || {
                 snapshot
-                    .target_workload()
-                    .pod_layout
+                    .layout_of(rebuild.ordinal)
                     .mounts
                     .first()
                     .map(|mount| mount.path.clone())

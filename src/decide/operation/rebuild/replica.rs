@@ -11,6 +11,8 @@ use crate::decide::operation::checks::expected_topology::{
     MAX_LAG_SECONDS, POD_STARTUP_TIMEOUT, verify_lag_within,
 };
 use crate::decide::operation::checks::gates::why_pod_would_not_be_recreated;
+use crate::decide::operation::checks::writable_replicas::demotion_step;
+use crate::decide::operation::hold::{hold_step, is_held, is_hold_requested, release_step};
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
@@ -23,7 +25,7 @@ use crate::decide::operation::primary_move::broken_replica::{
 use crate::decide::operation::primary_move::{ReplicationProgress, replication_progress};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::operation::rebuild::replica_checks::{
-    choose_donor, copy_obstacle_refusal, find_primary_for_rebuild, missing_binary_log_refusal,
+    copy_obstacle_refusal, find_primary_for_rebuild, missing_binary_log_refusal, require_donor,
     writable_replica_refusal,
 };
 use crate::decide::operation::rolling::pod_labels::PodLabelsToRestore;
@@ -44,7 +46,7 @@ use crate::model::replication::replica_login::NEW_REPLICATION_USER;
 
 use super::replica_notes::replica_rebuild_notes;
 use super::replica_pod::{create_pod_step, decide_about_missing_pod};
-use super::replica_restarts::{LossCheck, make_read_only_step};
+use super::replica_restarts::LossCheck;
 use super::{RebuildRequest, member_datadir_state};
 use crate::decide::operation::checks::member_volume;
 use crate::decide::operation::checks::member_volume::ClaimUids;
@@ -160,9 +162,9 @@ fn prepare_replica_rebuild(
             .into());
     }
 
-    let (donor, datadir) = choose_donor(snapshot, ordinal, primary)?;
+    let (_, datadir) = require_donor(snapshot, ordinal, primary)?;
     if !request.needs_new_volume
-        && let Some(refusal) = copy_obstacle_refusal(request, snapshot, (ordinal, primary), donor)
+        && let Some(refusal) = copy_obstacle_refusal(request, snapshot, ordinal, primary)
     {
         return Err(refusal.into());
     }
@@ -299,13 +301,13 @@ fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Resu
     {
         return Ok(decision);
     }
-    if rebuild.is_data_replaced && !has_plugin_finalizer(snapshot, ordinal) {
+    if rebuild.is_data_replaced && !is_hold_requested(snapshot, ordinal) {
         return Ok(decide_after_restart(snapshot, rebuild));
     }
 
     // On a new volume there is no old data, and once the pod is parked no client reaches it.
     if rebuild.lost_pvc_uids.is_empty()
-        && !is_pod_stopped_and_held(snapshot, ordinal)
+        && !is_held(snapshot, ordinal)
         && !rebuild.is_data_replaced
         && let Some(refusal) = changed_roles_refusal(snapshot, rebuild)
     {
@@ -325,7 +327,7 @@ fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Resu
     if !rebuild.is_data_replaced {
         let mut copy_and_stop = Vec::new();
         if !rebuild.has_complete_donor_copy {
-            let donor = match choose_donor(snapshot, ordinal, rebuild.primary) {
+            let donor = match require_donor(snapshot, ordinal, rebuild.primary) {
                 Ok((donor, _)) => donor,
                 Err(refusal) => return Ok(wait_decision(refusal.summary, POD_STARTUP_TIMEOUT)),
             };
@@ -337,14 +339,9 @@ fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Resu
             }
             copy_and_stop.push(copy_data_step(snapshot, rebuild, donor));
             notes.splice(0..0, replica_rebuild_notes(snapshot, rebuild, donor));
-            notes.push(format!(
-                "If this command is killed while {} is stopped, a finalizer keeps the pod, and with \
-                 it the namespace, until you resume or abort (`kubectl mariadb explain MDB125`).",
-                snapshot.pod_name(ordinal)
-            ));
         }
 
-        if !is_pod_stopped_and_held(snapshot, ordinal) {
+        if !is_held(snapshot, ordinal) {
             // What the StatefulSet starts on an empty volume is no replica, and clients must not
             // use it: it stops before the copy begins.
             let stop_index = if rebuild.lost_pvc_uids.is_empty() {
@@ -465,22 +462,7 @@ fn stop_and_hold_pod_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
         format!("stop the server of {pod}"),
         ", and keep the StatefulSet from starting it again meanwhile",
     );
-    Step::new(
-        StepId::Stop(ordinal),
-        description,
-        Action::StopServerAndHoldPod { ordinal },
-    )
-}
-
-/// Whether the plugin's finalizer keeps the Pod object, so that the StatefulSet creates no new pod.
-pub fn has_plugin_finalizer(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
-    member_pod(snapshot, ordinal).is_some_and(|pod| pod.has_replacement_blocking_finalizer)
-}
-
-/// Whether the plugin's finalizer keeps the Pod object, and the server in it has exited.
-fn is_pod_stopped_and_held(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
-    member_pod(snapshot, ordinal)
-        .is_some_and(|pod| pod.is_parked(&snapshot.layout_of(ordinal).server_container))
+    hold_step(snapshot, ordinal, description)
 }
 
 fn provide_account_step(snapshot: &Snapshot, primary: Ordinal) -> Step {
@@ -552,13 +534,8 @@ fn start_replica_step(
     (data, wait): (&str, &str),
 ) -> Step {
     let pod = snapshot.pod_name(rebuild.ordinal);
-    Step::new(
-        StepId::Start(vec![rebuild.ordinal]),
-        (format!("let the StatefulSet start {pod}{data}"), wait),
-        Action::ReleaseHeldPod {
-            ordinal: rebuild.ordinal,
-        },
-    )
+    let description = (format!("let the StatefulSet start {pod}{data}"), wait);
+    release_step(snapshot, rebuild.ordinal, description)
 }
 
 /// Decides the next step after the rebuilt replica has started. The replica is always made
@@ -582,7 +559,7 @@ fn decide_after_restart(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Decisi
     };
 
     if !replica.read_only {
-        return run_unconfirmed(make_read_only_step(snapshot, ordinal));
+        return run_unconfirmed(demotion_step(snapshot, ordinal));
     }
 
     if lacks_binary_log(snapshot, primary) {
@@ -656,7 +633,7 @@ fn plan_replica_rebuild_abort(
             action,
         ));
     }
-    if has_plugin_finalizer(snapshot, rebuild.ordinal) {
+    if is_hold_requested(snapshot, rebuild.ordinal) {
         steps.push(start_replica_step(
             snapshot,
             rebuild,

@@ -3,13 +3,12 @@
 use crate::decide::evidence::restarts::{is_between_restarts, is_in_back_off};
 use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::helper::exclusive_mount_conflict;
+use crate::decide::operation::checks::donor::{Recipient, choose_donor};
 use crate::decide::operation::plan::Plan;
-use crate::decide::operation::primary_move::{ReplicationProgress, replication_progress};
 use crate::decide::operation::rebuild::replica_restarts::{LossCheck, unread_token};
 use crate::decide::operation::rebuild::{
     RebuildRequest, describe_access_modes, member_datadir_state,
 };
-use crate::decide::operation::scale::datadir_if_copyable;
 use crate::decide::refusal::Refusal;
 use crate::decide::refusal::loss_token::DataLossToken;
 use crate::decide::replication::binary_log_setup::{
@@ -149,8 +148,8 @@ pub fn missing_binary_log_refusal(
 pub fn copy_obstacle_refusal(
     request: &RebuildRequest,
     snapshot: &Snapshot,
-    (ordinal, primary): (Ordinal, Ordinal),
-    donor: Ordinal,
+    ordinal: Ordinal,
+    primary: Ordinal,
 ) -> Option<Refusal> {
     let name = &snapshot.target.name;
     let pod_name = snapshot.pod_name(ordinal);
@@ -170,9 +169,7 @@ pub fn copy_obstacle_refusal(
                 .suggest_plugin_command(&format!("status {name}")),
         );
     }
-    if let Some(refusal) = no_space_refusal(snapshot, ordinal, donor)
-        .or_else(|| files_outside_datadir_refusal(snapshot, ordinal))
-    {
+    if let Some(refusal) = files_outside_datadir_refusal(snapshot, ordinal) {
         return Some(refusal);
     }
 
@@ -271,34 +268,6 @@ fn files_outside_datadir_refusal(snapshot: &Snapshot, ordinal: Ordinal) -> Optio
     Some(refusal.suggest_plugin_command(&format!("status {}", snapshot.target.name)))
 }
 
-/// Returns a refusal if the replica's volume cannot hold both its old data and a copy of the
-/// donor's data.
-fn no_space_refusal(snapshot: &Snapshot, ordinal: Ordinal, donor: Ordinal) -> Option<Refusal> {
-    let needed_bytes = bytes_needed_for_copy(snapshot, donor)?;
-    let space = &member_datadir_state(snapshot, ordinal)?.disk_space;
-    (space.available_bytes < needed_bytes).then(|| {
-        let name = &snapshot.target.name;
-        let pod = snapshot.pod_name(ordinal);
-        let summary = format!("the volume of {pod} has no room for a copy beside the old data");
-        let because = [
-            format!("space for the copy: {} MiB", needed_bytes >> 20),
-            format!("free: {} MiB", space.available_bytes >> 20),
-        ];
-        let size_gib = (space.total_bytes + needed_bytes - space.available_bytes).div_ceil(1 << 30);
-        Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
-            .with_evidence(because)
-            .suggest_plugin_command(&format!("pvc expand {name} --size {size_gib}Gi"))
-    })
-}
-
-/// Returns the disk space needed to copy the donor's data: its size plus 10%. Returns `None` if the
-/// size is unknown.
-pub fn bytes_needed_for_copy(snapshot: &Snapshot, donor: Ordinal) -> Option<u64> {
-    member_datadir_state(snapshot, donor)?
-        .data_bytes
-        .map(|bytes| bytes + bytes / 10)
-}
-
 /// The `--accept-data-loss` value for the transactions that only this replica has. Returns `None`
 /// if there are none.
 pub fn replica_loss_token(
@@ -326,59 +295,14 @@ pub fn replica_loss_token(
     (!errant.is_empty()).then(|| DataLossToken(errant.join("+")))
 }
 
-/// Chooses the server to copy, and returns it with its data directory. Prefers another replica, to
-/// spare the primary the load.
-pub fn choose_donor(
+/// The server to copy, with its data directory.
+pub fn require_donor(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     primary: Ordinal,
 ) -> Result<(Ordinal, &str), Refusal> {
-    let others = snapshot
-        .expected_members()
-        .map(|(other, _)| other)
-        .filter(|other| ![ordinal, primary].contains(other));
-
-    let mut reasons = Vec::new();
-    for other in others {
-        match datadir_if_copyable(snapshot, other) {
-            Ok(_)
-                if !responding_server(snapshot, other)
-                    .is_some_and(|replica| replica.replicates_all_rows()) =>
-            {
-                reasons.push(format!(
-                    "{} has a replication filter, so it may lack rows",
-                    snapshot.pod_name(other)
-                ));
-            }
-            // A copy starts a new binary log, so its errant rows could no longer be detected.
-            Ok(_) if replica_loss_token(snapshot, other, primary).is_some() => {
-                reasons.push(format!(
-                    "{} has transactions that the primary lacks",
-                    snapshot.pod_name(other)
-                ));
-            }
-            Ok(datadir)
-                if replication_progress(snapshot, other, primary)
-                    == ReplicationProgress::Replicating =>
-            {
-                return Ok((other, datadir));
-            }
-            Ok(_) => reasons.push(format!(
-                "{} does not replicate from the primary",
-                snapshot.pod_name(other)
-            )),
-            Err(why) => reasons.push(format!("{}: {why}", snapshot.pod_name(other))),
-        }
-    }
-
-    match member_datadir_state(snapshot, primary) {
-        Some(disk) => Ok((primary, &disk.datadir)),
-        None => {
-            reasons.push(format!("{} does not respond", snapshot.pod_name(primary)));
-            let summary = format!("no server of {} can be copied", snapshot.target.name);
-            Err(Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
-                .with_evidence(reasons)
-                .suggest_plugin_command(&format!("status {}", snapshot.target.name)))
-        }
-    }
+    choose_donor(snapshot, Some(primary), Recipient::Rebuilt(ordinal)).map_err(|reasons| {
+        let summary = format!("no server of {} can be copied", snapshot.target.name);
+        Refusal::new(&CANNOT_REBUILD_REPLICA, summary).with_evidence(reasons)
+    })
 }

@@ -2,9 +2,9 @@
 
 use super::member_datadir_state;
 use super::replica::ReplicaRebuild;
-use super::replica_checks::bytes_needed_for_copy;
 use crate::decide::backup::route::MemberTrafficEncryption;
 use crate::decide::manager;
+use crate::decide::operation::checks::donor::bytes_needed_for_copy;
 use crate::decide::operation::primary_move::why_data_may_differ;
 use crate::decide::replication::binary_log_setup::lacks_binary_log;
 use crate::model::cluster::member_lookup::responding_server;

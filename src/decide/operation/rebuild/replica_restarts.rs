@@ -4,11 +4,13 @@
 use serde::{Deserialize, Serialize};
 
 use super::RebuildRequest;
-use super::replica::{ReplicaRebuild, has_plugin_finalizer};
+use super::replica::ReplicaRebuild;
 use super::replica_checks::replica_loss_token;
 use crate::decide::evidence::exit::{ServerAvailability, server_availability};
 use crate::decide::evidence::restarts::{is_between_restarts, is_in_back_off};
 use crate::decide::operation::checks::expected_topology::POD_STARTUP_TIMEOUT;
+use crate::decide::operation::checks::writable_replicas::demotion_step;
+use crate::decide::operation::hold::is_hold_requested;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::waiting::PlanningBlocker;
 use crate::decide::operation::plan::{Step, StepId};
@@ -75,7 +77,7 @@ impl ReplicaRebuild {
     ) -> Result<Option<Step>, PlanningBlocker> {
         let ordinal = self.ordinal;
         if let Some(replica) = responding_server(snapshot, ordinal) {
-            return Ok((!replica.read_only).then(|| make_read_only_step(snapshot, ordinal)));
+            return Ok((!replica.read_only).then(|| demotion_step(snapshot, ordinal)));
         }
         let Some(check) = self
             .postponed_loss_check(snapshot)
@@ -114,7 +116,7 @@ impl ReplicaRebuild {
 
         ((is_new_pod_starting || is_between_restarts(snapshot, ordinal))
             && !self.accepts_unread(snapshot)
-            && !has_plugin_finalizer(snapshot, ordinal))
+            && !is_hold_requested(snapshot, ordinal))
         .then_some(check)
     }
 
@@ -122,20 +124,5 @@ impl ReplicaRebuild {
         member_pod(snapshot, self.ordinal).is_none_or(|pod| {
             pod.deletion_timestamp.is_some() || Some(&pod.uid) != check.pod_uid.as_ref()
         })
-    }
-}
-
-pub fn make_read_only_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
-    let description = (
-        format!("make {} read-only", snapshot.pod_name(ordinal)),
-        ": it is a replica, but its configuration does not set read_only",
-    );
-    Step {
-        skips_confirmation: true,
-        ..Step::new(
-            StepId::MakeReadOnly(ordinal),
-            description,
-            Action::MakeReadOnly { ordinal },
-        )
     }
 }

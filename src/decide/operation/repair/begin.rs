@@ -1,12 +1,14 @@
 //! Whether and how the repair of a server that does not start begins.
 
 use super::diagnosis::{Diagnoser, commands_to_start_others, commands_to_use_other_copy};
-use super::hold::ServerHold;
+
 use super::sources::PodSources;
 use super::{Stage, StartRepair};
+use crate::decide::advice::SpecChange;
 use crate::decide::evidence::exit::{ServerAvailability, server_availability};
 use crate::decide::evidence::start_fault::{StartFault, has_outdated_pod};
 use crate::decide::finding::NextCommand;
+use crate::decide::operation::hold::ServerHold;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::maintenance::{Diagnosis, Remedy, Treatment};
 use crate::decide::refusal::Refusal;
@@ -151,7 +153,7 @@ impl RepairRequest {
             }
             _ if choices.rolls_back => Stage::Apply(roll_back.clone().ok_or_else(|| {
                 refuse("no earlier revision of its template can be read that is safe for its data")
-                    .suggest_kubectl(&format!("edit {}", sources.declaring_path()))
+                    .with_command(SpecChange::Edit.of(sources.declaring_path()))
             })?),
             (Some(dump), _) => {
                 if let Some(commands) = commands_to_use_other_copy(snapshot, ordinal) {
@@ -209,7 +211,7 @@ impl RepairRequest {
                     format!("to do: {}", edit.description),
                     "the pod is not replaced, because it or its data would be lost".to_owned(),
                 ])
-                .suggest_kubectl(&format!("edit {}", sources.path_of(&edit.object))));
+                .with_command(SpecChange::Edit.of(sources.path_of(&edit.object))));
         }
 
         Ok(StartRepair {

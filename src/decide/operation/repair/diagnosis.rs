@@ -1,16 +1,17 @@
 //! Chooses the least that helps against a fault.
 
 use super::sources::PodSources;
+use crate::decide::advice::SpecChange;
 use crate::decide::evidence::start_fault::StartFault;
 use crate::decide::finding::{NextCommand, Verb};
+use crate::decide::operation::hold::lacks_primary_component;
 use crate::decide::operation::plan::maintenance::{Diagnosis, Remedy, Treatment};
 use crate::model::cluster::galera::GaleraComponents;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::names::Ordinal;
 use crate::model::start_failure::{Cure, FileRepair, LoggedFailureCause};
-use crate::model::version::Version;
-use crate::model::version::image_repository;
+use crate::model::version::{Version, image_repository};
 
 /// What a helper pod has found on the volume, before any server has started.
 #[derive(Clone, Debug)]
@@ -281,7 +282,7 @@ impl Diagnoser<'_> {
     }
 
     /// An image of this series, preferably one that the workload has had.
-    fn image_of(&self, version: &Version) -> String {
+    pub fn image_of(&self, version: &Version) -> String {
         let has_series = |image: &&str| {
             let rest = image[image_repository(image).len()..]
                 .strip_prefix(&format!(":{}", version.series()));
@@ -329,7 +330,7 @@ impl Diagnoser<'_> {
 
     fn edit_and_repeat(&self, path: &str) -> Treatment {
         Treatment::Refer(vec![
-            NextCommand::kubectl(&format!("edit {path}")),
+            SpecChange::Edit.of(path),
             NextCommand::plugin(&format!("repair {}", self.sources.set.name)),
         ])
     }
@@ -367,7 +368,7 @@ pub fn commands_to_use_other_copy(
 /// The commands that start the other members, whose copies are unknown while they are down.
 pub(super) fn commands_to_start_others(snapshot: &Snapshot, ordinal: Ordinal) -> Vec<NextCommand> {
     let name = &snapshot.target.name;
-    if super::hold::lacks_primary_component(snapshot) {
+    if lacks_primary_component(snapshot) {
         return vec![NextCommand::plugin(&format!("galera recover {name}"))];
     }
     let others = snapshot.desired_ordinals().filter(|it| *it != ordinal);

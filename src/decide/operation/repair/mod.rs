@@ -3,7 +3,7 @@
 
 pub mod begin;
 pub mod diagnosis;
-pub mod hold;
+
 pub mod running;
 pub mod sources;
 #[cfg(test)]
@@ -19,6 +19,7 @@ use crate::decide::evidence::start_fault::{StartFault, outdated_system_tables};
 use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::operation::checks::gates::why_pod_would_not_be_recreated;
+use crate::decide::operation::hold::{ServerHold, lacks_primary_component};
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::maintenance::{Diagnosis, Maintenance, Remedy, Treatment};
@@ -33,7 +34,6 @@ use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{SqlObstacle, Why};
 use crate::model::names::Ordinal;
 use crate::model::start_failure::FileRepair;
-use hold::{ServerHold, lacks_primary_component};
 
 /// A configuration for another product can have dozens of unknown options.
 const MAX_REMEDIES: usize = 40;

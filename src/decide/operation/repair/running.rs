@@ -60,9 +60,8 @@ impl TableRepairRequest {
         let outdated = Vec::from_iter(members().filter(|it| {
             self.tables.is_empty() && outdated_system_tables(snapshot, *it).is_some()
         }));
-        if outdated.iter().any(|it| !can_administer(snapshot, *it)) {
-            let refusal =
-                refuse_unconverted_upgrade(snapshot, &snapshot.target_workload().pod_layout.image);
+        if let Some(member) = outdated.iter().find(|it| !can_administer(snapshot, **it)) {
+            let refusal = refuse_unconverted_upgrade(snapshot, &snapshot.layout_of(*member).image);
             return Ok(BeginDecision::Refuse(refusal.unwrap_or_else(|| {
                 refuse("mariadb-upgrade requires the password of an administrator".to_owned())
                     .suggest_plugin_command(&format!("password reset {name}"))
@@ -83,9 +82,7 @@ impl TableRepairRequest {
                         primary: ReplicationPrimary::Pod(member),
                     },
                 ) => member,
-                _ if snapshot.desired_member_count() == 1 => {
-                    snapshot.target_workload().first_ordinal()
-                }
+                _ if let [only] = Vec::from_iter(snapshot.desired_ordinals())[..] => only,
                 _ => {
                     return Ok(BeginDecision::Refuse(
                         refuse("each member has its own files: name one with --pod".to_owned())

@@ -8,6 +8,7 @@ pub mod staged;
 #[cfg(test)]
 mod tests;
 
+use crate::decide::advice::SpecChange;
 use crate::decide::data_volume::commands_to_save_each_server;
 use crate::decide::limited_account::ADMINISTRATOR_HINT;
 use crate::decide::refusal::Refusal;
@@ -152,7 +153,7 @@ pub fn choose_restore_server(snapshot: &Snapshot) -> Result<Ordinal, Refusal> {
         let workload = snapshot.target_workload().reference();
         refusal
             .with_evidence([advice.to_owned()])
-            .suggest_kubectl(&format!("scale {workload} --replicas=1"))
+            .with_command(SpecChange::Scale(1).of(workload))
     })
 }
 

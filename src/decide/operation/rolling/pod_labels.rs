@@ -172,11 +172,12 @@ fn non_terminating_pod(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&Pod> {
 /// the pod template that name a role or are selected by a Service. Pods of mariadb-operator have
 /// none, because the operator labels them itself.
 fn labels_lost_on_replacement(snapshot: &Snapshot, pod: &Pod) -> LabelMap {
-    if manager::operator_manages_role_labels(snapshot) {
+    let layout = snapshot.layout_of_pod(&pod.name);
+    let Some(layout) = layout.filter(|_| !manager::operator_manages_role_labels(snapshot)) else {
         return LabelMap::new();
-    }
+    };
 
-    let template = &snapshot.layout_of_pod(&pod.name).pod_labels;
+    let template = &layout.pod_labels;
     let mut labels = pod.labels.clone();
     labels.retain(|key, value| {
         let mut services = snapshot.objects.services.as_result().into_iter().flatten();

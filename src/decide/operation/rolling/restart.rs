@@ -467,15 +467,8 @@ fn decide_restart(
                 .map_or_else(|| wait_decision(why, POD_STARTUP_TIMEOUT), Decision::Refuse),
         );
     }
-    let Some(next_pod) = pending_pods.first() else {
+    if pending_pods.is_empty() {
         return Ok(Decision::Done);
-    };
-    if let Some(why) = restart
-        .topology
-        .reason_not_to_stop(snapshot, *next_pod)
-        .filter(|_| !broken_pods.contains(next_pod))
-    {
-        return Ok(wait_decision(why, POD_STARTUP_TIMEOUT));
     }
 
     let mut steps = Vec::new();
@@ -513,7 +506,7 @@ fn decide_restart(
         .chain(
             restart
                 .writable_replicas
-                .plan_notes(snapshot, restart.topology, &pending_pods),
+                .plan_notes(snapshot, restart.topology),
         )
         .collect();
     Ok(refuse_if_pod_was_killed(

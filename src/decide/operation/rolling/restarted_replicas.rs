@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::decide::manager;
 use crate::decide::operation::checks::expected_topology::ExpectedTopology;
-use crate::decide::operation::checks::writable_replicas::starts_writable;
-use crate::decide::operation::plan::action::{Action, PrimaryMove};
-use crate::decide::operation::plan::{Step, StepId};
+use crate::decide::operation::checks::writable_replicas::{demotion_step, starts_writable};
+use crate::decide::operation::plan::Step;
+use crate::decide::operation::plan::action::PrimaryMove;
 use crate::decide::operation::primary_move::broken_replica::{
     broken_replica_refusal, start_hook_warning,
 };
@@ -37,46 +37,30 @@ impl WritableReplicas {
         self.0.is_empty()
     }
 
-    /// The warnings about replicas that stay writable, or that are writable for a moment when one of
-    /// `pending_pods` is replaced.
-    pub fn plan_notes(
-        &self,
-        snapshot: &Snapshot,
-        topology: ExpectedTopology,
-        pending_pods: &[Ordinal],
-    ) -> Vec<String> {
-        let pods_where = |is_listed: &dyn Fn(Ordinal) -> bool| {
-            let listed = replicas(snapshot, topology).filter(|ordinal| is_listed(*ordinal));
-            let pods: Vec<String> = listed.map(|ordinal| snapshot.pod_name(ordinal)).collect();
-            (!pods.is_empty()).then(|| pods.join(", "))
-        };
+    /// The warnings about replicas that stay writable.
+    pub fn plan_notes(&self, snapshot: &Snapshot, topology: ExpectedTopology) -> Vec<String> {
+        let pods = Vec::from_iter(
+            replicas(snapshot, topology)
+                .filter(|it| self.0.contains(it))
+                .map(|it| snapshot.pod_name(it)),
+        )
+        .join(", ");
         let primary = topology.primary().map_or_else(
             || "the primary".to_owned(),
             |primary| snapshot.pod_name(primary),
         );
 
-        let staying = pods_where(&|ordinal| self.0.contains(&ordinal)).map(|pods| {
+        let staying = (!pods.is_empty()).then(|| {
             format!(
                 "read_only is OFF on {pods}, as configured, and stays so. Clients must write to \
                  {primary} only: no other server gets what is written on a replica."
-            )
-        });
-        let turning = pods_where(&|ordinal| {
-            !self.0.contains(&ordinal)
-                && pending_pods.contains(&ordinal)
-                && starts_writable(snapshot, ordinal)
-        });
-        let turning = turning.map(|pods| {
-            format!(
-                "The configuration of {pods} does not set read_only, so this command sets it after \
-                 the restart. Until then, clients must write to {primary} only."
             )
         });
 
         let hook = topology
             .primary()
             .and_then(|primary| start_hook_warning(snapshot, primary));
-        [staying, turning, hook].into_iter().flatten().collect()
+        [staying, hook].into_iter().flatten().collect()
     }
 
     /// The step that gives a restarted replica its role back, if it has started writable or without
@@ -120,17 +104,7 @@ impl WritableReplicas {
                 .primary()
                 .is_some_and(|primary| is_writable_primary(snapshot, primary));
 
-        let pod = snapshot.pod_name(ordinal);
-        (is_still_replica && !stays_writable).then(|| {
-            Step::new(
-                StepId::MakeReadOnly(ordinal),
-                (
-                    format!("make {pod} read-only"),
-                    ": it is a replica, but has started writable",
-                ),
-                Action::MakeReadOnly { ordinal },
-            )
-        })
+        (is_still_replica && !stays_writable).then(|| demotion_step(snapshot, ordinal))
     }
 }
 

@@ -16,7 +16,7 @@ pub mod probes;
 mod replica_volumes;
 mod scale_in;
 mod scale_out;
-mod seed_donor;
+
 mod seeding;
 pub(super) mod steps;
 #[cfg(test)]
@@ -40,7 +40,7 @@ use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use super::checks::gates::{
     check_external_changes, pod_outside_ordinal_range, require_complete_snapshot,
 };
-use super::checks::preflight::{ORDINAL_LIMIT, refuse_pending_deletion_of_selected_pvcs};
+use super::checks::preflight::ORDINAL_LIMIT;
 use super::galera::bootstrap_sequence::second_cluster_refusal;
 use super::galera::stop::retention_policy_changed_refusal;
 use super::plan::action::Action;
@@ -58,7 +58,6 @@ use steps::{format_member_count, unhealthy_cluster_refusal, with_pvc_retention_s
 
 pub use claim_manifest::{CREATED_BY_ANNOTATION, build_claim_manifest};
 pub use memo::{ExistingVolumePolicy, ScaleProcedure, ScaleRequest};
-pub(super) use seed_donor::datadir_if_copyable;
 
 /// Refuses a scale for reasons that do not depend on the servers.
 pub(super) fn scale_request_refusal(
@@ -327,11 +326,7 @@ fn decide_scale(snapshot: &Snapshot, memo: &Memo, scale: &ScaleProcedure) -> Res
         // has set it back to Delete.
         return Ok(Decision::Refuse(retention_policy_changed_refusal(snapshot)));
     }
-    if let Some(refusal) =
-        refuse_pending_deletion_of_selected_pvcs(snapshot, |ordinal| set.includes_ordinal(ordinal))?
-    {
-        return Ok(Decision::Refuse(refusal));
-    }
+
     if let Some(pod) = pod_outside_ordinal_range(snapshot, current) {
         return Ok(wait_decision(
             format!("{} is stopping", pod.name),

@@ -3,6 +3,7 @@
 
 use serde_json::json;
 
+use crate::decide::advice::SpecChange;
 use crate::decide::finding::Verb;
 use crate::decide::manager::mariadb_object;
 use crate::decide::refusal::Refusal;
@@ -79,7 +80,7 @@ pub fn predict_probe_kill(snapshot: &Snapshot, joiner: Ordinal) -> Option<String
 /// Returns a refusal that ends the wait for `joiner` if a probe has killed it. `replicas` is the
 /// desired number of members.
 pub fn probe_kill_refusal(snapshot: &Snapshot, joiner: Ordinal, replicas: u32) -> Option<Refusal> {
-    let set = snapshot.target_workload();
+    let set = snapshot.workload_of(joiner);
     let pod = snapshot.members.get(&joiner)?.pod.as_ref()?;
 
     // An event without a uid may be of an earlier pod, so the restart has to confirm it.
@@ -112,17 +113,13 @@ pub fn probe_kill_refusal(snapshot: &Snapshot, joiner: Ordinal, replicas: u32) -
     .with_evidence([advice.to_owned()])
     .suggest(Verb::Abort, name);
     if let Some(view) = mariadb_object(snapshot) {
-        let patch = json!({"spec": probes});
-        let group = view.api_group.name();
         refusal = refusal
-            .suggest_kubectl(&format!(
-                "patch mariadbs.{group} {name} --type=merge -p {patch}"
-            ))
+            .with_command(SpecChange::Merge(probes).of_mariadb(view.api_group, name))
             .suggest_plugin_command(&format!("wait {name} --for=healthy"));
     } else {
         probes["name"] = json!(set.pod_layout.server_container);
-        let patch = json!({"spec": {"template": {"spec": {"containers": [probes]}}}});
-        refusal = refusal.suggest_kubectl(&format!("patch statefulset {name} -p {patch}"));
+        let spec = json!({"template": {"spec": {"containers": [probes]}}});
+        refusal = refusal.with_command(SpecChange::MergeByKeys(spec).of_stateful_set(name));
         if set.update_strategy != UpdateStrategy::OnDelete {
             refusal = refusal.suggest_kubectl(&format!("rollout status statefulset {name}"));
         }

@@ -4,6 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::decide::advice::SpecChange;
 use crate::decide::finding::Verb;
 use crate::decide::manager::mariadb_object;
 use crate::decide::operation::plan::action::Action;
@@ -110,10 +111,9 @@ pub fn incomparable_volumes_refusal(
     let refusal = refusal.with_evidence([
         format!("if {pods} replicated from this primary when they stopped, Kubernetes can start them as they are"),
     ]);
-    Ok(Some(refusal.suggest_kubectl(&format!(
-        "scale statefulset/{name} --replicas={}",
-        request.replicas
-    ))))
+    Ok(Some(refusal.with_command(
+        SpecChange::Scale(request.replicas).of(format!("statefulset/{name}")),
+    )))
 }
 
 /// Plans what to do with the volumes of earlier replicas.
@@ -287,7 +287,7 @@ fn original_claim_uid<'a>(
     scale: &'a ScaleProcedure,
     ordinal: Ordinal,
 ) -> &'a str {
-    let set = snapshot.target_workload();
+    let set = snapshot.workload_of(ordinal);
     let first = scale
         .preexisting_pvc_uids_by_name
         .iter()

@@ -4,16 +4,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::decide::advice::SpecChange;
 use crate::decide::backup::route::MemberTrafficEncryption;
 use crate::decide::evidence::wait_reason::WaitReason;
 use crate::decide::finding::Verb;
+use crate::decide::operation::checks::donor::{Recipient, choose_donor};
 use crate::decide::operation::checks::expected_topology::{
     ExpectedTopology, MAX_LAG_SECONDS, replica_lag_seconds, verify_lag_within,
 };
+use crate::decide::operation::checks::writable_replicas::demotion_step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::{Decision, Plan, Step, StepId};
-use crate::decide::operation::scale::seed_donor::choose_seed_donor;
 use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::volumes::STALE_VOLUME;
@@ -60,12 +62,15 @@ pub fn prepare_seeding(
     let volumes_exist =
         replica_volumes::all_new_ordinals_have_pvcs(snapshot, current, request.replicas)?;
     if !(volumes_exist && request.existing_volume_policy == ExistingVolumePolicy::Reuse)
-        && let Err(no_donor) = choose_seed_donor(snapshot, topology, current.end())
+        && let Err(reasons) = choose_donor(
+            snapshot,
+            topology.primary(),
+            Recipient::New(current.next_above()),
+        )
     {
         let name = &snapshot.target.name;
         let summary = format!("no server of {name} can be copied for a new replica");
-        let refusal = Refusal::new(&rules::NO_SEED, summary)
-            .with_evidence(no_donor.describe_unfit_replicas());
+        let refusal = Refusal::new(&rules::NO_SEED, summary).with_evidence(reasons);
         let arguments = format!("{name} --replicas {} --reuse-pvcs", request.replicas);
         let refusal = if volumes_exist {
             refusal.suggest(Verb::Scale, &arguments)
@@ -78,10 +83,7 @@ pub fn prepare_seeding(
             let caveat = "the pods set up replication themselves, which is complete only if the primary has never purged a binary log";
             refusal
                 .with_evidence([caveat.to_owned()])
-                .suggest_kubectl(&format!(
-                    "scale statefulset {name} --replicas={}",
-                    request.replicas
-                ))
+                .with_command(SpecChange::Scale(request.replicas).of_stateful_set(name))
         } else {
             refusal.suggest_plugin_command(&format!("status {name}"))
         };
@@ -193,8 +195,9 @@ pub fn decide_replica_scale_out(
             continue;
         }
 
-        let donor = choose_seed_donor(snapshot, seeding.topology, seeding.first_new_ordinal)
-            .map_err(|no_donor| Why::Failed(no_donor.to_string()))?;
+        let recipient = Recipient::New(range.first.with_number(seeding.first_new_ordinal));
+        let donor = choose_donor(snapshot, seeding.topology.primary(), recipient)
+            .map_err(|reasons| Why::Failed(reasons.join("; ")))?;
         used_donor = Some(donor.0);
         steps.extend(add_replica_steps(snapshot, seeding, donor, range)?);
     }
@@ -339,24 +342,8 @@ pub fn decide_if_new_replica_misconfigured(
     let is_writable_replica = !replica.read_only
         && !replica.channels.is_empty()
         && seeding.topology.primary() != Some(newest);
-    is_writable_replica.then(|| {
-        let description = (
-            format!("make {name} read-only"),
-            ": it is a replica, but its configuration does not set read_only",
-        );
-        let step = Step {
-            skips_confirmation: true,
-            ..Step::new(
-                StepId::MakeReadOnly(newest),
-                description,
-                Action::MakeReadOnly { ordinal: newest },
-            )
-        };
-        Decision::Proceed(Plan {
-            steps: vec![step],
-            ..Plan::default()
-        })
-    })
+    is_writable_replica
+        .then(|| Decision::Done.with_steps_appended([demotion_step(snapshot, newest)]))
 }
 
 fn broken_replica_refusal(snapshot: &Snapshot, summary: String, because: String) -> Refusal {

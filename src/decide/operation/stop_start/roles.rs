@@ -4,12 +4,12 @@
 use super::steps::wait_for_free_volume;
 use crate::decide::finding::Verb;
 use crate::decide::galera::stop_record::{ServerRoles, StoppedServers};
-use crate::decide::operation::checks::expected_topology::permanent_start_failure;
 use crate::decide::operation::checks::expected_topology::{
-    make_writable_step, verify_pod_ready, verify_replicas_follow, verify_server_responds,
+    make_writable_step, permanent_start_failure, verify_pod_ready, verify_replicas_follow,
+    verify_server_responds,
 };
 use crate::decide::operation::checks::gates::why_pod_would_not_be_recreated;
-use crate::decide::operation::checks::writable_replicas::starts_writable;
+use crate::decide::operation::checks::writable_replicas::{demotion_step, starts_writable};
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Step, StepId};
@@ -137,12 +137,9 @@ impl ServerRoles {
         let stays_writable = self.writable_servers.contains(&ordinal)
             && starts_writable(snapshot, ordinal)
             && !replica.channels.is_empty();
-        (!replica.read_only && !stays_writable).then(|| {
-            Step::new(
-                StepId::RestoreReadOnly(ordinal),
-                format!("make {} read-only", snapshot.pod_name(ordinal)),
-                Action::MakeReadOnly { ordinal },
-            )
+        (!replica.read_only && !stays_writable).then(|| Step {
+            id: StepId::RestoreReadOnly(ordinal),
+            ..demotion_step(snapshot, ordinal)
         })
     }
 

@@ -1,17 +1,17 @@
 //! `start` without Galera, after `stop` or after any other scale to 0.
 
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use super::roles::replicates;
-use super::steps::{decide_stopping, wait_for_controllers, wait_until_stopped};
+use super::steps::{decide_stopping, wait_until_stopped};
+use crate::decide::advice::SpecChange;
 use crate::decide::data_volume::member_count_from_claims;
-use crate::decide::finding::Verb;
 use crate::decide::galera::stop_record::{
     ClusterStopRecord, ServerRoles, StoppedServers, StoppedWorkload,
 };
 use crate::decide::manager;
-use crate::decide::operation::checks::gates::check_external_changes;
-use crate::decide::operation::checks::preflight::refuse_pending_pvc_deletion_in_cluster;
+use crate::decide::operation::checks::gates::{check_external_changes, wait_for_controller};
 use crate::decide::operation::galera::start::{changed_image_refusal, missing_stop_record_refusal};
 use crate::decide::operation::operator_settings::revert_operator_settings_steps;
 use crate::decide::operation::plan::action::Action;
@@ -66,7 +66,7 @@ impl StartServers {
         }
         let stopped_sets = Vec::from_iter(snapshot.workloads().filter(|it| it.replicas == 0));
         if let Some(Decision::Wait { why, limit }) =
-            wait_for_controllers(snapshot).or_else(|| wait_until_stopped(snapshot, &stopped_sets))
+            wait_for_controller(snapshot).or_else(|| wait_until_stopped(snapshot, &stopped_sets))
         {
             return Ok(BeginDecision::Wait {
                 why,
@@ -229,9 +229,9 @@ fn size_refusal(
             "spec.replicas of MariaDB {name} is 0, so mariadb-operator would stop it again"
         );
         return Some(
-            Refusal::new(&rules::REPLICAS_MISMATCH, summary).suggest_kubectl(&format!(
-                "patch mariadb {name} --type=merge -p {{\"spec\":{{\"replicas\":{size}}}}}"
-            )),
+            Refusal::new(&rules::REPLICAS_MISMATCH, summary).with_command(
+                SpecChange::Merge(json!({"replicas": size})).of(format!("mariadb {name}")),
+            ),
         );
     }
     other_size_refusal(name, servers.workloads.first()?.range.replicas, given)
@@ -287,11 +287,7 @@ fn missing_pvc_refusal(
                         "bring the PVC back, or start an empty server and restore a backup"
                             .to_owned(),
                     ])
-                    .suggest_kubectl(&format!(
-                        "scale {} --replicas={}",
-                        set.reference(),
-                        stopped.range.replicas
-                    )),
+                    .with_command(SpecChange::Scale(stopped.range.replicas).of(set.reference())),
             )
         }))
 }
@@ -299,7 +295,7 @@ fn missing_pvc_refusal(
 impl Procedure for StartServers {
     fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
         if let Some(decision) = check_external_changes(snapshot, memo)
-            .or_else(|| wait_for_controllers(snapshot))
+            .or_else(|| wait_for_controller(snapshot))
             .or_else(|| self.volume_refusal(snapshot, memo).map(Decision::Refuse))
         {
             return Ok(decision);
@@ -394,22 +390,7 @@ impl Procedure for StartServers {
             changes.any(|(_, to)| set.owns_member(to.first))
         };
         let sets = Vec::from_iter(snapshot.workloads().filter(was_started));
-        // Clients may have written since.
-        let keeps_data = snapshot
-            .members
-            .keys()
-            .all(|it| snapshot.folder_lost_with_pod(*it).is_none())
-            && matches!(refuse_pending_pvc_deletion_in_cluster(snapshot), Ok(None));
-        if !sets.is_empty() && !keeps_data {
-            let name = &snapshot.target.name;
-            let summary = format!(
-                "{name} is not stopped again, because its data may be deleted with its pods"
-            );
-            return Decision::Refuse(
-                Refusal::new(&rules::IRREVERSIBLE, summary).suggest(Verb::GiveUp, name),
-            );
-        }
-        wait_for_controllers(snapshot)
+        wait_for_controller(snapshot)
             .unwrap_or_else(|| decide_stopping(snapshot, &sets))
             .with_steps_appended(revert_operator_settings_steps(
                 snapshot,

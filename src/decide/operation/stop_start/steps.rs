@@ -1,7 +1,7 @@
 //! The steps that scale workloads to 0 and back, and keep their PVCs meanwhile.
 
 use crate::decide::galera::stop_record::{StoppedServers, StoppedWorkload};
-use crate::decide::operation::checks::gates::{should_delete_pod, wait_for_controller};
+use crate::decide::operation::checks::gates::should_delete_pod;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Step, StepId};
@@ -79,13 +79,10 @@ pub fn wait_until_stopped(snapshot: &Snapshot, sets: &[&Workload]) -> Option<Dec
 /// Decides to wait before a Deployment is scaled up while its last pod still stops. Unlike a
 /// StatefulSet, it would start a second server on the volume.
 pub fn wait_for_free_volume(snapshot: &Snapshot) -> Option<Decision> {
-    let set = snapshot.target_workload();
-    wait_until_stopped(snapshot, &[set]).filter(|_| !set.is_stateful_set() && set.replicas == 0)
-}
-
-pub(super) fn wait_for_controllers(snapshot: &Snapshot) -> Option<Decision> {
-    let mut peers = snapshot.with_each_peer_as_target();
-    wait_for_controller(snapshot).or_else(|| peers.find_map(|peer| wait_for_controller(&peer)))
+    let set = snapshot
+        .workloads()
+        .find(|it| !it.is_stateful_set() && it.replicas == 0)?;
+    wait_until_stopped(snapshot, &[set])
 }
 
 /// Decides how `sets` stop without losing their PVCs (safety B2).

@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::roles::replicates;
-use super::steps::{decide_stopping, wait_for_controllers};
+use super::steps::decide_stopping;
 use crate::decide::galera::stop_record::{
     ClusterStopRecord, ServerRoles, StoppedServers, StoppedWorkload,
 };
 use crate::decide::manager;
-use crate::decide::operation::checks::gates::{check_external_changes, require_complete_snapshot};
-use crate::decide::operation::checks::preflight::refuse_pending_pvc_deletion_in_cluster;
-use crate::decide::operation::checks::writable_replicas::starts_writable;
+use crate::decide::operation::checks::gates::{
+    check_external_changes, require_complete_snapshot, wait_for_controller,
+};
 use crate::decide::operation::operator_settings::{
     revert_operator_settings_steps, wait_for_operator_object,
 };
@@ -206,9 +206,6 @@ impl StopServers {
                     "{pod} does not work, and is stopped without catching up."
                 ));
             }
-            if starts_writable(snapshot, replica) {
-                notes.push(format!("{pod} is configured to start writable. Set read_only there, or keep clients away from it until `start` has ended."));
-            }
         }
         let is_killed = snapshot.members.iter().any(|(ordinal, member)| {
             !snapshot.layout_of(*ordinal).has_pre_stop_hook
@@ -227,13 +224,10 @@ impl StopServers {
 impl Procedure for StopServers {
     fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
         if let Some(decision) = check_external_changes(snapshot, memo)
-            .or_else(|| wait_for_controllers(snapshot))
+            .or_else(|| wait_for_controller(snapshot))
             .or_else(|| self.wait_for_replicas(snapshot))
         {
             return Ok(decision);
-        }
-        if let Some(refusal) = refuse_pending_pvc_deletion_in_cluster(snapshot)? {
-            return Ok(Decision::Refuse(refusal));
         }
 
         let workloads = self.servers.existing_workloads(snapshot);
@@ -266,7 +260,7 @@ impl Procedure for StopServers {
         if manager::is_mariadb_object_unreadable(snapshot) {
             return wait_for_operator_object();
         }
-        wait_for_controllers(snapshot)
+        wait_for_controller(snapshot)
             .unwrap_or_else(|| self.servers.decide_starting(snapshot))
             .with_steps_appended(self.servers.restore_retention_steps(snapshot))
             .with_steps_appended(self.has_begun_recording.then(Step::remove_stop_record))

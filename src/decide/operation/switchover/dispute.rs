@@ -88,7 +88,7 @@ fn competing_primary_refusal(
     let unfenced_refusal = must_be_fenced(snapshot, rival).then(|| {
         let summary = format!("{rival_pod} does not respond, but runs and may accept writes");
         Refusal::new(&PRIMARY_MAY_RUN, summary)
-            .suggest_kubectl(&format!("delete pod {rival_pod}"))
+            .with_command(NextCommand::delete_pods([&rival_pod]))
             .with_commands(vec![retry_command.clone()])
     });
     Ok(refuse_if_primary_maybe_running(snapshot, rival, &retry_command)?.or(unfenced_refusal))

@@ -2,6 +2,7 @@
 //! Services for writers to it, and attaches the other servers. This restores the roles after
 //! restarts, which reset each server to its configuration.
 
+use crate::decide::finding::Verb;
 use crate::decide::manager;
 use crate::decide::operation::plan::action::{Action, PrimaryMove};
 use crate::decide::operation::plan::begin_decision::BeginDecision;
@@ -99,9 +100,10 @@ pub fn unwritable_primary_refusal(snapshot: &Snapshot, primary: Ordinal) -> Opti
     let refusal = refuse(format!(
         "{pod} stays read-only, because it has lost {gtids}, which {replica} has"
     ))?;
-    Some(refusal.suggest_plugin_command(&format!(
-        "backup create {name} --from {replica} --to {replica}.sql"
-    )))
+    Some(refusal.suggest(
+        Verb::CreateBackup,
+        &format!("{name} --from {replica} --to {replica}.sql"),
+    ))
 }
 
 fn primary_refusal(snapshot: &Snapshot, primary: Ordinal, why: String) -> Refusal {

@@ -71,8 +71,9 @@ pub fn build_scorecards(
         check_names_and_results
             .push(("location", describe_node_zone_and_volume(snapshot, ordinal)));
         if ordinal == from {
-            check_names_and_results
-                .extend(promotion_on_restart_warning(snapshot).map(|risk| ("restart", risk)));
+            check_names_and_results.extend(
+                promotion_on_restart_warning(snapshot, ordinal).map(|risk| ("restart", risk)),
+            );
         } else {
             check_names_and_results.extend(
                 why_not_eligible(snapshot, from, ordinal, activity.is_some())
@@ -113,10 +114,9 @@ fn why_not_eligible(
 
 /// A warning if the pod template contains an SQL statement that would promote the server when it
 /// restarts. It is not a refusal, because the script may run that statement only conditionally.
-fn promotion_on_restart_warning(snapshot: &Snapshot) -> Option<String> {
+fn promotion_on_restart_warning(snapshot: &Snapshot, member: Ordinal) -> Option<String> {
     let statement = snapshot
-        .target_workload()
-        .pod_layout
+        .layout_of(member)
         .promotion_sql_at_startup
         .as_ref()?;
     Some(format!(

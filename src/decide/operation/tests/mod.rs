@@ -19,7 +19,6 @@ use super::procedure::undo::ordinal_range_of_existing_pods;
 use super::rolling::restart::refuse_overlapping_budgets;
 use super::rolling::upgrade::UpgradeRequest;
 use super::testing::{begin_test_operation, default_intent, try_begin_operation};
-use crate::decide::finding::NextCommand;
 use crate::decide::goal::Goal;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::UpdateStrategy;
@@ -182,9 +181,7 @@ fn a_paused_rollout_prevents_a_recovery() {
         snapshot.target_workload_mut().update_strategy = strategy;
         let refusal = refusal_for(&snapshot, Goal::Recover).unwrap();
         assert_eq!(refusal.rule.code, "MDB707");
-        let NextCommand::Kubectl(words) = &refusal.suggested_commands[0] else {
-            panic!("{refusal:?}")
-        };
+        let words = refusal.suggested_commands[0].words();
         assert!(words.join(" ").starts_with(expected_command), "{words:?}");
         assert!(
             refusal
@@ -212,13 +209,12 @@ fn a_pod_that_would_bootstrap_at_its_next_start_is_not_restarted() {
     let mut snapshot = healthy_galera();
     member_files_mut(&mut snapshot, 0).bootstrap_settings =
         vec!["file /etc/mysql/conf.d/wsrep.cnf".to_owned()];
-    let image = Some("mariadb:11.8.7".to_owned());
+    let image = Some("mariadb:10.11.99".to_owned());
 
     for (intent, is_refused) in [
         (Intent::Restart(None), true),
         (Intent::Restart(Some(Ordinal::new(0))), true),
         (Intent::Restart(Some(Ordinal::new(2))), false),
-        (default_intent(Goal::Rebuild), true),
         (
             Intent::Upgrade(UpgradeRequest {
                 image,
@@ -233,6 +229,14 @@ fn a_pod_that_would_bootstrap_at_its_next_start_is_not_restarted() {
             .map(|refusal| refusal.rule.code);
         assert_eq!(code, is_refused.then_some("MDB243"), "{intent:?}");
     }
+    let refusal = try_begin_operation(&default_intent(Goal::Rebuild), &snapshot)
+        .err()
+        .unwrap()
+        .unwrap();
+    assert!(
+        refusal.summary_with_evidence().contains("bootstrap"),
+        "{refusal:?}"
+    );
 }
 
 #[test]

@@ -64,19 +64,6 @@ fn galera_without_db_1() -> Snapshot {
     snapshot
 }
 
-#[test]
-fn a_cluster_of_two_is_not_restarted_if_a_member_would_be_killed() {
-    let mut snapshot = healthy_galera();
-    snapshot.target_workload_mut().replicas = 2;
-    member_files_mut(&mut snapshot, 0).is_killed_on_pod_stop = true;
-    let is_refused = |snapshot: &Snapshot| matches!(try_begin_operation(&Intent::Restart(None), snapshot), Err(Ok(refusal)) if refusal.rule.code == "MDB765");
-    assert!(is_refused(&snapshot));
-
-    // The hook may shut the server down.
-    snapshot.target_workload_mut().pod_layout.has_pre_stop_hook = true;
-    assert!(!is_refused(&snapshot));
-}
-
 /// The member's start script mistakes it for the first member.
 #[test]
 fn a_member_that_bootstraps_its_own_cluster_ends_the_restart() {

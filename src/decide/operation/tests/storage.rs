@@ -8,7 +8,11 @@ use crate::model::testing::{server_report_mut, single_server_snapshot};
 use super::*;
 
 fn storage_refusal(snapshot: &Snapshot, goal: Goal) -> Option<Refusal> {
-    try_begin_operation(&default_intent(goal), snapshot)
+    let mut intent = default_intent(goal);
+    if let Intent::Upgrade(request) = &mut intent {
+        request.image = Some("mariadb:10.11.99".to_owned());
+    }
+    try_begin_operation(&intent, snapshot)
         .err()?
         .ok()
         .filter(|refusal| refusal.rule.code == "MDB708")

@@ -1,5 +1,6 @@
 //! The findings for which `repair` is the next command.
 
+use crate::decide::advice::SpecChange;
 use crate::decide::evidence::start_fault::{StartFault, has_outdated_pod};
 use crate::decide::finding::{Finding, NextCommand, Rule};
 use crate::decide::rules::kubernetes;
@@ -49,8 +50,7 @@ pub(super) fn suggest_repair(
             && snapshot
                 .desired_ordinals()
                 .any(|it| responding_server(snapshot, it).is_some());
-        return is_old_pod_serving
-            .then(|| NextCommand::kubectl(&format!("rollout undo {}", set.path())));
+        return is_old_pod_serving.then(|| SpecChange::UndoRollout.of(set.path()));
     }
     let is_outdated = has_outdated_pod(snapshot, ordinal)
         && !matches!(fault, StartFault::Hidden if context.is_galera());

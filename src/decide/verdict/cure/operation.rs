@@ -38,7 +38,7 @@ pub(super) fn put_operation_command_first(context: &VerdictContext, findings: &m
 /// suggested even during an unfinished operation: it needs no lock, and the operation would wait
 /// for that server.
 fn hung_pod_delete_command(finding: &Finding) -> Option<&NextCommand> {
-    let is_deletion = |command: &&NextCommand| command.verb() == Some(Verb::ReplaceHungPod);
+    let is_deletion = |command: &&NextCommand| matches!(command, NextCommand::Change(_));
     let first = finding.next_commands.first().filter(is_deletion);
     first.filter(|_| finding.rule == &kubernetes::SERVER_HANGS)
 }

@@ -2,7 +2,7 @@
 //! 0.
 
 use crate::decide::data_volume::member_count_from_claims;
-use crate::decide::finding::{Finding, NextCommand, Verb};
+use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::verdict::context::VerdictContext;
 use crate::decide::verdict::galera;
 use crate::model::cluster::topology::Topology;
@@ -25,12 +25,10 @@ pub(super) fn commands_to_start_from_zero(context: &VerdictContext) -> Vec<NextC
         .map(|view| view.spec.mode);
 
     // Otherwise `start` reads the volumes, and names the recovery if they are those of Galera.
-    let is_galera = !context
+    let is_galera = context
         .snapshot
-        .target_workload()
-        .pod_layout
-        .galera_indicators
-        .is_empty()
+        .workloads()
+        .any(|it| !it.pod_layout.galera_indicators.is_empty())
         || Topology::from_snapshot(context.snapshot) == Topology::Galera;
     let start = NextCommand::plugin(&match (
         declared_mode,
@@ -61,8 +59,7 @@ fn delete_stuck_pods_command(context: &VerdictContext) -> Option<NextCommand> {
             .all(|(ordinal, _)| data_outlives_pod(context, ordinal));
 
     let names: Vec<&str> = context.pods().map(|(_, pod)| pod.name.as_str()).collect();
-    (is_stuck && keeps_data && context.is_galera())
-        .then(|| NextCommand::kubectl(&format!("delete pod {}", names.join(" "))))
+    (is_stuck && keeps_data && context.is_galera()).then(|| NextCommand::delete_pods(names))
 }
 
 /// Returns the commands that restart hung servers. A plain `kubectl delete pod` is used if the
@@ -76,7 +73,7 @@ pub(super) fn restart_hung_server_commands(
         let name = &context.snapshot.target.name;
         let pod = context.pod_name(ordinal);
         if can_continue_without(context, ordinal) {
-            Verb::ReplaceHungPod.command(&context.snapshot.replace_pod_arguments(ordinal))
+            NextCommand::replace_pod(context.snapshot, ordinal)
         } else {
             NextCommand::plugin(&format!("restart {name} --pod {pod}"))
         }

@@ -1,7 +1,5 @@
 //! The commands that repair findings about replication.
 
-use std::collections::BTreeMap;
-
 use crate::decide::evidence::exit::ServerAvailability;
 use crate::decide::evidence::witnesses::proof_of_life;
 use crate::decide::finding::{Finding, NextCommand, Rule};
@@ -9,6 +7,7 @@ use crate::decide::replication::binary_log_setup::{
     commands_to_enable_binary_log, lacks_binary_log,
 };
 use crate::decide::replication::errant::find_replication_primary;
+use crate::decide::replication::primary_services::select_pod_command;
 use crate::decide::replication::roles::restore_roles_arguments;
 use crate::decide::rules::replication as rule;
 use crate::decide::verdict::context::VerdictContext;
@@ -20,7 +19,7 @@ use crate::model::names::Ordinal;
 
 use crate::model::cluster::topology::{PrimaryEvidence, ReplicationPrimary, Topology};
 use crate::model::cluster::writer_service::{
-    has_contradictory_selector, pod_named_by_selector, selector_for_pod, writer_services,
+    has_contradictory_selector, pod_named_by_selector, writer_services,
 };
 
 use super::{affected_ordinals, rebuild_commands};
@@ -287,24 +286,10 @@ fn commands_to_fix_service_selector(
             .is_some_and(|server| server.read_only && !server.channels.is_empty())
     };
 
-    let patch_command = |service: &Service| {
-        let wanted = selector_for_pod(snapshot, service, primary);
-        let keys = service.selector.keys().chain(wanted.keys());
-        let changes: BTreeMap<&String, Option<&String>> = keys
-            .map(|key| (key, wanted.get(key)))
-            .filter(|(key, value)| service.selector.get(*key) != *value)
-            .collect();
-        let patch = serde_json::json!({"spec": {"selector": changes}});
-        NextCommand::kubectl(&format!(
-            "patch service {} --type=merge -p {patch}",
-            service.name
-        ))
-    };
-
     writer_services(snapshot)
         .into_iter()
         .filter(|service| selects_replica(service) || has_contradictory_selector(snapshot, service))
         .filter(|_| !has_operator(context))
-        .map(patch_command)
+        .map(|service| select_pod_command(snapshot, service, primary))
         .collect()
 }

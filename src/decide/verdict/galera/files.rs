@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
-use crate::decide::finding::Finding;
+use crate::decide::advice::SpecChange;
+use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::rules::galera as rule;
 use crate::model::galera::recovered::LastStartOutcome;
 use crate::model::kubernetes::PodManagement;
@@ -437,24 +438,20 @@ fn with_stop_commands(
         finding
     };
 
-    let retain_patch =
-        r#"{"spec":{"persistentVolumeClaimRetentionPolicy":{"whenScaled":"Retain"}}}"#;
     let finding = if set.deletes_claims_when_scaled {
-        finding.suggest_kubectl(&format!(
-            "patch statefulset {name} --type=merge -p {retain_patch}"
-        ))
+        finding.with_command(SpecChange::retain_pvcs("whenScaled").of(set.reference()))
     } else {
         finding
     };
 
     // Under OrderedReady the controller stops at the first pod that is not Ready (safety B1).
     let finding = if set.replicas > 0 {
-        finding.suggest_kubectl(&format!("scale statefulset/{name} --replicas=0"))
+        finding.with_command(SpecChange::Scale(0).of(set.path()))
     } else {
         finding
     };
     if set.pod_management == PodManagement::OrderedReady {
-        finding.suggest_kubectl(&format!("delete pod {}", pods_ahead.join(" ")))
+        finding.with_command(NextCommand::delete_pods(pods_ahead))
     } else {
         finding
     }

@@ -1,14 +1,14 @@
 //! Findings for settings that would bootstrap a second cluster.
 
+use crate::decide::advice::SpecChange;
 use crate::decide::finding::{Finding, Rule};
 use crate::decide::galera::bootstrap_switch::PodSwitches;
 use crate::decide::rules::galera as rule;
 use crate::decide::verdict::context::{VerdictContext, join_with_and};
 use crate::model::galera::bootstrap_switch::OPERATOR_BOOTSTRAP_FILE;
+use crate::model::kubernetes::PodLayout;
 
 pub(super) fn bootstrap_switch_findings(context: &VerdictContext) -> Vec<Finding> {
-    let layout = &context.snapshot.target_workload().pod_layout;
-    let template = &layout.bootstrap_settings;
     let name = &context.snapshot.target.name;
 
     // The operator writes its file itself, and deletes it when the cluster runs.
@@ -17,8 +17,9 @@ pub(super) fn bootstrap_switch_findings(context: &VerdictContext) -> Vec<Finding
             view.status.is_condition_false("GaleraReady")
                 || view.status.condition("GaleraConfigured").is_none()
         });
-    let is_expected = |switch: &str| {
-        let is_from_template = !template.is_empty() && switch.starts_with("environment ");
+    let is_expected = |layout: &PodLayout, switch: &str| {
+        let is_from_template =
+            !layout.bootstrap_settings.is_empty() && switch.starts_with("environment ");
         is_from_template || (is_operator_bootstrapping && switch.ends_with(OPERATOR_BOOTSTRAP_FILE))
     };
 
@@ -27,8 +28,11 @@ pub(super) fn bootstrap_switch_findings(context: &VerdictContext) -> Vec<Finding
         let Some(disk) = context.data_dir_state(ordinal) else {
             continue;
         };
-        let mut switches = PodSwitches::new(context.snapshot.layout_of(ordinal), disk);
-        switches.lasting.retain(|switch| !is_expected(switch));
+        let layout = context.snapshot.layout_of(ordinal);
+        let mut switches = PodSwitches::new(layout, disk);
+        switches
+            .lasting
+            .retain(|switch| !is_expected(layout, switch));
         lasting.push((pod.name.as_str(), switches.lasting));
         until_deleted.push((pod.name.as_str(), switches.until_pod_is_deleted));
     }
@@ -43,12 +47,18 @@ pub(super) fn bootstrap_switch_findings(context: &VerdictContext) -> Vec<Finding
         let restart = format!("restart {name} --pod {}", finding.pods[0]);
         finding.suggest_plugin_command(&restart)
     });
-    let in_template = (!template.is_empty()).then(|| {
+    let bootstrapping = context
+        .snapshot
+        .workloads()
+        .find(|it| !it.pod_layout.bootstrap_settings.is_empty());
+    let in_template = bootstrapping.map(|set| {
         let summary = "the pod template bootstraps a new cluster at every start";
-        Finding::new(&rule::BOOTSTRAP_IN_TEMPLATE, summary).with_evidence(
-            format!("template of statefulset/{name}"),
-            template.join("; "),
-        )
+        Finding::new(&rule::BOOTSTRAP_IN_TEMPLATE, summary)
+            .with_evidence(
+                format!("template of {}", set.path()),
+                set.pod_layout.bootstrap_settings.join("; "),
+            )
+            .with_command(SpecChange::Edit.of(set.reference()))
     });
 
     [left_on, stale, in_template]

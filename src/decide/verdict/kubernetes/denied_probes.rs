@@ -10,6 +10,7 @@ use crate::decide::logins::reset_command;
 use crate::decide::rules::{galera, kubernetes as rule, managers, replication};
 use crate::decide::verdict::context::{VerdictContext, join_with_and};
 use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::credentials::probes::command_needs_password;
 use crate::model::denied_login::DeniedLogin;
 use crate::model::fact::Why;
@@ -190,8 +191,9 @@ fn find_proof<'a>(
         {
             return in_event;
         }
-        return in_event
-            .or_else(|| do_probes_log_in(context, member).then_some(DenialProof::OwnLogin(why)));
+        return in_event.or_else(|| {
+            do_probes_log_in(context.snapshot, member).then_some(DenialProof::OwnLogin(why))
+        });
     }
 
     let has_other_cause = own_findings().any(|it| {
@@ -210,7 +212,8 @@ fn find_proof<'a>(
     let in_log = runs
         .find(|it| it.pod == pod.name)
         .and_then(|it| it.denied_login.as_ref());
-    let in_log = in_log.filter(|_| (is_killed || was_stopped) && do_probes_log_in(context, member));
+    let in_log =
+        in_log.filter(|_| (is_killed || was_stopped) && do_probes_log_in(context.snapshot, member));
     in_event.or(in_log.map(DenialProof::PreviousLog))
 }
 
@@ -245,13 +248,13 @@ fn is_from_this_server(context: &VerdictContext, member: Ordinal, event: &Event)
     })
 }
 
-fn do_probes_log_in(context: &VerdictContext, member: Ordinal) -> bool {
-    let layout = context.snapshot.layout_of(member);
+pub fn do_probes_log_in(snapshot: &Snapshot, member: Ordinal) -> bool {
+    let layout = snapshot.layout_of(member);
     layout.probes().any(|probe| match &probe.handler {
         ProbeHandler::Exec(command) => command_needs_password(command, layout.profile),
         // The agent of mariadb-operator responds to them, and logs in as root.
         ProbeHandler::Network(path) => {
-            !path.is_empty() && context.snapshot.objects.manager.operator().is_some()
+            !path.is_empty() && snapshot.objects.manager.operator().is_some()
         }
     })
 }

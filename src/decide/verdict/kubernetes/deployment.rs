@@ -1,8 +1,9 @@
 //! Findings about a Deployment that runs more than one server.
 
+use crate::decide::advice::SpecChange;
 use crate::decide::data_volume::commands_to_save_each_server;
 use crate::decide::evidence::exit::ServerAvailability;
-use crate::decide::finding::Finding;
+use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::rules::kubernetes as rule;
 use crate::decide::verdict::context::VerdictContext;
 use crate::model::kubernetes::{Workload, WorkloadKind};
@@ -54,13 +55,13 @@ pub(super) fn check_several_servers(context: &VerdictContext, set: &Workload) ->
         return Some(finding);
     }
     if set.replicas > 1 {
-        return Some(finding.suggest_kubectl(&format!("scale {reference} --replicas=1")));
+        return Some(finding.with_command(SpecChange::Scale(1).of(&reference)));
     }
 
     // The new pod may have a fault of its own, and `upgrade` finds it before the server stops.
     if context.availability(set.first_ordinal()) != ServerAvailability::Down {
         let finding = finding.suggest_plugin_command(&format!("upgrade {name}"));
-        return Some(finding.suggest_kubectl(&format!("rollout undo {reference}")));
+        return Some(finding.with_command(SpecChange::UndoRollout.of(&reference)));
     }
-    Some(finding.suggest_kubectl(&set.merge_patch_arguments(serde_json::json!({}))))
+    Some(finding.with_command(NextCommand::merge_into_spec(set, serde_json::json!({}))))
 }

@@ -131,7 +131,7 @@ pub(super) fn check_probe_kills(
         finding = with_event(context, finding, failure);
     }
 
-    let layout = &context.snapshot.layout_of_pod(&pod.name);
+    let layout = context.snapshot.layout_of(ordinal);
     let probe = if probe_kind == "startup" {
         &layout.startup_probe
     } else {
@@ -258,8 +258,7 @@ fn reached_liveness_threshold(context: &VerdictContext, pod: &Pod) -> bool {
     context
         .snapshot
         .layout_of_pod(&pod.name)
-        .liveness_probe
-        .as_ref()
+        .and_then(|it| it.liveness_probe.as_ref())
         .is_some_and(|probe| count >= probe.failure_threshold)
 }
 
@@ -272,8 +271,7 @@ fn exceeded_startup_probe_deadline(
     let probe = context
         .snapshot
         .layout_of_pod(&pod.name)
-        .startup_probe
-        .as_ref();
+        .and_then(|it| it.startup_probe.as_ref());
     let run_secs = end
         .finished_at
         .zip(end.started_at)

@@ -130,10 +130,6 @@ fn stateful_set_findings(context: &VerdictContext, set: &Workload) -> Vec<Findin
     findings
 }
 
-fn format_selector(context: &VerdictContext) -> String {
-    context.snapshot.target_workload().label_selector()
-}
-
 /// The finding for pods of the StatefulSet that do not exist.
 fn check_missing_pods(context: &VerdictContext, set: &Workload) -> Option<Finding> {
     let missing_pods: Vec<String> = set

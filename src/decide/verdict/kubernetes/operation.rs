@@ -90,7 +90,10 @@ pub(super) fn scaled_to_zero_finding(context: &VerdictContext) -> Finding {
             format!("? ({why})"),
         ),
     };
-    finding.suggest_kubectl(&format!("get pvc -l {}", super::format_selector(context)))
+    finding.suggest_kubectl(&format!(
+        "get pvc -l {}",
+        snapshot.target_workload().label_selector()
+    ))
 }
 
 fn unfinished_operation<'a>(context: &VerdictContext<'a>) -> Option<&'a UnfinishedOperation> {

@@ -1,5 +1,8 @@
 //! mariadb-operator: what stops it, what it has left behind, and known bugs of its version.
 
+use serde_json::json;
+
+use crate::decide::advice::SpecChange;
 use crate::decide::finding::Finding;
 use crate::decide::rules::managers as rule;
 use crate::decide::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
@@ -167,12 +170,8 @@ fn check_maintenance(context: &OperatorContext) -> Option<Finding> {
         ),
     };
 
-    let disable_patch = r#"{"spec":{"maintenance":{"enabled":false}}}"#;
-    let patch = format!(
-        "patch mariadbs.{} {} --type=merge -p {disable_patch}",
-        context.operator.api_group.name(),
-        context.operator.name
-    );
+    let disable_patch = SpecChange::Merge(json!({"maintenance": {"enabled": false}}));
+    let patch = disable_patch.of_mariadb(context.operator.api_group, &context.operator.name);
     Some(
         context
             .with_condition(
@@ -182,7 +181,7 @@ fn check_maintenance(context: &OperatorContext) -> Option<Finding> {
                 ),
                 "Ready",
             )
-            .suggest_kubectl(&patch),
+            .with_command(patch),
     )
 }
 
@@ -252,16 +251,13 @@ fn check_forced_bootstrap(context: &OperatorContext) -> Option<Finding> {
         pod,
     );
 
-    let remove_patch = r#"{"spec":{"galera":{"recovery":{"forceClusterBootstrapInPod":null}}}}"#;
-    let patch = format!(
-        "patch mariadbs.{} {} --type=merge -p {remove_patch}",
-        context.operator.api_group.name(),
-        context.operator.name
-    );
+    let remove_patch =
+        SpecChange::Merge(json!({"galera": {"recovery": {"forceClusterBootstrapInPod": null}}}));
+    let patch = remove_patch.of_mariadb(context.operator.api_group, &context.operator.name);
     Some(
         context
             .with_condition(finding, "GaleraReady")
-            .suggest_kubectl(&patch)
+            .with_command(patch)
             .with_pods([pod]),
     )
 }

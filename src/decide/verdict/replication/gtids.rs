@@ -1,6 +1,6 @@
 //! Replication: transactions that only one server has.
 
-use crate::decide::finding::Finding;
+use crate::decide::finding::{Finding, Verb};
 use crate::decide::replication::errant::transactions_missing_on_primary;
 use crate::decide::rules::replication as rule;
 use crate::decide::verdict::context::{VerdictContext, join_with_and};
@@ -112,9 +112,10 @@ fn check_primary_lost_data(context: &VerdictContext, primary: Ordinal) -> Option
         "the primary {primary} lacks transactions that it wrote itself ({}): {replica} has them",
         newest.1
     );
-    let finding = Finding::new(&rule::PRIMARY_LOST_DATA, summary).suggest_plugin_command(&format!(
-        "backup create {name} --from {replica} --to {replica}.sql"
-    ));
+    let finding = Finding::new(&rule::PRIMARY_LOST_DATA, summary).suggest(
+        Verb::CreateBackup,
+        &format!("{name} --from {replica} --to {replica}.sql"),
+    );
 
     let binlog_state_of = |ordinal: Ordinal| {
         let state = context

@@ -166,14 +166,10 @@ fn a_retained_volume_is_not_patched_again() {
     };
     claims[0].deletion_timestamp = Some(time_at(-5));
     claims[0].volume_name = Some("pv-0".to_owned());
-    for (policy, command) in [
-        ("Delete", "MDB411 patch pv pv-0"),
-        ("Retain", "MDB411 backup create db"),
-    ] {
-        snapshot.storage.reclaim_policies =
-            Fact::Known([("pv-0".to_owned(), policy.to_owned())].into());
-        assert!(lead(&snapshot).starts_with(command), "{}", lead(&snapshot));
-    }
+    assert!(lead(&snapshot).contains("Retain"), "{}", lead(&snapshot));
+
+    snapshot.storage.retained_volumes = [("pv-0".to_owned(), None)].into();
+    assert!(lead(&snapshot).contains("claimRef"), "{}", lead(&snapshot));
 }
 
 #[test]

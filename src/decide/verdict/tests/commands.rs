@@ -1,7 +1,7 @@
 //! The conditions under which a finding prints a command that has no checks of its own.
 
 use crate::decide::compute_verdict;
-use crate::decide::finding::{NextCommand, Verb};
+use crate::decide::finding::NextCommand;
 use crate::decide::rules::kubernetes::SERVER_HANGS;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::SqlObstacle;
@@ -20,7 +20,7 @@ fn first_command_for_hung(mut snapshot: Snapshot, hung: &[u32]) -> NextCommand {
 
 #[test]
 fn a_hung_pod_is_only_deleted_if_the_cluster_continues_without_it() {
-    let delete = Verb::ReplaceHungPod.command("delete pod db-1");
+    let delete = NextCommand::delete_pods(["db-1"]);
     assert_eq!(first_command_for_hung(healthy_galera(), &[1]), delete);
     assert_eq!(first_command_for_hung(healthy_replication(), &[1]), delete);
 

@@ -1,7 +1,7 @@
 //! Deployments with several pods.
 
 use super::*;
-use crate::decide::finding::NextCommand;
+use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::rules::kubernetes as rule;
 use crate::model::cluster::topology::Topology;
 use crate::model::kubernetes::VolumeSource;
@@ -36,8 +36,7 @@ fn independent_servers_are_each_saved_and_not_scaled_in() {
 
     let findings = compute_verdict(&snapshot).findings;
     let finding = findings.iter().find(|it| it.rule == &rule::SERVERS_DIVERGE);
-    let save =
-        |pod| NextCommand::plugin(&format!("backup create db --from {pod} --to {pod}.sql.zst"));
+    let save = |pod| Verb::CreateBackup.command(&format!("db --from {pod} --to {pod}.sql.zst"));
     assert_eq!(
         finding.unwrap().next_commands,
         ["db-7d9c8b6f4-xkq20", "db-7d9c8b6f4-xkq21"].map(save)

@@ -252,11 +252,23 @@ fn a_terminating_pvc_is_critical_and_the_next_command_saves_its_volume() {
     claims_of(&mut snapshot)[0].deletion_timestamp = Some(time_at(-5));
     let result = compute_verdict(&snapshot);
     assert_eq!(result.state, crate::decide::verdict::ClusterState::Critical);
-    let command = r#"["patch", "pv", "pv-0", "-p", "{\"spec\":{\"persistentVolumeReclaimPolicy\":\"Retain\"}}"]"#;
-    assert_eq!(
-        format!("{:?}", result.findings[0].next_commands),
-        format!("[Kubectl({command})]")
-    );
+    let commands = |snapshot: &Snapshot| {
+        let finding = compute_verdict(snapshot).findings.remove(0);
+        Vec::from_iter(finding.next_commands.iter().map(|it| it.words().join(" ")))
+    };
+    let saving = [
+        r#"patch pv pv-0 -p {"spec":{"persistentVolumeReclaimPolicy":"Retain"}}"#,
+        r#"patch pv pv-0 -p {"spec":{"claimRef":{"uid":null}}}"#,
+        "backup create db",
+        "status db",
+    ];
+    assert_eq!(commands(&snapshot), saving);
+
+    snapshot.storage.retained_volumes = [("pv-0".to_owned(), None)].into();
+    assert_eq!(commands(&snapshot), saving[1..]);
+
+    snapshot.storage.retained_volumes = [("pv-0".to_owned(), Some("data-db-0".to_owned()))].into();
+    assert_eq!(commands(&snapshot), ["restart db --pod db-0"]);
 }
 
 #[test]

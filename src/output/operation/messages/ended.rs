@@ -227,14 +227,7 @@ fn image_change_notes(before: &BTreeMap<String, String>, snapshot: &Snapshot) ->
         .values()
         .filter_map(|member| member.pod.as_ref());
 
-    let containers = pods.filter_map(|pod| {
-        Some((
-            pod,
-            pod.containers.iter().find(|pod_container| {
-                pod_container.name == snapshot.layout_of_pod(&pod.name).server_container
-            })?,
-        ))
-    });
+    let containers = pods.filter_map(|pod| Some((pod, snapshot.server_container_in(pod)?)));
     let changed = containers.filter_map(|(pod, pod_container)| {
         Some((
             pod,

@@ -52,6 +52,12 @@ impl OperationOutput {
         matches!(self, Self::Ended(report) if ["done", "aborted"].contains(&report.outcome.as_str()))
     }
 
+    /// Whether the operation has run to its end, but without success.
+    #[must_use]
+    pub fn has_missed_goal(&self) -> bool {
+        matches!(self, Self::Ended(report) if report.outcome == "failed")
+    }
+
     #[must_use]
     pub fn with_gitops(mut self, report: Option<GitOpsReport>) -> Self {
         let report = report.map(Box::new);

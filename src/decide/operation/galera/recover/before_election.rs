@@ -5,7 +5,6 @@ use crate::decide::finding::Verb;
 use crate::decide::goal::Goal;
 use crate::decide::manager;
 use crate::decide::operation::checks::gates::should_delete_pod;
-use crate::decide::operation::checks::preflight::refuse_pending_pvc_deletion;
 use crate::decide::operation::galera::chosen_bootstrap_node::accepts_loss_of_unreadable_data;
 use crate::decide::operation::galera::progress::{BootstrapProgress, RecoveryProgress};
 use crate::decide::operation::galera::recovery_obstacles::refuse_unsafe_recovery;
@@ -49,17 +48,17 @@ pub(super) fn decide_before_election(
             current_range,
         ));
     }
-    if let Some(refusal) = refuse_pending_pvc_deletion(snapshot)?.or_else(|| {
-        trial_start::refuse_if_startup_test_failed(
-            snapshot,
-            progress.startup_test_result.as_ref(),
-            Goal::Recover,
-        )
-    }) {
+    if let Some(refusal) = trial_start::refuse_if_startup_test_failed(
+        snapshot,
+        progress.startup_test_result.as_ref(),
+        Goal::Recover,
+    ) {
         return Ok(Decision::Refuse(refusal));
     }
 
-    let mut notes = Vec::new();
+    let mut notes = Vec::from_iter(progress.volume_passwords.are_needed.then(|| {
+        "Before the bootstrap, the data gets the passwords that the pods declare.".to_owned()
+    }));
     if current_range.replicas > 0 {
         match choose_recovery_strategy(snapshot) {
             RecoveryStrategy::Bootstrap { running_members } => {
@@ -100,7 +99,9 @@ pub(super) fn decide_before_election(
         }
     }
 
+    // An active operator is suspended first, or it would start the servers again.
     if current_range.replicas == 0
+        && !manager::is_operator_active(snapshot)
         && !snapshot
             .members
             .values()

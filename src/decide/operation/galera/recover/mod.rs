@@ -22,6 +22,7 @@ use crate::decide::galera::bootstrap_election::{Election, elect_from_files};
 use crate::decide::manager::declared_member_count;
 use crate::decide::operation::galera::scaled_to_zero::pvcs_outside_range;
 use crate::decide::operation::plan::waiting::wait_decision;
+use crate::decide::recover::are_probes_denied;
 use crate::decide::recover::{
     RecoveryStrategy, are_all_members_synced, choose_recovery_strategy, plan_grastate_changes,
 };
@@ -66,6 +67,7 @@ pub fn begin_recovery(
         return Ok(BeginDecision::Refuse(refusal));
     }
 
+    let adds_passwords = request.adds_passwords || are_probes_denied(snapshot);
     let decision = match operator_settings::begin_operator_recovery(snapshot, stop_record)
         .filter(|_| request.bootstrap_choice.is_none())
     {
@@ -82,10 +84,12 @@ pub fn begin_recovery(
     };
 
     Ok(decision.map(|recovery| {
-        RecoverProcedure::new(RecoveryProgress {
+        let mut procedure = RecoverProcedure::new(RecoveryProgress {
             holds_traffic: request.holds_traffic,
             ..recovery
-        })
+        });
+        procedure.progress.volume_passwords.are_needed = adds_passwords;
+        procedure
     }))
 }
 

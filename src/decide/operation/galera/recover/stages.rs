@@ -39,12 +39,11 @@ pub fn other_recovery_stages(
             return None;
         }
 
-        let is_scaled_to_zero = snapshot.target_workload().replicas == 0;
+        let is_scaled_to_zero = snapshot.desired_member_count() == 0;
         let request = RecoveryRequest {
-            bootstrap_choice: None,
             member_count_from_user: member_count_from_claims(snapshot)
                 .filter(|_| is_scaled_to_zero),
-            holds_traffic: false,
+            ..RecoveryRequest::default()
         };
         let target = snapshot.target.clone();
         Some(RecoveryStage { target, request })

@@ -11,6 +11,7 @@ pub mod suspended;
 #[cfg(test)]
 mod tests;
 
+use serde_json::json;
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,6 +19,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::decide::advice::SpecChange;
 use crate::decide::evidence::wait_reason::WaitReason;
 use crate::decide::finding::Verb;
 use crate::decide::galera::stop_record::ClusterStopRecord;
@@ -28,7 +30,6 @@ use crate::decide::operation::checks::expected_topology::permanent_start_failure
 use crate::decide::operation::checks::gates::{
     pod_outside_ordinal_range, require_complete_snapshot, wait_for_controller,
 };
-use crate::decide::operation::checks::preflight::refuse_pending_deletion_of_selected_pvcs;
 use crate::decide::operation::operator_settings;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::ActionResults;
@@ -93,7 +94,7 @@ impl Procedure for OperatorScale {
         mut reverted: OperationSummary,
     ) -> OperationSummary {
         let name = &snapshot.target.name;
-        let replicas = snapshot.target_workload().replicas;
+        let replicas = snapshot.desired_member_count();
         let original_replicas = memo.original_ordinal_range.replicas;
         if self.desired_replicas < original_replicas && replicas < original_replicas {
             reverted.message = format!(
@@ -281,7 +282,7 @@ fn pending_scale_refusal(
         .status
         .condition("ScaledOut")
         .map(|condition| format!("condition ScaledOut of MariaDB {}: {condition}", view.name));
-    let revert_patch = format!("{{\"spec\":{{\"replicas\":{}}}}}", current.replicas);
+    let revert = SpecChange::Merge(json!({"replicas": current.replicas}));
 
     Refusal::new(&rules::OPERATOR_BUSY, summary)
         .with_evidence([
@@ -292,11 +293,7 @@ fn pending_scale_refusal(
             format!("spec.replicas of the StatefulSet: {}", current.replicas),
         ])
         .with_evidence(condition_evidence)
-        .suggest_kubectl(&format!(
-            "patch mariadbs.{} {} --type=merge -p {revert_patch}",
-            view.api_group.name(),
-            view.name
-        ))
+        .with_command(revert.of_mariadb(view.api_group, &view.name))
 }
 
 fn suspended_operator_refusal(snapshot: &Snapshot, view: &MariaDbObject) -> Refusal {
@@ -489,12 +486,6 @@ fn decide_when_replica_counts_match(
         Ok(step) => step,
         Err(halt) => return halt.into_decision(),
     };
-
-    if let Some(refusal) = refuse_pending_deletion_of_selected_pvcs(snapshot, |ordinal| {
-        snapshot.target_workload().includes_ordinal(ordinal)
-    })? {
-        return Ok(Decision::Refuse(refusal));
-    }
 
     let decision = match current.replicas.cmp(&scale.desired_replicas) {
         Ordering::Less => plan_operator_scale_out(snapshot, view, scale, current)?,

@@ -94,7 +94,7 @@ pub fn decide_suspended_scale(
     let replicas = scale.desired_replicas;
     let is_handed_back = !view.spec.is_suspended
         && view.spec.replicas == replicas
-        && snapshot.target_workload().replicas == replicas;
+        && snapshot.desired_member_count() == replicas;
     if is_handed_back {
         let decision = wait_for_resumed_operator(snapshot, view, scale);
         return Ok(operator_settings::resume_operator_last(

@@ -92,7 +92,7 @@ fn format_refusal(refusal: &Refusal) -> String {
     let commands: Vec<String> = refusal
         .suggested_commands
         .iter()
-        .map(|command| format!("{command:?}"))
+        .map(|command| format!("{:?}", command.words()))
         .collect();
     format!(
         "{} {}; {}; {}",

@@ -2,9 +2,9 @@
 //! semi-synchronous replication.
 
 use super::{cluster_with_primary_service, move_to_db1, remaining_step_ids};
+use crate::decide::operation::checks::donor::{Recipient, choose_donor};
 use crate::decide::operation::primary_move::routing::{RoleLabelChange, pending_label_changes};
 use crate::decide::operation::primary_move::*;
-use crate::decide::operation::scale::datadir_if_copyable;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{POD_INDEX_LABEL, POD_NAME_LABEL, RoleLabel};
 use crate::model::replication::binary_log::BinlogStart;
@@ -254,13 +254,12 @@ fn a_replica_with_a_filter_of_its_own_is_not_copied() {
     let mut snapshot = cluster_with_primary_service();
     server_report_mut(&mut snapshot, 2).channels[0].filters =
         vec!["Replicate_Do_DB: shop".to_owned()];
-    assert!(
-        datadir_if_copyable(&snapshot, Ordinal::new(2))
-            .unwrap_err()
-            .to_string()
-            .contains("filter of its own")
+    let donor = choose_donor(
+        &snapshot,
+        Some(Ordinal::new(0)),
+        Recipient::New(Ordinal::new(3)),
     );
-    datadir_if_copyable(&snapshot, Ordinal::new(1)).unwrap();
+    assert_eq!(donor.unwrap().0, Ordinal::new(1));
 }
 
 #[test]

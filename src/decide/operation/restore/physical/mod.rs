@@ -32,7 +32,6 @@ use crate::model::storage::disk::{DataDirState, StateFile};
 
 use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::goal::Goal;
-use crate::decide::operation::checks::preflight::refuse_pending_pvc_deletion;
 use crate::decide::operation::galera::abort::plan_bootstrap_abort;
 use crate::decide::operation::galera::bootstrap_sequence::check_changes_during_bootstrap;
 use crate::decide::operation::galera::progress::BootstrapProgress;
@@ -286,13 +285,11 @@ impl Procedure for PhysicalRestore {
                 .with_steps_appended(self.final_steps(snapshot, memo)));
         }
 
-        if let Some(refusal) = refuse_pending_pvc_deletion(snapshot)?.or_else(|| {
-            trial_start::refuse_if_startup_test_failed(
-                snapshot,
-                self.bootstrap_progress.startup_test_result.as_ref(),
-                Goal::Stop,
-            )
-        }) {
+        if let Some(refusal) = trial_start::refuse_if_startup_test_failed(
+            snapshot,
+            self.bootstrap_progress.startup_test_result.as_ref(),
+            Goal::Stop,
+        ) {
             return Ok(Decision::Refuse(refusal));
         }
         let current = snapshot.ordinal_range();

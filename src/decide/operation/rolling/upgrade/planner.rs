@@ -260,26 +260,14 @@ impl UpgradePlanner<'_> {
             ));
         }
 
-        let first = self
-            .outdated_pods
-            .first()
-            .filter(|first| !broken.contains(first));
-        match first.and_then(|first| upgrade.topology.reason_not_to_stop(snapshot, *first)) {
-            Some(why)
-                if matches!(
-                    steps.first().map(|step| &step.action),
-                    Some(Action::SetImageAndPartition { .. })
-                ) =>
-            {
-                wait_decision(why, POD_STARTUP_TIMEOUT)
-            }
-            _ if steps.is_empty() => Decision::Done,
-            _ => Decision::Proceed(Plan {
-                steps,
-                notes: pods::upgrade_notes(snapshot, upgrade, &self.outdated_pods),
-                ..Plan::default()
-            }),
+        if steps.is_empty() {
+            return Decision::Done;
         }
+        Decision::Proceed(Plan {
+            steps,
+            notes: pods::upgrade_notes(snapshot, upgrade, &self.outdated_pods),
+            ..Plan::default()
+        })
     }
 
     /// Decides to wait if the partition already allows a pod to be replaced, but Kubernetes has not
@@ -290,7 +278,8 @@ impl UpgradePlanner<'_> {
         broken: &BTreeSet<Ordinal>,
     ) -> Option<Decision> {
         let is_released = |ordinal: &&Ordinal| {
-            ordinal.number() >= self.snapshot.target_workload().start_ordinal + current.partition
+            ordinal.number()
+                >= self.snapshot.workload_of(**ordinal).start_ordinal + current.partition
         };
         // Kubernetes might never replace a pod that does not start.
         let ordinal = self
@@ -322,7 +311,7 @@ impl UpgradePlanner<'_> {
             is_upgrade_not_rollback,
             ..
         } = *self;
-        let index = ordinal.number() - snapshot.target_workload().start_ordinal;
+        let index = ordinal.number() - snapshot.workload_of(ordinal).start_ordinal;
 
         if index < partition {
             let step = replace_pod_step(
@@ -338,7 +327,7 @@ impl UpgradePlanner<'_> {
                 step
             });
         }
-        if broken.contains(&ordinal) && snapshot.target_workload().is_stateful_set() {
+        if broken.contains(&ordinal) && snapshot.workload_of(ordinal).is_stateful_set() {
             steps.push(delete_broken_pod_step(snapshot, ordinal));
         }
 
@@ -490,7 +479,7 @@ fn replace_pod_step(
         }
     };
 
-    let (by, how) = if snapshot.target_workload().is_stateful_set() {
+    let (by, how) = if snapshot.workload_of(ordinal).is_stateful_set() {
         (String::new(), format!(" (partition {})", to.partition))
     } else {
         (
@@ -502,8 +491,8 @@ fn replace_pod_step(
         format!("replace {pod}{by}"),
         format!("{how}, and wait {wait_condition}"),
     );
-    let revision = Some(snapshot.target_workload().update_revision.clone())
-        .filter(|_| snapshot.target_workload().pod_layout.image == to.image);
+    let revision = Some(snapshot.workload_of(ordinal).update_revision.clone())
+        .filter(|_| snapshot.layout_of(ordinal).image == to.image);
     set_image_and_partition_step(
         StepId::Replace(ordinal.name()),
         description,

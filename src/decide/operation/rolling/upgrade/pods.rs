@@ -8,6 +8,7 @@ use crate::decide::evidence::exit::database_container;
 use crate::decide::finding::{Severity, Verb};
 use crate::decide::manager::rollout::RolloutSettings;
 use crate::decide::refusal::Refusal;
+use crate::decide::rules::galera::BOOTSTRAP_SWITCH;
 use crate::decide::rules::kubernetes::SERVER_OLDER_THAN_DATA;
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::replication::INDEPENDENT;
@@ -198,6 +199,10 @@ pub fn status_error_refusal(snapshot: &Snapshot) -> Option<Refusal> {
             && !finding.rule.is_about_missing_fact()
     });
     let worst = errors.next()?;
+    // Unlike other errors, this one does not pass by itself.
+    if worst.rule == &BOOTSTRAP_SWITCH {
+        return Some(Refusal::from_finding(worst));
+    }
 
     let name = &snapshot.target.name;
     let summary = format!(
@@ -224,7 +229,7 @@ pub fn required_switchover_from_and_to(
     outdated: &[Ordinal],
 ) -> Option<(Ordinal, Ordinal)> {
     let lowest = snapshot
-        .target_workload()
+        .workload_of(primary)
         .desired_ordinals()
         .next()
         .filter(|lowest| *lowest != primary)?;
@@ -235,7 +240,7 @@ pub fn required_switchover_from_and_to(
     let is_required = !manager::operator_manages_replication_roles(snapshot)
         && outdated.contains(&primary)
         && snapshot
-            .target_workload()
+            .workload_of(primary)
             .desired_ordinals()
             .any(stays_older);
     is_required.then_some((primary, lowest))
@@ -435,7 +440,7 @@ pub fn upgrade_notes(snapshot: &Snapshot, upgrade: &Upgrade, outdated: &[Ordinal
     notes.extend(
         upgrade
             .writable_replicas
-            .plan_notes(snapshot, upgrade.topology, outdated),
+            .plan_notes(snapshot, upgrade.topology),
     );
     notes.extend(ist_or_sst_note(snapshot, outdated, crosses_series));
     if let Some(probe) = &set.pod_layout.liveness_probe

@@ -6,6 +6,7 @@ use crate::decide::operation::primary_move::{
     own_errant_transactions, replication_source_host_name, why_cannot_replicate_from,
     why_data_may_differ,
 };
+use crate::decide::pod_loss::loss_with_pod;
 use crate::decide::refusal::Refusal;
 use crate::decide::refusal::loss_token::DataLossToken;
 use crate::decide::replication::disputed_primary::make_read_only_command;
@@ -463,7 +464,7 @@ fn failover_losses(
         losses.push((DataLossToken(format!("{old}:after:{position}")), why));
     }
 
-    if snapshot.folder_lost_with_pod(from).is_some() && must_be_fenced(snapshot, from) {
+    if loss_with_pod(snapshot, from).is_some() && must_be_fenced(snapshot, from) {
         let why = format!(
             "the data of {old} is deleted together with its pod, and may hold transactions that no replica has"
         );

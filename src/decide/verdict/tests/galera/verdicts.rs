@@ -158,7 +158,7 @@ fn a_crashing_member_that_is_ahead_of_the_cluster_is_found_by_its_log() {
         finding
             .next_commands
             .iter()
-            .map(|command| format!("{command:?}").replace("\", \"", " "))
+            .map(|command| command.words().join(" "))
             .collect::<Vec<_>>()
             .join("\n")
     };

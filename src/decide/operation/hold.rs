@@ -3,15 +3,17 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::decide::advice::{ManualChange, SpecChange};
 use crate::decide::evidence::exit::{ServerAvailability, server_availability};
 use crate::decide::finding::NextCommand;
 use crate::decide::helper::{HelperKind, helper_name};
 use crate::decide::manager;
 use crate::decide::operation::checks::gates::wait_for_controller;
+use crate::decide::operation::checks::writable_replicas::demotion_step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::maintenance::Maintenance;
 use crate::decide::operation::plan::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
-use crate::decide::operation::plan::{Decision, Step, StepId};
+use crate::decide::operation::plan::{Decision, Step, StepId, StepText};
 use crate::decide::operation::rebuild::replica_pod::decide_about_missing_pod;
 use crate::decide::operation::rolling::pod_labels::PodLabelsToRestore;
 use crate::decide::operation::rolling::restarted_primary::RestartedPrimary;
@@ -26,6 +28,72 @@ use crate::model::cluster::topology::PrimaryEvidence;
 use crate::model::kubernetes::{NodeReady, Pod};
 use crate::model::names::Ordinal;
 
+/// Whether Kubernetes creates no new pod for the member.
+#[must_use]
+pub fn is_hold_requested(snapshot: &Snapshot, member: Ordinal) -> bool {
+    let set = snapshot.workload_of(member);
+    if set.is_stateful_set() {
+        member_pod(snapshot, member).is_some_and(|pod| pod.has_replacement_blocking_finalizer)
+    } else {
+        set.replicas == 0
+    }
+}
+
+/// Whether its server has also ended.
+#[must_use]
+pub fn is_held(snapshot: &Snapshot, member: Ordinal) -> bool {
+    let set = snapshot.workload_of(member);
+    if set.is_stateful_set() {
+        member_pod(snapshot, member)
+            .is_some_and(|pod| pod.is_parked(&set.pod_layout.server_container))
+    } else {
+        set.replicas == 0
+            && wait_for_free_volume(snapshot).is_none()
+            && wait_for_controller(snapshot).is_none()
+    }
+}
+
+#[must_use]
+pub fn hold_step(snapshot: &Snapshot, ordinal: Ordinal, description: impl Into<StepText>) -> Step {
+    let (set, id) = (snapshot.workload_of(ordinal), StepId::Stop(ordinal));
+    if set.is_stateful_set() {
+        return Step::new(id, description, Action::StopServerAndHoldPod { ordinal });
+    }
+    let range = set.ordinal_range();
+    Step::change_ordinal_range(id, description, range, range.with_replicas(0))
+}
+
+#[must_use]
+pub fn release_step(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    description: impl Into<StepText>,
+) -> Step {
+    let set = snapshot.workload_of(ordinal);
+    let range = set.ordinal_range();
+    let action = if set.is_stateful_set() {
+        Action::ReleaseHeldPod { ordinal }
+    } else {
+        Action::SetOrdinalRange {
+            from: range.with_replicas(0),
+            to: range.with_replicas(1),
+        }
+    };
+    Step::new(StepId::Start(vec![ordinal]), description, action)
+}
+
+/// The command that ends a hold without this program.
+#[must_use]
+pub fn release_command(snapshot: &Snapshot, member: Ordinal) -> NextCommand {
+    let set = snapshot.workload_of(member);
+    if set.is_stateful_set() {
+        NextCommand::Change(ManualChange::ReleasePod(member.name()))
+    } else {
+        SpecChange::Scale(1).of(set.path())
+    }
+}
+
+/// A hold around the work of a maintenance pod, as the journal stores it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ServerHold {
@@ -87,26 +155,12 @@ impl ServerHold {
 
     #[must_use]
     pub fn is_requested(&self, snapshot: &Snapshot) -> bool {
-        let set = snapshot.workload_of(self.ordinal);
-        if set.is_stateful_set() {
-            member_pod(snapshot, self.ordinal)
-                .is_some_and(|pod| pod.has_replacement_blocking_finalizer)
-        } else {
-            set.replicas == 0
-        }
+        is_hold_requested(snapshot, self.ordinal)
     }
 
     #[must_use]
     pub fn is_held(&self, snapshot: &Snapshot) -> bool {
-        let set = snapshot.workload_of(self.ordinal);
-        if set.is_stateful_set() {
-            member_pod(snapshot, self.ordinal)
-                .is_some_and(|pod| pod.is_parked(&set.pod_layout.server_container))
-        } else {
-            set.replicas == 0
-                && wait_for_free_volume(snapshot).is_none()
-                && wait_for_controller(snapshot).is_none()
-        }
+        is_held(snapshot, self.ordinal)
     }
 
     #[must_use]
@@ -131,22 +185,15 @@ impl ServerHold {
             format!("stop {}", self.server_name(snapshot)),
             ", and keep it stopped",
         );
-        let range = set.ordinal_range();
+        let can_stop = if set.is_stateful_set() {
+            self.staying_pod(snapshot).is_some()
+        } else {
+            set.replicas > 0
+        };
         let stop = if self.is_held(snapshot) {
             None
-        } else if !set.is_stateful_set() && set.replicas > 0 {
-            Some(Step::change_ordinal_range(
-                StepId::Stop(ordinal),
-                description,
-                range,
-                range.with_replicas(0),
-            ))
-        } else if set.is_stateful_set() && self.staying_pod(snapshot).is_some() {
-            Some(Step::new(
-                StepId::Stop(ordinal),
-                description,
-                Action::StopServerAndHoldPod { ordinal },
-            ))
+        } else if can_stop {
+            Some(hold_step(snapshot, ordinal, description))
         } else {
             return wait_decision(
                 format!("{} is stopping", self.server_name(snapshot)),
@@ -182,49 +229,24 @@ impl ServerHold {
     }
 
     fn start_step(&self, snapshot: &Snapshot) -> Step {
-        let ordinal = self.ordinal;
-        let set = snapshot.workload_of(ordinal);
-        let range = set.ordinal_range();
-        let action = if set.is_stateful_set() {
-            Action::ReleaseHeldPod { ordinal }
-        } else {
-            Action::SetOrdinalRange {
-                from: range.with_replicas(0),
-                to: range.with_replicas(1),
-            }
-        };
-        Step::new(
-            StepId::Start(vec![ordinal]),
-            format!("start {} in a new pod", self.server_name(snapshot)),
-            action,
-        )
+        let description = format!("start {} in a new pod", self.server_name(snapshot));
+        release_step(snapshot, self.ordinal, description)
     }
 
-    /// The command that ends the hold without this program.
+    /// The commands that end the hold without this program.
     #[must_use]
     pub fn manual_release(&self, snapshot: &Snapshot) -> Vec<NextCommand> {
-        let set = snapshot.workload_of(self.ordinal);
-        let removal = self.may_have_helper.then(|| {
-            format!(
-                "delete job {} --ignore-not-found --cascade=foreground",
-                self.helper_name()
-            )
-        });
-        let start = self.is_requested(snapshot).then(|| {
-            if set.is_stateful_set() {
-                format!(
-                    r#"patch pod {} --type=merge -p {{"metadata":{{"finalizers":null}}}}"#,
-                    self.ordinal.name()
-                )
-            } else {
-                format!("scale {} --replicas=1", set.path())
-            }
-        });
-        removal
-            .iter()
-            .chain(&start)
-            .map(|it| NextCommand::kubectl(it))
-            .collect()
+        let deletion = format!(
+            "delete job {} --ignore-not-found --cascade=foreground",
+            self.helper_name()
+        );
+        let removal = self
+            .may_have_helper
+            .then(|| NextCommand::kubectl(&deletion));
+        let start = self
+            .is_requested(snapshot)
+            .then(|| release_command(snapshot, self.ordinal));
+        removal.into_iter().chain(start).collect()
     }
 
     #[must_use]
@@ -250,12 +272,9 @@ impl ServerHold {
                     .filter(|_| !has_operator);
             }
             // A former primary, or a replica that the operator has made read-only at run time.
-            (!server.read_only && server.channels.is_empty() != has_operator).then(|| {
-                Step::new(
-                    StepId::RestoreReadOnly(ordinal),
-                    format!("make {} read-only", ordinal.name()),
-                    Action::MakeReadOnly { ordinal },
-                )
+            (!server.read_only && server.channels.is_empty() != has_operator).then(|| Step {
+                id: StepId::RestoreReadOnly(ordinal),
+                ..demotion_step(snapshot, ordinal)
             })
         };
         let step = role().or_else(|| {

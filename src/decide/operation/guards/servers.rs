@@ -1,0 +1,243 @@
+//! The guards of service: a server can be spared, shuts down, and comes back.
+
+use crate::decide::can_stop::{MemberShutdownMode, PodStopRequest, ToleratedLoad};
+use crate::decide::goal::Goal;
+use crate::decide::logins::{find_lockout, unchecked_logins};
+use crate::decide::operation::checks::gates::reasons_against_stop;
+use crate::decide::operation::checks::writable_replicas::starts_writable;
+use crate::decide::operation::plan::effect::Effect;
+use crate::decide::refusal::Refusal;
+use crate::decide::replication::errant::find_replication_primary;
+use crate::decide::replication::primary_services::{select_pod_command, services_in_snapshot};
+use crate::decide::rules::galera::BOOTSTRAP_SWITCH;
+use crate::decide::rules::operations::KILLED_AT_STOP;
+use crate::decide::rules::primary::REPLICA_WOULD_TAKE_WRITES;
+use crate::decide::verdict::compute_verdict;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::topology::{ReplicationPrimary, Topology};
+use crate::model::cluster::writer_service::{selected_pod, writer_services};
+use crate::model::credentials::CheckedCredentials;
+use crate::model::fact::Why;
+use crate::model::kubernetes::Service;
+use crate::model::names::Ordinal;
+use crate::model::quote::shell_join;
+
+use super::{Impact, Objection, PROBE_PASSWORDS};
+
+/// The switch may be in a file that an init container writes, which only a running member shows.
+pub(super) fn require_join(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
+    let snapshot = impact.snapshot;
+    let pods = Vec::from_iter(impact.restarted().map(|it| snapshot.pod_name(it)));
+    if pods.is_empty() || snapshot.desired_member_count() < 2 {
+        return Ok(None);
+    }
+
+    let mut findings = compute_verdict(snapshot).findings.into_iter();
+    let finding = findings
+        .find(|it| it.rule == &BOOTSTRAP_SWITCH && it.pods.iter().any(|pod| pods.contains(pod)));
+    Ok(finding.map(|finding| {
+        let pods = finding.pods.join(", ");
+        Objection::Refusal(Refusal {
+            summary: format!("at the next start {pods} would bootstrap a new cluster instead of joining the others"),
+            ..Refusal::from_finding(&finding)
+        })
+    }))
+}
+
+/// Galera treats a killed member as failed. In a cluster of two, the other member then loses quorum
+/// and becomes NotReady, so an `OrderedReady` StatefulSet never recreates the stopped pod. If all
+/// members are killed, it is unknown which one has all the data.
+pub(super) fn require_graceful_shutdown(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
+    let snapshot = impact.snapshot;
+    let is_removed =
+        |it: Ordinal| impact.has(Effect::Removes(it)) && !impact.has(Effect::Starts(it));
+    let remaining_count = snapshot
+        .desired_ordinals()
+        .filter(|it| !is_removed(*it))
+        .count();
+    let is_critical = |it: Ordinal| {
+        if is_removed(it) {
+            remaining_count < 2
+        } else {
+            snapshot.desired_member_count() == 2
+        }
+    };
+    let is_killed = |it: Ordinal| {
+        let files = snapshot.members[&it].data_dir.as_result();
+        files.is_ok_and(|it| it.is_killed_on_pod_stop) && !snapshot.layout_of(it).has_pre_stop_hook
+    };
+
+    let stopped = impact.stopped().into_iter();
+    let killed = stopped
+        .filter(|it| is_killed(*it) && is_critical(*it) && impact.may_serve(*it))
+        .min();
+    Ok(killed
+        .filter(|_| Topology::from_snapshot(snapshot) == Topology::Galera)
+        .map(|member| {
+            let (name, pod) = (member.workload_name(), snapshot.pod_name(member));
+            let summary =
+                format!("the servers of {name} would be killed instead of being shut down");
+            let evidence =
+                format!("process 1 of {pod}: it is not the server, and does not react to SIGTERM");
+            Objection::Refusal(Refusal::new(&KILLED_AT_STOP, summary).with_evidence([evidence]))
+        }))
+}
+
+/// Safety D1 and D7. Members restart one at a time, so only the first can be judged now.
+pub(super) fn wait_until_dispensable(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
+    let snapshot = impact.snapshot;
+    let next = impact.restarted().next().filter(|it| {
+        snapshot.desired_member_count() >= 3
+            && responding_server(snapshot, *it).is_some()
+            && impact.may_serve(*it)
+            && !impact.has(Effect::Removes(*it))
+    });
+    let Some(member) = next else {
+        return Ok(None);
+    };
+    let shutdown_mode = match Topology::from_snapshot(snapshot) {
+        Topology::Galera => MemberShutdownMode::PossiblyAbrupt,
+        // A server that replicates from this one waits for it to return, and then continues.
+        Topology::Replication { primary } if primary != ReplicationPrimary::Pod(member) => {
+            MemberShutdownMode::Restart
+        }
+        _ => return Ok(None),
+    };
+
+    let request = PodStopRequest {
+        ordinals: [member].into(),
+        stops_nodes_too: false,
+        tolerated_load: ToleratedLoad::FullLoad,
+        shutdown_mode,
+    };
+    let reasons =
+        reasons_against_stop(snapshot, &request).unwrap_or_else(|why| vec![why.to_string()]);
+    Ok(reasons
+        .first()
+        .map(|it| Objection::Wait(format!("{}: {it}", snapshot.pod_name(member)))))
+}
+
+/// A replica whose configuration lacks `read_only` accepts writes from its start until the operation
+/// corrects that. No other server gets those rows.
+pub(super) fn keep_writers_off_replicas(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
+    let snapshot = impact.snapshot;
+    let Some(primary) = find_replication_primary(snapshot) else {
+        return Ok(None);
+    };
+    let turning = impact.stopped().into_iter().filter(|it| {
+        let will_return =
+            impact.has(Effect::Removes(primary)) || impact.restarted().any(|other| other == *it);
+        will_return
+            && *it != primary
+            && starts_writable(snapshot, *it)
+            && responding_server(snapshot, *it).is_some_and(|it| it.read_only)
+    });
+    // A new member has the configuration of the highest one.
+    let added = impact.effects.iter().filter_map(|effect| match *effect {
+        Effect::Starts(it) if !snapshot.is_desired(it) => {
+            let model = snapshot.workload_of(it).desired_ordinals().last()?;
+            (model != primary
+                && starts_writable(snapshot, model)
+                && responding_server(snapshot, model)?.read_only)
+                .then_some(it)
+        }
+        _ => None,
+    });
+    let replicas = Vec::from_iter(turning.chain(added));
+    if replicas.is_empty() {
+        return Ok(None);
+    }
+
+    let reaches = |service: &Service, member: Ordinal| {
+        let labels = &snapshot.layout_of(member).pod_labels;
+        !service.selector.is_empty()
+            && service
+                .selector
+                .iter()
+                .all(|(key, value)| labels.get(key) == Some(value))
+    };
+    // If a Service leads to the primary alone, the writers use that one.
+    let has_own_route = writer_services(snapshot)
+        .into_iter()
+        .any(|it| selected_pod(snapshot, it) == Some(primary));
+    let shared = services_in_snapshot(snapshot).find(|it| {
+        !has_own_route
+            && !it.is_headless
+            && !it.is_for_readers()
+            && reaches(it, primary)
+            && replicas.iter().any(|replica| reaches(it, *replica))
+    });
+
+    let pods = Vec::from_iter(replicas.iter().map(|it| snapshot.pod_name(*it))).join(", ");
+    let Some(service) = shared else {
+        return Ok(Some(Objection::Warning(format!(
+            "The configuration of {pods} does not set read_only, so the plugin sets it after the start. \
+             Until then, clients must write to {} only.",
+            snapshot.pod_name(primary)
+        ))));
+    };
+    let summary = format!(
+        "{pods} would start writable, and get the writers of Service {}",
+        service.name
+    );
+    let refusal = Refusal::new(&REPLICA_WOULD_TAKE_WRITES, summary)
+        .with_evidence([format!("read_only by the start options of {pods}: OFF")])
+        .with_command(select_pod_command(snapshot, service, primary));
+    Ok(Some(Objection::Refusal(refusal)))
+}
+
+pub(super) fn warn_of_kill(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
+    let risk = impact.effects.iter().find_map(|effect| match *effect {
+        Effect::Holds(_) => Some("a finalizer can keep a pod stopped"),
+        Effect::Removes(it) if impact.has(Effect::Starts(it)) => Some("a server can stay stopped"),
+        Effect::BlocksWrites(_) => Some("a server can stay read-only"),
+        _ => None,
+    });
+    Ok(risk.map(|it| Objection::Warning(format!("After kill -9, {it} until `operation resume`."))))
+}
+
+/// Whether the operation leads to new containers, which get the declared passwords.
+#[must_use]
+pub fn needs_probe_passwords(goal: Goal, impact: &Impact<'_>) -> bool {
+    let snapshot = impact.snapshot;
+    let starts_pod = impact
+        .effects
+        .iter()
+        .any(|it| matches!(it, Effect::Starts(_)));
+    PROBE_PASSWORDS.applies_to(goal)
+        && (starts_pod || !impact.stopped().is_empty())
+        && snapshot.members.keys().any(|it| impact.may_serve(*it))
+        && snapshot
+            .workloads()
+            .any(|it| it.pod_layout.probes().next().is_some())
+}
+
+/// Refuses to replace serving pods by ones whose probes are denied. Other plans, and an incomplete
+/// check, get a warning.
+#[must_use]
+pub fn judge_probe_passwords(
+    impact: &Impact<'_>,
+    checked: &CheckedCredentials,
+) -> Option<Objection> {
+    let interrupts = impact.interrupted().next().is_some();
+    let Some(finding) = find_lockout(impact.snapshot, checked) else {
+        let gap = unchecked_logins(impact.snapshot, checked)
+            .into_iter()
+            .next()
+            .filter(|_| interrupts)?;
+        return Some(Objection::Warning(format!(
+            "It is unknown whether the password of the probes has changed since the pods were started: {}.",
+            gap.why
+        )));
+    };
+    if interrupts {
+        return Some(Objection::Refusal(Refusal::from_finding(&finding)));
+    }
+    let cure = shell_join(&Vec::from_iter(
+        finding.next_commands.iter().flat_map(|it| it.words()),
+    ));
+    Some(Objection::Warning(format!(
+        "Warning: {}. Run `kubectl mariadb {cure}` first.",
+        finding.summary
+    )))
+}

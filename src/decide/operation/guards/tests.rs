@@ -1,0 +1,295 @@
+use proptest::prelude::*;
+use serde_json::json;
+
+use crate::decide::advice::SpecChange;
+use crate::decide::finding::{NextCommand, Verb};
+use crate::decide::operation::checks::donor::{Recipient, choose_donor};
+use crate::decide::operation::hold::release_command;
+use crate::decide::operation::lifecycle::intent::Intent;
+use crate::decide::operation::plan::Decision;
+use crate::decide::operation::plan::effect::Effect::{
+    self, Copies, Holds, Removes, Replaces, Starts,
+};
+use crate::decide::operation::testing::{begin_test_operation, try_begin_operation};
+use crate::decide::rules::operations as rules;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::fact::Fact;
+use crate::model::kubernetes::{Claim, Service, VolumeSource};
+use crate::model::names::Ordinal;
+use crate::model::testing::{
+    bound_claim, galera_state_mut, gtid_variables, healthy_galera, healthy_replication,
+    member_files_mut, noon, replication_in_two_sets, server_report_mut, single_server_snapshot,
+};
+use crate::tests::generated::assert_doc_is_current;
+
+use super::*;
+
+fn db(number: u32) -> Ordinal {
+    Ordinal::new(number)
+}
+
+fn impact<'a>(snapshot: &'a Snapshot, effects: &[Effect]) -> Impact<'a> {
+    Impact {
+        effects: effects.to_vec(),
+        ..Impact::of_steps(snapshot, &[], &[])
+    }
+}
+
+/// The first objection to a step of a restart: a code, or its text.
+fn objection(snapshot: &Snapshot, effects: &[Effect]) -> Option<String> {
+    let objections = find_objections(Goal::Restart, &impact(snapshot, effects), Scope::NextStep);
+    objections.unwrap().into_iter().next().map(|it| match it {
+        Objection::Refusal(refusal) => refusal.rule.code.to_owned(),
+        Objection::Wait(text) | Objection::Warning(text) => text,
+    })
+}
+
+fn delete_pvc(snapshot: &mut Snapshot, member: Ordinal) {
+    let name = snapshot.claim_names(member).next().unwrap();
+    let Fact::Known(claims) = &mut snapshot.objects.claims else {
+        panic!("no PVCs")
+    };
+    claims.retain(|it| it.name != name);
+    claims.push(Claim {
+        name,
+        deletion_timestamp: Some(noon()),
+        ..bound_claim(0)
+    });
+}
+
+fn end_server(snapshot: &mut Snapshot, member: Ordinal) {
+    snapshot.members.get_mut(&member).unwrap().server =
+        Fact::Unknown(Why::NotRunning("ended".to_owned()));
+}
+
+#[test]
+fn a_deleted_pvc_keeps_its_pod_and_the_other_copies() {
+    let mut snapshot = healthy_replication();
+    delete_pvc(&mut snapshot, db(0));
+    for effect in [Replaces(db(0)), Holds(db(0)), Removes(db(2))] {
+        assert_eq!(
+            objection(&snapshot, &[effect]).unwrap(),
+            "MDB709",
+            "{effect:?}"
+        );
+    }
+    assert_eq!(
+        objection(&snapshot, &[Starts(db(3))]),
+        None,
+        "a further copy helps"
+    );
+}
+
+#[test]
+fn a_pvc_that_is_deleted_during_an_operation_stops_its_next_step() {
+    let mut snapshot = single_server_snapshot();
+    let restart = begin_test_operation(&Intent::Restart(None), &snapshot).into_operation();
+    assert!(matches!(
+        restart.decide_next(&snapshot),
+        Ok(Decision::Proceed(_))
+    ));
+
+    delete_pvc(&mut snapshot, db(0));
+    assert!(
+        matches!(restart.decide_next(&snapshot), Ok(Decision::Refuse(it)) if it.rule == &rules::CLAIM_BEING_DELETED)
+    );
+}
+
+#[test]
+fn one_of_two_members_is_not_killed_unless_it_is_down() {
+    let mut snapshot = healthy_galera();
+    snapshot.target_workload_mut().replicas = 2;
+    member_files_mut(&mut snapshot, 1).is_killed_on_pod_stop = true;
+    assert_eq!(objection(&snapshot, &[Holds(db(1))]).unwrap(), "MDB765");
+
+    // The hook may shut the server down.
+    let mut with_hook = snapshot.clone();
+    with_hook.target_workload_mut().pod_layout.has_pre_stop_hook = true;
+    assert_eq!(objection(&with_hook, &[Holds(db(1))]), None);
+
+    end_server(&mut snapshot, db(1));
+    assert_eq!(objection(&snapshot, &[Holds(db(1))]), None);
+    assert_eq!(impact(&snapshot, &[Holds(db(1))]).interrupted().count(), 0);
+}
+
+#[test]
+fn only_a_server_that_comes_back_is_rehearsed() {
+    let snapshot = single_server_snapshot();
+    let count = |effects: &[Effect]| impact(&snapshot, effects).interrupted().count();
+    assert_eq!(count(&[Holds(db(0))]), 1);
+    assert_eq!(count(&[Removes(db(0)), Starts(db(0))]), 1);
+    assert_eq!(count(&[Removes(db(0)), Replaces(db(0))]), 0);
+}
+
+#[test]
+fn a_restart_waits_while_the_others_cannot_do_without_the_member() {
+    let mut snapshot = healthy_galera();
+    assert_eq!(objection(&snapshot, &[Replaces(db(2))]), None);
+    galera_state_mut(&mut snapshot, 0).status.evs_state = Some("GATHER".to_owned());
+    assert!(
+        objection(&snapshot, &[Replaces(db(2))])
+            .unwrap()
+            .starts_with("db-2: ")
+    );
+}
+
+#[test]
+fn a_replica_with_errant_transactions_is_no_donor() {
+    let mut snapshot = healthy_replication();
+    let donor = |snapshot: &Snapshot| {
+        choose_donor(snapshot, Some(db(0)), Recipient::New(db(3)))
+            .unwrap()
+            .0
+    };
+    assert_eq!(donor(&snapshot), db(2));
+
+    server_report_mut(&mut snapshot, 2).gtid_variables = gtid_variables("7-77-1", "");
+    assert_eq!(donor(&snapshot), db(1));
+    assert_eq!(
+        objection(
+            &snapshot,
+            &[Copies {
+                from: db(2),
+                to: db(3)
+            }]
+        )
+        .unwrap(),
+        "db-2 cannot be copied: it has transactions that the primary lacks"
+    );
+}
+
+#[test]
+fn advice_that_would_delete_the_data_is_withdrawn() {
+    let safe = single_server_snapshot();
+    let mut ephemeral = safe.clone();
+    ephemeral.target_workload_mut().pod_layout.mounts[0].source = VolumeSource::EmptyDir;
+    let advising = |command: &NextCommand| {
+        Refusal::new(&rules::ROLLOUT, "a fault")
+            .with_command(command.clone())
+            .suggest(Verb::Resume, "db")
+    };
+
+    for harmful in &[
+        SpecChange::Edit.of("statefulset/db"),
+        NextCommand::delete_pods(["web-0", "db-0"]),
+        SpecChange::Scale(0).of_stateful_set("db"),
+        SpecChange::Merge(json!({"template": {}})).of_stateful_set("db"),
+        SpecChange::Merge(json!({"myCnf": ""})).of("mariadb db"),
+    ] {
+        assert_eq!(advising(harmful).with_safe_advice(&safe), advising(harmful));
+        let commands = advising(harmful)
+            .with_safe_advice(&ephemeral)
+            .suggested_commands;
+        assert_eq!(commands, [Verb::CreateBackup.command("db")], "{harmful:?}");
+    }
+    for harmless in &[
+        SpecChange::Edit.of("configmap/db"),
+        SpecChange::Restart.of("deployment/web"),
+        SpecChange::Scale(1).of_stateful_set("db"),
+        SpecChange::retain_pvcs("whenScaled").of_stateful_set("db"),
+    ] {
+        assert_eq!(
+            advising(harmless).with_safe_advice(&ephemeral),
+            advising(harmless)
+        );
+    }
+}
+
+#[test]
+fn a_reserved_volume_allows_a_new_pod_but_no_helper() {
+    let mut snapshot = single_server_snapshot();
+    delete_pvc(&mut snapshot, db(0));
+    let release = release_command(&snapshot, db(0));
+    snapshot.storage.retained_volumes = [("pv-0".to_owned(), None)].into();
+    assert_eq!(objection(&snapshot, &[Starts(db(0))]).unwrap(), "MDB709");
+    assert!(release.data_loss(&snapshot).is_some());
+
+    snapshot.storage.retained_volumes = [("pv-0".to_owned(), Some("data-db-0".to_owned()))].into();
+    assert_eq!(objection(&snapshot, &[Starts(db(0))]), None);
+    assert_eq!(release.data_loss(&snapshot), None);
+    assert_eq!(
+        objection(&snapshot, &[Effect::Mounts(db(0))]).unwrap(),
+        "MDB709"
+    );
+}
+
+#[test]
+fn a_replica_does_not_start_writable_behind_the_only_service() {
+    let mut snapshot = healthy_replication();
+    member_files_mut(&mut snapshot, 2).starts_read_only = Some(false);
+    let selector = snapshot.target_workload().selector.clone();
+    snapshot.target_workload_mut().pod_layout.pod_labels = selector.clone();
+    let headless = snapshot.objects.services.as_result().unwrap()[0].clone();
+    let mut objection_with = |name: &str, effect| {
+        let service = Service {
+            name: name.to_owned(),
+            is_headless: false,
+            selector: selector.clone(),
+            ..headless.clone()
+        };
+        snapshot.objects.services = Fact::Known(vec![service]);
+        objection(&snapshot, &[effect])
+    };
+
+    for effect in [Replaces(db(2)), Holds(db(2)), Starts(db(3))] {
+        assert_eq!(objection_with("sql", effect).unwrap(), "MDB813");
+        assert!(
+            objection_with("sql-read", effect)
+                .unwrap()
+                .contains("does not set read_only")
+        );
+    }
+    assert_eq!(objection_with("sql", Removes(db(2))), None);
+}
+
+proptest! {
+    #[test]
+    fn a_command_on_the_cluster_plans_the_same_under_each_name(faults in prop::collection::vec((0..3_usize, 0..3), 0..3)) {
+        let mut snapshot = replication_in_two_sets();
+        for (index, fault) in faults {
+            let member = snapshot.desired_ordinals().nth(index).unwrap();
+            snapshot = snapshot.targeting(member.workload_name()).unwrap();
+            match fault {
+                0 => delete_pvc(&mut snapshot, member),
+                1 => end_server(&mut snapshot, member),
+                _ => snapshot.target_workload_mut().pod_layout.mounts[0].source = VolumeSource::EmptyDir,
+            }
+        }
+        for intent in [Intent::Restart(None), Intent::Stop] {
+            let outcome = |snapshot: &Snapshot| {
+                let begun = try_begin_operation(&intent, snapshot).map_err(|it| it.map(|it| it.rule.code));
+                begun.map(|it| match it.decide_next(snapshot) {
+                    Ok(Decision::Proceed(plan)) => Some(Impact::of_steps(snapshot, &plan.steps, &[]).effects),
+                    _ => None,
+                })
+            };
+            let renamed = snapshot.with_each_peer_as_target().next().unwrap();
+            prop_assert_eq!(outcome(&snapshot), outcome(&renamed));
+        }
+    }
+}
+
+#[test]
+fn guards_page_is_current() {
+    let mut page = String::from(
+        "# Guards\n\nGenerated from the code. Every step of an [operation](operations.md) declares which servers it stops, starts or copies. \
+        These guards judge the whole plan before it begins. Most judge each step again before it runs, also in a resume or an abort.\n\n\
+        | guard | what it ensures | again at each step |\n|---|---|---|\n",
+    );
+    for guard in GUARDS {
+        let again = if matches!(guard.check, Check::EachStep(_)) {
+            "yes"
+        } else {
+            "no"
+        };
+        page += &format!("| {} | {} | {again} |\n", guard.name, guard.promise);
+    }
+    page += "\nEvery guard applies to every operation, with these exceptions:\n\n| guard | does not apply to | because |\n|---|---|---|\n";
+    for guard in GUARDS {
+        for (goals, reason) in guard.waivers {
+            let commands = Vec::from_iter(goals.iter().map(|it| it.command_name())).join("`, `");
+            page += &format!("| {} | `{commands}` | {reason} |\n", guard.name);
+        }
+    }
+    assert_doc_is_current("guards.md", &page);
+}

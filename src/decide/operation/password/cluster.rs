@@ -1,0 +1,64 @@
+//! How `password reset` reaches a Galera cluster in which no member may be able to start alone.
+
+use crate::decide::manager::mariadb_object;
+use crate::decide::operation::hold::lacks_primary_component;
+use crate::decide::operation::operator_settings::operator_considers_cluster_lost;
+use crate::decide::operation::stop_start::has_signs_of_galera;
+use crate::decide::recover::are_probes_denied;
+use crate::decide::verdict::do_probes_log_in;
+use crate::model::cluster::member_lookup::member_pod;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::fact::Why;
+use crate::model::names::Ordinal;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ResetRoute {
+    MemberByMember,
+    /// All servers reject the password, and their probes are about to notice.
+    AwaitProbes,
+    /// A restarted member would find no cluster to join.
+    Recovery,
+    /// During its recovery, mariadb-operator heeds no suspension for minutes.
+    AwaitOperator,
+    /// That recovery continues once this member has the password.
+    UnblockOperator(Ordinal),
+}
+
+#[must_use]
+pub fn choose_reset_route(snapshot: &Snapshot) -> ResetRoute {
+    let denies = |member: &Ordinal| {
+        snapshot.members[member]
+            .server
+            .as_result()
+            .is_err_and(Why::is_wrong_password)
+            && member_pod(snapshot, *member).is_some_and(|it| it.deletion_timestamp.is_none())
+            && do_probes_log_in(snapshot, *member)
+    };
+    let denying = || snapshot.members.keys().copied().filter(denies);
+    let operator = mariadb_object(snapshot).filter(|it| it.recovers_galera());
+    if let Some(object) = operator.filter(|it| operator_considers_cluster_lost(it)) {
+        let bootstrap_pod = object
+            .status
+            .recovery
+            .as_ref()
+            .and_then(|it| it.bootstrap_pod.as_ref());
+        // That pod bootstraps at each start, so it is restarted only if no other has joined it.
+        let member = bootstrap_pod.and_then(|pod| denying().min_by_key(|it| it.name() == *pod));
+        return member.map_or(ResetRoute::AwaitOperator, ResetRoute::UnblockOperator);
+    }
+
+    if snapshot.desired_member_count() < 2 || !has_signs_of_galera(snapshot, None) {
+        ResetRoute::MemberByMember
+    } else if lacks_primary_component(snapshot) || are_probes_denied(snapshot) {
+        operator.map_or(ResetRoute::Recovery, |_| ResetRoute::AwaitOperator)
+    } else if denying().next().is_some()
+        && snapshot
+            .members
+            .values()
+            .all(|it| it.server.as_result().is_err())
+    {
+        ResetRoute::AwaitProbes
+    } else {
+        ResetRoute::MemberByMember
+    }
+}

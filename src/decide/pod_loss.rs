@@ -1,0 +1,289 @@
+//! The data that is deleted together with a pod (safety B2, B3, B11). Steps and advice are both
+//! judged by this.
+
+use serde_json::json;
+
+use crate::decide::advice::{ManualChange, SpecChange};
+use crate::decide::evidence::exit::{ServerAvailability, server_availability};
+use crate::decide::finding::{Finding, NextCommand, Verb};
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::operations as rules;
+use crate::model::cluster::member_lookup::member_pod;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::fact::Why;
+use crate::model::kubernetes::{Claim, WorkloadKind};
+use crate::model::names::Ordinal;
+
+#[must_use]
+pub fn ephemeral_data_refusal(snapshot: &Snapshot, member: Ordinal) -> Option<Refusal> {
+    let folder = snapshot.folder_lost_with_pod(member)?;
+    let (name, pod, path) = (
+        member.workload_name(),
+        snapshot.pod_name(member),
+        &folder.path,
+    );
+    let summary = format!(
+        "the {} of {name} is deleted together with its pod",
+        folder.contents
+    );
+    // Without a login, only the files can be saved.
+    let server = snapshot
+        .members
+        .get(&member)
+        .map(|it| it.server.as_result());
+    let copy = server
+        .filter(|it| it.is_err_and(Why::is_wrong_password))
+        .map(|_| {
+            let container = &snapshot.layout_of(member).server_container;
+            NextCommand::kubectl(&format!("cp {pod}:{path} {pod}-data -c {container}"))
+        });
+    Some(Refusal::new(&rules::NO_CLAIM, summary).with_commands(Vec::from_iter(copy)).with_evidence([
+        format!("{path} in {pod} is on: {}", folder.medium),
+        format!("to keep the data: stop the clients, make a backup, mount a PVC at {path}, and restore the backup"),
+    ]))
+}
+
+/// The PVCs of `members` that Kubernetes deletes as soon as their pod is gone.
+///
+/// # Errors
+/// The PVCs are not known.
+pub fn doomed_claims<'a>(
+    snapshot: &'a Snapshot,
+    members: &[Ordinal],
+) -> Result<Vec<&'a Claim>, Why> {
+    if members.is_empty() {
+        return Ok(Vec::new());
+    }
+    let is_of = |claim: &Claim, member: Ordinal| {
+        let set = snapshot.workload_of(member);
+        let mut shared = set.pod_layout.shared_pvcs_by_volume.values();
+        shared.any(|name| *name == claim.name) || set.ordinal_with_data_in(claim) == Some(member)
+    };
+    let claims = snapshot
+        .objects
+        .claims
+        .as_result()
+        .map_err(Clone::clone)?
+        .iter();
+    Ok(claims
+        .filter(|claim| claim.deletion_timestamp.is_some() || claim.owner_pod.is_some())
+        .filter(|claim| members.iter().any(|it| is_of(claim, *it)))
+        .collect())
+}
+
+/// What happens to the data of a PVC that is being deleted.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum VolumeFate {
+    MayBeDeleted,
+    /// The volume stays, but the next pod gets an empty one.
+    Retained,
+    /// The volume stays, and the next PVC of the same name gets it.
+    Reserved,
+}
+
+impl VolumeFate {
+    #[must_use]
+    pub fn of(snapshot: &Snapshot, claim: &Claim) -> Self {
+        let retained = &snapshot.storage.retained_volumes;
+        match claim.volume_name.as_ref().and_then(|it| retained.get(it)) {
+            None => Self::MayBeDeleted,
+            Some(Some(name)) if *name == claim.name => Self::Reserved,
+            Some(_) => Self::Retained,
+        }
+    }
+
+    #[must_use]
+    pub const fn describe(self) -> &'static str {
+        match self {
+            Self::MayBeDeleted => "its data is deleted when the pod stops",
+            Self::Retained => "its volume is retained, but the next pod does not get it",
+            Self::Reserved => "its volume is kept for a new PVC, which requires a new pod",
+        }
+    }
+}
+
+fn is_from_claim_template(snapshot: &Snapshot, claim: &Claim) -> bool {
+    snapshot
+        .workloads()
+        .any(|set| set.ordinal_of_claim(&claim.name).is_some())
+}
+
+/// Whether the next pod gets the data, although this PVC is deleted.
+#[must_use]
+pub fn returns_with_next_pod(snapshot: &Snapshot, claim: &Claim) -> bool {
+    VolumeFate::of(snapshot, claim) == VolumeFate::Reserved
+        && is_from_claim_template(snapshot, claim)
+}
+
+#[must_use]
+pub fn doomed_claims_refusal(snapshot: &Snapshot, claims: &[&Claim]) -> Option<Refusal> {
+    let fate = claims.iter().map(|it| VolumeFate::of(snapshot, it)).min()?;
+    let names = Vec::from_iter(claims.iter().map(|it| it.name.as_str())).join(", ");
+    let summary = format!("Kubernetes deletes the PVC {names}: {}", fate.describe());
+    let evidence = claims.iter().map(|claim| match &claim.owner_pod {
+        Some(pod) => format!("metadata.ownerReferences of PVC {}: Pod {pod}", claim.name),
+        None => format!("metadata.deletionTimestamp of PVC {}: set", claim.name),
+    });
+    Some(
+        Refusal::new(&rules::CLAIM_BEING_DELETED, summary)
+            .with_evidence(evidence)
+            .with_commands(commands_to_keep_volumes(snapshot, claims))
+            .suggest_plugin_command(&format!("status {}", snapshot.target.name)),
+    )
+}
+
+/// The command that saves a PVC from its owner's deletion, or else its volume.
+#[must_use]
+pub fn retain_data_command(snapshot: &Snapshot, claim: &Claim) -> Option<NextCommand> {
+    let arguments = if claim.deletion_timestamp.is_none() {
+        let patch = json!({"metadata": {"ownerReferences": null}});
+        format!("patch pvc {} --type=merge -p {patch}", claim.name)
+    } else {
+        let patch = json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}});
+        format!("patch pv {} -p {patch}", claim.volume_name.as_ref()?)
+    };
+    (VolumeFate::of(snapshot, claim) == VolumeFate::MayBeDeleted)
+        .then(|| NextCommand::kubectl(&arguments))
+}
+
+/// The commands after which each volume is [`VolumeFate::Reserved`], or its PVC stays.
+#[must_use]
+pub fn commands_to_keep_volumes(snapshot: &Snapshot, claims: &[&Claim]) -> Vec<NextCommand> {
+    // A reference without a uid matches any PVC of that name.
+    let reserve = |claim: &&Claim| {
+        let volume = claim.deletion_timestamp.and(claim.volume_name.as_ref())?;
+        let patch = json!({"spec": {"claimRef": {"uid": null}}});
+        (VolumeFate::of(snapshot, claim) != VolumeFate::Reserved)
+            .then(|| NextCommand::kubectl(&format!("patch pv {volume} -p {patch}")))
+    };
+    let retaining = claims
+        .iter()
+        .filter_map(|it| retain_data_command(snapshot, it));
+    retaining.chain(claims.iter().filter_map(reserve)).collect()
+}
+
+/// The commands that give a member new PVCs on its reserved volumes.
+#[must_use]
+pub fn commands_to_renew_claims(
+    snapshot: &Snapshot,
+    member: Ordinal,
+    claims: &[&Claim],
+) -> Vec<NextCommand> {
+    let (set, pod) = (snapshot.workload_of(member), snapshot.pod_name(member));
+    let is_held =
+        member_pod(snapshot, member).is_some_and(|it| it.has_replacement_blocking_finalizer);
+    let release = is_held.then(|| NextCommand::Change(ManualChange::ReleasePod(pod.clone())));
+    let handmade = Vec::from_iter(
+        claims
+            .iter()
+            .filter(|it| !is_from_claim_template(snapshot, it)),
+    );
+    if handmade.is_empty() {
+        let restart = || NextCommand::plugin(&format!("restart {} --pod {pod}", set.name));
+        return vec![release.unwrap_or_else(restart)];
+    }
+    if set.kind == WorkloadKind::Pod || set.replicas > 1 {
+        return vec![Verb::CreateBackup.command(&set.name)];
+    }
+
+    let unbound = json!({"metadata": {"annotations": {"pv.kubernetes.io/bind-completed": null}}});
+    let (mut saving, mut creating) = (Vec::new(), Vec::new());
+    for Claim { name, .. } in handmade {
+        let file = format!("pvc-{name}-renewed.yaml");
+        let copy = format!("patch pvc {name} --dry-run=client -o yaml -p {unbound}");
+        saving.push(NextCommand::kubectl_to_file(&copy, &file));
+        creating.push(NextCommand::kubectl(&format!(
+            "wait --for=delete pvc/{name} --timeout=1h"
+        )));
+        creating.push(NextCommand::kubectl(&format!("create -f {file}")));
+    }
+    let scale = |replicas| vec![SpecChange::Scale(replicas).of(set.reference())];
+    let wait = vec![NextCommand::plugin(&format!(
+        "wait {} --for healthy",
+        set.name
+    ))];
+    [
+        saving,
+        scale(0),
+        Vec::from_iter(release),
+        creating,
+        scale(1),
+        wait,
+    ]
+    .concat()
+}
+
+/// The refusal to delete this member's pod, if its data is known to go with it. A server that is
+/// down and has no volume has nothing that a backup could save.
+#[must_use]
+pub fn loss_with_pod(snapshot: &Snapshot, member: Ordinal) -> Option<Refusal> {
+    let may_run = server_availability(snapshot, member) != ServerAvailability::Down;
+    ephemeral_data_refusal(snapshot, member)
+        .filter(|_| may_run)
+        .or_else(|| {
+            let mut claims = doomed_claims(snapshot, &[member]).ok()?;
+            claims.retain(|it| {
+                VolumeFate::of(snapshot, it) != VolumeFate::Reserved && !snapshot.is_node_down(it)
+            });
+            doomed_claims_refusal(snapshot, &claims)
+        })
+}
+
+impl NextCommand {
+    /// The data that this command would delete. Our own commands pass the guards when they run.
+    #[must_use]
+    pub fn data_loss(&self, snapshot: &Snapshot) -> Option<Refusal> {
+        let Self::Change(change) = self else {
+            return None;
+        };
+        let members = snapshot.members.keys().copied();
+        members
+            .filter(|it| change.ends_pod(snapshot, *it))
+            .find_map(|it| loss_with_pod(snapshot, it))
+    }
+}
+
+impl Refusal {
+    /// Withdraws the advice if following it would delete data.
+    #[must_use]
+    pub fn with_safe_advice(mut self, snapshot: &Snapshot) -> Self {
+        if let Some(loss) = withdraw_harmful_commands(snapshot, &mut self.suggested_commands) {
+            self.summary = format!(
+                "{}; but first save the data: {}",
+                self.summary, loss.summary
+            );
+            self.evidence.splice(0..0, loss.evidence);
+        }
+        self
+    }
+}
+
+impl Finding {
+    /// Withdraws the advice if following it would delete data.
+    #[must_use]
+    pub fn with_safe_advice(mut self, snapshot: &Snapshot) -> Self {
+        match withdraw_harmful_commands(snapshot, &mut self.next_commands) {
+            Some(loss) => self.with_evidence(
+                "the cure needs a new pod, so first save the data",
+                loss.summary,
+            ),
+            None => self,
+        }
+    }
+}
+
+/// Replaces the first command that would delete data, and those after it, by the ones that save the
+/// data. A command that follows a backup is meant to give up the pod.
+fn withdraw_harmful_commands(
+    snapshot: &Snapshot,
+    commands: &mut Vec<NextCommand>,
+) -> Option<Refusal> {
+    let before_backup = commands
+        .iter()
+        .take_while(|it| it.verb() != Some(Verb::CreateBackup));
+    let (index, loss) = before_backup
+        .enumerate()
+        .find_map(|(index, it)| Some((index, it.data_loss(snapshot)?)))?;
+    commands.splice(index.., loss.next_commands(&snapshot.target.name));
+    Some(loss)
+}
