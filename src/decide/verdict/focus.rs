@@ -94,6 +94,10 @@ impl Verdict {
 
         let command_chain = match first_command(&findings[0]) {
             Some(command) if command.is_about_operation() => vec![command.clone()],
+            // The saved manifest is only the first step in creating the PVC again.
+            Some(NextCommand::KubectlToFile { .. }) if worst.rule == &storage::CLAIM_DELETED => {
+                worst.next_commands.clone()
+            }
             _ if RULES_WITH_COMMAND_SEQUENCE.contains(&worst.rule) => worst.next_commands.clone(),
             _ => Vec::from_iter(first_command(worst).cloned()),
         };

@@ -39,6 +39,7 @@ const FLAGS_WITH_VALUE: &[&str] = &[
     "-p",
     "--cascade",
     "--context",
+    "--dry-run",
     "--field-manager",
     "--for",
     "--from-file",

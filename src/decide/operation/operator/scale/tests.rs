@@ -459,7 +459,7 @@ fn the_conditions_are_checked_again_before_each_replica() {
     claims_mut(&mut stale).push(claim_named("data-db-4"));
     let refusal = next_steps(&stale, &operation).unwrap_err();
     assert!(
-        refusal.starts_with("MDB777") && refusal.contains("Known(Abort"),
+        refusal.starts_with("MDB777") && refusal.contains(r#""operation", "abort""#),
         "{refusal}"
     );
 
