@@ -10,7 +10,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::Clock;
 
-/// Lets the program go on when its terminal is closed, as under `nohup`. Must be called inside the
+/// Keeps the program running if its terminal is closed, as under `nohup`. Must be called inside the
 /// async runtime.
 pub fn outlive_terminal() {
     // The handler stays installed when its stream is dropped.
