@@ -213,20 +213,16 @@ pub fn commands_to_renew_claims(
     .concat()
 }
 
-/// The refusal to delete this member's pod, if its data is known to go with it. A server that is
-/// down and has no volume has nothing that a backup could save.
+/// The refusal to delete this member's pod, if its data is known to go with it.
 #[must_use]
 pub fn loss_with_pod(snapshot: &Snapshot, member: Ordinal) -> Option<Refusal> {
-    let may_run = server_availability(snapshot, member) != ServerAvailability::Down;
-    ephemeral_data_refusal(snapshot, member)
-        .filter(|_| may_run)
-        .or_else(|| {
-            let mut claims = doomed_claims(snapshot, &[member]).ok()?;
-            claims.retain(|it| {
-                VolumeFate::of(snapshot, it) != VolumeFate::Reserved && !snapshot.is_node_down(it)
-            });
-            doomed_claims_refusal(snapshot, &claims)
-        })
+    ephemeral_data_refusal(snapshot, member).or_else(|| {
+        let mut claims = doomed_claims(snapshot, &[member]).ok()?;
+        claims.retain(|it| {
+            VolumeFate::of(snapshot, it) != VolumeFate::Reserved && !snapshot.is_node_down(it)
+        });
+        doomed_claims_refusal(snapshot, &claims)
+    })
 }
 
 impl NextCommand {
@@ -236,7 +232,11 @@ impl NextCommand {
         let Self::Change(change) = self else {
             return None;
         };
-        let members = snapshot.members.keys().copied();
+        // A server that is down and has no volume has nothing that a backup could save.
+        let members = snapshot.members.keys().copied().filter(|it| {
+            server_availability(snapshot, *it) != ServerAvailability::Down
+                || snapshot.folder_lost_with_pod(*it).is_none()
+        });
         members
             .filter(|it| change.ends_pod(snapshot, *it))
             .find_map(|it| loss_with_pod(snapshot, it))

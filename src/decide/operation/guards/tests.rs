@@ -11,6 +11,7 @@ use crate::decide::operation::plan::effect::Effect::{
     self, Copies, Holds, Removes, Replaces, Starts,
 };
 use crate::decide::operation::testing::{begin_test_operation, try_begin_operation};
+use crate::decide::pod_loss::loss_with_pod;
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
@@ -240,6 +241,14 @@ fn a_replica_does_not_start_writable_behind_the_only_service() {
         );
     }
     assert_eq!(objection_with("sql", Removes(db(2))), None);
+}
+
+#[test]
+fn the_files_of_a_crashed_server_are_lost_with_its_empty_dir() {
+    let mut snapshot = healthy_replication();
+    snapshot.target_workload_mut().pod_layout.mounts[0].source = VolumeSource::EmptyDir;
+    end_server(&mut snapshot, db(0));
+    assert!(loss_with_pod(&snapshot, db(0)).is_some());
 }
 
 proptest! {
