@@ -2,6 +2,7 @@
 
 use kube::core::params::ListParams;
 use serde::Deserialize;
+use serde_json::Value;
 
 use crate::model::cluster::journal_summary::JOURNAL_LABEL;
 use crate::model::cluster::sessions::clients::{ClientPod, short_kind};
@@ -109,6 +110,31 @@ pub async fn list_client_pods(api: &Api, namespace: &str) -> Result<Vec<ClientPo
         ListParams::default(),
     )
     .await
+}
+
+/// A pod without its bulky metadata. A namespace may have thousands.
+#[derive(Deserialize)]
+#[serde(from = "Value")]
+struct TrimmedPod(Value);
+
+impl From<Value> for TrimmedPod {
+    fn from(mut pod: Value) -> Self {
+        if let Some(Value::Object(metadata)) = pod.get_mut("metadata") {
+            metadata.retain(|key, _| key != "managedFields" && key != "annotations");
+        }
+        Self(pod)
+    }
+}
+
+pub async fn list_pod_objects(api: &Api, namespace: &str) -> Result<Vec<Value>, Why> {
+    let request = list_request("/api/v1", "pods", NamespaceScope::Namespace(namespace));
+    let pods: Vec<TrimmedPod> = list_objects(api, &request, ListParams::default()).await?;
+    Ok(pods.into_iter().map(|it| it.0).collect())
+}
+
+#[must_use]
+pub fn parse_client_pod(pod: &Value) -> Option<ClientPod> {
+    RawClientPod::deserialize(pod).ok()?.into_model()
 }
 
 /// Finds the pod with an IP address, in any namespace.

@@ -17,7 +17,7 @@ use super::credential::{CredentialPlugin, CredentialSource, OidcProvider, Renewa
 use super::flags::ConnectionFlags;
 use super::kubeconfig::{self, ResolvedKubeconfig};
 use super::log::LogLayer;
-use super::secret::SecretPasswords;
+use super::secret::PodMemory;
 use super::{Api, proxy};
 
 /// Where the service account of a pod is mounted.
@@ -98,7 +98,8 @@ pub async fn connect(
         log,
         password: None,
         db_user: flags.db_user.as_deref().map(Arc::from),
-        secret_passwords: SecretPasswords::default(),
+        secret_passwords: PodMemory::default(),
+        known_logins: PodMemory::default(),
     })
 }
 

@@ -14,11 +14,12 @@ use tokio::time::{Instant, sleep, timeout_at};
 use client_provider::{ActiveClient, ClientProvider};
 use error::ApiError;
 use log::RequestLog;
-use secret::SecretPasswords;
+use secret::PodMemory;
 
 use crate::api::objects::NamespaceScope;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
+use crate::model::quote::shell_quote;
 
 pub mod backoff;
 pub mod client_pods;
@@ -72,7 +73,10 @@ pub struct Api {
     /// The password of the database account, if the user provided one.
     password: Option<Arc<Password>>,
     db_user: Option<Arc<str>>,
-    secret_passwords: SecretPasswords,
+    /// The root passwords from Secrets, for the pods whose container has an outdated one. A
+    /// password is only ever sent to the pod that names its Secret.
+    secret_passwords: PodMemory<Password>,
+    known_logins: PodMemory<String>,
 }
 
 /// A database password. It is only ever sent through the stdin of an exec, never in argv or in a
@@ -224,6 +228,7 @@ impl Api {
     pub fn without_password(&self) -> Self {
         Self {
             password: None,
+            known_logins: PodMemory::default(),
             ..self.clone()
         }
     }
@@ -250,8 +255,24 @@ impl Api {
     }
 
     #[must_use]
-    pub const fn secret_passwords(&self) -> &SecretPasswords {
+    pub const fn secret_passwords(&self) -> &PodMemory<Password> {
         &self.secret_passwords
+    }
+
+    /// The variable `known_login` of `client.sh`, with which a script repeats no denied login.
+    #[must_use]
+    pub fn known_login(&self, pod: &PodRef) -> Arc<String> {
+        self.known_logins.get(pod).unwrap_or_default()
+    }
+
+    /// The same, as the first line of a script.
+    #[must_use]
+    pub fn known_login_line(&self, pod: &PodRef) -> String {
+        format!("known_login={}\n", shell_quote(&self.known_login(pod)))
+    }
+
+    pub fn remember_login(&self, pod: &PodRef, login: String) {
+        self.known_logins.remember(pod, login);
     }
 
     /// The address of the API server, for messages.

@@ -20,27 +20,37 @@ struct RawSecret {
     data: BTreeMap<String, String>,
 }
 
-/// The root passwords from Secrets, for the pods whose container has an outdated one. A password is
-/// only ever sent to the pod that names its Secret. Clones share the passwords.
-#[derive(Clone, Default)]
-pub struct SecretPasswords(Arc<Mutex<BTreeMap<PodRef, Arc<Password>>>>);
+/// What a command has learned about each pod. Clones share the values.
+pub struct PodMemory<T>(Arc<Mutex<BTreeMap<PodRef, Arc<T>>>>);
 
-impl SecretPasswords {
-    pub(super) fn get(&self, pod: &PodRef) -> Option<Arc<Password>> {
+impl<T> Default for PodMemory<T> {
+    fn default() -> Self {
+        Self(Arc::default())
+    }
+}
+
+impl<T> Clone for PodMemory<T> {
+    fn clone(&self) -> Self {
+        Self(Arc::clone(&self.0))
+    }
+}
+
+impl<T> PodMemory<T> {
+    pub(super) fn get(&self, pod: &PodRef) -> Option<Arc<T>> {
         self.lock().get(pod).cloned()
     }
 
-    pub fn remember(&self, pod: &PodRef, password: Password) {
-        self.lock().insert(pod.clone(), Arc::new(password));
+    pub fn remember(&self, pod: &PodRef, value: T) {
+        self.lock().insert(pod.clone(), Arc::new(value));
     }
 
-    /// Returns whether there was a password for this pod.
+    /// Returns whether there was a value for this pod.
     #[must_use]
     pub fn forget(&self, pod: &PodRef) -> bool {
         self.lock().remove(pod).is_some()
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<PodRef, Arc<Password>>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<PodRef, Arc<T>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

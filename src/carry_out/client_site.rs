@@ -174,6 +174,29 @@ impl ClientTarget<'_> {
             })
     }
 
+    /// Fails if the server has no room to send its rows, even to a client in another pod.
+    pub async fn ensure_dump_is_safe(self) -> Result<(), NoClientSite> {
+        match self.measure(ClientProgram::Dump).await? {
+            Some(mut measured) => self.ensure_rows_fit(&mut measured.memory).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn ensure_rows_fit(self, memory: &mut ContainerMemory) -> Result<(), NoClientSite> {
+        let check = |it: &ContainerMemory| it.ensure_server_survives(ClientProgram::Dump, false);
+        // An estimate is no reason to refuse a backup.
+        if check(memory).is_err() {
+            memory.largest_possible_row = Box::pin(self.measure_largest_row()).await?;
+        }
+        let pod = self.snapshot.pod_name(self.member);
+        check(memory).map_err(|it| {
+            NoClientSite::NoRoom(format!(
+                "{pod} has rows so large that {it}; `backup create --method physical` reads no \
+                 rows"
+            ))
+        })
+    }
+
     /// Runs `work` once, at a site where `program` does not get the server killed.
     pub async fn with_room_for<T>(
         self,
@@ -189,11 +212,8 @@ impl ClientTarget<'_> {
             return Ok(run(&site).await);
         };
         let (mut memory, pod) = (measured.memory, site.pod.name.clone());
-        // An estimate is no reason to refuse a backup.
-        if program == ClientProgram::Dump && memory.ensure_server_survives(program, false).is_err()
-        {
-            memory.largest_possible_row = Box::pin(self.measure_largest_row()).await?;
-            memory.ensure_server_survives(program, false).map_err(|it| NoClientSite::NoRoom(format!("{pod} has rows so large that {it}; a backup with --method physical reads no rows")))?;
+        if program == ClientProgram::Dump {
+            Box::pin(self.ensure_rows_fit(&mut memory)).await?;
         }
         site.free_memory_bytes = Some(memory.free_for(program));
 

@@ -95,6 +95,7 @@ pub(super) fn build_sql_script(
         &[
             &[
                 ("given", password),
+                ("known_login", &api.known_login(pod)),
                 ("given_user", api.db_user().unwrap_or_default()),
             ],
             variables,

@@ -42,7 +42,7 @@ pub struct PasswordCheckArgs {
 /// Give an application's account the password that the application has
 ///
 /// Reads user and password from the client's variables, and sets the password on the primary. The
-/// old one stops working for all clients of the account. A missing account is created for all
+/// old one stays valid while another known client uses it. A missing account is created for all
 /// hosts, without privileges. The passwords that the cluster itself needs are never changed.
 ///
 /// The command ends with the report of `password check --client`.
@@ -78,7 +78,7 @@ pub struct PasswordResetArgs {
 ///
 /// The old password stays valid, so that probes and applications keep working until they restart.
 /// Replicas and SST use the new one at once. The command names the workloads to restart; after
-/// that, --finish ends the old password.
+/// that, --finish ends the old password, unless a known client still has it.
 #[derive(Args, Clone, Debug)]
 pub struct PasswordRotateArgs {
     /// A user that `password check` lists [default: root; with --finish: all]
@@ -87,6 +87,10 @@ pub struct PasswordRotateArgs {
     /// End the old password
     #[arg(long, help_heading = "Changes")]
     pub finish: bool,
+
+    /// With --finish: also if clients still use it, as for a leaked password
+    #[arg(long, requires = "finish", help_heading = "Changes")]
+    pub ignore_clients: bool,
     #[command(flatten)]
     pub cluster_change: ClusterChangeArgs,
 }

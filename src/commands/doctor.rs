@@ -3,10 +3,10 @@
 use futures::future::FutureExt as _;
 use futures::stream::{self, StreamExt as _};
 
+use crate::api::Password;
 use crate::api::connect::connect;
 use crate::api::secret::with_password_from_secret;
 use crate::api::volumes::list_provisioning_classes;
-use crate::api::{Api, Password};
 use crate::carry_out::backup::schemas::read_hidden_databases;
 use crate::cli::CommandLine;
 use crate::cli::doctor::DoctorArgs;
@@ -22,9 +22,8 @@ use crate::output::doctor::{AuditList, AuditReport};
 use crate::output::progress::with_spinner;
 use crate::process::{Process, run_async};
 
-use super::cluster::resolve_target;
 use super::missing_password::prompt_if_password_missing;
-use super::status::no_cluster_failure;
+use super::status::ClusterSelection;
 
 /// Each cluster takes one exec for each server, and about six requests.
 const MAX_PARALLEL_CLUSTERS: usize = 8;
@@ -104,7 +103,12 @@ async fn read_clusters(
 
     let limit = request.pod_timeout;
     let options = ObserveOptions::new(limit, process.clock);
-    let fleet = Box::pin(observe_requested_clusters(&api, args, options)).await?;
+    let selection = ClusterSelection {
+        target: args.target.as_ref(),
+        selector: None,
+        all_namespaces: args.all_namespaces,
+    };
+    let fleet = Box::pin(selection.observe(&api, options, |_| ())).await?;
 
     let nodes = observe::read_all_nodes(&api, limit).shared();
     let classes = observe::unknown_on_timeout(limit, list_provisioning_classes(&api)).shared();
@@ -128,25 +132,4 @@ async fn read_clusters(
         .collect()
         .await;
     Ok((fleet, facts))
-}
-
-async fn observe_requested_clusters(
-    api: &Api,
-    args: &DoctorArgs,
-    options: ObserveOptions,
-) -> Result<Fleet, Failure> {
-    if let Some(target) = &args.target {
-        let target = Box::pin(resolve_target(api, target)).await?;
-        return Ok(observe::observe_named_target(api, &target, options)
-            .await?
-            .into());
-    }
-
-    let scope = api.scope(args.all_namespaces);
-    let fleet = observe::observe_fleet(api, scope, None, options, |_| ()).await?;
-    if fleet.is_empty() {
-        let failure = no_cluster_failure(scope, None, &fleet.unlisted);
-        return Err(failure);
-    }
-    Ok(fleet)
 }

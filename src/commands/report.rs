@@ -17,6 +17,7 @@ use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Target;
 use crate::model::text_log::LogKind;
+use crate::observe::applications::survey::add_surveys;
 use crate::observe::objects::raw_objects::RawObjects;
 use crate::observe::text_logs::{LogQuery, LogUpdate, MergedLogs};
 use crate::observe::{self, ObserveOptions};
@@ -48,6 +49,9 @@ pub fn run_report(
             };
             let snapshot = observe::observe_with_journal(&api, &target, options).await?;
             observe::ensure_kind_matches(&name, &snapshot)?;
+            let mut clusters = [snapshot];
+            add_surveys(&api, api.scope(false), &mut clusters, options).await;
+            let [snapshot] = clusters;
             let written = write_report(&api, &snapshot, args, options, file.as_file()).await;
             written.map_err(|error| write_failure(&args.to, &error))
         };

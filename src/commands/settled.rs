@@ -10,15 +10,15 @@ use crate::decide::verdict::compute_verdict;
 use crate::failure::{Exit, Failure};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
-use crate::observe::{self, Fleet, ObserveOptions};
+use crate::observe::{Fleet, ObserveOptions};
 use crate::output::Printer;
 use crate::output::command_line::InheritedFlags;
 use crate::output::status::ClusterStatusReport;
 use crate::process::{Process, run_async};
 
-use super::cluster::resolve_target;
 use super::missing_password;
-use super::status::{no_cluster_failure, show_statuses};
+use super::status::ClusterSelection;
+use super::status::show_statuses;
 
 /// Runs `status --settled`, which observes the cluster twice. It shows the second status, and
 /// whether the two agree.
@@ -114,31 +114,7 @@ pub fn run_settled_status(
 async fn observe_selected_clusters(
     api: &Api,
     args: &cli::StatusArgs,
-    observe_options: ObserveOptions,
+    options: ObserveOptions,
 ) -> Result<Fleet, Failure> {
-    if let Some(target) = &args.target {
-        let target = Box::pin(resolve_target(api, target)).await?;
-        return Ok(Fleet::from(
-            observe::observe_named_target(api, &target, observe_options).await?,
-        ));
-    }
-
-    let scope = api.scope(args.all_namespaces);
-    let fleet = observe::observe_fleet(
-        api,
-        scope,
-        args.selector.as_deref(),
-        observe_options,
-        |_| (),
-    )
-    .await?;
-    if fleet.is_empty() {
-        Err(no_cluster_failure(
-            scope,
-            args.selector.as_deref(),
-            &fleet.unlisted,
-        ))
-    } else {
-        Ok(fleet)
-    }
+    Box::pin(ClusterSelection::from(args).observe(api, options, |_| ())).await
 }

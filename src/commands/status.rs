@@ -1,5 +1,6 @@
 //! The `status` command.
 
+use crate::api::Api;
 use crate::api::Password;
 use crate::api::objects::NamespaceScope;
 use crate::cli::{self, CommandLine};
@@ -9,13 +10,17 @@ use crate::decide::verdict::compute_verdict;
 use crate::failure::{Exit, Failure};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
-use crate::observe::credentials::add_denied_clients;
+use crate::model::target_name::TargetName;
+use crate::observe::applications::survey::may_keep_clients_out;
+use crate::observe::applications::survey::observe_with_survey;
+use crate::observe::objects::cron_jobs::ScheduleCronJobs;
 use crate::observe::{self, Fleet, ObserveOptions};
 use crate::output::Printer;
 use crate::output::command_line::InheritedFlags;
 use crate::output::progress::with_spinner;
 use crate::output::status::{ClusterStatusReport, StatusList};
 use crate::process::{Process, run_async};
+use std::collections::BTreeSet;
 
 use super::cluster::resolve_target;
 use super::missing_password;
@@ -51,45 +56,30 @@ pub fn run_status(
         let observe_options =
             ObserveOptions::new(request.pod_timeout, process.clock).with_exec(!args.no_exec);
 
-        if let Some(target) = &args.target {
-            let target = Box::pin(resolve_target(&api, target)).await?;
-            let mut fleet =
-                Fleet::from(observe::observe_named_target(&api, &target, observe_options).await?);
-            for cluster in &mut fleet.clusters {
-                add_denied_clients(&api, cluster, observe_options.pod_timeout).await;
+        let mut printed = BTreeSet::new();
+        let print_early = |snapshot: &Snapshot| {
+            if args.all_namespaces && !may_keep_clients_out(snapshot) {
+                printed.insert(snapshot.target.clone());
+                printer.print_if_jsonl(&cluster_status(snapshot));
             }
+        };
+        let selection = ClusterSelection::from(args);
+        let fleet = Box::pin(selection.observe(&api, observe_options, print_early)).await?;
+        if args.target.is_some() {
             return Ok(fleet);
         }
-
-        let scope = api.scope(args.all_namespaces);
-        let mut fleet = observe::observe_fleet(
-            &api,
-            scope,
-            args.selector.as_deref(),
-            observe_options,
-            |snapshot| {
-                printer.print_if_jsonl(&cluster_status(snapshot));
-            },
-        )
-        .await?;
-        // The table of several clusters prints no commands.
-        if let [only] = fleet.clusters.as_mut_slice() {
-            observe::add_facts_of_endangered_volumes(&api, only, observe_options).await;
-            let (namespace, limit) = (&only.target.namespace, observe_options.pod_timeout);
-            let scheduled =
-                observe::objects::cron_jobs::ScheduleCronJobs::list(&api, namespace, limit).await;
-            Box::pin(scheduled.add_with_states(&api, only, limit)).await;
-            add_denied_clients(&api, only, limit).await;
+        for cluster in fleet
+            .clusters
+            .iter()
+            .filter(|it| !printed.contains(&it.target))
+        {
+            printer.print_if_jsonl(&cluster_status(cluster));
         }
         for unmade in &fleet.clusters_without_stateful_set {
             printer.print_if_jsonl(&unmade_status(unmade));
         }
 
-        if !fleet.is_empty() {
-            return Ok(fleet);
-        }
-        let failure = no_cluster_failure(scope, args.selector.as_deref(), &fleet.unlisted);
-        Err(failure)
+        Ok(fleet)
     };
 
     let mut check = |entered_password| {
@@ -133,6 +123,57 @@ pub fn run_status(
             show_statuses(items, &unlisted, args.all_namespaces, printer)
         }
         Err(failure) => printer.print_failure(&failure),
+    }
+}
+
+/// The clusters whose health a command reports.
+pub(super) struct ClusterSelection<'a> {
+    pub target: Option<&'a TargetName>,
+    pub selector: Option<&'a str>,
+    pub all_namespaces: bool,
+}
+
+impl<'a> From<&'a cli::StatusArgs> for ClusterSelection<'a> {
+    fn from(args: &'a cli::StatusArgs) -> Self {
+        Self {
+            target: args.target.as_ref(),
+            selector: args.selector.as_deref(),
+            all_namespaces: args.all_namespaces,
+        }
+    }
+}
+
+impl ClusterSelection<'_> {
+    /// Observes the clusters with their clients. `on_cluster` gets each listed one without them.
+    pub async fn observe(
+        &self,
+        api: &Api,
+        options: ObserveOptions,
+        on_cluster: impl FnMut(&Snapshot),
+    ) -> Result<Fleet, Failure> {
+        let scope = api.scope(self.all_namespaces);
+        let observation = async {
+            if let Some(target) = self.target {
+                let target = Box::pin(resolve_target(api, target)).await?;
+                return Ok(observe::observe_named_target(api, &target, options)
+                    .await?
+                    .into());
+            }
+            let mut fleet =
+                observe::observe_fleet(api, scope, self.selector, options, on_cluster).await?;
+            if fleet.is_empty() {
+                return Err(no_cluster_failure(scope, self.selector, &fleet.unlisted));
+            }
+            // The table of several clusters prints no commands.
+            if let [only] = fleet.clusters.as_mut_slice() {
+                observe::add_facts_of_endangered_volumes(api, only, options).await;
+                let scheduled =
+                    ScheduleCronJobs::list(api, &only.target.namespace, options.pod_timeout).await;
+                Box::pin(scheduled.add_with_states(api, only, options.pod_timeout)).await;
+            }
+            Ok(fleet)
+        };
+        observe_with_survey(api, scope, Box::pin(observation), options).await
     }
 }
 

@@ -10,11 +10,13 @@ use crate::cli::{self, CommandLine};
 use crate::commands::cluster::{connect_with_password, select_target};
 use crate::decide::finding::Severity;
 use crate::decide::verdict::compute_verdict;
+use crate::decide::wait_condition::WaitCondition;
 use crate::decide::wait_condition::{ConditionWaiter, WaitProgress};
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::Workload;
 use crate::observe::ObserveOptions;
+use crate::observe::applications::survey::SurveyWatch;
 use crate::observe::watch::{ClusterWatch, ClustersView, WatchSelection};
 use crate::output::Printer;
 use crate::output::command_line::InheritedFlags;
@@ -52,6 +54,7 @@ pub fn run_wait(
             SERVER_POLL_INTERVAL,
         );
         let met = wait_until_conditions_met(
+            (&api, observe_options),
             &mut watching,
             args,
             printer,
@@ -93,6 +96,7 @@ pub fn run_wait(
 /// Watches the cluster until it meets all conditions. `unmet_conditions` is kept up to date with
 /// the conditions that are not met yet.
 async fn wait_until_conditions_met(
+    (api, options): (&Api, ObserveOptions),
     watching: &mut ClusterWatch,
     args: &cli::WaitArgs,
     printer: &mut Printer,
@@ -100,6 +104,7 @@ async fn wait_until_conditions_met(
     unmet_conditions: &mut Vec<String>,
 ) -> Result<(), Failure> {
     let mut waiting = ConditionWaiter::new(args.wishes.clone());
+    let mut surveys = SurveyWatch::default();
     let mut reporter = WaitReporter::new(&args.wishes);
     loop {
         let ClustersView {
@@ -111,6 +116,11 @@ async fn wait_until_conditions_met(
             return Err(watch_forbidden_failure(&permission));
         }
 
+        if outage.is_none() && args.wishes.contains(&WaitCondition::Healthy) {
+            surveys
+                .add_to(api, api.scope(false), &mut clusters, options)
+                .await;
+        }
         let snapshot = clusters.pop();
         let unmet = match (&outage, &snapshot) {
             (Some(outage), _) => vec![outage.reason.clone()],

@@ -12,6 +12,7 @@ use crate::decide::verdict::compute_verdict;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::cluster::peer_sets::without_declared_peers;
 use crate::model::cluster::snapshot::Snapshot;
+use crate::observe::applications::survey::SurveyWatch;
 use crate::observe::watch::{ClusterWatch, ClustersView, WatchSelection};
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
@@ -78,12 +79,17 @@ pub fn run_status_watch(
         let mut signals = ScreenSignalListener::new(terminal);
         let mut watching =
             ClusterWatch::start(&api, &watched, observe_options, SERVER_POLL_INTERVAL);
+        let mut surveys = SurveyWatch::default();
+        let scope = api.scope(args.all_namespaces);
         loop {
             let is_output_open = tokio::select! {
                 view = watching.next_view() => {
-                    let ClustersView { clusters, outage, missing_permission } = view;
+                    let ClustersView { mut clusters, outage, missing_permission } = view;
                     if let Some(permission) = missing_permission {
                         return Err(watch_forbidden_failure(&permission));
+                    }
+                    if outage.is_none() {
+                        surveys.add_to(&api, scope, &mut clusters, observe_options).await;
                     }
                     history.record_statuses(clusters.iter().map(cluster_status).map(|status| status.with_connection_loss(outage.as_ref())).collect(), outage.as_ref());
                     history.print_changes(printer)

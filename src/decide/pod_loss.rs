@@ -347,11 +347,18 @@ const LOST_BY_CURE: &str = "a new pod starts EMPTY; the cure deletes";
 /// The files that `commands` delete, of a server that is down and so allows no backup.
 fn unsaved_files(snapshot: &Snapshot, commands: &[NextCommand]) -> Option<String> {
     snapshot.members.keys().find_map(|&member| {
-  let (folder, pod) = (snapshot.folder_lost_with_pod(member)?, member_pod(snapshot, member)?);
-  let ends_pod = |it: &NextCommand| matches!(it, NextCommand::Change(it) if it.ends_pod(snapshot, member));
-  let is_down = server_availability(snapshot, member) == ServerAvailability::Down;
-  (is_down && commands.iter().any(ends_pod)).then(|| format!("{} in {}", folder.path, pod.name))
- })
+        let (folder, pod) = (
+            snapshot.folder_lost_with_pod(member)?,
+            member_pod(snapshot, member)?,
+        );
+        let ends_pod = |command: &NextCommand| match command {
+            NextCommand::Change(change) => change.ends_pod(snapshot, member),
+            _ => false,
+        };
+        let is_down = server_availability(snapshot, member) == ServerAvailability::Down;
+        (is_down && commands.iter().any(ends_pod))
+            .then(|| format!("{} in {}", folder.path, pod.name))
+    })
 }
 
 /// Replaces the first command that would delete data, and those after it, by the ones that save the

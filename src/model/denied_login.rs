@@ -5,7 +5,7 @@
 const LAST_LINES: usize = 200;
 const MIN_REPEATS: usize = 3;
 
-/// A login from within the pod that the server has denied.
+/// A login that the server has denied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeniedLogin {
     pub user: String,
@@ -44,3 +44,15 @@ impl DeniedLogin {
 
 /// The hosts as which a server sees the clients in its pod.
 pub const LOCAL_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
+
+/// The host in a line of a server's log about a connection that has ended without a login.
+#[must_use]
+pub fn turned_away_host(line: &str) -> Option<&str> {
+    let (_, rest) = match line.split_once("Access denied for user '") {
+        Some((_, account)) => account.split_once("'@'")?,
+        None => line.split_once("user: 'unauthenticated' host: '")?,
+    };
+    rest.split('\'')
+        .next()
+        .filter(|it| !LOCAL_HOSTS.contains(it))
+}

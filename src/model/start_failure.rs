@@ -60,7 +60,7 @@ pub fn parse_start_failure(log: &str) -> Option<StartFailure> {
     let ready_index = lines
         .iter()
         .rposition(|line| line.contains("ready for connections"));
-    let lines = &lines[ready_index.map_or(0, |index| index + 1)..];
+    let lines = &without_survived_script_errors(&lines[ready_index.map_or(0, |index| index + 1)..]);
 
     if let Some((cause, line)) = find_known_cause(lines) {
         return Some(StartFailure {
@@ -82,6 +82,26 @@ pub fn parse_start_failure(log: &str) -> Option<StartFailure> {
         log_line: redact_log_line(line),
         logged_by_pod: None,
     })
+}
+
+/// Leaves out what the programs of a start script have printed before it went on to the server.
+fn without_survived_script_errors<'a>(lines: &[&'a str]) -> Vec<&'a str> {
+    let has_any = |line: &str, words: &[&str]| words.iter().any(|it| line.contains(it));
+    let starts = [
+        "[Note] Starting MariaDB",
+        "starting as process",
+        "Entrypoint script for",
+        "attempting to check config",
+    ];
+    let last_start = lines.iter().rposition(|line| has_any(line, &starts));
+    let (earlier, later) = lines.split_at(last_start.unwrap_or(0));
+    let of_server = ["[ERROR]", "[Warning]", "[Note]", "mariadbd: ", "mysqld: "];
+    earlier
+        .iter()
+        .filter(|line| has_any(line, &of_server))
+        .chain(later)
+        .copied()
+        .collect()
 }
 
 /// A suffix such as `; its log: LINE`, to append to a sentence about a failed container.

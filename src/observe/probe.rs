@@ -242,6 +242,12 @@ pub fn parse_sample(output: &[u8], requested_at: Timestamp) -> PodSample {
     }
 }
 
+/// How the script has logged in. Empty if its first attempt has worked.
+#[must_use]
+pub fn parse_known_login(output: &[u8]) -> String {
+    ProbeSections::parse(output).text("login").trim().to_owned()
+}
+
 /// Parses the sessions of a server. Their statements come last, so an error in them leaves the rest
 /// of the server's state known.
 fn parse_server_sessions(

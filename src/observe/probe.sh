@@ -350,14 +350,17 @@ query_state() {
   errors=$(run_client $tls)
   is_denied "$errors" || return 0
   denial=$errors
-  if log_in; then errors=$(run_client $tls); else denied_samples=1 next_attempt=16 tls=${socket:+--loose-skip-ssl}; fi
+  if log_in "<${login:-root},$plain,$tls>"; then errors=$(run_client $tls); else denied_samples=1 next_attempt=16 tls=${socket:+--loose-skip-ssl}; fi
 }
 
 ask_server() {
   if ! find_client; then section sql-end noclient; return; fi
   find_socket
   # A new server may have other accounts. A TLS handshake takes longer than all queries together, so a socket is first used without TLS.
-  [ "$known_server" = "$pid:$socket" ] || known_server=$pid:$socket login='' plain='' denied_samples=0 tls=${socket:+--loose-skip-ssl}
+  if [ "$known_server" != "$pid:$socket" ]; then
+    known_server=$pid:$socket login='' plain='' denied_samples=0 tls=${socket:+--loose-skip-ssl}
+    recall_login
+  fi
   credentials
   limit=''
   command -v timeout >/dev/null 2>&1 && limit="timeout ${client_seconds:-2.5}"
@@ -377,6 +380,8 @@ ask_server() {
       fi ;;
   esac
   exec 3>&-
+  section login
+  if [ "$denied_samples" -gt 0 ]; then print_known_login none; elif [ -n "$login" ]; then print_known_login "$login"; fi
   section "sql-end ${given:+given}"
   if [ ${#errors} -le 2000 ]; then printf '%s\n' "$errors"; else printf '%s\n' "$errors" | tail -c 2000; fi
 }

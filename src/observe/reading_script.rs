@@ -18,7 +18,13 @@ pub(super) async fn read_with_script(
     (functions, call): (&[&str], &str),
     limit: Duration,
 ) -> Result<String, Why> {
-    let mut script = shell_assignments(&[variables, &[("end", END_LINE)]].concat());
+    let mut script = shell_assignments(
+        &[
+            variables,
+            &[("end", END_LINE), ("known_login", &api.known_login(pod))],
+        ]
+        .concat(),
+    );
     for text in functions {
         append_minified(&mut script, text);
     }

@@ -38,7 +38,8 @@ fn lesser_accounts_are_tried_only_without_a_root_password() {
         ("given_user=eve given=e", "eve:e"),
     ] {
         let mut logins = attempts(&format!("{settings}\nlog_in"));
-        logins.dedup();
+        let mut seen = std::collections::BTreeSet::new();
+        logins.retain(|it| seen.insert(it.clone()));
         assert_eq!(logins.join(","), expected, "{settings}");
     }
 }
@@ -53,4 +54,16 @@ fn a_watch_rarely_repeats_a_denied_login() {
         .len()
     };
     assert_eq!(count(1000), count(1) + 3);
+}
+
+#[test]
+fn a_later_script_repeats_no_denied_login() {
+    let server = "MYSQL_ROOT_PASSWORD=r accepted=root: denied_samples=0 pid=$$";
+    let first = attempts(&format!("{server}\ncredentials\nquery_state"));
+    assert_eq!(first.iter().filter(|it| *it == "root:r").count(), 1);
+
+    let known = "known_login=$(print_known_login passwordless)";
+    assert_eq!(attempts(&format!("{server}\n{known}\nlog_in")), ["root:"]);
+    let after_restart = attempts(&format!("{server}\n{known}\npid=1\nlog_in"));
+    assert_eq!(after_restart, ["root:r", "root:"]);
 }

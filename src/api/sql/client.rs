@@ -193,7 +193,8 @@ impl ClientSession {
                 pipeline: None,
             };
 
-            let script = client_script(&login.with_root_password_for(api, pod), on_error);
+            let script = api.known_login_line(pod)
+                + &client_script(&login.with_root_password_for(api, pod), on_error);
             session.duplex.queue_stdin(script.as_bytes());
             if read_only {
                 session.send_statement("SET SESSION autocommit = 1");

@@ -1,5 +1,6 @@
 # Finds the server process of a container, a client, the socket and an account. POSIX sh, shared by all scripts that run SQL in a pod.
 # Set by the caller: given_user (an account other than that of the container, or empty) and given (a password from the user, or empty).
+# known_login is what print_known_login has printed for this pod before, or empty.
 # In a helper pod, remote_host and remote_port name the server.
 # unlimited_session and session_setup are the statements of model/sql/session.rs.
 
@@ -127,27 +128,79 @@ tries() { # tries OPTIONS…: the output of the client for a login
   echo 'DO 0' | $limit $as "$client" $plain --user="$user" ${socket:+--socket="$socket"} $tcp "$@" --batch 2>&1
 }
 
-# Whether the server accepts the account, and whether it requires TLS (`tls`): some do even on a socket, where TLS protects nothing. A
-# password in an option file replaces the one from the environment, so that such files are left out in a second attempt (`plain`).
+# Tries the present login, unless the server has denied it before.
+try_once() {
+  case $denied_logins in *"<$login,$plain,$tls>"*) return 1 ;; esac
+  is_denied "$(tries $tls)" || return 0
+  denied_logins="$denied_logins<$login,$plain,$tls>"
+  return 1
+}
+
+# A password in an option file replaces the one from the environment.
+may_have_password_file() {
+  ! command -v my_print_defaults >/dev/null 2>&1 || my_print_defaults client client-mariadb mariadb-client mysql 2>/dev/null | grep -q '^--password'
+}
+
+# Whether the server accepts the account, whether that takes leaving out the option files (`plain`), and whether it requires TLS (`tls`):
+# some do even on a socket, where TLS protects nothing.
 is_accepted() {
   # Each denial brings the application's account closer to being blocked, so it gets one attempt.
   if [ "$login" = application ]; then
     [ -n "$configured_known" ] || find_configured
-    case $options$configured in *max[-_]password[-_]errors*) plain=--no-defaults tls=''; is_denied "$(tries)" && return 1; return 0 ;; esac
+    case $options$configured in *max[-_]password[-_]errors*) plain=--no-defaults tls=''; try_once; return ;; esac
   fi
   for plain in '' ${MYSQL_PWD:+--no-defaults}; do
+    [ -z "$plain" ] || may_have_password_file || break
     tls=${socket:+--loose-skip-ssl}
-    is_denied "$(tries $tls)" || return 0
+    try_once && return
+    case $login in passwordless|monitor|system) continue ;; esac
     tls=''
-    [ -z "$socket" ] || [ "$login" = passwordless ] || is_denied "$(tries)" || return 0
+    try_once && return
   done
   return 1
 }
 
+# Sets `server_start` to the start time of the server's process.
+identify_server() {
+  server_start=''
+  [ -z "$pid" ] || read -r _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ server_start _ <"/proc/$pid/stat"
+}
+
+print_known_login() { # print_known_login KIND, which is `none` if all were denied
+  identify_server
+  echo "$server_start,$1,$plain,$tls"
+}
+
+# Sets up the login that an earlier script has found for this server. If it found none, only root is worth another attempt.
+recall_login() {
+  [ -n "$known_login" ] || return 1
+  # Whether the other accounts are tried depends on root's password.
+  login=root
+  credentials
+  identify_server
+  IFS=, read -r known_start login plain tls <<KNOWN
+$known_login
+KNOWN
+  is_last_attempt=''
+  if [ "$known_start" = "$server_start" ]; then
+    if [ "$login" = none ]; then
+      login=root plain='' tls=''
+      may_have_password_file || is_last_attempt=yes
+    fi
+    credentials && return
+  fi
+  login='' plain='' tls=${socket:+--loose-skip-ssl}
+  return 1
+}
+
 # Finds the account with the most privileges that can log in. Fails if all are denied; the variables are then those of root.
-log_in() {
-  limit='' has_system_account=''
+log_in() { # log_in [LOGIN THAT WAS JUST DENIED]
+  limit='' has_system_account='' denied_logins=$1
   command -v timeout >/dev/null 2>&1 && limit='timeout 2.5'
+  recall_login && try_once && return
+  [ -z "$is_last_attempt" ] || return 1
+  plain='' tls=${socket:+--loose-skip-ssl}
+  for login in root passwordless; do credentials && try_once && return; done
   for login in root passwordless monitor application healthcheck system; do
     [ "$login" != system ] || [ -n "$has_system_account" ] || break
     credentials && is_accepted || continue

@@ -104,7 +104,7 @@ has_user_tables() {
 # Prints the log of one start.
 test_start() {
   if start_server; then
-    socket=$run/socket limit='' login=root tcp=''
+    socket=$run/socket limit='' login=root tcp='' denied_logins=''
     if find_client && credentials && ! lacks_root_password && ! is_accepted; then report password rejected; fi
     ! stop_server || report started yes
   fi

@@ -1,14 +1,13 @@
 //! Changes passwords on running servers and in Secrets.
 
 mod accounts;
+mod secrets;
 
 use std::collections::BTreeMap;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
 use k8s_openapi::api::core::v1::{Event, EventSource, ObjectReference};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::api::PodRef;
 use crate::api::sql::connection::SqlConnection;
@@ -19,21 +18,22 @@ use crate::carry_out::executor::StepExecutor;
 use crate::carry_out::random_password::generate_password;
 use crate::decide::operation::password::statements::is_password_hash;
 use crate::decide::operation::plan::action_results::ActionResults;
-use crate::decide::operation::plan::passwords::{AccountChange, PasswordWork, Rotation};
+use crate::decide::operation::plan::passwords::{AccountChange, PasswordWork};
 use crate::decide::operation::repair::running::can_administer;
 use crate::decide::operation::switchover::roles::source_in_cluster;
 use crate::model::cluster::member_lookup::galera_state_of;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::{ReplicationPrimary, Topology};
+use crate::model::credentials::CheckedCredential;
 use crate::model::credentials::account::LoginOutcome;
 use crate::model::credentials::{CredentialRole, SecretText};
 use crate::model::fact::Fact;
 use crate::model::names::Ordinal;
 use crate::model::quote::quote_string;
+use crate::observe::applications::password_holders::find_password_holders;
 
 pub use accounts::{DeclaredPasswords, read_accounts_of_pods, read_settable_credentials};
 
-const ROTATION_ANNOTATION: &str = "kubectl-mariadb/rotated";
 /// How often a server that can get the change only by replication is checked.
 const READ_BACK_ATTEMPTS: u32 = 4;
 
@@ -59,7 +59,7 @@ impl StepExecutor<'_> {
             &rotation.secret,
         )
         .await?;
-        if secret["metadata"]["annotations"][ROTATION_ANNOTATION] == *rotation.id {
+        if secret["metadata"]["annotations"][secrets::ROTATION_ANNOTATION] == *rotation.id {
             return Ok(ActionResults::default());
         }
 
@@ -68,6 +68,10 @@ impl StepExecutor<'_> {
         })?;
         let new_password =
             matches!(work, PasswordWork::Rotate(_)).then(|| SecretText::new(generated));
+        let operator_copy = match new_password {
+            Some(_) => secrets::read_operator_copy(self.api, snapshot, change).await?,
+            None => None,
+        };
         if !dry_run {
             if let Some(member) = snapshot
                 .desired_ordinals()
@@ -91,23 +95,13 @@ impl StepExecutor<'_> {
                 .for_each(SqlConnection::close);
         }
         if let Some(password) = new_password {
-            self.write_secret(&secret, rotation, &password, dry_run)
-                .await?;
+            let changed = secrets::rotated(snapshot, &secret, rotation, change, &password);
+            patch_if_unchanged(self.api, ResourceKind::Secrets, &secret, &changed, dry_run).await?;
+            if let Some(copy) = operator_copy.filter(|_| !dry_run) {
+                copy.update(self.api, &password).await?;
+            }
         }
         Ok(ActionResults::default())
-    }
-
-    async fn write_secret(
-        &self,
-        secret: &Value,
-        rotation: &Rotation,
-        password: &SecretText,
-        dry_run: bool,
-    ) -> Result<(), ChangeFailure> {
-        let mut changed = secret.clone();
-        changed["metadata"]["annotations"][ROTATION_ANNOTATION] = json!(rotation.id);
-        changed["data"][&rotation.key] = json!(STANDARD.encode(password.reveal()));
-        patch_if_unchanged(self.api, ResourceKind::Secrets, secret, &changed, dry_run).await
     }
 
     /// The primary logs the change, so that stopped members and other replicas get it too. The others
@@ -186,22 +180,74 @@ impl StepExecutor<'_> {
                 .err()
                 .map(|it| format!("No Event was written: {it}.")),
         );
+        let mut credentials = Vec::new();
         for _ in 0..READ_BACK_ATTEMPTS {
-            results.unconfirmed_members = self.find_unconfirmed_members(snapshot, change).await;
+            credentials = read_settable_credentials(self.api, snapshot).await;
+            results.unconfirmed_members =
+                Self::find_unconfirmed_members(snapshot, change, credentials.clone());
             if results.unconfirmed_members.is_empty() {
                 break;
             }
             tokio::time::sleep(self.poll_interval * 3).await;
         }
+        if let Err(error) = Box::pin(secrets::inform_operator(
+            self.api,
+            snapshot,
+            change,
+            &credentials,
+        ))
+        .await
+        {
+            results.remarks.push(format!(
+                "The Secrets of mariadb-operator were not updated: {error}."
+            ));
+        }
+        results
+            .remarks
+            .extend(Box::pin(self.describe_denied_clients(snapshot, change, &credentials)).await);
         Ok(results)
     }
 
-    async fn find_unconfirmed_members(
+    /// Reads the result back as the applications get it.
+    async fn describe_denied_clients(
         &self,
         snapshot: &Snapshot,
         change: &AccountChange,
+        credentials: &[CheckedCredential],
+    ) -> Vec<String> {
+        let mut remarks = Vec::new();
+        for user in &change.users {
+            let Some(checked) = credentials
+                .iter()
+                .find(|it| it.credential.user.known() == Some(user))
+            else {
+                continue;
+            };
+            match find_password_holders(self.api, snapshot, user, Some(&checked.credential.origin))
+                .await
+            {
+                Ok(holders) => {
+                    let denied = holders
+                        .iter()
+                        .filter(|it| it.is_denied(&checked.accounts()));
+                    remarks.extend(denied.map(|it| {
+                        format!(
+                            "No variable of the running {} has a password that works for {user}.",
+                            it.name()
+                        )
+                    }));
+                }
+                Err(why) => remarks.push(format!("The clients of {user} were not checked: {why}.")),
+            }
+        }
+        remarks
+    }
+
+    fn find_unconfirmed_members(
+        snapshot: &Snapshot,
+        change: &AccountChange,
+        mut credentials: Vec<CheckedCredential>,
     ) -> BTreeMap<Ordinal, String> {
-        let mut credentials = read_settable_credentials(self.api, snapshot).await;
         credentials.retain(|it| {
             it.credential
                 .user

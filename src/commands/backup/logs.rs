@@ -63,10 +63,12 @@ pub fn run_backup_logs(
             })
             .await;
             let copied = copied.map_err(|error| match error {
-                BinlogError::Discontinuity(error) if error.is_permanent() => Failure::from(error).with_hint(format!(
-                    "the stored logs are unchanged; make a new backup with `kubectl mariadb backup create {}`, and copy its logs",
-                    cluster.target.name
-                )),
+                BinlogError::Discontinuity(error) if error.is_permanent() => Failure::from(error)
+                    .with_hint(format!(
+                        "the stored logs are unchanged; make a new backup with `kubectl mariadb \
+                         backup create {}`, and copy its logs",
+                        cluster.target.name
+                    )),
                 error => error.into(),
             })?;
             Ok(BackupLogs::new(
@@ -194,11 +196,22 @@ impl StorageOpener<'_> {
             if backup.gtid.is_none() || backup.method == BackupCreationMethod::Snapshot {
                 return Ok((backup, None));
             }
-            let note = match StoredBinlogs::for_backup(storage, &path).last_copied_at().await {
-   // The second in which the copy began is not complete.
-   Ok(copied_at) => copied_at.filter(|it| *it > backup.ended_at).map(|it| format!("Binary logs are stored with this backup. To restore the later changes too, add --to-time {}.", it - Duration::from_secs(1))),
-   Err(error) => Some(format!("It is unknown whether binary logs are stored with this backup: {error}.")),
-  };
+            let note = match StoredBinlogs::for_backup(storage, &path)
+                .last_copied_at()
+                .await
+            {
+                // The second in which the copy began is not complete.
+                Ok(copied_at) => copied_at.filter(|it| *it > backup.ended_at).map(|it| {
+                    format!(
+                        "Binary logs are stored with this backup. To restore the later changes \
+                         too, add --to-time {}.",
+                        it - Duration::from_secs(1)
+                    )
+                }),
+                Err(error) => Some(format!(
+                    "It is unknown whether binary logs are stored with this backup: {error}."
+                )),
+            };
             Ok((backup, note))
         };
         self.with_storage(place, StorageAccess::Read, reading).await

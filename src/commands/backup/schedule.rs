@@ -14,6 +14,7 @@ use crate::carry_out::backup::schedule::ScheduleObjects;
 use crate::carry_out::backup::schedule_account::{
     create_account, drop_account, read_server_access,
 };
+use crate::carry_out::client_site::{ClientTarget, NoClientSite};
 use crate::carry_out::operation::prepare::read_workload_json;
 use crate::cli::CommandLine;
 use crate::cli::backup::{ScheduleArgs, ScheduleSettings, ScheduledMethod, Scheduler};
@@ -89,6 +90,17 @@ async fn change_schedule(
         .await?
     };
 
+    if plan
+        .requested_schedule
+        .as_ref()
+        .is_some_and(|(it, _)| it.kind == BackupKind::Logical)
+    {
+        run_until_interrupted(
+            process.signals,
+            Box::pin(ensure_jobs_spare_server(&api, &snapshot, process)),
+        )
+        .await?;
+    }
     if args.write.dry_run == DryRun::Server {
         objects.apply(&plan.changes, true).await?;
     }
@@ -110,7 +122,13 @@ async fn change_schedule(
         && plan.object_to_run(args.settings.run_now).is_some()
         && let Err(why) = ensure_volume_can_be_had(&api, &claim["spec"]).await
     {
-        return Err(Failure::other(format!("the PVC for the backups would stay Pending: {why}; nothing was changed")).with_hint("create a PersistentVolume, name another class with --storage-class, or store the backups in a bucket"));
+        return Err(Failure::other(format!(
+            "the PVC for the backups would stay Pending: {why}; nothing was changed"
+        ))
+        .with_hint(
+            "create a PersistentVolume, name another class with --storage-class, or store the \
+             backups in a bucket",
+        ));
     }
     printer.print_to_stderr(|out| report.render_plan(out));
     if !args.write.yes {
@@ -141,6 +159,28 @@ async fn change_schedule(
         report.started_job_name = run_backup_now(&objects, object, args, process, printer).await?;
     }
     Ok(printer.print_result(&report))
+}
+
+/// A Job cannot see the server's memory, so the check of `backup create` is made for it. Members have
+/// the same rows, and a server that cannot be measured now still needs its schedule.
+async fn ensure_jobs_spare_server(
+    api: &Api,
+    snapshot: &Snapshot,
+    process: &Process,
+) -> Result<(), Failure> {
+    let Some((member, _)) = snapshot.servers_by_member().last() else {
+        return Ok(());
+    };
+    let target = ClientTarget {
+        api,
+        snapshot,
+        member,
+        clock: process.clock,
+    };
+    match target.ensure_dump_is_safe().await {
+        Err(NoClientSite::NoRoom(why)) => Err(Failure::refused(why)),
+        Ok(()) | Err(NoClientSite::Unmeasured(_)) => Ok(()),
+    }
 }
 
 async fn observe_cluster(
@@ -275,7 +315,12 @@ async fn plan_schedule(
     let left = changes
         .iter()
         .find_map(|it| it.abandoned_place(wanted.objects.last()?));
-    wanted.notes.extend(left.map(|place| format!("The earlier backups stay in {place}, where this schedule no longer finds or deletes them.")));
+    wanted.notes.extend(left.map(|place| {
+        format!(
+            "The earlier backups stay in {place}, where this schedule no longer finds or deletes \
+             them."
+        )
+    }));
     let mut pvc_manifest = None;
     if let ScheduleStorage::Pvc { name, .. } = &request.storage {
         let found = objects

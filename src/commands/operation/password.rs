@@ -28,6 +28,7 @@ use crate::model::credentials::{CheckedCredential, ValueOrigin};
 use crate::model::fact::Why;
 use crate::model::kubernetes::secret_key::SecretKey;
 use crate::model::names::Target;
+use crate::observe::applications::password_holders::find_password_holders;
 use crate::observe::observe_cluster;
 use crate::output::Printer;
 use crate::output::operation::{OperationOutput, ProgressEvent};
@@ -265,12 +266,33 @@ async fn plan_change(
                 read_object(api, ResourceKind::Secrets, &target.namespace, &key.name).await?,
             );
         }
+        let mut holders = BTreeMap::new();
+        for CheckedCredential { credential, .. } in &credentials {
+            if let Some(user) = credential
+                .user
+                .known()
+                .filter(|it| account.is_none_or(|name| name == *it) && !holders.contains_key(*it))
+            {
+                let found = Box::pin(find_password_holders(
+                    api,
+                    &snapshot,
+                    user,
+                    Some(&credential.origin),
+                ))
+                .await;
+                // Nothing may delay the end of a leaked password.
+                if found.is_ok() || mode != PasswordMode::Revoke {
+                    holders.insert(user.clone(), found?);
+                }
+            }
+        }
         let sources =
             read_pod_sources(api, &snapshot, snapshot.target_workload().first_ordinal()).await?;
         PasswordFacts {
             snapshot: &snapshot,
             credentials: &credentials,
             secrets,
+            holders,
             readers: find_readers(api, &snapshot, &keys).await.into(),
             configuration: serde_json::json!([sources.template(), sources.config_maps]).to_string(),
         }

@@ -23,6 +23,7 @@ use crate::failure::{Exit, Failure};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::dump::inventory::DumpInventory;
 use crate::model::names::Target;
+use crate::observe::applications::probe_tests::add_probe_tests;
 use crate::observe::observe_cluster;
 use crate::output::Printer;
 use crate::process::{Process, run_until_interrupted};
@@ -76,7 +77,8 @@ async fn choose_repair(
     args: &RepairArgs,
 ) -> Result<(Target, Intent), Failure> {
     let usage = |message: String| Failure::usage(message);
-    let snapshot = observe_until_clear(context, api, target).await?;
+    let mut snapshot = observe_until_clear(context, api, target).await?;
+    add_probe_tests(api, &mut snapshot, context.observe_options.pod_timeout).await;
     ensure_exec_is_permitted(&snapshot)?;
     let named = args
         .pod

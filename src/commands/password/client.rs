@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::api::{Api, PodRef};
 use crate::carry_out::client_account::change_accounts;
+use crate::carry_out::operation::prepare::missing_information_failure;
 use crate::cli::CommandLine;
 use crate::cli::password::PasswordSetArgs;
 use crate::cli::write::DryRun;
@@ -18,11 +19,13 @@ use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
 use crate::decide::unsupported::ensure_is_supported;
 use crate::decide::{MissingFacts, exit_code_of_unread};
 use crate::failure::{Exit, Failure, FailureKind};
+use crate::model::client_access::settings::SettingField;
 use crate::model::client_access::{ClientFacts, ClientName};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::target_name::TargetName;
 use crate::observe::applications::client_access::observe_client;
+use crate::observe::applications::password_holders::find_password_holders;
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
 use crate::output::command_line::InheritedFlags;
@@ -96,7 +99,17 @@ async fn set_password(
         client = args.client
     );
     let facts = read_client().await?;
-    let changes = plan_set_password(&snapshot, &facts).map_err(|obstacle| {
+    let holders = match facts
+        .settings
+        .required()
+        .and_then(|it| it.text(SettingField::User))
+    {
+        Ok(user) => Box::pin(find_password_holders(&api, &snapshot, user, None))
+            .await
+            .map_err(missing_information_failure)?,
+        Err(_) => Vec::new(),
+    };
+    let changes = plan_set_password(&snapshot, &facts, &holders).map_err(|obstacle| {
         let kind = match obstacle {
             SetPasswordObstacle::Unknown(Why::Forbidden(_)) => FailureKind::Forbidden,
             SetPasswordObstacle::Unknown(_) => FailureKind::Unobserved,
@@ -140,7 +153,7 @@ async fn set_password(
     changed.map_err(|error| Failure::other(format!("{}: {error}", primary.name)))?;
     for _ in 0..READ_BACK_ATTEMPTS {
         let facts = read_client().await?;
-        if plan_set_password(&snapshot, &facts).is_ok_and(|it| it.is_empty()) {
+        if plan_set_password(&snapshot, &facts, &holders).is_ok_and(|it| it.is_empty()) {
             printer.print_progress("the password is set");
             return Ok(build_report(request, &snapshot, &facts));
         }

@@ -32,7 +32,9 @@ pub fn run_password(
             printer,
         ),
         PasswordVerb::Rotate(args) => {
-            let mode = if args.finish {
+            let mode = if args.ignore_clients {
+                PasswordMode::Revoke
+            } else if args.finish {
                 PasswordMode::Finish
             } else {
                 PasswordMode::Rotate

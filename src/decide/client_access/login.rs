@@ -10,6 +10,7 @@ use crate::model::client_access::settings::SettingField;
 use crate::model::cluster::server::Server;
 use crate::model::credentials::account::{AuthMethod, LoginOutcome, ServerAccount};
 use crate::model::credentials::{PasswordHash, SecretText};
+use crate::model::fact::Fact;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::quote::{quote_name, quote_string};
@@ -244,7 +245,7 @@ pub(super) fn check_password(attempt: &LoginAttempt) -> StepResult {
         )
     } else if context.ensure_password_can_be_set(attempt).is_ok() {
         Remedy::new(
-            "Correct the client's password, or give it to the account. Other clients of the account then need it, too.",
+            "Correct the client's password, or give it to the account.",
             [context.set_password_command()],
         )
     } else if credentials.is_empty() {
@@ -275,6 +276,14 @@ pub(super) fn check_limits(attempt: &LoginAttempt) -> StepResult {
         own => own,
     };
 
+    let is_blocked = || match access.tried_login {
+        Fact::Known(LoginOutcome::Blocked) => Ok(true),
+        Fact::Known(LoginOutcome::Accepted) => Ok(false),
+        _ => access
+            .blocked_accounts
+            .required()
+            .map(|it| it.contains(&name)),
+    };
     let (problem, remedy) = if account.login.is_locked {
         (
             "is locked".to_owned(),
@@ -304,7 +313,7 @@ pub(super) fn check_limits(attempt: &LoginAttempt) -> StepResult {
             format!("has reached its limit of {} connections", limit.max(0)),
             Remedy::new("Shrink the client's pool, or raise the limit.", [raise]),
         )
-    } else if access.blocked_accounts.required()?.contains(&name) {
+    } else if is_blocked()? {
         let flush =
             NextCommand::sql_write(&context.snapshot.target.name, pod, "FLUSH LOCAL PRIVILEGES");
         (

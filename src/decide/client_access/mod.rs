@@ -1,8 +1,10 @@
 //! Why an application cannot connect: each step of a connection is one check.
 
+pub mod health;
 mod login;
 mod policies;
 mod route;
+mod services;
 pub mod set_password;
 #[cfg(test)]
 mod tests;
@@ -23,15 +25,18 @@ struct ClientContext<'a> {
     snapshot: &'a Snapshot,
     facts: &'a ClientFacts,
     settings: &'a ClientSettings,
+    services: services::ClusterServices<'a>,
 }
 
 impl<'a> ClientContext<'a> {
     fn new(snapshot: &'a Snapshot, facts: &'a ClientFacts) -> Result<Self, Why> {
         let settings = facts.settings.required()?;
+        let objects = &facts.server_objects;
         Ok(Self {
             snapshot,
             facts,
             settings,
+            services: services::ClusterServices { snapshot, objects },
         })
     }
 

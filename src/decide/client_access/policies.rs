@@ -3,9 +3,10 @@
 
 use serde_json::{Value, json};
 
-use super::route::{is_port_of, name_of};
+use super::services::is_port_of;
 use super::{ClientContext, StepResult};
 use crate::decide::doctor::CheckOutcome;
+use crate::model::client_access::pods::name_of;
 use crate::model::client_access::selects_labels;
 use crate::model::fact::Why;
 use crate::model::json::items;
@@ -13,7 +14,7 @@ use crate::model::names::Ordinal;
 
 pub(super) fn check_policies(context: &ClientContext, member: Ordinal) -> StepResult {
     let facts = context.facts;
-    let server_pod = context.pod_object(member)?;
+    let server_pod = context.services.pod_object(member)?;
     let server = (
         &context.snapshot.target.namespace,
         &server_pod["metadata"]["labels"],
@@ -33,7 +34,7 @@ pub(super) fn check_policies(context: &ClientContext, member: Ordinal) -> StepRe
             continue;
         }
 
-        let port = context.server_port(member)?;
+        let port = context.services.server_port(member)?;
         let allows_port = |it: &Value| {
             it["protocol"] == "TCP"
                 && (it["port"].is_null() || is_port_of(&it["port"], server_pod, port))

@@ -2,6 +2,9 @@
 
 use serde_json::{Value, json};
 
+use super::services::{
+    add_port, is_headless, is_port_of, patch_service, selector_fault, target_port_fault,
+};
 use super::{ClientContext, Remedy, StepResult};
 use crate::decide::advice::SpecChange;
 use crate::decide::doctor::CheckOutcome;
@@ -10,14 +13,12 @@ use crate::decide::manager::mariadb_object;
 use crate::decide::replication::binary_log_setup::append_options_patch;
 use crate::decide::rules::kubernetes::{ACCEPTS_NO_NETWORK, CONNECTIONS_USED_UP};
 use crate::decide::rules::on_request::CLIENT_ROUTE;
-use crate::decide::sql::{ServerSelector, SqlEffect, choose_server};
-use crate::model::client_access::selects_labels;
+use crate::model::client_access::pods::name_of;
 use crate::model::client_access::settings::SettingField;
 use crate::model::cluster::member_lookup::member_pod;
-use crate::model::cluster::topology::Topology;
 use crate::model::fact::Why;
 use crate::model::json::items;
-use crate::model::kubernetes::{POD_NAME_LABEL, UpdateStrategy, WorkloadKind};
+use crate::model::kubernetes::{UpdateStrategy, WorkloadKind};
 use crate::model::names::Ordinal;
 
 /// How many `ExternalName` Services are followed.
@@ -27,6 +28,8 @@ pub(super) struct ClientRoute {
     pub result: StepResult,
     /// The members that the client reaches, or else those that it should reach.
     pub members: Vec<Ordinal>,
+    /// Whether the host is a member, or a Service that selects one.
+    pub leads_here: bool,
 }
 
 enum HostTarget<'a> {
@@ -37,12 +40,17 @@ enum HostTarget<'a> {
 }
 
 pub(super) fn find_route(context: &ClientContext) -> ClientRoute {
-    let mut members = context.writable_members();
+    let mut members = context.services.writable_members();
+    let mut leads_here = false;
     let result = context.settings.address().and_then(|(host, port)| {
         match context.resolve(&host, MAX_ALIASES)? {
-            HostTarget::Service(service) => context.check_service(service, port, &mut members),
+            HostTarget::Service(service) => {
+                leads_here = !context.services.selected_members(service).is_empty();
+                context.check_service(service, port, &mut members)
+            }
             HostTarget::Member(member) => {
                 members = vec![member];
+                leads_here = true;
                 context.check_direct_port(member, port, &host)
             }
             HostTarget::Nothing(problem) => {
@@ -53,80 +61,14 @@ pub(super) fn find_route(context: &ClientContext) -> ClientRoute {
             }
         }
     });
-    ClientRoute { result, members }
-}
-
-pub(super) fn name_of(object: &Value) -> &str {
-    object["metadata"]["name"].as_str().unwrap_or("")
-}
-
-fn is_headless(service: &Value) -> bool {
-    service["spec"]["clusterIP"] == "None"
-}
-
-fn service_selects(service: &Value, labels: &Value) -> bool {
-    let selector = &service["spec"]["selector"];
-    selector.is_object() && selects_labels(&json!({"matchLabels": selector}), labels)
-}
-
-/// Whether a port, given by number or by name, is the port `number` of `pod`.
-pub(super) fn is_port_of(port: &Value, pod: &Value, number: u16) -> bool {
-    let mut declared = items(&pod["spec"]["containers"])
-        .iter()
-        .flat_map(|it| items(&it["ports"]));
-    *port == number
-        || port.is_string()
-            && declared.any(|it| it["name"] == *port && it["containerPort"] == number)
-}
-
-fn patch_service(name: &str, path: &str, value: &Value) -> NextCommand {
-    let patch = json!([{"op": "add", "path": path, "value": value}]);
-    NextCommand::kubectl(&format!("patch service {name} --type=json -p {patch}"))
+    ClientRoute {
+        result,
+        members,
+        leads_here,
+    }
 }
 
 impl ClientContext<'_> {
-    /// All members, unless one of them is the primary.
-    fn writable_members(&self) -> Vec<Ordinal> {
-        match choose_server(
-            self.snapshot,
-            &ServerSelector::Primary,
-            SqlEffect::ReadsOnly,
-        ) {
-            Ok(primary) if Topology::from_snapshot(self.snapshot) != Topology::Galera => {
-                vec![primary.ordinal]
-            }
-            _ => self.snapshot.members.keys().copied().collect(),
-        }
-    }
-
-    pub(super) fn pod_object(&self, member: Ordinal) -> Result<&Value, Why> {
-        let name = self.snapshot.pod_name(member);
-        let pods = self.facts.server_objects.pods.required()?;
-        pods.iter()
-            .find(|it| name_of(it) == name)
-            .ok_or_else(|| Why::NotRunning(format!("{name} has no pod")))
-    }
-
-    pub(super) fn server_port(&self, member: Ordinal) -> Result<u16, Why> {
-        match self.access(member)?.port {
-            0 => Err(Why::Failed("the server listens on no port".to_owned())),
-            port => Ok(port),
-        }
-    }
-
-    fn selected_members(&self, service: &Value) -> Vec<Ordinal> {
-        let is_selected = |member: &Ordinal| {
-            self.pod_object(*member)
-                .is_ok_and(|pod| service_selects(service, &pod["metadata"]["labels"]))
-        };
-        self.snapshot
-            .members
-            .keys()
-            .copied()
-            .filter(is_selected)
-            .collect()
-    }
-
     /// Resolves a host as the DNS of the client's pod does.
     fn resolve(&self, host: &str, aliases_left: u32) -> Result<HostTarget<'_>, Why> {
         let facts = self.facts;
@@ -213,40 +155,22 @@ impl ClientContext<'_> {
         }
     }
 
-    /// The selector of a Service for writers.
-    fn writer_selector(&self) -> Option<Value> {
-        let writers = self.writable_members();
-        let first = *writers.first()?;
-        let workload = self.snapshot.workload_of(first);
-        let labels = if workload.selector.is_empty() {
-            &workload.pod_layout.pod_labels
-        } else {
-            &workload.selector
-        };
-        let mut selector = json!(labels);
-        if writers.len() < self.snapshot.members.len() {
-            selector[POD_NAME_LABEL] = json!(self.snapshot.pod_name(first));
-        }
-        (!labels.is_empty()).then_some(selector)
-    }
-
-    fn show_status(&self) -> Remedy {
-        let command = NextCommand::plugin(&format!("status {}", self.snapshot.target.name));
-        Remedy::new("Repair the cluster first.", [command])
-    }
-
     /// Points the client to a Service that leads to writable members only, or creates one.
-    fn use_own_service(&self) -> Result<Remedy, Why> {
-        let writers = self.writable_members();
-        let (Some(&writer), Some(selector)) = (writers.first(), self.writer_selector()) else {
-            return Ok(self.show_status());
+    pub(super) fn use_own_service(&self) -> Result<Remedy, Why> {
+        let writers = self.services.writable_members();
+        let (Some(&writer), Some(selector)) = (writers.first(), self.services.writer_selector())
+        else {
+            return Ok(self.services.show_status());
         };
-        let (Ok(port), Ok(pod)) = (self.server_port(writer), self.pod_object(writer)) else {
-            return Ok(self.show_status());
+        let (Ok(port), Ok(pod)) = (
+            self.services.server_port(writer),
+            self.services.pod_object(writer),
+        ) else {
+            return Ok(self.services.show_status());
         };
         let services = self.facts.server_objects.services.required()?;
         let suitable = services.iter().filter(|service| {
-            let selected = self.selected_members(service);
+            let selected = self.services.selected_members(service);
             let has_port = is_headless(service)
                 || items(&service["spec"]["ports"])
                     .iter()
@@ -291,73 +215,22 @@ impl ClientContext<'_> {
 
     fn check_service(&self, service: &Value, port: u16, members: &mut Vec<Ordinal>) -> StepResult {
         let name = name_of(service);
-        let cluster = &self.snapshot.target.name;
-        let selector = &service["spec"]["selector"];
-        let fault = |problem: &str| {
-            Finding::new(&CLIENT_ROUTE, format!("Service {name} {problem}"))
-                .with_evidence("selector", selector)
-        };
-        let pods = self.facts.server_objects.pods.required()?;
-        let stranger = pods.iter().find(|pod| {
-            service_selects(service, &pod["metadata"]["labels"])
-                && pod["status"]["phase"] == "Running"
-                && pod["metadata"]["deletionTimestamp"].is_null()
-                && self.snapshot.ordinal_of_pod(name_of(pod)).is_none()
-        });
-
-        let mut selected = self.selected_members(service);
-        if selected.is_empty() {
-            if stranger.is_some() || selector.is_null() {
-                return Err(Why::Failed(format!(
-                    "Service {name} does not lead to pods of {cluster}, but to a proxy or another server"
-                )));
-            }
-            let is_complete = self
-                .snapshot
-                .members
-                .values()
-                .all(|it| it.server.as_result().is_ok());
-            let remedy = match self.writer_selector().filter(|_| is_complete) {
-                Some(own) => Remedy::new(
-                    format!("Select the pods of {cluster}."),
-                    [patch_service(name, "/spec/selector", &own)],
-                ),
-                None => self.show_status(),
-            };
-            return Ok(remedy.for_fault(fault("selects no pod, so it has no endpoints")));
+        if let Some(fault) = self.services.find_selector_fault(service, port)? {
+            return Ok(fault);
         }
+        let mut selected = self.services.selected_members(service);
         selected.retain(|it| {
             service["spec"]["publishNotReadyAddresses"] == true
                 || member_pod(self.snapshot, *it).is_some_and(|pod| pod.is_ready)
         });
         let Some(&first) = selected.first() else {
-            return Ok(self
-                .show_status()
-                .for_fault(fault("has no endpoints, because none of its pods is Ready")));
+            let fault = selector_fault(
+                service,
+                "has no endpoints, because none of its pods is Ready",
+            );
+            return Ok(self.services.show_status().for_fault(fault));
         };
         *members = selected;
-
-        // A named port leads only to the pods that declare it.
-        let has_named_port = items(&service["spec"]["ports"])
-            .iter()
-            .any(|it| it["port"] == port && it["targetPort"].is_string());
-        if let Some(stranger) = stranger.filter(|_| is_headless(service) || !has_named_port) {
-            let own = self.writer_selector().filter(|it| {
-                !selects_labels(&json!({"matchLabels": it}), &stranger["metadata"]["labels"])
-            });
-            let command = own.map_or_else(
-                || NextCommand::kubectl(&format!("edit service {name}")),
-                |it| patch_service(name, "/spec/selector", &it),
-            );
-            let remedy = Remedy::new(
-                format!("Select by a label that only the pods of {cluster} have."),
-                [command],
-            );
-            return Ok(remedy.for_fault(fault(&format!(
-                "also selects {}, which is not a member of {cluster}",
-                name_of(stranger)
-            ))));
-        }
         if is_headless(service) {
             return self.check_direct_port(first, port, name);
         }
@@ -375,49 +248,45 @@ impl ClientContext<'_> {
         port: u16,
     ) -> Result<Option<CheckOutcome>, Why> {
         let name = name_of(service);
-        let server_port = self.server_port(member)?;
-        let pod = self.pod_object(member)?;
+        let server_port = self.services.server_port(member)?;
+        let pod = self.services.pod_object(member)?;
         let ports = items(&service["spec"]["ports"]);
         let leads_to_server = |it: &&Value| is_port_of(&it["targetPort"], pod, server_port);
-        let used = ports.iter().enumerate().find(|(_, it)| it["port"] == port);
-        if used.is_some_and(|(_, it)| leads_to_server(&it)) {
+        let used = ports.iter().position(|it| it["port"] == port);
+        if used.is_some_and(|index| leads_to_server(&&ports[index])) {
             return Ok(None);
         }
         self.ensure_no_proxy(member)?;
 
-        let summary = match used {
-            Some((_, used)) => format!(
-                "Service {name} forwards port {port} to {}, but the server listens on {server_port}",
-                used["targetPort"]
-            ),
-            None => format!(
-                "{} connects to port {port}, which Service {name} does not have",
-                self.facts.name
-            ),
-        };
-        let forward = format!("Forward port {port} to {server_port}.");
         let remedy = match (ports.iter().find(leads_to_server), used) {
-            (Some(working), _) => self.set_port(&working["port"].to_string())?,
-            (None, Some((index, _))) => Remedy::new(
-                forward,
-                [patch_service(
-                    name,
-                    &format!("/spec/ports/{index}/targetPort"),
-                    &json!(server_port),
-                )],
-            ),
-            (None, None) => Remedy::new(
-                forward,
-                [NextCommand::kubectl(&format!("edit service {name}"))],
-            ),
+            (None, Some(index)) => return Ok(Some(target_port_fault(service, index, server_port))),
+            (Some(working), _) if self.can_set_port() => {
+                self.set_port(&working["port"].to_string())?
+            }
+            _ => add_port(service, port, server_port),
         };
+        let client = &self.facts.name;
+        let summary = format!(
+            "{client} connects to port {port}, which Service {name} does not forward to the server"
+        );
         Ok(Some(remedy.for_fault(Finding::new(&CLIENT_ROUTE, summary))))
+    }
+
+    /// Whether a variable of its own, or that of the host, has the port.
+    fn can_set_port(&self) -> bool {
+        let fields = &self.settings.fields;
+        let has_port = fields.contains_key(&SettingField::Port)
+            || self
+                .settings
+                .text(SettingField::Host)
+                .is_ok_and(|it| it.contains(':'));
+        has_port && fields.values().all(|it| !it.is_part_of_url)
     }
 
     /// For a host that resolves to the addresses of pods, where no Service changes the port.
     fn check_direct_port(&self, member: Ordinal, port: u16, host: &str) -> StepResult {
         let pod = self.snapshot.pod_name(member);
-        let server_port = self.server_port(member)?;
+        let server_port = self.services.server_port(member)?;
         if port == server_port {
             return Ok(CheckOutcome::Passed(format!(
                 "{host}:{port} leads to {pod}"
@@ -463,6 +332,7 @@ pub(super) fn check_listener(context: &ClientContext, member: Ordinal) -> StepRe
             server.connections.limit
         );
         return Ok(context
+            .services
             .show_status()
             .for_fault(Finding::new(&CONNECTIONS_USED_UP, summary).with_pods([pod])));
     }

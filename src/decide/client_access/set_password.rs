@@ -3,12 +3,17 @@
 use super::ClientContext;
 use super::login::{LoginAttempt, quote_account};
 use super::route::find_route;
+use crate::decide::operation::password::statements::is_password_hash;
 use crate::model::client_access::ClientFacts;
+use crate::model::client_access::ClientName;
+use crate::model::client_access::passwords::PasswordHolder;
 use crate::model::client_access::settings::SettingField;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::credentials::account::AuthMethod;
+use crate::model::credentials::account::ServerAccount;
 use crate::model::credentials::{CredentialRole, PasswordHash, SecretText};
 use crate::model::fact::Why;
+use crate::model::quote::quote_name;
 use crate::model::quote::quote_string;
 
 /// The accounts that images and mariadb-operator create for their own use.
@@ -90,6 +95,7 @@ impl ClientContext<'_> {
 pub fn plan_set_password(
     snapshot: &Snapshot,
     facts: &ClientFacts,
+    holders: &[PasswordHolder],
 ) -> Result<Vec<AccountChange>, SetPasswordObstacle> {
     let context = ClientContext::new(snapshot, facts).map_err(SetPasswordObstacle::Unknown)?;
     let client = &facts.name;
@@ -99,21 +105,14 @@ pub fn plan_set_password(
         let hash = context.ensure_password_can_be_set(&attempt)?;
         let quoted_hash = quote_string(hash.reveal());
         let (description, statement) = if let Some(account) = attempt.account.map(|it| &it.login) {
-            let name = quote_account(account);
-            let description = match (
-                account.methods.contains(&AuthMethod::Native(hash)),
-                account.is_expired,
-            ) {
-                (true, false) => continue,
-                (true, true) => format!("renew the expired password of {name}"),
-                (false, _) => format!(
-                    "give {name} the password of {client}; the old password stops working for all its clients, and is not kept"
-                ),
+            // `password rotate --finish` ends the second password of a user that the cluster declares.
+            let is_declared =
+                !facts.cluster_credentials.is_empty() || RESERVED_USERS.contains(&attempt.user);
+            let Some(change) = change_of_account(account, &hash, client, holders, is_declared)
+            else {
+                continue;
             };
-            (
-                description,
-                format!("SET PASSWORD FOR {name} = {quoted_hash}"),
-            )
+            change
         } else {
             let name = format!("{}@'%'", quote_string(attempt.user));
             (
@@ -130,4 +129,58 @@ pub fn plan_set_password(
         }
     }
     Ok(changes)
+}
+
+/// The description and the statement. `None` if the account is as it should be.
+fn change_of_account(
+    account: &ServerAccount,
+    hash: &PasswordHash,
+    client: &ClientName,
+    holders: &[PasswordHolder],
+    is_declared: bool,
+) -> Option<(String, String)> {
+    let name = quote_account(account);
+    let wanted = AuthMethod::Native(hash.clone());
+    let dependent = holders
+        .iter()
+        .filter(|it| it.old_password_use(&[account], hash).is_some());
+    let dependent = Vec::from_iter(dependent.map(PasswordHolder::name)).join(", ");
+    let is_new = !account.methods.contains(&wanted);
+    let keeps_old = !dependent.is_empty() || is_declared && !is_new;
+    let is_kept = |method: &&AuthMethod| match method {
+        AuthMethod::Native(old) => old != hash && is_password_hash(old) && keeps_old,
+        _ => true,
+    };
+    let methods = Vec::from_iter(
+        [&wanted]
+            .into_iter()
+            .chain(account.methods.iter().filter(is_kept)),
+    );
+    let description = if is_new && dependent.is_empty() {
+        format!("give {name} the password of {client}; no known client has the old one, which ends")
+    } else if is_new {
+        format!("add the password of {client} to {name}; the old one stays for {dependent}")
+    } else if account.is_expired {
+        format!("renew the expired password of {name}")
+    } else if methods.len() < account.methods.len() {
+        format!("end the old password of {name}, which no known client has")
+    } else {
+        return None;
+    };
+
+    let clauses = methods.into_iter().map(|method| match method {
+        AuthMethod::Native(hash) => format!(
+            "mysql_native_password USING {}",
+            quote_string(hash.reveal())
+        ),
+        AuthMethod::UnixSocket => "unix_socket".to_owned(),
+        AuthMethod::Plugin(name) => quote_name(name),
+    });
+    Some((
+        description,
+        format!(
+            "ALTER USER {name} IDENTIFIED VIA {}",
+            Vec::from_iter(clauses).join(" OR ")
+        ),
+    ))
 }

@@ -2,12 +2,18 @@ use serde_json::{Value, json};
 
 use super::set_password::{SetPasswordObstacle, plan_set_password};
 use super::*;
+use crate::decide::verdict::{ClusterState, compute_verdict};
 use crate::model::client_access::accounts::{AccessGrant, ClientAccount, GrantScope, ServerAccess};
+use crate::model::client_access::passwords::PasswordHolder;
 use crate::model::client_access::settings::{RunningValues, find_connections};
+use crate::model::client_access::survey::{
+    ClientSurvey, ConnectionError, SuspectClient, TroubleSigns,
+};
 use crate::model::client_access::{ClientInstance, NamespaceObjects};
 use crate::model::credentials::SecretText;
 use crate::model::credentials::account::ServerAccount;
 use crate::model::credentials::environment::{ContainerEnvironment, ReferencedData};
+use crate::model::denied_login::DeniedLogin;
 use crate::model::fact::Fact;
 use crate::model::testing::single_server_snapshot;
 
@@ -51,7 +57,7 @@ fn observe(change: impl Fn(&mut ClientScene)) -> (Snapshot, ClientFacts) {
                 GrantScope::Databases(r"my\_%".to_owned()),
             )],
             databases: vec!["my_shop".to_owned()],
-            port: 3306,
+            connected_hosts: Vec::new(),
             resolves_names: true,
             max_user_connections: 0,
             user_connections: 2,
@@ -87,6 +93,7 @@ fn observe(change: impl Fn(&mut ClientScene)) -> (Snapshot, ClientFacts) {
             json!({"metadata": {"name": "db-0", "labels": {"app": "db"}}}),
         ]),
         policies: Fact::Known(scene.policies),
+        template_labels: Fact::Known(Vec::new()),
     };
     let facts = ClientFacts {
         name: "deploy/web".parse().unwrap(),
@@ -104,8 +111,9 @@ fn observe(change: impl Fn(&mut ClientScene)) -> (Snapshot, ClientFacts) {
         client_objects: NamespaceObjects {
             services: Fact::Known(Vec::new()),
             ..server_objects.clone()
-        },
-        server_objects,
+        }
+        .into(),
+        server_objects: server_objects.into(),
         servers: snapshot
             .members
             .keys()
@@ -242,13 +250,134 @@ fn a_client_cannot_change_root_or_open_an_account() {
         it.access.accounts = vec![account("root", "%", "other")];
     });
     assert_eq!(
-        plan_set_password(&snapshot, &facts),
+        plan_set_password(&snapshot, &facts, &[]),
         Err(SetPasswordObstacle::UsedByCluster)
     );
 
     let (snapshot, facts) = observe(|it| it.variables["DB_PASSWORD"] = json!(""));
     assert_eq!(
-        plan_set_password(&snapshot, &facts),
+        plan_set_password(&snapshot, &facts, &[]),
         Err(SetPasswordObstacle::EmptyPassword)
     );
+}
+
+/// The next command of `status`, or `Healthy`.
+fn status_of(mut snapshot: Snapshot, survey: ClientSurvey) -> String {
+    snapshot.clients = survey.into();
+    let verdict = compute_verdict(&snapshot);
+    let Some(focus) = verdict.focus(None) else {
+        return verdict.state.name().to_owned();
+    };
+    assert_eq!(verdict.state, ClusterState::Critical);
+    focus.command_chain[0].words().join(" ")
+}
+
+#[track_caller]
+fn expect_status(start: &str, signs: &TroubleSigns, change: impl Fn(&mut ClientScene)) {
+    let (snapshot, facts) = observe(change);
+    let suspects = vec![SuspectClient {
+        facts,
+        signs: signs.clone(),
+    }];
+    let status = status_of(
+        snapshot,
+        ClientSurvey {
+            suspects,
+            ..ClientSurvey::default()
+        },
+    );
+    assert!(status.starts_with(start), "{status}");
+}
+
+#[test]
+fn status_needs_both_a_fault_and_a_witness() {
+    let quiet = TroubleSigns::default();
+    let mut denied = TroubleSigns {
+        is_turned_away: true,
+        denial: DeniedLogin::parse("Access denied for user 'app'@'10.1.2.3' (using password: YES)"),
+        ..quiet.clone()
+    };
+    let wrong_password = |it: &mut ClientScene| it.variables["DB_PASSWORD"] = json!("other");
+    expect_status("password set", &denied, wrong_password);
+    expect_status("Healthy", &quiet, wrong_password);
+    expect_status("Healthy", &denied, |_| {});
+    expect_status("Healthy", &quiet, |it| it.running_password = "old");
+    expect_status("rollout restart", &denied, |it| it.running_password = "old");
+    denied.is_still_denied = true;
+    expect_status("logs deploy/web", &denied, |_| {});
+}
+
+#[test]
+fn status_leaves_the_clients_of_other_servers_alone() {
+    let lost = TroubleSigns {
+        logged_error: Some(ConnectionError::UnknownHost),
+        ..TroubleSigns::default()
+    };
+    expect_status("set env", &lost, |it| {
+        it.variables["DB_HOST"] = json!("mysql")
+    });
+    expect_status("Healthy", &lost, |it| {
+        it.variables["DB_HOST"] = json!("mysql");
+        it.access.accounts.clear();
+    });
+    expect_status("Healthy", &TroubleSigns::default(), |it| {
+        it.variables["DB_HOST"] = json!("mysql");
+        it.access.connected_hosts.push("10.1.2.3".to_owned());
+    });
+}
+
+#[test]
+fn status_judges_a_service_without_knowing_a_client() {
+    let status = |app: &str, change: fn(&mut NamespaceObjects)| {
+        let (snapshot, facts) = observe(|it| it.service["selector"]["app"] = json!(app));
+        let mut objects = NamespaceObjects::clone(&facts.server_objects);
+        change(&mut objects);
+        status_of(
+            snapshot,
+            ClientSurvey {
+                objects: Some(objects.into()),
+                ..ClientSurvey::default()
+            },
+        )
+    };
+    assert_eq!(status("db", |_| {}), "Healthy");
+    assert!(status("typo", |_| {}).starts_with("patch service db"));
+    assert_eq!(
+        status("stopped", |it| it.template_labels =
+            Fact::Known(vec![json!({"app": "stopped"})])),
+        "Healthy"
+    );
+    assert_eq!(
+        status("db", |it| it.services = Fact::Known(Vec::new())),
+        "Healthy"
+    );
+    let with_stranger = status("db", |it| {
+        let web = json!({
+          "metadata": {"name": "web", "labels": {"app": "db"}},
+          "status": {"conditions": [{"type": "Ready", "status": "True"}]},
+        });
+        it.pods = Fact::Known(it.pods.known_items().cloned().chain([web]).collect());
+    });
+    assert_eq!(with_stranger, "edit service db");
+}
+
+#[test]
+fn password_set_keeps_the_password_of_another_client() {
+    let (snapshot, facts) = observe(|it| it.variables["DB_PASSWORD"] = json!("other"));
+    let other = PasswordHolder {
+        client: Err("10.9.9.9".to_owned()),
+        is_connected: true,
+        keeps_own_copy: false,
+        declared: Vec::new(),
+        pods: Vec::new(),
+    };
+    let keeps_old = |holders: &[_]| {
+        let changes = plan_set_password(&snapshot, &facts, holders).unwrap();
+        changes[0]
+            .statement
+            .reveal()
+            .contains(SecretText::new(PASSWORD).native_hash().reveal())
+    };
+    assert!(keeps_old(&[other]));
+    assert!(!keeps_old(&[]));
 }

@@ -108,6 +108,9 @@ pub fn missing_facts(snapshot: &Snapshot) -> MissingFacts {
     add_optional("endpointslices", objects.endpoint_slices.as_result().err());
     add_optional("nodes", objects.nodes.as_result().err());
     add_optional("events", objects.events.as_result().err());
+    for (subject, why) in &snapshot.clients.unread {
+        add_optional(subject, Some(why));
+    }
 
     if let Some(operator) = objects.manager.operator() {
         add_optional("mariadbs", operator.mariadb_object.as_result().err());

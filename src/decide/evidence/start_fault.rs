@@ -49,8 +49,13 @@ impl StartFault {
             .as_result()
             .map_or(&[][..], Vec::as_slice);
         let probe_says = |words: &[&str]| {
-            pod.events_with_reason(events, "Unhealthy")
-                .any(|event| words.iter().all(|word| event.message.contains(word)))
+            let has_words = |output: &String| words.iter().all(|word| output.contains(word));
+            match snapshot.probe_tests.get(&ordinal) {
+                Some(test) => test.failure.as_ref().is_some_and(has_words),
+                None => pod
+                    .events_with_reason(events, "Unhealthy")
+                    .any(|it| has_words(&it.message)),
+            }
         };
         if !pod.is_ready && probe_says(&["mysql", "not found"]) {
             return Some(Self::ProgramMissing);
@@ -208,10 +213,13 @@ fn is_healthcheck_denied(
                 && logged_failure(snapshot, pod).is_none()
         }
     };
+    let test = snapshot.probe_tests.get(&ordinal);
     let mut denials = pod
         .events_with_reason(events, "Unhealthy")
         .filter(is_current)
-        .filter_map(|it| DeniedLogin::parse(&it.message));
+        .filter_map(|it| DeniedLogin::parse(&it.message))
+        .filter(|_| test.is_none())
+        .chain(test.and_then(|it| it.denial.clone()));
     snapshot.layout_of(ordinal).probes().any(is_healthcheck)
         && denials.any(|it| it.user == "healthcheck" || !it.has_password)
 }

@@ -387,8 +387,8 @@ If the server denies the login of the probe, MDB150 has the repair.";
     CLIENTS_DENIED = "MDB147", Error, "Clients are denied, and the declared password does not work",
     "The server has denied this user from other hosts in the last five minutes, and does not accept the \
 password that the pod declares for it. Usually a chart has generated a new one in the Secret. \
-`kubectl mariadb password reset` gives the server that password. Only a single `status` of one \
-cluster checks this.";
+`kubectl mariadb password reset` gives the server that password. It keeps the old one \
+for the clients that still use it.";
 
     PROBE_DENIED = "MDB150", Error, "The server denies the login of a probe",
     "A probe gets `Access denied`, so the pod is not Ready, or the kubelet ends its server. Usually the \

@@ -5,7 +5,7 @@ rules! {
     "A Secret or variable has another password than the account. Most images set passwords only when the data directory is empty, so \
 a changed Secret, a reinstalled chart or a restored volume leaves the old one in the server.
 
-`kubectl mariadb password reset` gives the server the declared password. Clients that still use the old one are then rejected. If the \
+`kubectl mariadb password reset` gives the server the declared password. It keeps the old one for known clients that use it. If the \
 Secret was changed by mistake, put the old value back instead.";
 
     RESTART_LOCKS_OUT = "MDB551", Error, "A probe will be denied after the next restart",
@@ -37,4 +37,10 @@ ends an expiry, and `FLUSH PRIVILEGES` lifts a block by `max_password_errors`.";
 cannot be started again.
 
 Create it with the password that the server has. A running container still has that in its variable or file.";
+
+    PASSWORD_IN_USE = "MDB562", Error, "A client still needs the old password",
+    "A workload has the old password in a variable, a URL or a mounted file, or has not restarted since it got the new one. A connected \
+client whose password cannot be read counts, too. Give it the new password, and repeat the command.
+
+With `--ignore-clients`, `password rotate --finish` ends the old password at once. Open sessions stay: `kubectl mariadb kill` ends them.";
 }

@@ -1,6 +1,19 @@
-//! Findings of the checks that run only with a flag: `--check-tables` and `--client`.
+//! Findings that need more than the state of the servers: their clients, or a check of their tables.
 
 rules! {
+    NO_NETWORK_ACCOUNT = "MDB151", Error, "No account can log in from the network",
+    "A Service leads to the server, but all its accounts are for `localhost`. Clients get error 1130. Usually the first start was \
+interrupted before the image had created the accounts, and no later start creates them.
+
+`kubectl mariadb password reset` creates the accounts that the pod declares. If it declares none, \
+`kubectl mariadb password set --client KIND/NAME` creates that of an application.";
+
+    CLIENT_FAILS = "MDB152", Error, "A client keeps failing to connect",
+    "The log of the client or of the server shows failures in the last minute, but the client's variables do not prove a cause. It may \
+read a configuration file, lack TLS, or be blocked by a NetworkPolicy.
+
+`kubectl mariadb password check --client KIND/NAME` shows what was checked. The finding ends a minute after the last failure.";
+
     CLIENT_ROUTE = "MDB153", Error, "A client's host or port does not lead to the server",
     "The name is not that of a Service, the Service selects the wrong pods or none that is Ready, or a port number differs. The client \
 reports an unknown host, a refused connection or a timeout.

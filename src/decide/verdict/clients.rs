@@ -1,13 +1,18 @@
 //! Whether clients can use a running server: a response on its own socket does not prove that they
 //! can connect and write.
 
+use crate::decide::client_access::health::application_findings;
+use crate::decide::client_access::health::may_have_local_client;
+use crate::decide::finding::Rule;
 use crate::decide::finding::{Finding, NextCommand};
-use crate::decide::logins::reset_command;
 use crate::decide::rules::kubernetes as rule;
+use crate::decide::rules::on_request;
+use crate::decide::verdict::ClusterState;
+use crate::model::client_access::settings::DEFAULT_PORT;
 use crate::model::cluster::server::Server;
 use crate::model::cluster::topology::{ReplicationPrimary, Topology};
-use crate::model::denied_login::DeniedLogin;
 use crate::model::fact::{SqlObstacle, Why};
+use crate::model::kubernetes::Service;
 use crate::model::names::Ordinal;
 
 use crate::decide::evidence::exit::ServerAvailability;
@@ -44,20 +49,6 @@ pub(super) fn client_findings(context: &VerdictContext) -> Vec<Finding> {
         .filter_map(|(ordinal, server)| check_client_access(context, ordinal, server))
         .collect();
     findings.extend(check_all_read_only(context));
-    for (ordinal, DeniedLogin { user, host, .. }) in &context.snapshot.denied_clients {
-        let pod = context.pod_name(*ordinal);
-        let summary = format!(
-            "Access denied for {user}: {pod} does not accept the password that is declared for this user"
-        );
-        let mut finding = Finding::new(&rule::CLIENTS_DENIED, summary).with_evidence(
-            format!("log of {pod}"),
-            format!("Access denied for user '{user}'@'{host}'"),
-        );
-        finding
-            .next_commands
-            .push(reset_command(context.snapshot, user));
-        findings.push(finding.with_pods([pod]));
-    }
 
     findings.extend(
         context
@@ -211,6 +202,7 @@ pub(super) fn network_blocking_setting(
                 .snapshot
                 .workloads()
                 .any(|it| it.pod_layout.has_sql_proxy)
+                && !serves_only_its_pod(context)
         })
 }
 
@@ -255,3 +247,45 @@ pub(super) fn are_client_writes_blocked(context: &VerdictContext) -> bool {
 
     !writers.is_empty() && writers.iter().all(refuses_writers)
 }
+
+/// Whether a single server shares its pod with its application, and no Service offers it to others.
+fn serves_only_its_pod(context: &VerdictContext) -> bool {
+    let snapshot = context.snapshot;
+    let is_offered = |it: &Service| it.unchanged_ports.contains(&DEFAULT_PORT);
+    context.topology == Topology::SingleServer
+        && may_have_local_client(snapshot)
+        && snapshot
+            .objects
+            .services
+            .known()
+            .is_some_and(|it| !it.iter().any(is_offered))
+}
+
+/// The findings about the way in, for a cluster whose servers are not known to be unusable.
+pub(super) fn way_in_findings(context: &VerdictContext, findings: &[Finding]) -> Vec<Finding> {
+    let snapshot = context.snapshot;
+    let state = super::cluster_state(context, findings);
+    if state == ClusterState::Critical {
+        return Vec::new();
+    }
+    if context.pods().any(|(_, it)| it.is_ready) {
+        return application_findings(snapshot);
+    }
+    let name = &snapshot.target.name;
+    let summary =
+        format!("no pod of {name} is Ready yet, so its Services have no server for clients");
+    let finding = Finding::new(&rule::STARTING, summary)
+        .with_pods(context.pods().map(|(_, it)| &it.name))
+        .suggest_plugin_command(&format!("wait {name} --for healthy"));
+    Vec::from_iter((state == ClusterState::Healthy).then_some(finding))
+}
+
+/// The findings about one client or Service each. Their commands help only together.
+pub(super) const APPLICATION_RULES: [&Rule; 6] = [
+    &on_request::NO_NETWORK_ACCOUNT,
+    &on_request::CLIENT_FAILS,
+    &on_request::CLIENT_ROUTE,
+    &on_request::CLIENT_SETTINGS,
+    &on_request::CLIENT_LOGIN,
+    &on_request::CLIENT_DATABASE,
+];

@@ -83,8 +83,7 @@ impl Verdict {
         let worst = &findings[*problems.first()?];
         let lends_command = |index: &usize| {
             let other = &findings[*index];
-            may_borrow_commands(worst.rule)
-                && !may_borrow_commands(other.rule)
+            (may_borrow_commands(worst.rule) || other.rule == &kubernetes::PROBE_DENIED) && !may_borrow_commands(other.rule)
                 && other.rule != &kubernetes::OPERATION_UNFINISHED
                 && first_command(other).is_some_and(|command| worst.next_commands.contains(command))
         };
@@ -98,7 +97,11 @@ impl Verdict {
             Some(NextCommand::KubectlToFile { .. }) if worst.rule == &storage::CLAIM_DELETED => {
                 worst.next_commands.clone()
             }
-            _ if RULES_WITH_COMMAND_SEQUENCE.contains(&worst.rule) => worst.next_commands.clone(),
+            _ if RULES_WITH_COMMAND_SEQUENCE.contains(&worst.rule)
+                || super::clients::APPLICATION_RULES.contains(&worst.rule) =>
+            {
+                worst.next_commands.clone()
+            }
             _ => Vec::from_iter(first_command(worst).cloned()),
         };
 

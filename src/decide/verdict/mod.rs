@@ -84,10 +84,14 @@ pub struct Verdict {
 /// for about 6 s after a network partition begins, both sides still look healthy (safety G1).
 #[must_use]
 pub fn compute_verdict(snapshot: &Snapshot) -> Verdict {
-    verdict_with(snapshot, blocked_writes::blocked_write_findings)
+    verdict_with(snapshot, |context, findings| {
+        let mut found = blocked_writes::blocked_write_findings(context, findings);
+        found.extend(clients::way_in_findings(context, findings));
+        found
+    })
 }
 
-/// Like [`compute_verdict`], but without findings about waiting clients. Operations use it: a lock
+/// Like [`compute_verdict`], but without findings about the clients. Operations use it: a lock
 /// puts no data at risk, and may be their own.
 #[must_use]
 pub fn compute_verdict_ignoring_sessions(snapshot: &Snapshot) -> Verdict {
@@ -96,7 +100,7 @@ pub fn compute_verdict_ignoring_sessions(snapshot: &Snapshot) -> Verdict {
 
 fn verdict_with(
     snapshot: &Snapshot,
-    session_findings: fn(&VerdictContext, &[Finding]) -> Vec<Finding>,
+    client_findings: fn(&VerdictContext, &[Finding]) -> Vec<Finding>,
 ) -> Verdict {
     let context = VerdictContext::new(snapshot);
     let mut findings = kubernetes::kubernetes_findings(&context);
@@ -113,9 +117,9 @@ fn verdict_with(
     findings.extend(unreadable::read_failure_findings(&context));
     replication::probe_kills::attribute_restarts_to_replication(&context, &mut findings);
     findings.extend(managers::check_misleading_ready(&context, &findings));
-    let blocked_writes = session_findings(&context, &findings);
-    let has_blocked_writes = !blocked_writes.is_empty();
-    findings.extend(blocked_writes);
+    let of_clients = client_findings(&context, &findings);
+    let are_clients_affected = !of_clients.is_empty();
+    findings.extend(of_clients);
 
     let mut findings = start::add_start_failure_causes(&context, findings);
     tls::attribute_to_certificates(&context, &mut findings);
@@ -143,7 +147,7 @@ fn verdict_with(
         .first()
         .is_some_and(|it| it.rule == &rules::kubernetes::PROBE_DENIED);
     let leads_with_finding = is_probe_denied
-        || has_blocked_writes
+        || are_clients_affected
         || (has_error && context.topology == Topology::SingleServer);
     let overview = galera::galera_summary(&context)
         .or_else(|| replication::replication_summary(&context))
@@ -203,6 +207,7 @@ fn merge_alike_findings(findings: Vec<Finding>) -> Vec<Finding> {
             other.rule.code == finding.rule.code
                 && cause(other) == cause(&finding)
                 && !stays_separate(finding.rule.code)
+                && !clients::APPLICATION_RULES.contains(&finding.rule)
         };
         match merged.iter_mut().find(is_alike) {
             Some(first) => {
@@ -244,6 +249,7 @@ const CRITICAL_RULES: &[&Rule] = &[
     &rules::kubernetes::SET_BEING_DELETED,
     &rules::kubernetes::NO_SERVER_RUNS,
     &rules::kubernetes::NO_POD_READY,
+    &rules::on_request::NO_NETWORK_ACCOUNT,
     &rules::galera::NO_PRIMARY,
     &rules::galera::ALL_DOWN,
     &rules::galera::SPLIT_BRAIN,
@@ -301,6 +307,10 @@ fn cluster_state(context: &VerdictContext, findings: &[Finding]) -> ClusterState
         .desired_ordinals()
         .all(|ordinal| context.availability(ordinal) != ServerAvailability::Responding);
 
+    let fails_all_clients = !context.snapshot.clients.has_untroubled_client
+        && findings
+            .iter()
+            .any(|it| clients::APPLICATION_RULES.contains(&it.rule));
     let is_locked_out = findings
         .iter()
         .any(|it| it.rule == &rules::kubernetes::PROBE_DENIED)
@@ -315,6 +325,7 @@ fn cluster_state(context: &VerdictContext, findings: &[Finding]) -> ClusterState
         Some(FindingWeight::Error)
             if (none_responds && !has_unqueried_server)
                 || is_locked_out
+                || fails_all_clients
                 || clients::are_client_writes_blocked(context) =>
         {
             ClusterState::Critical

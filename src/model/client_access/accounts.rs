@@ -5,13 +5,13 @@ use core::net::Ipv4Addr;
 use serde_json::Value;
 
 use crate::model::credentials::account::{LoginOutcome, ServerAccount};
+use crate::model::denied_login::LOCAL_HOSTS;
 use crate::model::fact::{Fact, Why};
 
 /// The bits of `access` from SELECT to DROP.
 const TABLE_PRIVILEGES: u64 = 0b11_1111;
-const LOCAL_HOSTS: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientAccount {
     pub login: ServerAccount,
     pub requires_tls: bool,
@@ -40,14 +40,14 @@ impl ClientAccount {
 }
 
 /// A grant to a user or, with an empty host, to a role.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AccessGrant {
     pub user: String,
     pub host: String,
     pub scope: GrantScope,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GrantScope {
     /// The bits of `access`.
     Global(u64),
@@ -59,16 +59,17 @@ pub enum GrantScope {
 }
 
 /// What one server knows about one user.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServerAccess {
     /// The accounts of the user, and the anonymous ones.
     pub accounts: Vec<ClientAccount>,
     pub grants: Vec<AccessGrant>,
     pub databases: Vec<String>,
-    pub port: u16,
     pub resolves_names: bool,
     pub max_user_connections: i64,
     pub user_connections: i64,
+    /// The hosts from which the user is connected.
+    pub connected_hosts: Vec<String>,
     pub is_used_by_replica: bool,
     /// The accounts that `max_password_errors` has blocked, as `'user'@'host'`.
     pub blocked_accounts: Fact<Vec<String>>,

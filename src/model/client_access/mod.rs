@@ -1,7 +1,10 @@
 //! What decides whether one application can connect: its settings, its route, and its account.
 
 pub mod accounts;
+pub mod passwords;
+pub mod pods;
 pub mod settings;
+pub mod survey;
 #[cfg(test)]
 mod tests;
 mod url;
@@ -9,6 +12,7 @@ mod url;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
+use std::sync::Arc;
 
 use serde_json::Value;
 
@@ -117,7 +121,7 @@ impl FromStr for ClientName {
 }
 
 /// A pod of the client that has not ended.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientInstance {
     pub name: String,
     /// `None` if it has none, or uses the node's network, where the server may see another one.
@@ -127,13 +131,16 @@ pub struct ClientInstance {
 }
 
 /// The objects of one namespace that decide where a connection leads.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NamespaceObjects {
     pub services: Fact<Vec<Value>>,
     pub pods: Fact<Vec<Value>>,
     pub policies: Fact<Vec<Value>>,
+    /// The labels of the pod templates. They are read only if a Service selects no pod.
+    pub template_labels: Fact<Vec<Value>>,
 }
 
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientFacts {
     pub name: ClientName,
     pub namespace: String,
@@ -141,8 +148,8 @@ pub struct ClientFacts {
     pub template: Value,
     pub instances: Fact<Vec<ClientInstance>>,
     pub settings: Fact<ClientSettings>,
-    pub client_objects: NamespaceObjects,
-    pub server_objects: NamespaceObjects,
+    pub client_objects: Arc<NamespaceObjects>,
+    pub server_objects: Arc<NamespaceObjects>,
     pub servers: BTreeMap<Ordinal, Fact<ServerAccess>>,
     /// The credentials of the client's user that the cluster's own pods name.
     pub cluster_credentials: Vec<Credential>,
@@ -169,4 +176,10 @@ pub fn selects_labels(selector: &Value, labels: &Value) -> bool {
                 _ => label.is_null(),
             }
         })
+}
+
+#[must_use]
+pub fn service_selects(service: &Value, labels: &Value) -> bool {
+    let selector = service["spec"]["selector"].as_object();
+    selector.is_some_and(|it| it.iter().all(|(key, value)| labels[key] == *value))
 }

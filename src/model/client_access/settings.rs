@@ -73,7 +73,7 @@ const OTHER_PRODUCTS: [&str; 7] = [
     "POSTGRES", "PGSQL", "SQLITE", "MONGO", "INFLUX", "COUCH", "REDIS",
 ];
 
-const DEFAULT_PORT: u16 = 3306;
+pub const DEFAULT_PORT: u16 = 3306;
 
 impl SettingField {
     pub(super) fn named(word: &str) -> Option<Self> {
@@ -96,7 +96,7 @@ impl SettingField {
 /// What a running container has: variables by name, and files by path.
 pub type RunningValues = BTreeMap<String, SecretText>;
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientSetting {
     pub variable: String,
     /// The whole variable or file, as a new pod would get it.
@@ -115,7 +115,7 @@ impl ClientSetting {
 }
 
 /// One connection of one container.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientSettings {
     pub container: String,
     pub fields: BTreeMap<SettingField, ClientSetting>,

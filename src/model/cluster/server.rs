@@ -28,6 +28,12 @@ pub struct Server {
     /// Whether a denial is known to have happened since the start.
     #[serde(skip)]
     pub has_denied_access: bool,
+    /// `None` if it listens on no port.
+    #[serde(skip)]
+    pub port: Option<u16>,
+    /// Whether any account is for other hosts. `None` if the plugin's account cannot see that.
+    #[serde(skip)]
+    pub has_network_account: Option<bool>,
     pub server_id: u32,
     pub hostname: String,
     /// Whether `@@read_only` has any value other than OFF (MariaDB 12 has several). Accounts with

@@ -1,6 +1,7 @@
 //! The result of one check.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use jiff::Timestamp;
 
@@ -12,9 +13,11 @@ use super::server::Server;
 use super::testimony::Testimony;
 use super::workloads::Workloads;
 use crate::model::backup::{BackupCreationMethod, LastBackup};
+use crate::model::client_access::survey::ClientSurvey;
 use crate::model::fact::{Fact, Why};
 use crate::model::failing_container::FailingContainer;
 use crate::model::galera::recovered::LastStartOutcome;
+use crate::model::kubernetes::probe_test::ProbeTest;
 use crate::model::kubernetes::{
     Claim, EndpointSlice, Event, Node, NodeReady, Pod, Service, Workload,
 };
@@ -22,6 +25,7 @@ use crate::model::names::{Ordinal, Target};
 use crate::model::operator::BackupKind;
 use crate::model::schedule::BackupCronJob;
 use crate::model::storage::disk::DataDirState;
+use crate::model::storage::disk::ServerProcess;
 use crate::model::storage::volumes::StorageDetails;
 
 /// The observed state of one cluster at one time: its Kubernetes objects, servers and data
@@ -44,8 +48,9 @@ pub struct Snapshot {
     pub failing_containers: Vec<FailingContainer>,
     /// What other members see of servers that could not be queried, by the uid of the pod.
     pub testimonies: BTreeMap<String, Fact<Testimony>>,
-    /// The recent denials of users whose declared password the member does not accept.
-    pub denied_clients: BTreeMap<Ordinal, crate::model::denied_login::DeniedLogin>,
+    pub clients: Arc<ClientSurvey>,
+    /// The results of running the probe that keeps a member from being Ready.
+    pub probe_tests: BTreeMap<Ordinal, ProbeTest>,
     /// Why the StatefulSets of the namespace could not be listed. The cluster may then have peers
     /// that this snapshot lacks.
     pub why_peers_unknown: Option<Why>,
@@ -128,6 +133,17 @@ impl Snapshot {
             .chain(scheduled)
             .chain(recorded)
             .max_by_key(|backup| backup.as_of)
+    }
+
+    /// The ports on which any container of a member's pod listens, while its server runs.
+    #[must_use]
+    pub fn listening_ports(&self, member: Ordinal) -> Option<&[u16]> {
+        match &self.members.get(&member)?.data_dir.known()?.process {
+            ServerProcess::Running {
+                listening_ports, ..
+            } if !listening_ports.is_empty() => Some(listening_ports),
+            _ => None,
+        }
     }
 
     /// What other members see of this server. `None` if they were not asked.

@@ -15,6 +15,8 @@ pub struct ServerAccount {
     pub methods: Vec<AuthMethod>,
     pub is_locked: bool,
     pub is_expired: bool,
+    /// When its password was set, in Unix time.
+    pub changed_at: Option<i64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -96,6 +98,7 @@ impl ServerAccount {
             methods: stored_methods(row).into_iter().map(method).collect(),
             is_locked: row["account_locked"] == true,
             is_expired,
+            changed_at: row["password_last_changed"].as_i64(),
         })
     }
 

@@ -96,6 +96,37 @@ impl DeclaredValue {
 }
 
 impl ReferencedData {
+    /// The keys of the Secrets and ConfigMaps that a volume shows.
+    pub fn keys_of_volume(&mut self, volume: &Value) -> Vec<(String, DeclaredValue)> {
+        let sources = items(&volume["projected"]["sources"])
+            .iter()
+            .chain([volume]);
+        let mut values = Vec::new();
+        for (object, reference) in
+            sources.filter_map(|it| DataObject::named_in(it, "secret", "configMap"))
+        {
+            let listed = items(&reference["items"]);
+            for key in self.keys_of(&object) {
+                if listed.is_empty() || listed.iter().any(|it| it["key"] == key) {
+                    values.push((key.clone(), self.look_up(&object, &key)));
+                }
+            }
+        }
+        values
+    }
+
+    fn keys_of(&mut self, object: &DataObject) -> Vec<String> {
+        let Some(content) = self.objects.get(object) else {
+            self.wanted.insert(object.clone());
+            return Vec::new();
+        };
+        let entries = content.known().and_then(|it| it["data"].as_object());
+        entries
+            .into_iter()
+            .flat_map(|it| it.keys().cloned())
+            .collect()
+    }
+
     pub fn look_up(&mut self, object: &DataObject, key: &str) -> DeclaredValue {
         let name = object.name.clone();
         let origin = match object.kind {
@@ -176,17 +207,13 @@ impl ContainerEnvironment<'_> {
             else {
                 continue;
             };
-            match self.data.objects.get(&object) {
-                Some(Fact::Known(content)) => {
-                    let prefix = source["prefix"].as_str().unwrap_or("");
-                    let entries = content["data"].as_object().into_iter().flatten();
-                    names.extend(entries.map(|(key, _)| format!("{prefix}{key}")));
-                }
-                Some(Fact::Unknown(_)) => {}
-                None => {
-                    self.data.wanted.insert(object);
-                }
-            }
+            let prefix = source["prefix"].as_str().unwrap_or("");
+            names.extend(
+                self.data
+                    .keys_of(&object)
+                    .iter()
+                    .map(|key| format!("{prefix}{key}")),
+            );
         }
         names
     }

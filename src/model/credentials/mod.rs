@@ -235,14 +235,26 @@ impl CheckedCredential {
             && !self.members.values().all(is_absent)
     }
 
+    #[must_use]
+    pub fn lacks_account(&self) -> bool {
+        self.members
+            .values()
+            .all(|it| it.accounts.known().is_some_and(Vec::is_empty))
+    }
+
+    /// The known accounts of the user, of all members.
+    #[must_use]
+    pub fn accounts(&self) -> Vec<&ServerAccount> {
+        self.members
+            .values()
+            .flat_map(|it| it.accounts.known_items())
+            .collect()
+    }
+
     /// Whether an account has two passwords of one plugin, as during a rotation.
     #[must_use]
     pub fn has_second_password(&self) -> bool {
-        let mut accounts = self
-            .members
-            .values()
-            .flat_map(|it| it.accounts.known_items());
-        accounts.any(|it| match &it.methods[..] {
+        self.accounts().iter().any(|it| match &it.methods[..] {
             [AuthMethod::Native(_), AuthMethod::Native(_), ..] => true,
             [first, second, ..] => first == second,
             _ => false,

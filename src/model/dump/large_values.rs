@@ -39,15 +39,31 @@ pub struct PiecewiseValue {
 }
 
 pub fn split_large_values(insert: &DumpStatement) -> impl Iterator<Item = PiecewiseValue> {
-    find_literals(insert).into_iter().enumerate().map(|(index, literal)| {
-  let variable = format!("@kubectl_mariadb_value{index}");
-  let digits = &insert.text[literal.start + 2..literal.end];
-  let pieces = digits.chunks(digits.len().div_ceil(2 * PIECE_COUNT) * 2).enumerate();
-  let assignments = pieces.map(|(position, piece)| match (position, String::from_utf8_lossy(piece)) {
-   (0, piece) => format!("SET {variable} = X'{piece}'"),
-   // Beyond max_allowed_packet, CONCAT gives NULL. The subquery makes that an error.
-   (_, piece) => format!("SET {variable} = IFNULL(CONCAT({variable}, X'{piece}'), (SELECT 1 UNION SELECT 2))"),
-  }).collect();
-  PiecewiseValue { literal, variable, assignments }
- })
+    find_literals(insert)
+        .into_iter()
+        .enumerate()
+        .map(|(index, literal)| {
+            let variable = format!("@kubectl_mariadb_value{index}");
+            let digits = &insert.text[literal.start + 2..literal.end];
+            let pieces = digits
+                .chunks(digits.len().div_ceil(2 * PIECE_COUNT) * 2)
+                .enumerate();
+            let assignments = pieces
+                .map(
+                    |(position, piece)| match (position, String::from_utf8_lossy(piece)) {
+                        (0, piece) => format!("SET {variable} = X'{piece}'"),
+                        // Beyond max_allowed_packet, CONCAT gives NULL. The subquery makes that an error.
+                        (_, piece) => format!(
+                            "SET {variable} = IFNULL(CONCAT({variable}, X'{piece}'), (SELECT 1 \
+                             UNION SELECT 2))"
+                        ),
+                    },
+                )
+                .collect();
+            PiecewiseValue {
+                literal,
+                variable,
+                assignments,
+            }
+        })
 }

@@ -8,6 +8,7 @@ pub mod other_controllers;
 mod pod;
 pub mod pod_fault;
 mod pod_layout;
+pub mod probe_test;
 pub mod secret_key;
 pub mod set_role;
 mod workload;

@@ -301,3 +301,15 @@ fn damaged_files_are_told_from_their_consequences() {
         );
     }
 }
+
+#[test]
+fn an_error_of_the_start_script_is_a_cause_only_if_the_start_ended_over_it() {
+    let cause = |log: &str| parse_start_failure(log).unwrap().cause.unwrap();
+    let script = "find: '/usr/lib/private': Permission denied\n";
+    let server = "0 [Note] Starting MariaDB\n0 [ERROR] WSREP: failed to reach primary view";
+    assert_eq!(cause(script), LoggedFailureCause::DataNotWritable);
+    assert_eq!(
+        cause(&[script, server].concat()),
+        LoggedFailureCause::NoPrimaryComponent
+    );
+}

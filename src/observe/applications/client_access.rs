@@ -1,17 +1,21 @@
 //! Reads an application's workload and containers, and what the servers know about its user.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
 use serde_json::Value;
 
+use crate::api::client_pods::list_pod_objects;
 use crate::api::exec::{ExecOutcome, exec_command};
 use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::{ChangeFailure, ResourceKind, read_all_objects, read_object};
 use crate::api::{Api, PodRef};
 use crate::failure::{Failure, FailureKind};
 use crate::model::client_access::accounts::{AccessGrant, ClientAccount, GrantScope, ServerAccess};
+use crate::model::client_access::pods::{container_statuses, containers_of, is_live};
+use crate::model::client_access::service_selects;
 use crate::model::client_access::settings::{
     ClientSettings, RunningValues, SettingField, find_connections,
 };
@@ -62,16 +66,9 @@ pub async fn observe_client(
         namespace,
         limit,
     };
-    let mut pods = Vec::from_iter(
-        client_objects
-            .pods
-            .known_items()
-            .filter(|pod| is_live_pod_of(pod, name, &workload)),
-    );
-    pods.sort_by_key(|pod| pod["metadata"]["creationTimestamp"].as_str());
+    let pods = oldest_pods_of(&client_objects.pods, name, &workload);
     let mut instances = join_all(
         pods.into_iter()
-            .take(MAX_PODS)
             .map(|pod| reader.read_instance(pod, &template)),
     )
     .await;
@@ -144,7 +141,11 @@ pub async fn observe_client(
     })
 }
 
-async fn read_workload(api: &Api, namespace: &str, name: &ClientName) -> Result<Value, Failure> {
+pub(super) async fn read_workload(
+    api: &Api,
+    namespace: &str,
+    name: &ClientName,
+) -> Result<Value, Failure> {
     let kind = match name.kind {
         ClientKind::Deployment => ResourceKind::Deployments,
         ClientKind::StatefulSet => ResourceKind::StatefulSets,
@@ -170,31 +171,78 @@ async fn read_workload(api: &Api, namespace: &str, name: &ClientName) -> Result<
         })
 }
 
-fn read_failure(error: ChangeFailure) -> Why {
+pub(super) fn read_failure(error: ChangeFailure) -> Why {
     match error {
         ChangeFailure::OutcomeUnknown(message) => Why::Failed(message),
         other => other.into(),
     }
 }
 
-async fn read_namespace(api: &Api, namespace: &str) -> NamespaceObjects {
-    let list = async |kind| {
-        Fact::from(
-            Box::pin(read_all_objects(api, kind, namespace))
-                .await
-                .map_err(read_failure),
-        )
-    };
-    let (services, pods, policies) = tokio::join!(
-        list(ResourceKind::Services),
-        list(ResourceKind::Pods),
-        list(ResourceKind::NetworkPolicies)
+pub(super) async fn list_in(api: &Api, kind: ResourceKind, namespace: &str) -> Fact<Vec<Value>> {
+    Box::pin(read_all_objects(api, kind, namespace))
+        .await
+        .map_err(read_failure)
+        .into()
+}
+
+async fn read_namespace(api: &Api, namespace: &str) -> Arc<NamespaceObjects> {
+    let (objects, policies) = tokio::join!(
+        read_routes(api, namespace),
+        list_in(api, ResourceKind::NetworkPolicies, namespace)
     );
+    Arc::new(NamespaceObjects {
+        policies,
+        ..objects
+    })
+}
+
+/// The objects of a namespace, without its NetworkPolicies.
+pub(super) async fn read_routes(api: &Api, namespace: &str) -> NamespaceObjects {
+    let list = |kind| list_in(api, kind, namespace);
+    let (services, pods) = tokio::join!(
+        list(ResourceKind::Services),
+        Box::pin(list_pod_objects(api, namespace))
+    );
+    let pods = Fact::from(pods);
+    let selects_none = |service: &Value| {
+        service["spec"]["selector"].is_object()
+            && !pods
+                .known_items()
+                .any(|it| is_live(it) && service_selects(service, &it["metadata"]["labels"]))
+    };
+    let mut template_labels = Fact::Unknown(Why::NotRequested);
+    if services.known_items().any(selects_none) {
+        let (sets, deployments) = tokio::join!(
+            list(ResourceKind::StatefulSets),
+            list(ResourceKind::Deployments)
+        );
+        template_labels = sets.map(|sets| {
+            let workloads = sets.iter().chain(deployments.known_items());
+            workloads
+                .map(|it| it["spec"]["template"]["metadata"]["labels"].clone())
+                .collect()
+        });
+    }
     NamespaceObjects {
         services,
         pods,
-        policies,
+        policies: Fact::Unknown(Why::NotRequested),
+        template_labels,
     }
+}
+
+pub(super) fn oldest_pods_of<'a>(
+    pods: &'a Fact<Vec<Value>>,
+    name: &ClientName,
+    workload: &Value,
+) -> Vec<&'a Value> {
+    let mut pods = Vec::from_iter(
+        pods.known_items()
+            .filter(|pod| is_live_pod_of(pod, name, workload)),
+    );
+    pods.sort_by_key(|pod| pod["metadata"]["creationTimestamp"].as_str());
+    pods.truncate(MAX_PODS);
+    pods
 }
 
 fn is_live_pod_of(pod: &Value, name: &ClientName, workload: &Value) -> bool {
@@ -216,16 +264,11 @@ fn is_live_pod_of(pod: &Value, name: &ClientName, workload: &Value) -> bool {
         }
         _ => owners.any(|owner| owner["uid"] == workload["metadata"]["uid"]),
     };
-    is_own
-        && metadata["deletionTimestamp"].is_null()
-        && !matches!(
-            pod["status"]["phase"].as_str(),
-            Some("Succeeded" | "Failed")
-        )
+    is_own && is_live(pod)
 }
 
 /// Prefers a connection whose host is a Service or member here, and then the most complete one.
-fn choose_connection(
+pub(super) fn choose_connection(
     snapshot: &Snapshot,
     connections: Vec<ClientSettings>,
 ) -> Option<ClientSettings> {
@@ -247,10 +290,10 @@ fn choose_connection(
     })
 }
 
-struct ClientReader<'a> {
-    api: &'a Api,
-    namespace: &'a str,
-    limit: Duration,
+pub(super) struct ClientReader<'a> {
+    pub api: &'a Api,
+    pub namespace: &'a str,
+    pub limit: Duration,
 }
 
 impl ClientReader<'_> {
@@ -282,14 +325,12 @@ impl ClientReader<'_> {
     }
 
     /// Reads the running containers, except injected sidecars.
-    async fn read_instance(&self, pod: &Value, template: &Value) -> ClientInstance {
+    pub(super) async fn read_instance(&self, pod: &Value, template: &Value) -> ClientInstance {
         let name = pod["metadata"]["name"].as_str().unwrap_or("");
         let is_declared = |status: &Value| {
             containers_of(&template["spec"]).any(|it| it["name"] == status["name"])
         };
-        let statuses = items(&pod["status"]["containerStatuses"])
-            .iter()
-            .chain(items(&pod["status"]["initContainerStatuses"]));
+        let statuses = container_statuses(pod);
         let mut containers = BTreeMap::new();
         for status in statuses.filter(|it| it["state"]["running"].is_object() && is_declared(it)) {
             let container = status["name"].as_str().unwrap_or("");
@@ -366,12 +407,6 @@ impl ClientReader<'_> {
     }
 }
 
-fn containers_of(pod_spec: &Value) -> impl Iterator<Item = &Value> {
-    items(&pod_spec["containers"])
-        .iter()
-        .chain(items(&pod_spec["initContainers"]))
-}
-
 async fn read_server(
     api: &Api,
     snapshot: &Snapshot,
@@ -392,10 +427,11 @@ async fn read_server(
     if let (Ok(password), [account]) = (
         settings.text(SettingField::Password).map(SecretText::new),
         &access.accounts[..],
-    ) && account
+    ) && (account
         .login
         .predict_login(&password.native_hash())
         .is_none()
+        || access.blocked_accounts.known().is_none())
     {
         access.tried_login = Box::pin(check_login(
             api,
@@ -425,7 +461,7 @@ async fn query_access(api: &Api, pod: &PodRef, user: &str) -> Result<ServerAcces
     let mut connection = SqlConnection::open_read_only(api, pod).await?;
     let quoted_user = quote_string(user);
     let query = format!(
-        "SELECT @@port, @@skip_name_resolve + 0, @@GLOBAL.max_user_connections, @@max_password_errors, UNIX_TIMESTAMP(), \
+        "SELECT @@skip_name_resolve + 0, @@GLOBAL.max_user_connections, @@max_password_errors, UNIX_TIMESTAMP(), \
          @@default_password_lifetime, COUNT(*), COUNT(IF(COMMAND = 'Binlog Dump', 1, NULL)) \
          FROM information_schema.PROCESSLIST WHERE USER = {quoted_user}"
     );
@@ -436,7 +472,6 @@ async fn query_access(api: &Api, pod: &PodRef, user: &str) -> Result<ServerAcces
         .flatten()
         .filter_map(|it| it?.parse::<i64>().ok());
     let [
-        port,
         skips_names,
         max_user_connections,
         max_errors,
@@ -503,13 +538,14 @@ async fn query_access(api: &Api, pod: &PodRef, user: &str) -> Result<ServerAcces
             Why::Failed("this server does not show whether max_password_errors has blocked the account; FLUSH PRIVILEGES unblocks it".to_owned())
         })
     };
+    let connected_hosts = query_connected_hosts(&mut connection, user).await?;
     connection.close();
 
     Ok(ServerAccess {
         accounts,
         grants,
         databases,
-        port: u16::try_from(port).unwrap_or(0),
+        connected_hosts,
         resolves_names: skips_names == 0,
         max_user_connections,
         user_connections,
@@ -519,4 +555,16 @@ async fn query_access(api: &Api, pod: &PodRef, user: &str) -> Result<ServerAcces
             "its authentication plugin requires a login from the client".to_owned(),
         )),
     })
+}
+
+pub(super) async fn query_connected_hosts(
+    connection: &mut SqlConnection,
+    user: &str,
+) -> Result<Vec<String>, ChangeFailure> {
+    let query = format!(
+        "SELECT DISTINCT REGEXP_REPLACE(HOST, ':[0-9]+$', '') FROM information_schema.PROCESSLIST \
+         WHERE USER = {} AND HOST <> ''",
+        quote_string(user)
+    );
+    Ok(query_texts::<1>(connection, &query).await?.concat())
 }

@@ -1,14 +1,17 @@
 //! Finds the pods behind the addresses of a cluster's clients.
 
+use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures::future::{join, join_all};
 
 use crate::api::Api;
+use crate::api::client_pods::parse_client_pod;
 use crate::api::client_pods::{find_client_pods_by_ip, list_client_pods};
 use crate::failure::Failure;
 use crate::model::cluster::sessions::MemberSessions;
+use crate::model::cluster::sessions::clients::ip_of_host;
 use crate::model::cluster::sessions::clients::{ClientDirectory, ClientPod, ip_of};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
@@ -47,6 +50,39 @@ pub async fn observe_with_clients(
         add_found_pods(&mut directory, lists, limit).await;
     }
     Ok((snapshot, directory))
+}
+
+/// Finds the pods behind `hosts`: among `pods`, which are those of `namespace`, or else anywhere.
+pub(super) async fn locate_hosts(
+    api: &Api,
+    (namespace, pods): (&str, &Fact<Vec<Value>>),
+    hosts: &[&str],
+    limit: Duration,
+) -> ClientDirectory {
+    let mut directory = ClientDirectory::new(namespace);
+    directory.add_pods(pods.known_items().filter_map(parse_client_pod));
+    let unknown = Vec::from_iter(hosts.iter().filter(|it| directory.pod_at(it).is_none()));
+    let addresses = BTreeSet::from_iter(unknown.iter().filter_map(|it| ip_of_host(it)));
+    let lookups = addresses
+        .iter()
+        .take(MAX_ADDRESS_LOOKUPS)
+        .map(|ip| find_client_pods_by_ip(api, ip));
+    add_found_pods(&mut directory, lookups, limit).await;
+
+    let named = unknown.iter().filter(|it| directory.pod_at(it).is_none());
+    let namespaces =
+        BTreeSet::from_iter(named.filter_map(|it| it.split_once(".svc")?.0.rsplit('.').next()));
+    let others = namespaces
+        .into_iter()
+        .filter(|it| *it != namespace)
+        .take(MAX_ADDRESS_LOOKUPS);
+    add_found_pods(
+        &mut directory,
+        others.map(|it| list_client_pods(api, it)),
+        limit,
+    )
+    .await;
+    directory
 }
 
 /// The IP addresses of the clients that `directory` has no pod for.

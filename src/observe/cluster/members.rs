@@ -145,7 +145,8 @@ pub async fn sample_pod(
     let client_timeout =
         Duration::from_secs(observe_options.pod_timeout.as_secs().saturating_mul(5) / 6)
             .max(probe::MIN_CLIENT_TIMEOUT);
-    let setting = format!("client_seconds={}\n", client_timeout.as_secs_f64());
+    let setting =
+        format!("client_seconds={}\n", client_timeout.as_secs_f64()) + &api.known_login_line(pod);
     match exec_until_line(
         api,
         pod,
@@ -161,6 +162,7 @@ pub async fn sample_pod(
         | ExecOutcome::Exited {
             code: 0, stdout, ..
         } => {
+            api.remember_login(pod, probe::parse_known_login(&stdout));
             let mut sample = probe::parse_sample(&stdout, requested_at);
             if let Fact::Unknown(Why::TimedOut(limit)) = &mut sample.server {
                 *limit = client_timeout;

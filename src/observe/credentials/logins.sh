@@ -45,21 +45,21 @@ find_connection() {
 }
 
 # Logs in as `user`, and sets `output`. TLS is tried only where a second denial cannot block the account.
-run_statements() { # run_statements SQL
+run_statements() { # run_statements SQL [with-tls|without-tls]
   plain=--no-defaults tls=--loose-skip-ssl
   [ -n "$MYSQL_PWD" ] || plain=''
   [ -n "$socket" ] || tls=''
-  output=$(echo "$1" | query --raw 2>&1) && return
-  [ -z "$has_error_limit" ] && is_denied "$output" || return 1
+  [ "$2" = with-tls ] || { output=$(echo "$1" | query --raw 2>&1) && return; }
+  [ -z "$has_error_limit" ] && [ "$2" != without-tls ] && is_denied "$output" || return 1
   plain='' tls=--ssl
   # The client's option files may have the certificates, but must not replace the password.
-  ! my_print_defaults client client-mariadb mariadb-client mysql 2>/dev/null | grep -q '^--password' || plain=--no-defaults
+  ! may_have_password_file || plain=--no-defaults
   with_tls=$(echo "$1" | query --raw 2>&1) && output=$with_tls
 }
 
-print_accounts_as() { # print_accounts_as LABEL
+print_accounts_as() { # print_accounts_as LABEL [with-tls|without-tls]
   run_statements "SELECT 'server', @@max_password_errors, UNIX_TIMESTAMP(), @@default_password_lifetime;
-    SELECT 'account', HEX(User), HEX(Host), JSON_COMPACT(Priv) FROM mysql.global_priv"
+    SELECT 'account', HEX(User), HEX(Host), JSON_COMPACT(Priv) FROM mysql.global_priv" "$2"
   code=$?
   printf 'login\t%s\t%s\n%s\n' "$1" "$code" "$output"
   return "$code"
@@ -74,21 +74,29 @@ print_accounts() {
     *) has_error_limit=''; echo unlimited ;;
   esac
 
-  login=root first=$given
+  recall_login && [ "$login" != root ] && print_accounts_as other && return
+  login=root first=$given others='passwordless system healthcheck'
   [ -z "$given" ] || { credentials && print_accounts_as given && return; }
   given='' given_user=''
   credentials
   in_container=$root_password
-  if [ -z "$first" ] || [ "$first" != "$in_container" ]; then print_accounts_as container && return; fi
+  if [ -z "$first" ] || [ "$first" != "$in_container" ]; then
+    print_accounts_as container without-tls && return
+    denial=$output login=passwordless
+    credentials && print_accounts_as other without-tls && { echo "known $(print_known_login "$login")"; return; }
+    output=$denial login=root
+    credentials && print_accounts_as container with-tls && return
+    others='system healthcheck'
+  fi
   case $declared_root in
     ''|"$first"|"$in_container") ;;
     *) given=$declared_root; credentials && print_accounts_as declared && return ;;
   esac
   given=''
-  for login in passwordless system healthcheck; do
-    credentials && print_accounts_as other && return
+  for login in $others; do
     # Any account can read max_password_errors.
-    root_password=''
+    [ "$login" = passwordless ] || root_password=''
+    credentials && print_accounts_as other && return
   done
 }
 

@@ -1,9 +1,6 @@
 //! Reads the credentials that a cluster declares, and checks them on its servers.
 
-mod denied_clients;
 mod server;
-
-pub use denied_clients::add_denied_clients;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -131,7 +131,9 @@ impl<'a> ServerLogins<'a> {
             quote_lines(given.as_deref().map_or("", Password::reveal)),
             quote_lines(declared_root.map_or("", SecretText::reveal)),
         );
-        let table = parse_account_table(&shell.run(&commands).await?)?;
+        let output = shell.run(&commands).await?;
+if let Some(login) = output.lines().find_map(|it| it.strip_prefix("known ")) { api.remember_login(&shell.pod, login.to_owned()); }
+let table = parse_account_table(&output)?;
         Ok(Self { shell, table })
     }
 
@@ -153,6 +155,16 @@ impl<'a> ServerLogins<'a> {
     ) -> Result<LoginOutcome, Why> {
         if let Fact::Known(accounts) = self.accounts_of(user) {
             if let Some(outcome) = predict_login(&accounts, hash) {
+                // No table shows a block, and a login with the right password cannot cause one.
+                let is_right = socket_account(&accounts).and_then(|it| it.predict_login(hash))
+                    == Some(LoginOutcome::Accepted);
+                if is_right
+                    && self.table.can_block_accounts
+                    && user != "root"
+                    && self.log_in(user, password).await == Ok(LoginOutcome::Blocked)
+                {
+                    return Ok(LoginOutcome::Blocked);
+                }
                 return Ok(outcome);
             }
             if socket_account(&accounts).is_none_or(|it| it.predict_login(hash).is_some()) {
@@ -166,6 +178,10 @@ impl<'a> ServerLogins<'a> {
             return Err(Why::Failed(reason.to_owned()));
         }
 
+        self.log_in(user, password).await
+    }
+
+    async fn log_in(&self, user: &str, password: LoginPassword<'_>) -> Result<LoginOutcome, Why> {
         let set_value = match password {
             LoginPassword::Declared(Fact::Known(text)) => {
                 format!("value={}", quote_lines(text.reveal()))

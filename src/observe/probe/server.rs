@@ -44,6 +44,7 @@ const VARIABLE_NAMES: &[&str] = &[
     "log_slave_updates",
     "lower_case_table_names",
     "max_connections",
+    "port",
     "read_only",
     "relay_log_basename",
     "require_secure_transport",
@@ -96,6 +97,9 @@ pub fn status_statements(mark: &str) -> String {
          SELECT 'status' AS `{mark}`;\n\
          SELECT JSON_OBJECTAGG(LOWER(variable_name), variable_value) AS json FROM information_schema.global_status \
          WHERE variable_name LIKE 'wsrep%' OR variable_name IN ({});\n\
+         SELECT 'accounts' AS `{mark}`;\n\
+         SELECT IF(COUNT(DISTINCT grantee) > 1, MAX(BINARY TRIM('''' FROM SUBSTRING_INDEX(grantee, '@', -1)) \
+           NOT IN ('localhost', '127.0.0.1', '::1', @@hostname)), NULL) AS remote FROM information_schema.user_privileges;\n\
          SELECT 'replicas' AS `{mark}`;\n\
          SHOW ALL SLAVES STATUS;",
         names(VARIABLE_NAMES),
@@ -140,6 +144,10 @@ pub fn parse_server(
         has_denied_access: status
             .required_number("access_denied_errors")
             .is_ok_and(|count: u64| count > 0),
+        port: variables.required_number("port").ok().filter(|it| *it > 0),
+        has_network_account: sets
+            .get("accounts")
+            .and_then(|rows| Some(rows.first()?.get("remote")?.as_deref()? == "1")),
         uptime: Duration::from_secs(status.required_number("uptime")?),
         server_id: variables.required_number("server_id")?,
         hostname: variables.required_value("hostname")?.to_owned(),

@@ -107,6 +107,7 @@ impl LogReader {
             ("mark", &mark),
             ("given_user", self.api.db_user().unwrap_or_default()),
             ("given", given),
+            ("known_login", &self.api.known_login(pod)),
         ]);
         append_minified(&mut script, CLIENT_SHELL_FUNCTIONS);
         append_minified(&mut script, FILE_FUNCTIONS);

@@ -142,13 +142,14 @@ impl PodPoller {
     async fn sample_until_exec_ends(&self, interval: Duration, samples: &mut u64) -> Why {
         let limit = self.observe_options.pod_timeout;
         let api: &Api = &self.watcher.api;
-        let script = probe::probe_script_with_password(
-            &self.layout,
-            ProbeMode::Session,
-            self.observe_options.sessions,
-            api.db_user(),
-            api.password_for(&self.pod).as_deref().map(Password::reveal),
-        );
+        let script = api.known_login_line(&self.pod)
+            + &probe::probe_script_with_password(
+                &self.layout,
+                ProbeMode::Session,
+                self.observe_options.sessions,
+                api.db_user(),
+                api.password_for(&self.pod).as_deref().map(Password::reveal),
+            );
         let mut session = match ExecSession::open(
             api,
             &self.pod,
@@ -171,6 +172,7 @@ impl PodPoller {
             match session.request_sample(limit).await {
                 Ok(mut sample) => {
                     sample.extend_from_slice(SAMPLE_END_LINE.as_bytes());
+                    api.remember_login(&self.pod, probe::parse_known_login(&sample));
                     let sample = probe::parse_sample(&sample, requested_at);
                     // Error messages of the shell would accumulate.
                     session.take_stderr();

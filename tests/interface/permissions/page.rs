@@ -270,6 +270,8 @@ The roles leave Secrets out: grant `get` on single ones (`resourceNames`), not o
 Passwords stay in the container. A command reads a Secret only if `--password-from` names it, if a server rejects its container's outdated
 copy of it, or for the bucket of a `backup/NAME` or `cronjob/NAME` that is read. `password check`, `doctor` and the operations that lead to
 new pods also read the Secrets with the pods' [passwords](runbooks/access-denied.md), and say what is unknown if they may not.
+`status` and `wait` read those of [a client that shows trouble](diagnosis.md#applications). Commands that change a password look for its
+copies in the Secrets of the namespace's workloads.
 
 ## By command
 

@@ -1,11 +1,13 @@
 //! Which passwords a `password reset` or `rotate` changes, and whether a server has to stop for it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde_json::Value;
 
 use super::PasswordChange;
+use super::clients::{DependentClient, restart_commands};
 use super::secrets::{SecretReader, helm_release, source_of_secret};
+use super::secrets::{WATCH_LABEL, WATCH_PAUSED_ANNOTATION, rewrite_connection_strings};
 use super::statements::is_password_hash;
 use crate::decide::advice::SpecChange;
 use crate::decide::evidence::start_fault::StartFault;
@@ -19,11 +21,13 @@ use crate::decide::operation::repair::is_login_denied;
 use crate::decide::operation::repair::running::can_administer;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations::PASSWORD_UNCHANGEABLE;
+use crate::model::client_access::passwords::PasswordHolder;
 use crate::model::cluster::member_lookup::{member_datadir_state, member_pod, responding_server};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::credentials::account::LoginOutcome;
 use crate::model::credentials::{CheckedCredential, CredentialRole, MemberLogin, ValueOrigin};
 use crate::model::fact::{Fact, Why};
+use crate::model::kubernetes::secret_key::SecretKey;
 use crate::model::names::Ordinal;
 use crate::model::replication::replica::IoThreadState;
 use crate::model::start_failure::Cure;
@@ -36,6 +40,8 @@ pub enum PasswordMode {
     Rotate,
     /// Ends the old password of a rotation.
     Finish,
+    /// The same, even if clients still use it.
+    Revoke,
 }
 
 /// What has been read for the decision.
@@ -44,6 +50,8 @@ pub struct PasswordFacts<'a> {
     pub credentials: &'a [CheckedCredential],
     pub secrets: BTreeMap<String, Value>,
     pub readers: Fact<Vec<SecretReader>>,
+    /// By user.
+    pub holders: BTreeMap<String, Vec<PasswordHolder>>,
     /// The pod template and its ConfigMaps, as text.
     pub configuration: String,
 }
@@ -59,7 +67,11 @@ pub struct PasswordRequest {
 impl PasswordRequest {
     #[must_use]
     pub fn flags(&self) -> String {
-        let finish = (self.mode == PasswordMode::Finish).then(|| " --finish".to_owned());
+        let finish = match self.mode {
+            PasswordMode::Finish => Some(" --finish".to_owned()),
+            PasswordMode::Revoke => Some(" --finish --ignore-clients".to_owned()),
+            PasswordMode::Reset | PasswordMode::Rotate => None,
+        };
         self.account
             .iter()
             .map(|it| format!(" --account {it}"))
@@ -80,7 +92,7 @@ impl PasswordRequest {
         let name = &snapshot.target.name;
         match &self.change {
             Err(refusal) => BeginDecision::Refuse(refusal.clone()),
-            Ok(None) if self.mode == PasswordMode::Finish => {
+            Ok(None) if self.mode != PasswordMode::Reset => {
                 BeginDecision::NothingToDo(format!("no account of {name} has a second password"))
             }
             Ok(None) => BeginDecision::NothingToDo(format!(
@@ -171,7 +183,7 @@ impl PasswordFacts<'_> {
             _ if usable.is_empty() => Err(self.undeclared_refusal(&named)),
             PasswordMode::Reset => self.plan_reset(&usable, account.is_some()),
             PasswordMode::Rotate => self.plan_rotation(usable[0]).map(Some),
-            PasswordMode::Finish => self.plan_finish(&usable),
+            PasswordMode::Finish | PasswordMode::Revoke => self.plan_finish(&usable, mode, account),
         };
         Ok(PasswordRequest {
             mode,
@@ -285,10 +297,10 @@ impl PasswordFacts<'_> {
         self.require_working_root(root.copied(), &locked_out)?;
         // Only an administrator can end the old password later.
         let can_finish = root.is_some() || locked_out.is_empty();
-        let mut change = self.new_change(&wrong, |it| {
-            can_finish
-                && uses_old_password(it)
-                && (it.credential.is_used_by_pods() || self.readers_of(it).next().is_some())
+        let mut change = self.new_change(&wrong, &[], |it| {
+            let is_in_containers = uses_old_password(it)
+                && (it.credential.is_used_by_pods() || self.readers_of(it).next().is_some());
+            can_finish && is_in_containers || !self.dependent_clients(it, &[]).is_empty()
         });
         change.accounts.is_reset = true;
         change.notes.extend(root.map(|_| "If no root account has a password yet, root also gets the login from the network that the image would have created.".to_owned()));
@@ -467,37 +479,73 @@ impl PasswordFacts<'_> {
             )));
         }
 
-        let mut change = self.new_change(&sharing, |_| true);
+        Ok(self.rotation_of(&sharing, key, secret))
+    }
+
+    fn rotation_of(
+        &self,
+        sharing: &[&CheckedCredential],
+        key: &SecretKey,
+        secret: &Value,
+    ) -> PasswordChange {
+        let (snapshot, name) = (self.snapshot, &key.name);
+        let users = sharing
+            .iter()
+            .filter_map(|it| user_of(it))
+            .map(str::to_owned)
+            .collect();
+        let copies = rewrite_connection_strings(snapshot, secret, &key.key, &users, "new");
+        let copies = Vec::from_iter(copies.into_keys().map(|key| {
+            ValueOrigin::Secret(SecretKey {
+                name: name.clone(),
+                key,
+            })
+        }));
+        let rewritten = [&copies[..], &[ValueOrigin::Secret(key.clone())]].concat();
+        let mut change = self.new_change(sharing, &rewritten, |_| true);
+        change.notes.extend(
+            copies
+                .iter()
+                .map(|it| format!("The connection string in {it} gets the new password, too.")),
+        );
         change.rotation = Some(Rotation {
-            secret: key.name.clone(),
+            secret: name.clone(),
             key: key.key.clone(),
             id: snapshot.taken_at.to_string(),
         });
-        change.remarks.extend(helm_release(secret).map(|it| format!("If the values of the Helm release {it} contain this password, replace it there too.")));
-        if secret["metadata"]["annotations"]["kubectl.kubernetes.io/last-applied-configuration"]
-            .is_string()
-        {
+
+        change.remarks.extend(helm_release(secret).map(|it| {
+            format!(
+                "If the values of the Helm release {it} contain this password, replace it there \
+                 too."
+            )
+        }));
+        let metadata = &secret["metadata"];
+        if metadata["annotations"]["kubectl.kubernetes.io/last-applied-configuration"].is_string() {
             change.remarks.push(format!(
-                "Do not apply the old manifest of the Secret {} again.",
-                key.name
+                "Do not apply the old manifest of the Secret {name} again."
             ));
         }
-        if manager::is_operator_active(snapshot) && named.credential.role != CredentialRole::Root {
-            change.notes.push(
-                "mariadb-operator may end the old password of this account at any time after that."
-                    .to_owned(),
-            );
+        if snapshot.operator().is_some() && metadata["labels"][WATCH_LABEL].is_string() {
+            change.notes.push(format!(
+                "Until --finish, the Secret {name} loses the label {WATCH_LABEL}, with which \
+                 mariadb-operator would end the old password at once."
+            ));
         }
-        Ok(change)
+        change
     }
 
     fn plan_finish(
         &self,
         usable: &[&CheckedCredential],
+        mode: PasswordMode,
+        account: Option<&str>,
     ) -> Result<Option<PasswordChange>, Refusal> {
         let name = &self.snapshot.target.name;
         let may_have_two = |it: &&CheckedCredential| {
-            it.has_second_password()
+            let is_watch_paused = matches!(&it.credential.origin, ValueOrigin::Secret(key) if self.secrets.get(&key.name).is_some_and(|it| it["metadata"]["annotations"][WATCH_PAUSED_ANNOTATION] == key.key));
+            is_watch_paused
+                || it.has_second_password()
                 || it
                     .members
                     .values()
@@ -522,7 +570,16 @@ impl PasswordFacts<'_> {
                 .suggest_plugin_command(&format!("password rotate {name} --finish")));
             }
         }
-        let mut change = self.new_change(&unfinished, |_| false);
+        if mode == PasswordMode::Finish {
+            let account = account
+                .map(|it| format!(" --account {it}"))
+                .unwrap_or_default();
+            self.require_no_dependent_client(
+                &unfinished,
+                &format!("password rotate {name}{account} --finish"),
+            )?;
+        }
+        let mut change = self.new_change(&unfinished, &[], |_| false);
         change
             .notes
             .push("Clients that still have the old password cannot connect afterwards.".to_owned());
@@ -533,6 +590,7 @@ impl PasswordFacts<'_> {
     fn new_change(
         &self,
         credentials: &[&CheckedCredential],
+        rewritten: &[ValueOrigin],
         keeps_old: impl Fn(&CheckedCredential) -> bool,
     ) -> PasswordChange {
         let snapshot = self.snapshot;
@@ -568,23 +626,34 @@ impl PasswordFacts<'_> {
                 .err()
                 .map(|why| format!("It is unknown which other workloads use the Secret: {why}.")),
         );
-        let readers = BTreeSet::from_iter(
+        let clients = Vec::from_iter(
             credentials
                 .iter()
-                .flat_map(|it| self.readers_of(it))
-                .filter(|it| !it.is_server)
-                .map(|it| it.path.as_str()),
+                .flat_map(|it| self.dependent_clients(it, rewritten)),
         );
-        let mut next_commands = Vec::from_iter(
-            readers
+        notes.extend(clients.iter().map(|it| format!("{}.", it.describe())));
+        let readers = credentials
+            .iter()
+            .flat_map(|it| self.readers_of(it))
+            .filter(|it| !it.is_server)
+            .filter_map(|it| it.path.parse().ok());
+        let mut next_commands = Vec::new();
+        for command in clients
+            .iter()
+            .flat_map(DependentClient::commands)
+            .chain(readers.flat_map(|it| restart_commands(&it)))
+        {
+            if !next_commands.contains(&command) {
+                next_commands.push(command);
+            }
+        }
+        if manager::is_operator_active(snapshot)
+            && keeping
                 .iter()
-                .map(|it| NextCommand::kubectl(&format!("rollout restart {it}"))),
-        );
-        if !readers.is_empty() {
-            notes.push(format!(
-                "These get the password of the Secret only when they restart: {}.",
-                Vec::from_iter(readers).join(", ")
-            ));
+                .any(|it| it.credential.role != CredentialRole::Root)
+        {
+            notes.push("Restart the clients soon: mariadb-operator ends the old password when it restarts, \
+                 and at its periodic check of users.".to_owned());
         }
         next_commands.extend(
             keeping

@@ -3,6 +3,7 @@
 //! gets its passwords in a helper pod without network.
 
 pub mod begin;
+mod clients;
 pub mod cluster;
 pub mod secrets;
 pub mod statements;

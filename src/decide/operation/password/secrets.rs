@@ -1,10 +1,23 @@
 //! Who writes a Secret, and who reads it.
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
+use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use crate::decide::helper::variables::array_items;
+use crate::model::client_access::passwords::NamedText;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::credentials::SecretText;
+use crate::model::credentials::ValueOrigin;
 use crate::model::kubernetes::gitops::GitOpsOwner;
 use crate::model::kubernetes::secret_key::SecretKey;
+
+/// With this label, mariadb-operator gives an account the password of a changed Secret at once.
+pub const WATCH_LABEL: &str = "k8s.mariadb.com/watch";
+/// Names the key for whose rotation that label was removed.
+pub const WATCH_PAUSED_ANNOTATION: &str = "kubectl-mariadb/watch-paused";
 
 /// A workload outside of the cluster that gets one of its passwords.
 #[derive(Clone, Debug)]
@@ -68,4 +81,33 @@ pub fn source_of_secret(secret: &Value, is_of_bitnami: bool) -> Option<String> {
             .filter(|_| !is_of_bitnami)
             .map(|it| format!("the values of the Helm release {it}"))
     }
+}
+
+/// The other keys of a Secret that are connection strings with the password of `key`, each with
+/// `new_password` instead.
+#[must_use]
+pub fn rewrite_connection_strings(
+    snapshot: &Snapshot,
+    secret: &Value,
+    key: &str,
+    users: &BTreeSet<String>,
+    new_password: &str,
+) -> BTreeMap<String, SecretText> {
+    let decode = |value: &Value| String::from_utf8(STANDARD.decode(value.as_str()?).ok()?).ok();
+    let entries = secret["data"].as_object().into_iter().flatten();
+    let rewritten = entries.filter_map(|(name, value)| {
+        let old = decode(&secret["data"][key])?;
+        let copy = NamedText {
+            name: String::new(),
+            origin: ValueOrigin::Literal,
+            text: SecretText::new(decode(value)?),
+        };
+        Some((
+            name.clone(),
+            users
+                .iter()
+                .find_map(|user| copy.with_password(snapshot, user, (&old, new_password)))?,
+        ))
+    });
+    rewritten.collect()
 }

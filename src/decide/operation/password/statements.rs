@@ -5,7 +5,7 @@ use crate::model::credentials::account::{AuthMethod, LoginOutcome, ServerAccount
 use crate::model::credentials::{Credential, CredentialRole, PasswordHash, SecretText};
 use crate::model::quote::{quote_name, quote_string};
 
-const PLUGINS_WITH_PASSWORD: [&str; 2] = ["ed25519", "parsec"];
+const PLUGINS_WITH_PASSWORD: [&str; 3] = ["ed25519", "parsec", "caching_sha2_password"];
 
 /// All that is declared for one user. A probe may name another password than the Secret.
 pub struct WantedLogin<'a> {
@@ -134,7 +134,11 @@ impl WantedLogin<'_> {
             .find(|it| PLUGINS_WITH_PASSWORD.contains(it));
         let has_clear_text = own_plugin.is_some() || self.needs_clear_text;
         let mut methods = Vec::from_iter(self.passwords().into_iter().map(|(hash, password)| {
-            match password.filter(|_| has_clear_text) {
+            // password_reuse_check rejects a password that the account has already.
+            let is_stored = stored
+                .iter()
+                .any(|(_, text)| text.reveal() == hash.reveal());
+            match password.filter(|_| has_clear_text && !is_stored) {
                 Some(text) => format!(
                     "{} USING PASSWORD({})",
                     quote_name(own_plugin.unwrap_or(NATIVE)),
@@ -159,11 +163,14 @@ impl WantedLogin<'_> {
                 methods.push(method);
             }
         }
-        let sql = format!(
+        let mut sql = format!(
             "{verb} {} IDENTIFIED VIA {}{suffix}",
             self.account_sql(host),
             methods.join(" OR ")
         );
+        if self.needs_clear_text && sql.contains("` USING '") {
+            sql = allowing_hashes(&sql);
+        }
         AccountStatement {
             sql: SecretText::new(sql),
             has_clear_text,
@@ -191,6 +198,16 @@ impl WantedLogin<'_> {
         };
         vec![format!("GRANT {privileges} ON *.* TO {account}")]
     }
+}
+
+/// A kept password is known only by its hash, which `strict_password_validation` rejects. The server
+/// sets that back itself, even if the connection is lost. New passwords are still validated.
+fn allowing_hashes(statement: &str) -> String {
+    const SET: &str = "SET GLOBAL strict_password_validation =";
+    format!(
+        "BEGIN NOT ATOMIC DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN {SET} 1; RESIGNAL; END; \
+         {SET} 0; {statement}; {SET} 1; END"
+    )
 }
 
 /// False for an empty password, which is never set.

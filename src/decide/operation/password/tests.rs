@@ -148,3 +148,32 @@ fn a_workload_that_reads_another_key_needs_no_restart() {
         assert_eq!(refers_to(&json!([part]), &key), is_reader, "{part}");
     }
 }
+
+#[test]
+fn with_validation_only_a_new_password_is_sent_as_text() {
+    let present = SecretText::new("p").native_hash();
+    let rows = [("%", json!({"authentication_string": present.reveal()}))];
+    let change = |password| {
+        statements(CredentialRole::Application, password, &rows, |it| {
+            it.needs_clear_text = true;
+            it.keeps_old = true;
+        })
+        .remove(0)
+    };
+    assert!(change("q").contains(
+        "validation = 0; ALTER USER IF EXISTS 'u'@'%' IDENTIFIED VIA PASSWORD('q') OR '*"
+    ));
+    assert!(change("p").contains("VIA 'NEW'; SET GLOBAL strict_password_validation = 1"));
+}
+
+#[test]
+fn an_old_sha2_password_ends() {
+    let rows = [(
+        "%",
+        json!({"plugin": "caching_sha2_password", "authentication_string": "old"}),
+    )];
+    assert!(
+        statements(CredentialRole::Application, "p", &rows, |_| {})[0]
+            .ends_with("VIA `caching_sha2_password` USING PASSWORD('p')")
+    );
+}

@@ -37,6 +37,7 @@ const CONSEQUENCES: &[&Rule] = &[
 
 /// What shows that the probes of a member are denied.
 enum DenialProof<'a> {
+    ProbeTest(&'a DeniedLogin),
     ProbeOutput(&'a Event, DeniedLogin),
     /// Kubernetes drops repeated events, and an HTTP probe has no output.
     PreviousLog(&'a DeniedLogin),
@@ -47,7 +48,7 @@ impl DenialProof<'_> {
     const fn login(&self) -> Option<&DeniedLogin> {
         match self {
             Self::ProbeOutput(_, login) => Some(login),
-            Self::PreviousLog(login) => Some(*login),
+            Self::ProbeTest(login) | Self::PreviousLog(login) => Some(*login),
             Self::OwnLogin(_) => None,
         }
     }
@@ -109,6 +110,10 @@ fn check_denied_probes(context: &VerdictContext, findings: &[Finding]) -> Option
                 format!("previous log of {pod}, repeatedly"),
                 format!("Access denied for user '{user}'@'{host}'"),
             ),
+            DenialProof::ProbeTest(DeniedLogin { user, host, .. }) => finding.with_evidence(
+                format!("probe, run now in {pod}"),
+                format!("Access denied for user '{user}'@'{host}'"),
+            ),
             DenialProof::OwnLogin(why) => {
                 finding.with_evidence(format!("login in {pod}, which is not Ready"), why)
             }
@@ -149,6 +154,14 @@ fn find_proof<'a>(
         .pod(member)
         .filter(|it| it.deletion_timestamp.is_none())?;
     let container = context.database_container(member)?;
+    if let Some(test) = context
+        .snapshot
+        .probe_tests
+        .get(&member)
+        .filter(|it| it.denial.is_some() || it.failure.is_none())
+    {
+        return test.denial.as_ref().map(DenialProof::ProbeTest);
+    }
     let own_findings = || findings.iter().filter(|it| it.pods.contains(&pod.name));
     let is_killed = own_findings().any(|it| it.rule == &rule::PROBE_KILLS);
     let age = container_age_secs(context, member);

@@ -42,6 +42,11 @@ fn is_long_healthy(context: &VerdictContext, ordinal: Ordinal) -> bool {
         && container_age_secs(context, ordinal).is_some_and(|age| age > KUBELET_TOLERANCE_SECS)
 }
 
+fn fails_probe_test(context: &VerdictContext, ordinal: Ordinal) -> bool {
+    let test = context.snapshot.probe_tests.get(&ordinal);
+    context.can_serve_clients(ordinal) == Some(true) && test.is_some_and(|it| it.failure.is_some())
+}
+
 /// Whether the server cannot be queried, although it is not still creating its database.
 fn is_unknown_after_first_start(context: &VerdictContext, ordinal: Ordinal) -> bool {
     let has_restarted =
@@ -63,10 +68,10 @@ fn is_unknown_after_first_start(context: &VerdictContext, ordinal: Ordinal) -> b
 fn check_no_pod_ready(context: &VerdictContext) -> Option<Finding> {
     let pods: Vec<(Ordinal, &Pod)> = remaining_pods(context).collect();
     let fails_unexplained = |(ordinal, pod): &(Ordinal, &Pod)| {
-        !pod.is_ready
-            && (is_long_healthy(context, *ordinal)
-                || is_unknown_after_first_start(context, *ordinal))
-            && current_probe_failure(context, *ordinal, "readiness").is_some()
+        let has_event = current_probe_failure(context, *ordinal, "readiness").is_some();
+        let is_overdue =
+            is_long_healthy(context, *ordinal) || is_unknown_after_first_start(context, *ordinal);
+        !pod.is_ready && (fails_probe_test(context, *ordinal) || is_overdue && has_event)
     };
 
     (!pods.is_empty() && pods.iter().all(fails_unexplained)).then(|| {
@@ -106,6 +111,16 @@ fn with_unready_pods(
                 ),
                 None => finding.with_evidence(container, "not ready"),
             };
+        }
+        if let Some(test) = context.snapshot.probe_tests.get(ordinal) {
+            let result = test
+                .failure
+                .as_deref()
+                .unwrap_or("succeeds, without its timeoutSeconds");
+            finding = finding.with_evidence(
+                format!("{} probe, run now in {name}", test.kind.name()),
+                result,
+            );
         }
         if let Some(failure) = current_probe_failure(context, *ordinal, "readiness") {
             finding = with_event(context, finding, failure);

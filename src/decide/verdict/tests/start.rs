@@ -5,11 +5,17 @@ use super::*;
 use crate::decide::finding::Finding;
 use crate::decide::rules::{galera, kubernetes, start as rule};
 use crate::model::cluster::topology::Topology;
+use crate::model::credentials::CheckedCredential;
+use crate::model::credentials::Credential;
+use crate::model::credentials::CredentialRole;
+use crate::model::credentials::MemberLogin;
+use crate::model::credentials::ValueOrigin;
+use crate::model::credentials::account::LoginOutcome;
 use crate::model::denied_login::DeniedLogin;
 use crate::model::failing_container::FailingContainer;
 use crate::model::start_failure::{LoggedFailureCause, StartFailure};
+use crate::model::testing::member_files_mut;
 use crate::model::testing::{healthy_galera, healthy_replication, single_server_snapshot};
-use crate::model::testing::{member_files_mut, server_report_mut};
 
 pub(super) fn start_cases() -> Vec<RuleCase> {
     vec![
@@ -40,15 +46,8 @@ pub(super) fn start_cases() -> Vec<RuleCase> {
         RuleCase {
             rule: &kubernetes::CLIENTS_DENIED,
             base: single_server_snapshot,
-            trigger: |snapshot| {
-                let denial = DeniedLogin::parse(
-                    "Access denied for user 'shop'@'10.0.0.7' (using password: YES)",
-                );
-                snapshot
-                    .denied_clients
-                    .insert(Ordinal::new(0), denial.unwrap());
-            },
-            near_miss: |snapshot| server_report_mut(snapshot, 0).has_denied_access = true,
+            trigger: |snapshot| deny_declared_user(snapshot, 2),
+            near_miss: |snapshot| deny_declared_user(snapshot, 1),
         },
         RuleCase {
             rule: &rule::JOB_FAILS,
@@ -200,4 +199,32 @@ fn logs_show_a_galera_outage_if_the_pod_template_does_not() {
         let is_galera = Topology::from_snapshot(&snapshot) == Topology::Galera;
         assert_eq!(is_galera, is_outage, "{cause:?}");
     }
+}
+
+fn deny_declared_user(snapshot: &mut Snapshot, times: usize) {
+    let member = Ordinal::new(0);
+    let denial =
+        DeniedLogin::parse("Access denied for user 'shop'@'10.0.0.7' (using password: YES)");
+    let credential = Credential {
+        role: CredentialRole::Application,
+        user: Fact::Known("shop".to_owned()),
+        origin: ValueOrigin::Literal,
+        password: Fact::Unknown(Why::NotRequested),
+        hash: Fact::Unknown(Why::NotRequested),
+        is_origin_missing: false,
+        uses: Vec::new(),
+    };
+    let wrong = Fact::Known(LoginOutcome::WrongPassword);
+    let login = MemberLogin {
+        accounts: Fact::Unknown(Why::NotRequested),
+        declared: wrong.clone(),
+        running: wrong,
+        is_container_outdated: Fact::Known(false),
+    };
+    let survey = std::sync::Arc::make_mut(&mut snapshot.clients);
+    survey.denials = vec![(member, denial.unwrap()); times];
+    survey.credentials.credentials.push(CheckedCredential {
+        credential,
+        members: [(member, login)].into(),
+    });
 }

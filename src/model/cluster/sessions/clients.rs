@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::Session;
+use crate::model::client_access::ClientName;
 use crate::model::cluster::replication_source::ip_in_dns_name;
 use crate::model::fact::Why;
 
@@ -46,12 +47,25 @@ impl ClientDirectory {
         }
     }
 
-    /// The pod from which a session is connected. Unless `skip_name_resolve` is set, the server
-    /// lists `10-0-0-7.SERVICE.NAMESPACE.svc…` or `POD.SERVICE.NAMESPACE.svc…` instead of an IP.
     #[must_use]
     pub fn pod_of(&self, session: &Session) -> Option<&ClientPod> {
-        let labels: Vec<&str> = session.address().split('.').collect();
-        match (ip_of(session), labels.as_slice()) {
+        self.pod_at(session.address())
+    }
+
+    /// The workload at a host, or its pod if the workload is of no known kind.
+    #[must_use]
+    pub fn client_at(&self, host: &str) -> Option<ClientName> {
+        let pod = self.pod_at(host)?;
+        let parse = |name: &str| self.qualified_name(pod, name).parse().ok();
+        parse(&pod.workload).or_else(|| parse(&format!("pod/{}", pod.name)))
+    }
+
+    /// The pod behind the host of a client. Unless `skip_name_resolve` is set, the server
+    /// lists `10-0-0-7.SERVICE.NAMESPACE.svc…` or `POD.SERVICE.NAMESPACE.svc…` instead of an IP.
+    #[must_use]
+    pub fn pod_at(&self, host: &str) -> Option<&ClientPod> {
+        let labels: Vec<&str> = host.split('.').collect();
+        match (ip_of_host(host), labels.as_slice()) {
             (Some(ip), _) => self.pods_by_address.get(&ip),
             (None, [pod, _, namespace, "svc", ..]) => {
                 self.pods_by_address.get(&format!("{pod}.{namespace}"))
@@ -93,7 +107,11 @@ impl ClientDirectory {
 /// The IP address of a session's client, if its host is one or encodes one.
 #[must_use]
 pub fn ip_of(session: &Session) -> Option<String> {
-    let address = session.address();
+    ip_of_host(session.address())
+}
+
+#[must_use]
+pub fn ip_of_host(address: &str) -> Option<String> {
     let ip = address.parse().ok().or_else(|| ip_in_dns_name(address))?;
     (!ip.is_loopback()).then(|| ip.to_string())
 }

@@ -19,8 +19,7 @@ use super::cargo::{BuildArtifacts, build_for_tests, cargo_command, workspace_roo
 use crate::life::batch::{Batch, NamedLife};
 use crate::life::known::stored_lives;
 
-/// How the names of the lives begin that run without `--all`. While `s09` is a known failure, it
-/// shows that the checks can fail.
+/// How the names of the lives begin that run without `--all`.
 const SELECTED_LIVES: [&str; 2] = ["smoke-", "s09-"];
 
 /// What is asked for.

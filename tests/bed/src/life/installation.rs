@@ -204,7 +204,7 @@ impl Installation {
         objects
     }
 
-    fn client_service(&self) -> &'static str {
+    pub fn client_service(&self) -> &'static str {
         match self.workload {
             Workload::Statefulset if !self.is_stock() => CLIENT_SERVICE,
             Workload::Operator if !self.is_single() => "db-primary",

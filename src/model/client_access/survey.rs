@@ -1,0 +1,122 @@
+//! What is known about the applications of a cluster, and whether they get in.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::{ClientFacts, NamespaceObjects};
+use crate::model::credentials::CheckedCredentials;
+use crate::model::denied_login::DeniedLogin;
+use crate::model::fact::Why;
+use crate::model::names::Ordinal;
+
+/// Only the commands that report health read it. No operation depends on it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClientSurvey {
+    pub objects: Option<Arc<NamespaceObjects>>,
+    /// The clients that show a sign of trouble.
+    pub suspects: Vec<SuspectClient>,
+    /// Whether a further client is set up for this cluster, and shows none.
+    pub has_untroubled_client: bool,
+    /// The recent denials of other hosts.
+    pub denials: Vec<(Ordinal, DeniedLogin)>,
+    /// Read only if there are denials, or if a server has no account for other hosts.
+    pub credentials: CheckedCredentials,
+    /// What could not be read, by subject.
+    pub unread: BTreeMap<&'static str, Why>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SuspectClient {
+    pub facts: ClientFacts,
+    pub signs: TroubleSigns,
+}
+
+/// Variables alone prove no fault, because an application may have other values in a file.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TroubleSigns {
+    /// Whether a pod crashes, or stays NotReady.
+    pub is_failing: bool,
+    pub logged_error: Option<ConnectionError>,
+    /// Whether a server has logged a connection from it that ended without a login.
+    pub is_turned_away: bool,
+    /// The last such line that names a user.
+    pub denial: Option<DeniedLogin>,
+    /// Whether a server has denied a database that may be its own.
+    pub is_database_denied: bool,
+    /// Whether the denied user has an account, and was denied repeatedly since its password was set.
+    pub is_still_denied: bool,
+}
+
+/// An error of a MariaDB driver in the log of an application.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConnectionError {
+    Refused,
+    UnknownHost,
+    Unreachable,
+}
+
+/// In lower case. The first error with a match wins.
+const ERROR_PHRASES: [(ConnectionError, &[&str]); 3] = [
+    (
+        ConnectionError::Refused,
+        &[
+            "access denied",
+            "is not allowed to connect",
+            "unknown database",
+            "max_user_connections",
+            "too many credential errors",
+            "password has expired",
+            "must set password",
+            "insecure transport",
+        ],
+    ),
+    (
+        ConnectionError::UnknownHost,
+        &[
+            "unknown server host",
+            "unknown mysql server host",
+            "getaddrinfo",
+            "unknownhostexception",
+            "no such host",
+            "name or service not known",
+        ],
+    ),
+    (
+        ConnectionError::Unreachable,
+        &[
+            "can't connect to",
+            "[2002]",
+            "/2002)",
+            "econnrefused",
+            "connect etimedout",
+            "connection refused",
+            "communications link failure",
+            "socket fail to connect",
+            "unable to connect to any",
+            "establishing a database connection",
+        ],
+    ),
+];
+
+impl ConnectionError {
+    /// The last one in a log.
+    #[must_use]
+    pub fn find(log: &str) -> Option<Self> {
+        log.to_ascii_lowercase().lines().rev().find_map(|line| {
+            let mut errors = ERROR_PHRASES.iter();
+            errors
+                .find(|(_, phrases)| phrases.iter().any(|it| line.contains(it)))
+                .map(|(error, _)| *error)
+        })
+    }
+
+    /// The line itself is never shown, because it may contain a connection string.
+    #[must_use]
+    pub const fn description(self) -> &'static str {
+        match self {
+            Self::Refused => "a login is refused",
+            Self::UnknownHost => "a host name is not found",
+            Self::Unreachable => "a connection fails",
+        }
+    }
+}

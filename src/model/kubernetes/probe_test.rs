@@ -1,0 +1,95 @@
+//! Running a container's probe once more, to see why it fails.
+
+use crate::model::credentials::ProbeKind;
+use crate::model::denied_login::DeniedLogin;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ProbeTest {
+    pub kind: ProbeKind,
+    /// Without secrets. `None` if the probe succeeds.
+    pub failure: Option<String>,
+    pub denial: Option<DeniedLogin>,
+}
+
+/// The words that may stand before a program.
+const PREFIXES: [&str; 11] = [
+    "if", "then", "else", "elif", "fi", "!", "exec", "export", "timeout", "sh", "bash",
+];
+const READING_PROGRAMS: [&str; 9] = [
+    "[", "[[", "test", "cat", "grep", "echo", "exit", "true", "false",
+];
+const CLIENTS: [&str; 2] = ["mariadb", "mysql"];
+const ADMIN_CLIENTS: [&str; 2] = ["mariadb-admin", "mysqladmin"];
+/// The scripts of the official image and of Bitnami's.
+const READING_SCRIPTS: [&str; 4] = [
+    "healthcheck.sh",
+    "/usr/local/bin/healthcheck.sh",
+    "/opt/bitnami/scripts/mariadb/healthcheck.sh",
+    "/opt/bitnami/scripts/mariadb-galera/healthcheck.sh",
+];
+const OPTIONS_WITH_VALUE: [&str; 4] = ["-h", "-u", "-P", "-S"];
+
+/// Whether a probe's command is known to change nothing. Some probes promote a server, write a
+/// heartbeat or count their failures, so all that is not recognized counts as a change.
+#[must_use]
+pub fn only_reads(command: &str) -> bool {
+    let harmless = [
+        "2>&1",
+        ">&2",
+        "2>/dev/null",
+        ">/dev/null",
+        "> /dev/null",
+        "\"",
+        "'",
+    ];
+    let command = harmless
+        .iter()
+        .fold(command.replace("$(", ";"), |text, it| text.replace(it, ""));
+    !command.contains(['>', '<', '`', '('])
+        && command.split([';', '|', '&', '\n']).all(is_reading_call)
+}
+
+fn is_reading_call(call: &str) -> bool {
+    fn program_name(word: &str) -> &str {
+        word.rsplit('/').next().unwrap_or(word)
+    }
+    let is_prefix = |word: &&str| {
+        PREFIXES.contains(&program_name(word))
+            || word.contains('=')
+            || word.starts_with('-')
+            || word.parse::<u32>().is_ok()
+    };
+    let words = Vec::from_iter(call.split_whitespace().skip_while(is_prefix));
+    let Some(path) = words.first() else {
+        return true;
+    };
+    let program = program_name(path);
+    let operands = words
+        .windows(2)
+        .filter(|it| !OPTIONS_WITH_VALUE.contains(&it[0]));
+    let operands = operands.map(|it| {
+        it[1]
+            .trim_start_matches("--execute=")
+            .trim_start_matches("-e")
+    });
+    let operands = Vec::from_iter(
+        operands
+            .filter(|it| !it.is_empty() && !it.starts_with('-'))
+            .map(str::to_ascii_lowercase),
+    );
+    if ADMIN_CLIENTS.contains(&program) {
+        return operands.iter().all(|it| it == "ping" || it == "status");
+    }
+    if CLIENTS.contains(&program) {
+        let is_query = operands
+            .first()
+            .is_some_and(|it| ["select", "show", "do"].contains(&it.as_str()));
+        return is_query
+            && !call.contains("--init")
+            && !operands.iter().any(|it| it == "into" || it == "next");
+    }
+    READING_PROGRAMS.contains(&program) || READING_SCRIPTS.contains(path)
+}
+
+#[cfg(test)]
+mod tests;

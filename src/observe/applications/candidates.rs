@@ -1,0 +1,204 @@
+//! Finds the workloads of a namespace that may use a MariaDB server. This reads no Secret, and runs
+//! nothing in their pods.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::future::join_all;
+use jiff::Timestamp;
+use serde_json::Value;
+
+use super::client_access::read_routes;
+use crate::api::Api;
+use crate::api::PodRef;
+use crate::api::pod_log::LogPart;
+use crate::api::pod_log::read_log_tail;
+use crate::model::client_access::ClientName;
+use crate::model::client_access::NamespaceObjects;
+use crate::model::client_access::pods::{
+    container_statuses, containers_of, is_live, is_own_helper, is_ready, name_of, parse_time,
+    workload_of_pod,
+};
+use crate::model::client_access::settings::ClientSettings;
+use crate::model::client_access::settings::RunningValues;
+use crate::model::client_access::settings::SettingField;
+use crate::model::client_access::settings::find_connections;
+use crate::model::client_access::survey::{ConnectionError, TroubleSigns};
+use crate::model::credentials::environment::ContainerEnvironment;
+use crate::model::credentials::environment::DataKind;
+use crate::model::credentials::environment::ReferencedData;
+use crate::model::fact::Fact;
+use crate::model::fact::Why;
+use crate::model::json::items;
+use crate::observe::ObserveOptions;
+use crate::observe::credentials::resolve_with_data;
+use crate::observe::options::unknown_on_timeout;
+
+/// How many workloads are looked at. Those with failing pods come first.
+const MAX_CANDIDATES: usize = 30;
+/// For how long an error in a log counts as present, and a new pod as starting.
+pub(super) const PRESENT: Duration = Duration::from_secs(60);
+const LOG_LINES: i64 = 100;
+
+pub(super) struct Candidate {
+    pub name: ClientName,
+    /// A failing one, if there is any.
+    pub pod: Value,
+    pub connections: Vec<ClientSettings>,
+    pub signs: TroubleSigns,
+    pub why_log_unread: Option<Why>,
+}
+
+pub(super) struct NamespaceClients {
+    pub objects: Arc<NamespaceObjects>,
+    pub candidates: Vec<Candidate>,
+}
+
+pub(super) async fn find_candidates(
+    api: &Api,
+    namespace: &str,
+    options: ObserveOptions,
+) -> Fact<NamespaceClients> {
+    let Ok(objects) = tokio::time::timeout(options.pod_timeout, read_routes(api, namespace)).await
+    else {
+        return Fact::Unknown(Why::TimedOut(options.pod_timeout));
+    };
+    let now = options.clock.now();
+    let may_connect = |pod: &&Value| {
+        containers_of(&pod["spec"]).any(|it| {
+            !items(&it["envFrom"]).is_empty()
+                || !declared_connections(pod, it, &mut ReferencedData::default()).is_empty()
+        })
+    };
+    let mut pods = Vec::from_iter(
+        objects
+            .pods
+            .known_items()
+            .filter(|it| is_live(it) && !is_own_helper(it))
+            .filter(may_connect),
+    );
+    pods.sort_by_key(|it| is_failing(it, now));
+    let by_workload =
+        BTreeMap::from_iter(pods.into_iter().map(|it| (workload_of_pod(it).path(), it)));
+    let mut pods = Vec::from_iter(by_workload.into_values());
+    pods.sort_by_key(|it| !is_failing(it, now));
+
+    let reads = pods
+        .into_iter()
+        .take(MAX_CANDIDATES)
+        .map(|pod| read_candidate(api, namespace, pod, options));
+    let candidates = join_all(reads).await.into_iter().flatten().collect();
+    Fact::Known(NamespaceClients {
+        objects: Arc::new(objects),
+        candidates,
+    })
+}
+
+/// The connections that name a host. A server's own container has only a user and a password.
+fn declared_connections(
+    pod: &Value,
+    container: &Value,
+    data: &mut ReferencedData,
+) -> Vec<ClientSettings> {
+    let environment = ContainerEnvironment {
+        pod_spec: &pod["spec"],
+        container,
+        data,
+        running: None,
+    };
+    let mut connections = find_connections(environment, &RunningValues::new());
+    connections.retain(|it| {
+        [SettingField::Host, SettingField::Url]
+            .iter()
+            .any(|field| it.fields.contains_key(field))
+    });
+    data.wanted.retain(|it| it.kind != DataKind::Secret);
+    connections
+}
+
+fn has_just_crashed(status: &Value, now: Timestamp) -> bool {
+    let end = &status["lastState"]["terminated"];
+    let is_recent = parse_time(&end["finishedAt"]).is_some_and(|at| at > now - PRESENT);
+    end["exitCode"].as_i64().is_some_and(|it| it != 0) && (is_recent || status["ready"] != true)
+}
+
+fn is_failing(pod: &Value, now: Timestamp) -> bool {
+    let is_old =
+        parse_time(&pod["metadata"]["creationTimestamp"]).is_some_and(|at| at < now - PRESENT);
+    is_old && !is_ready(pod)
+        || container_statuses(pod).any(|it| {
+            has_just_crashed(it, now)
+                || it["state"]["waiting"]["reason"] == "CreateContainerConfigError"
+        })
+}
+
+async fn read_candidate(
+    api: &Api,
+    namespace: &str,
+    pod: &Value,
+    options: ObserveOptions,
+) -> Option<Candidate> {
+    let (now, limit) = (options.clock.now(), options.pod_timeout);
+    let find = |data: &mut ReferencedData| {
+        Vec::from_iter(
+            containers_of(&pod["spec"]).flat_map(|it| declared_connections(pod, it, data)),
+        )
+    };
+    let connections =
+        resolve_with_data(api, namespace, &mut ReferencedData::default(), limit, find).await;
+    let containers = Vec::from_iter(containers_of(&pod["spec"]).filter(|container| {
+        connections
+            .iter()
+            .any(|it| container["name"] == it.container)
+            || items(&container["envFrom"])
+                .iter()
+                .any(|it| it["secretRef"].is_object())
+    }));
+    containers.first()?;
+
+    let statuses = container_statuses(pod)
+        .filter(|status| containers.iter().any(|it| it["name"] == status["name"]));
+    let reads = statuses.map(async |status| {
+        let state = &status["state"];
+        let part = if state["terminated"]["exitCode"]
+            .as_i64()
+            .is_some_and(|it| it != 0)
+        {
+            LogPart::Latest
+        } else if has_just_crashed(status, now) {
+            LogPart::Previous
+        } else {
+            state
+                .get("running")
+                .map(|_| LogPart::Since(now - PRESENT))?
+        };
+        let container = PodRef {
+            namespace: namespace.to_owned(),
+            name: name_of(pod).to_owned(),
+            container: status["name"].as_str()?.to_owned(),
+        };
+        Some(
+            unknown_on_timeout(
+                limit,
+                Box::pin(read_log_tail(api, &container, part, LOG_LINES)),
+            )
+            .await,
+        )
+    });
+    let logs = Vec::from_iter(join_all(reads).await.into_iter().flatten());
+    let signs = TroubleSigns {
+        is_failing: is_failing(pod, now),
+        logged_error: logs
+            .iter()
+            .find_map(|it| ConnectionError::find(it.known()?)),
+        ..TroubleSigns::default()
+    };
+    Some(Candidate {
+        name: workload_of_pod(pod),
+        pod: pod.clone(),
+        connections,
+        signs,
+        why_log_unread: logs.iter().find_map(|it| it.required().err()),
+    })
+}
