@@ -53,7 +53,7 @@ pub fn run_verify_data(
             let check = Box::pin(check_and_compare(&api, &snapshot, args, &flags, printer));
             return with_time_limit(args.timeout, "not all tables were read", check).await;
         }
-        let comparison = Box::pin(compare_servers(&api, &snapshot, args, printer));
+        let comparison = Box::pin(compare_servers(&api, &snapshot, &args.database, printer));
         with_time_limit(args.timeout, "not all tables were compared", comparison).await
     };
 
@@ -123,7 +123,7 @@ async fn check_and_compare(
     );
     // Reading a damaged table would start the server's automatic repair, which can lose rows.
     let mut report = if replicates && members.len() > 1 && check.is_intact != Some(false) {
-        let compared = compare_servers(api, snapshot, args, printer).await;
+        let compared = compare_servers(api, snapshot, &args.database, printer).await;
         compared.unwrap_or_else(|failure| {
             VerifyDataReport::without_comparison(
                 &snapshot.target,
@@ -170,10 +170,11 @@ fn nothing_to_compare(snapshot: &Snapshot, message: String) -> Failure {
     ))
 }
 
-async fn compare_servers(
+/// Compares the rows of `databases`, or of all if it is empty.
+pub(super) async fn compare_servers(
     api: &Api,
     snapshot: &Snapshot,
-    args: &VerifyDataArgs,
+    databases: &[String],
     printer: &mut Printer,
 ) -> Result<VerifyDataReport, Failure> {
     let topology = Topology::from_snapshot(snapshot);
@@ -229,10 +230,9 @@ async fn compare_servers(
         .map_err(|why| Failure::unobserved(why.to_string()))?;
     let is_selected = |table: &ComparableTable| {
         is_database_name(&table.database)
-            && (args.database.is_empty() || args.database.contains(&table.database))
+            && (databases.is_empty() || databases.contains(&table.database))
     };
-    if let Some(missing) = args
-        .database
+    if let Some(missing) = databases
         .iter()
         .find(|name| !tables.iter().any(|table| table.database == **name))
     {

@@ -27,6 +27,15 @@ impl Severity {
     }
 }
 
+/// What precedes each line of a note that the user copies into a file.
+pub const NOTE_LINE_PREFIX: &str = "\n    ";
+
+/// A note that ends with lines for a file. They are printed without wrapping.
+#[must_use]
+pub fn note_with_lines(text: &str, lines: &[String]) -> String {
+    [&[text.to_owned()], lines].concat().join(NOTE_LINE_PREFIX)
+}
+
 /// The definition of one kind of finding or refusal: its code, severity and explanation. `explain
 /// CODE` and `docs/findings.md` show this text.
 #[derive(Debug, PartialEq, Eq)]

@@ -146,6 +146,14 @@ pub fn version_from_image_tag(image: &str) -> Option<Version> {
     tag.parse().ok()
 }
 
+/// The first two numbers in the tag of an image.
+#[must_use]
+pub fn series_from_image_tag(image: &str) -> Option<(u32, u32)> {
+    let (_, tag) = image.split('@').next()?.rsplit_once(':')?;
+    let mut parts = tag.split(['.', '-']);
+    Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
+}
+
 /// An image without its tag and digest.
 pub fn image_repository(image: &str) -> &str {
     let name = image.split('@').next().unwrap_or(image);

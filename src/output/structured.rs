@@ -79,7 +79,7 @@ impl<'a> FailureReport<'a> {
 }
 
 /// A part of a manifest or of a chart's values, for the user to copy.
-pub(super) fn yaml_lines(value: &serde_json::Value) -> Vec<String> {
+pub fn yaml_lines(value: &serde_json::Value) -> Vec<String> {
     // JSON is YAML, too.
     let text = serde_saphyr::to_string(value).unwrap_or_else(|_| value.to_string());
     text.lines().map(str::to_owned).collect()

@@ -176,7 +176,16 @@ impl StyledText {
     /// Appends each item as a wrapped paragraph after a dash.
     pub fn push_list(&mut self, style: TextStyle, items: &[String]) {
         for item in items {
-            self.push_wrapped(vec![Span::plain("- ")], style, item);
+            self.push_note(vec![Span::plain("- ")], style, item);
+        }
+    }
+
+    /// Appends a wrapped paragraph, and its lines for a file as they are.
+    pub fn push_note(&mut self, prefix: Vec<Span>, style: TextStyle, note: &str) {
+        let mut parts = note.split(crate::decide::finding::NOTE_LINE_PREFIX);
+        self.push_wrapped(prefix, style, parts.next().unwrap_or_default());
+        for line in parts {
+            self.push_line(TextStyle::Command, format!("    {line}"));
         }
     }
 

@@ -76,7 +76,7 @@ async fn every_pod_gets_the_image_one_after_the_other() {
             "{}",
             run.stdout
         );
-        let reminder = "Set the image to mariadb:11.8.9 in your manifest";
+        let reminder = "change your manifest of StatefulSet db:";
         assert!(run.stdout.contains(reminder), "{}", run.stdout);
         assert_eq!(standing(&world), runs(false));
         assert!(!unfinished(&world) && world.lock().helpers.job_names().is_empty());

@@ -1,5 +1,6 @@
 //! Rehearses the next start of a member in a helper pod.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -15,6 +16,7 @@ use crate::api::{Api, PodRef};
 use crate::decide::helper::rehearsal::{
     ConfigMapData, PREPARE_CONTAINER_NAME, ProgramCall, Rehearsal, RehearsalOutcome,
     RehearsalRequest, SettingsInUse, mounted_config_maps, reported_missing_programs,
+    reported_variables,
 };
 use crate::decide::helper::{HELPER_CONTAINER_NAME, HelperBuilder, parse_server_version};
 use crate::decide::operation::lifecycle::rehearsal::RehearsalReport;
@@ -62,6 +64,7 @@ impl HelperRunner<'_> {
             .unwrap_or_else(|error| RehearsalReport {
                 image: snapshot.layout_of(request.ordinal).image.clone(),
                 version: None,
+                variables: BTreeMap::new(),
                 outcome: RehearsalOutcome::Inconclusive(Why::from(error).to_string()),
             })
     }
@@ -155,7 +158,13 @@ impl HelperRunner<'_> {
             (Err(why), RehearsalOutcome::Passed) => RehearsalOutcome::Inconclusive(why.to_string()),
             (_, outcome) => outcome,
         };
+        let mut variables = BTreeMap::new();
+        if outcome == RehearsalOutcome::Passed {
+            variables =
+                reported_variables(&self.read_container_log(&pod, HELPER_CONTAINER_NAME).await?);
+        }
         Ok(RehearsalReport {
+            variables,
             image: rehearsal.helper.image.clone(),
             version: parse_server_version(&prepare_log).ok(),
             outcome,

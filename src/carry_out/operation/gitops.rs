@@ -322,11 +322,33 @@ impl GitOpsControl<'_> {
             .unwrap_or(CommitEvidence::Present))
     }
 
+    /// Records the last release of each HelmRelease that is still suspended.
+    pub async fn record_releases(&self, record: &mut GitOpsRecord) -> Result<(), ChangeFailure> {
+        let owners = record.pauses.iter().map(|it| &it.owner);
+        for owner in owners.filter(|it| it.kind == GitOpsKind::HelmRelease) {
+            let definition = match read_definition(self.api, owner).await {
+                Err(ChangeFailure::NotFound) => continue,
+                found => found?,
+            };
+            if let Some(release) = definition
+                .last_release()
+                .filter(|_| !definition.is_active())
+            {
+                record
+                    .releases_before_resume
+                    .insert(owner.to_string(), release);
+            }
+        }
+        Ok(())
+    }
+
     /// Watches the first sync of a resumed owner. A change that it reverts is made again at once.
+    /// A HelmRelease has not synced while it rests at `old_release`.
     pub async fn watch_sync(
         &self,
         owner: &GitOpsOwner,
         drifts: &[Drift],
+        old_release: Option<u64>,
     ) -> Result<FirstSync, ChangeFailure> {
         // A sync window or a backoff can delay the sync of an Application.
         let is_settled = |definition: GitOpsDefinition| {
@@ -339,6 +361,7 @@ impl GitOpsControl<'_> {
             let never_rests = drifts.iter().any(|it| it.field.was_out_of_sync)
                 && definition.has_synced_newest_commit();
             (never_rests || !definition.is_syncing())
+                && !old_release.is_some_and(|it| definition.rests_at_release(it))
                 && !(definition.is_active()
                     && (definition.failure().is_some() || drifts.iter().any(differs)))
         };

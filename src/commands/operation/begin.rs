@@ -346,6 +346,7 @@ const fn recovery_request(
         member_count_from_user: flags.replicas,
         holds_traffic: flags.hold_traffic,
         adds_passwords: false,
+        are_rows_identical: false,
     }
 }
 

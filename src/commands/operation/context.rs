@@ -414,6 +414,7 @@ async fn run_steps(
             ))
             .await,
         );
+        remarks.extend(Box::pin(super::manifest::manifest_remarks(api, operation, snapshot)).await);
     }
     if let (OperationEnd::Done { snapshot, remarks }, Task::Switchover(switchover)) =
         (&mut end, &operation.task)

@@ -104,7 +104,7 @@ impl<'a, 'b> GitOpsSteps<'a, 'b> {
                 ..PausePlan::default()
             });
         };
-        let mut fields = written_fields(goal, snapshot, plan);
+        let mut fields = written_fields(goal, snapshot, plan.steps.iter().map(|it| &it.action));
         fields.retain(|it| {
             paused_by != PausedBy::PluginIfPossible || it.role != FieldRole::Partition
         });

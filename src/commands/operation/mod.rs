@@ -5,6 +5,7 @@ mod begin;
 mod context;
 mod gitops;
 mod give_up;
+mod manifest;
 mod new_operation;
 mod password;
 mod rehearsal;

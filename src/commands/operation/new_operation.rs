@@ -6,7 +6,7 @@ use std::time::Instant;
 use super::context::{
     OperationContext, add_nothing_changed_note, confirm_plan, run_confirmed_operation,
 };
-use super::rehearsal::rehearse_starts;
+use super::rehearsal::{read_restarted_servers, rehearse_starts};
 use crate::api::Api;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::operation::journal::JournalHandle;
@@ -139,6 +139,9 @@ pub async fn begin_operation(
     ))
     .await;
     prepared.plan.notes.extend(note);
+    let servers = read_restarted_servers(context, api, &prepared).await;
+    let notes = servers.plan_notes(&prepared);
+    prepared.plan.notes.extend(notes);
     let mut messages = messages.with_task(&prepared.task);
     let mut gitops = GitOpsSteps::new(context, api, target);
     messages.pauses = gitops
@@ -170,7 +173,9 @@ pub async fn begin_operation(
     if let Some(output) = confirm_plan(context, &messages, &prepared.plan, &question).await? {
         return Ok(output);
     }
-    let rehearsal = Box::pin(rehearse_starts(context, api, &messages, intent, &prepared));
+    let rehearsal = Box::pin(rehearse_starts(
+        context, api, &messages, intent, &prepared, &servers,
+    ));
     if let Some(output) = rehearsal.await.map_err(add_nothing_changed_note)? {
         return Ok(output);
     }

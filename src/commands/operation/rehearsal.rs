@@ -3,18 +3,33 @@
 
 use futures::future::join_all;
 
-use crate::api::Api;
+use crate::api::{Api, PodRef};
 use crate::carry_out::helper::HelperRunner;
 use crate::decide::operation::lifecycle::events::OperationEvent;
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::lifecycle::preview::PreparedOperation;
-use crate::decide::operation::lifecycle::rehearsal::starts_to_rehearse;
+use crate::decide::operation::lifecycle::rehearsal::{restarted_servers, starts_to_rehearse};
+use crate::decide::operation::lifecycle::setting_changes::RestartedServers;
 use crate::failure::Failure;
+use crate::observe::checks::settings::read_server_settings;
 use crate::output::operation::{OperationMessages, OperationOutput, ProgressEvent};
 use crate::output::prompt::Confirmation;
 use crate::process::run_until_interrupted;
 
 use super::context::OperationContext;
+
+pub(super) async fn read_restarted_servers(
+    context: &OperationContext<'_>,
+    api: &Api,
+    prepared: &PreparedOperation,
+) -> RestartedServers {
+    let limit = context.observe_options.pod_timeout;
+    let reads = restarted_servers(prepared).into_iter().map(async |member| {
+        let pod = PodRef::for_member(&prepared.snapshot, member);
+        (member, read_server_settings(api, &pod, limit).await)
+    });
+    RestartedServers(join_all(reads).await.into_iter().collect())
+}
 
 /// Rehearses the starts that an operation depends on. Returns the output with which the command
 /// ends, or `None` if the operation may begin.
@@ -24,6 +39,7 @@ pub(super) async fn rehearse_starts(
     messages: &OperationMessages<'_>,
     intent: &Intent,
     prepared: &PreparedOperation,
+    servers: &RestartedServers,
 ) -> Result<Option<OperationOutput>, Failure> {
     let (snapshot, process) = (&prepared.snapshot, context.process);
     let requests = starts_to_rehearse(prepared);
@@ -70,6 +86,7 @@ pub(super) async fn rehearse_starts(
             return Ok(Some(messages.refusal_output(&refusal, false)));
         }
         warnings.extend(report.warnings(snapshot, request));
+        warnings.extend(servers.rehearsal_warning(prepared, request.ordinal, &report.variables));
     }
     for warning in &warnings {
         report_progress(context, &format!("warning: {warning}"));

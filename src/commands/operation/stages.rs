@@ -2,8 +2,10 @@
 //! has its own plan and journal, so an interrupted command leaves what `operation resume` continues.
 
 use crate::cli::write::DryRun;
+use crate::commands::verify_data::compare_servers;
 use crate::decide::evidence::start_fault::outdated_system_tables;
 use crate::decide::operation::repair::running::TableRepairRequest;
+use crate::decide::rules::galera::ZERO_UUID;
 use crate::observe::progress::ProgressClock;
 use std::collections::BTreeSet;
 
@@ -24,7 +26,7 @@ use crate::model::names::Target;
 use crate::observe;
 use crate::output::CommandOutput as _;
 use crate::output::operation::{OperationOutput, ProgressEvent};
-use crate::process::run_until_interrupted;
+use crate::process::{run_until_interrupted, with_time_limit};
 
 use super::context::OperationContext;
 use super::new_operation::begin_operation;
@@ -147,6 +149,22 @@ pub(super) async fn recover_cluster(
         is_gitops_paused,
     ))
     .await?;
+    if matches!(&output, OperationOutput::Refused(it) if it.code == ZERO_UUID.code && !it.is_operation_unfinished)
+        && Box::pin(are_rows_identical(context, api, target)).await?
+    {
+        let intent = Intent::Recover(RecoveryRequest {
+            are_rows_identical: true,
+            ..request.clone()
+        });
+        output = Box::pin(begin_operation(
+            context,
+            api,
+            target,
+            &intent,
+            is_gitops_paused,
+        ))
+        .await?;
+    }
     if output.is_completed() {
         return wait_for_peers(context, api, target, output).await;
     }
@@ -209,6 +227,33 @@ pub(super) async fn recover_cluster(
     }
 
     wait_for_peers(context, api, target, output).await
+}
+
+/// Compares the rows of all members, and shows the result.
+async fn are_rows_identical(
+    context: &mut OperationContext<'_>,
+    api: &Api,
+    target: &Target,
+) -> Result<bool, Failure> {
+    let (signals, limit) = (context.process.signals, context.deadline.remaining());
+    let comparing = async {
+        let snapshot = observe::observe_cluster(api, target, context.observe_options).await?;
+        if snapshot.members.len() == 1 {
+            return Ok(true);
+        }
+        context
+            .printer
+            .print_progress("the cluster has a zero UUID: comparing the rows of its members");
+        let report = compare_servers(api, &snapshot, &[], context.printer).await?;
+        context
+            .printer
+            .print_to_stderr(|out| report.render(false, out));
+        let mut servers = snapshot.members.values().filter_map(|it| it.server.known());
+        let sees_all_tables = servers.all(|it| it.limited_account.is_none());
+        Ok(sees_all_tables && report.is_same_on_all_servers == Some(true))
+    };
+    let limited = with_time_limit(limit, "not all tables were compared", Box::pin(comparing));
+    run_until_interrupted(signals, limited).await
 }
 
 /// Completes a recovery by waiting for the members of the other StatefulSets, if there are any.

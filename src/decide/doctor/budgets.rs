@@ -13,7 +13,7 @@ use crate::model::kubernetes::{POD_NAME_LABEL, Workload, WorkloadKind};
 
 use super::CheckOutcome;
 use super::context::{AuditContext, required};
-use super::fix::{AuditFinding, KnownChart, KnownRelease};
+use super::fix::{AuditFinding, fix_by_values, known_release};
 
 /// A pod of the cluster, and the budgets that cover it.
 struct Coverage<'a> {
@@ -110,8 +110,8 @@ fn unsuitable_budget_finding<'a>(
     }
 
     // A budget of the chart has the name of its StatefulSet.
-    if let Some(release) = bitnami_release(context, set).filter(|_| *name == set.name) {
-        return Some(fix_by_chart(&release, finding));
+    if let Some(fix) = fix_by_chart(context, set, &finding).filter(|_| *name == set.name) {
+        return Some(fix);
     }
     let patch = json!({"spec": {"minAvailable": null, "maxUnavailable": 1}});
     let command = SpecChange::Merge(patch["spec"].clone()).of(format!("pdb {name}"));
@@ -130,8 +130,8 @@ fn uncovered_pods_finding<'a>(
     let finding = Finding::new(&rules::NO_DISRUPTION_BUDGET, summary)
         .with_evidence("pods without a PodDisruptionBudget", pods.join(", "))
         .with_pods(pods.iter().copied());
-    if let Some(release) = bitnami_release(context, set) {
-        return Some(fix_by_chart(&release, finding));
+    if let Some(fix) = fix_by_chart(context, set, &finding) {
+        return Some(fix);
     }
 
     let is_whole_set =
@@ -156,11 +156,8 @@ fn uncovered_pods_finding<'a>(
 
 const ALLOW_ONE: &str = "Allow one eviction at a time";
 
-fn bitnami_release<'a>(context: &AuditContext<'a>, set: &'a Workload) -> Option<KnownRelease<'a>> {
-    KnownRelease::of_set(context, set).filter(|it| it.chart != KnownChart::CloudPiratesGalera)
-}
-
-fn fix_by_chart(release: &KnownRelease, finding: Finding) -> AuditFinding {
-    let values = json!({"pdb": {"create": true, "minAvailable": "", "maxUnavailable": 1}});
-    release.fix_by_values(finding, ALLOW_ONE, values)
+fn fix_by_chart(context: &AuditContext, set: &Workload, finding: &Finding) -> Option<AuditFinding> {
+    let release = known_release(context, set)?;
+    let values = release.chart.budget_values()?;
+    Some(fix_by_values(&release, finding.clone(), ALLOW_ONE, values))
 }

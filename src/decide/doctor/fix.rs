@@ -4,9 +4,10 @@
 use serde_json::{Value, json};
 
 use crate::decide::advice::SpecChange;
+use crate::decide::chart::{KnownRelease, place_options};
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::manager::{grace_period_field, mariadb_object};
-use crate::model::kubernetes::{ChartKind, Workload, WorkloadKind};
+use crate::model::kubernetes::{Workload, WorkloadKind};
 use crate::model::names::Ordinal;
 
 use super::context::AuditContext;
@@ -83,51 +84,22 @@ impl AuditFinding {
     }
 }
 
-/// A chart whose values are known.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum KnownChart {
-    Bitnami,
-    BitnamiGalera,
-    CloudPiratesGalera,
+pub(super) fn known_release<'a>(
+    context: &AuditContext<'a>,
+    set: &Workload,
+) -> Option<KnownRelease<'a>> {
+    let controllers = &context.definition(set).ok()?.controllers;
+    KnownRelease::new(controllers.helm_release.as_deref(), &set.pod_layout)
 }
 
-/// The Helm release of a StatefulSet whose chart is known.
-pub(super) struct KnownRelease<'a> {
-    pub name: &'a str,
-    pub chart: KnownChart,
-    /// The key under which the values of this StatefulSet are, such as `secondary`.
-    section: Option<&'a str>,
-}
-
-impl<'a> KnownRelease<'a> {
-    pub fn of_set(context: &AuditContext<'a>, set: &'a Workload) -> Option<Self> {
-        let controllers = &context.definition(set).ok()?.controllers;
-        let layout = &set.pod_layout;
-        let chart = match layout.chart.as_ref().map(|chart| chart.kind) {
-            Some(ChartKind::Bitnami) => KnownChart::Bitnami,
-            Some(ChartKind::BitnamiGalera) => KnownChart::BitnamiGalera,
-            None if layout.is_cloud_pirates_galera() => KnownChart::CloudPiratesGalera,
-            None => return None,
-        };
-
-        let component = layout.pod_labels.get("app.kubernetes.io/component");
-        Some(Self {
-            name: controllers.helm_release.as_deref()?,
-            chart,
-            section: (chart == KnownChart::Bitnami)
-                .then(|| component.map_or("primary", String::as_str)),
-        })
-    }
-
-    /// Fixes `finding` by `values`, which are relative to the section of the StatefulSet.
-    pub fn fix_by_values(&self, finding: Finding, action: &str, values: Value) -> AuditFinding {
-        let values = match self.section {
-            Some(section) => json!({ section: values }),
-            None => values,
-        };
-        let description = format!("{action}. Upgrade Helm release {} with:", self.name);
-        AuditFinding::new(finding, description).with_snippet(Snippet::Yaml(values))
-    }
+pub(super) fn fix_by_values(
+    release: &KnownRelease,
+    finding: Finding,
+    action: &str,
+    values: Value,
+) -> AuditFinding {
+    let description = format!("{action}. Upgrade Helm release {} with:", release.name);
+    AuditFinding::new(finding, description).with_snippet(Snippet::Yaml(values))
 }
 
 /// One change of the pods of a StatefulSet, in each form that it can take.
@@ -160,10 +132,12 @@ pub(super) fn fix_by_pod_change<'a>(
     } else {
         action.push_str(" (this restarts every pod)");
     }
-    if let Some((release, values)) = KnownRelease::of_set(context, set).zip(change.chart_values) {
-        return release
-            .fix_by_values(finding, &action, values)
-            .with_precautions(context, set);
+    if let Some(release) = known_release(context, set)
+        && let Some(values) = change
+            .chart_values
+            .and_then(|it| release.chart.place_values(it))
+    {
+        return fix_by_values(&release, finding, &action, values).with_precautions(context, set);
     }
 
     let (patch, commands) = match (mariadb_object(context.snapshot), change.operator_spec) {
@@ -269,29 +243,11 @@ pub(super) fn fix_by_options<'a>(
     action: &str,
     options: Vec<String>,
 ) -> AuditFinding {
-    let place = match (
-        mariadb_object(context.snapshot),
-        KnownRelease::of_set(context, set),
-    ) {
-        (Some(object), _) => format!("[mariadb] in spec.myCnf of MariaDB {}", object.name),
-        (None, Some(release)) if release.chart == KnownChart::CloudPiratesGalera => format!(
-            "[mariadb] in config.customConfiguration of Helm release {}",
-            release.name
-        ),
-        (None, Some(release)) => {
-            let value = match release.chart {
-                KnownChart::Bitnami => "primary.extraFlags and secondary.extraFlags",
-                KnownChart::BitnamiGalera | KnownChart::CloudPiratesGalera => "extraFlags",
-            };
-            let description = format!("{action}. Add to {value} of Helm release {}:", release.name);
-            let flags = options.iter().map(|option| format!("--{option}")).collect();
-            return AuditFinding::new(finding, description)
-                .with_snippet(Snippet::Lines(flags))
-                .with_precautions(context, set);
-        }
-        (None, None) => "[mariadb] in the option file of the servers".to_owned(),
-    };
-
+    let (place, options) = place_options(
+        context.snapshot,
+        known_release(context, set).as_ref(),
+        options,
+    );
     AuditFinding::new(finding, format!("{action}. Add to {place}:"))
         .with_snippet(Snippet::Lines(options))
         .with_precautions(context, set)

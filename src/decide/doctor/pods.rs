@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::decide::chart::KnownChart;
 use crate::decide::finding::Finding;
 use crate::decide::manager::mariadb_object;
 use crate::decide::operation::scale::probes::{
@@ -17,7 +18,7 @@ use crate::model::names::Ordinal;
 
 use super::CheckOutcome;
 use super::context::{AuditContext, MIB, required};
-use super::fix::{AuditFinding, KnownChart, KnownRelease, PodChange, fix_by_pod_change};
+use super::fix::{AuditFinding, PodChange, fix_by_pod_change, known_release};
 
 /// What a server with few connections uses beside its buffer pool.
 const BASE_MEMORY_BYTES: u64 = 128 * MIB;
@@ -157,7 +158,7 @@ fn short_grace_finding<'a>(
 
     let seconds = SUGGESTED_GRACE_SECONDS.max(2 * needed);
     let field = json!({"terminationGracePeriodSeconds": seconds});
-    let chart = KnownRelease::of_set(context, set).map(|release| release.chart);
+    let chart = known_release(context, set).map(|release| release.chart.kind);
     let change = PodChange {
         action: format!("Raise the grace period to {seconds} s"),
         chart_values: (chart == Some(KnownChart::Bitnami)).then(|| field.clone()),
@@ -262,7 +263,7 @@ fn extend_startup<'a>(context: &AuditContext<'a>, set: &'a Workload, probe: &Pro
         }
     };
 
-    let chart_values = KnownRelease::of_set(context, set).map(|release| match release.chart {
+    let chart_values = known_release(context, set).map(|release| match release.chart.kind {
         // This chart has no startup probe with Galera.
         KnownChart::CloudPiratesGalera => {
             json!({"livenessProbe": {"initialDelaySeconds": SUGGESTED_SST_TIME_LIMIT_SECONDS}})

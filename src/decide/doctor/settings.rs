@@ -1,8 +1,10 @@
-//! Checks the variables of the servers: the expiry of binary logs, and differences between them.
+//! Checks the variables of the servers: the expiry of binary logs, differences between them, and
+//! what a restart would revert.
 
 use std::collections::BTreeMap;
 
 use crate::decide::finding::Finding;
+use crate::decide::next_start::{SettingChange, lost_settings};
 use crate::decide::rules::audit as rules;
 use crate::model::cluster::audit::GlobalVariables;
 use crate::model::fact::Why;
@@ -161,4 +163,40 @@ fn difference_finding(
     let set = context.snapshot.workload_of(*deviating.first()?);
     let finding = fix_by_options(context, set, finding, "Give all the same value", options);
     Some(finding.with_commands(commands.into_iter().flatten()))
+}
+
+pub(super) fn check_lost_settings(context: &AuditContext) -> Result<CheckOutcome, Why> {
+    context.variables()?;
+    let has_operator = context.snapshot.manager.operator().is_some();
+    let mut servers_by_changes: BTreeMap<Vec<SettingChange>, Vec<Ordinal>> = BTreeMap::new();
+    for (ordinal, settings) in &context.facts.settings {
+        let changes = lost_settings(settings.required()?, has_operator);
+        if !changes.is_empty() {
+            servers_by_changes
+                .entry(changes)
+                .or_default()
+                .push(*ordinal);
+        }
+    }
+
+    let findings = servers_by_changes.into_iter().map(|(changes, servers)| {
+        let pods = context.pod_names(&servers);
+        let summary = format!("the next start of {} reverts a SET GLOBAL", pods.join(", "));
+        let mut finding = Finding::new(&rules::SETTING_NOT_PERSISTED, summary).with_pods(pods);
+        for change in &changes {
+            finding = finding.with_evidence(change.name.clone(), &change.description);
+        }
+        let options = changes.into_iter().filter_map(|it| it.option).collect();
+        let set = context.snapshot.workload_of(servers[0]);
+        fix_by_options(
+            context,
+            set,
+            finding,
+            "Keep the values that you need",
+            options,
+        )
+    });
+    let note =
+        context.note_for_servers("no SET GLOBAL would be lost", context.facts.settings.len());
+    Ok(CheckOutcome::from_findings(findings, note))
 }

@@ -8,6 +8,7 @@ use super::*;
 use crate::decide::finding::{NextCommand, Rule, Severity};
 use crate::decide::rules::audit::{self as rules, ADVICE_RULES};
 use crate::model::cluster::audit::{GlobalVariables, SetDefinition, UnusualTable, UnusualTables};
+use crate::model::cluster::settings::{ServerSettings, Variable};
 use crate::model::fact::Fact;
 use crate::model::kubernetes::disruption::DisruptionBudget;
 use crate::model::kubernetes::gitops::GitOpsOwner;
@@ -62,6 +63,9 @@ impl Cluster {
         };
 
         let facts = AuditFacts {
+            settings: ordinals()
+                .map(|it| (it, Fact::Known(ServerSettings::default())))
+                .collect(),
             hidden_databases: Fact::Known(Vec::new()),
             credentials: Default::default(),
             definitions: Fact::Known(definitions.collect()),
@@ -118,6 +122,19 @@ impl Cluster {
     fn pod(&mut self, ordinal: u32) -> &mut Pod {
         let member = self.snapshot.members.get_mut(&Ordinal::new(ordinal));
         member.unwrap().pod.as_mut().unwrap()
+    }
+
+    fn set_global(&mut self, name: &str) {
+        let variable = Variable {
+            value: "ON".to_owned(),
+            is_set_by_sql: true,
+            ..Variable::default()
+        };
+        let mut settings = ServerSettings::default();
+        settings.variables.insert(name.to_owned(), variable);
+        self.facts
+            .settings
+            .insert(Ordinal::new(0), Fact::Known(settings));
     }
 
     fn set_variable(&mut self, ordinal: u32, name: &str, value: &str) {
@@ -326,6 +343,12 @@ fn server_cases() -> Vec<Case> {
                 it.set_variable(1, "binlog_expire_logs_seconds", "0");
                 it.set_variable(1, "max_binlog_total_size", "1073741824");
             },
+        ),
+        (
+            &rules::SETTING_NOT_PERSISTED,
+            Cluster::replication,
+            |it| it.set_global("slow_query_log"),
+            |it| it.set_global("read_only"),
         ),
         (
             &rules::SETTINGS_DIFFER,

@@ -60,8 +60,8 @@ pub fn possibly_diverged_members(
 /// Two kinds of member have their position erased instead, which forces an SST. One is ahead of a
 /// bootstrap node that the user chose. The other may have been Primary without the bootstrap node.
 ///
-/// Files that are already correct stay unchanged. The file of a joiner with a zero UUID also stays
-/// unchanged: its server was killed during DDL, which may have left its tables in another state.
+/// Files that are already correct stay unchanged. A joiner keeps a zero UUID: it was killed during
+/// DDL, which may have left its tables in another state, or its whole cluster had that UUID.
 #[must_use]
 pub fn plan_grastate_changes(
     bootstrap_node: Ordinal,
@@ -106,9 +106,12 @@ pub fn plan_grastate_changes(
             // If only the seqno were removed, a start script that recovers positions would restore
             // it, and the server would abort ("Reversing history", 11.8). Only a zero UUID makes it
             // request an SST.
-            if before.uuid.is_nil() && ordinal != bootstrap_node {
+            let needs_sst = before.uuid.is_nil() && ordinal != bootstrap_node;
+            // A start script would bootstrap a second cluster from a member with this flag.
+            if needs_sst && before.safe_to_bootstrap != Some(true) {
                 return None;
             }
+            let seqno = seqno.filter(|_| !needs_sst);
 
             let uuid = if seqno.is_some() {
                 bootstrap_position.uuid

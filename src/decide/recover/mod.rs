@@ -115,10 +115,29 @@ const IGNORABLE_FINDING_CODES: &[&str] = &[
 /// result before the recovery begins.
 #[must_use]
 pub fn choose_recovery_strategy(snapshot: &Snapshot) -> RecoveryStrategy {
+    choose_strategy_with(snapshot, false)
+}
+
+/// Whether there is a primary component, and none with a state UUID.
+#[must_use]
+pub fn runs_with_zero_uuid(snapshot: &Snapshot) -> bool {
+    let components = GaleraComponents::from_snapshot(snapshot);
+    components.has_primary()
+        && components
+            .primary_components()
+            .all(|it| it.state_uuid.is_nil())
+}
+
+/// Like [`choose_recovery_strategy`]. With `may_replace_zero_uuid`, a cluster that runs with a zero
+/// UUID is stopped and bootstrapped instead of refused.
+#[must_use]
+pub fn choose_strategy_with(snapshot: &Snapshot, may_replace_zero_uuid: bool) -> RecoveryStrategy {
+    let replaces_uuid = may_replace_zero_uuid && runs_with_zero_uuid(snapshot);
     let findings = compute_verdict_ignoring_sessions(snapshot).findings;
     let is_locked_out = are_probes_denied(snapshot);
     if let Some(blocking) = findings.iter().find(|finding| {
         FINDING_CODES_FORBIDDING_RECOVERY.contains(&finding.rule.code)
+            && !(replaces_uuid && finding.rule == &galera::ZERO_UUID)
             && !(is_locked_out && finding.rule == &galera::PRIMARY_UNCERTAIN)
     }) {
         return RecoveryStrategy::Refused(Box::new(blocking.clone()));
@@ -147,7 +166,7 @@ pub fn choose_recovery_strategy(snapshot: &Snapshot) -> RecoveryStrategy {
     }
 
     // They may be Primary, but all are stopped before their files are read (safety A1).
-    if is_locked_out {
+    if is_locked_out || replaces_uuid {
         return RecoveryStrategy::Bootstrap {
             running_members: BTreeSet::new(),
         };

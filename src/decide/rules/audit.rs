@@ -127,6 +127,14 @@ changed configuration that only some servers have read, and separate files for t
 The suggested value is that of the primary, or with Galera that of most members. `lower_case_table_names` cannot be changed for existing data: such a \
 server has to be rebuilt with the correct setting.";
 
+    SETTING_NOT_PERSISTED = "MDB549", Warning, "The next start reverts a SET GLOBAL",
+    "A variable was changed with `SET GLOBAL`, and the option files and arguments of the server have another value. MariaDB does not \
+store such a change, so any restart reverts it.
+
+Add the printed lines to the configuration, or set the variable back. The check reads the files in the running container: a ConfigMap \
+arrives there after about a minute, and with `subPath` only in a new pod. It does not see that a hook or a sidecar repeats the statement. \
+Variables of a role, such as `read_only`, and passwords are left out. Free text is not shown.";
+
     END_OF_LIFE = "MDB547", Warning, "The release series gets no more fixes",
     "The MariaDB Foundation no longer maintains this series, so it gets no security fixes. A series without long-term support ends with the \
 release of the next one. The dates are built into the plugin; a vendor may support a series for longer.

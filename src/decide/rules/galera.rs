@@ -68,12 +68,15 @@ does not prove that its server is down.";
 positions. They look Synced, but may have different rows. This happens with images that do not \
 recover the position at start, such as the official one.
 
-Stop the clients that write, and compare the members with `kubectl mariadb verify-data NAME`. Dump \
-the member that you want to keep, and the rows that only others have. Load that into a new \
-cluster, and move the clients there.
+Run `kubectl mariadb galera recover NAME`. It compares the rows of all members, but not their \
+accounts. If they are the same, it stops the cluster, and bootstraps the most advanced member with \
+a new UUID. The others take an SST.
+
+If they differ, stop the clients that write, and choose the member to keep: `verify-data` lists the \
+differences. Save the rows that only others have, and run the printed `galera bootstrap` command.
 
 Until then do not restart, scale or upgrade: state transfers fail, so a member may not return. \
-`galera recover` and `rebuild` refuse this cluster, and its backups may lack rows.";
+`rebuild` refuses this cluster, and its backups may lack rows.";
 
     STATE_DIFFERS = "MDB208", Error, "A member has another state UUID than its cluster",
     "`wsrep_local_state_uuid` of this member is not `wsrep_cluster_state_uuid`, and it is not \

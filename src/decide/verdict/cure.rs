@@ -76,7 +76,7 @@ fn repair_commands(context: &VerdictContext, finding: &Finding) -> Vec<NextComma
         cluster::SPLIT_BRAIN | cluster::TWO_CLUSTERS => rebuild_lone_member_command(context)
             .map_or_else(|| plugin("galera grastate"), |command| vec![command]),
         cluster::SEVERAL_SAFE_TO_BOOTSTRAP => plugin("galera grastate"),
-        cluster::ZERO_UUID => plugin("verify-data"),
+        cluster::ZERO_UUID => [plugin("galera recover"), plugin("verify-data")].concat(),
 
         kubernetes::SCALED_TO_ZERO if !has_plugin_command(finding) => {
             pods::commands_to_start_from_zero(context)

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use crate::model::cluster::settings::ServerSettings;
 use crate::model::credentials::CheckedCredentials;
 use crate::model::fact::Fact;
 use crate::model::kubernetes::Node;
@@ -31,6 +32,8 @@ pub struct AuditFacts {
     pub hidden_databases: Fact<Vec<String>>,
     /// The global variables of each server that responds.
     pub variables: BTreeMap<Ordinal, Fact<GlobalVariables>>,
+    /// The same with their origins, and the options of the next start.
+    pub settings: BTreeMap<Ordinal, Fact<ServerSettings>>,
     /// The tables that are not InnoDB tables with a primary key. They are read only for Galera.
     pub unusual_tables: Fact<UnusualTables>,
 }

@@ -12,6 +12,7 @@ pub mod peer_sets;
 pub mod replication_source;
 pub mod server;
 pub mod sessions;
+pub mod settings;
 pub mod snapshot;
 pub mod testimony;
 pub mod topology;

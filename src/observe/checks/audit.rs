@@ -20,6 +20,7 @@ use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{Node, Workload};
 use crate::model::names::Ordinal;
+use crate::observe::checks::settings::read_server_settings;
 
 use crate::observe::credentials::check_credentials;
 use crate::observe::objects::cron_jobs::list_backup_cron_jobs;
@@ -56,7 +57,14 @@ pub async fn read_audit_facts(
         .filter(|ordinal| responding_server(snapshot, *ordinal).is_some())
         .map(|ordinal| async move {
             let variables = read_within(limit, query_variables(api, snapshot, ordinal));
-            (ordinal, variables.await)
+            let variables = variables.await;
+            let settings = match &variables {
+                Fact::Known(_) => {
+                    read_server_settings(api, &PodRef::for_member(snapshot, ordinal), limit).await
+                }
+                Fact::Unknown(why) => Fact::Unknown(why.clone()),
+            };
+            ((ordinal, variables), (ordinal, settings))
         });
 
     let (
@@ -84,6 +92,7 @@ pub async fn read_audit_facts(
         classes,
         Box::pin(check_credentials(api, snapshot, limit)),
     );
+    let (variables, settings) = variables.into_iter().unzip();
     AuditFacts {
         credentials,
         definitions,
@@ -99,7 +108,8 @@ pub async fn read_audit_facts(
         nodes,
         provisioning_classes,
         backup_cron_jobs,
-        variables: variables.into_iter().collect(),
+        variables,
+        settings,
         unusual_tables,
     }
 }

@@ -2,4 +2,5 @@
 
 pub mod audit;
 pub mod comparison;
+pub mod settings;
 pub mod table_check;

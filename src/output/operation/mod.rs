@@ -422,7 +422,7 @@ impl ProgressEvent {
     /// Writes the event for users, as it is shown on stderr.
     pub fn render_for_terminal(&self, out: &mut StyledText) {
         let (prefix, label, text) = self.prefix_style_and_message();
-        out.push_wrapped(vec![prefix], label, &text);
+        out.push_note(vec![prefix], label, &text);
     }
 
     /// The event as one line for a log.

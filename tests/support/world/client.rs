@@ -375,6 +375,9 @@ impl ClientSession {
             return true;
         }
 
+        if text.starts_with("SELECT LOWER(VARIABLE_NAME), GLOBAL_VALUE") {
+            return true;
+        }
         // No server has scheduled events, installed plugins, or tables.
         if text.contains("information_schema.EVENTS") || text.ends_with("FROM mysql.plugin") {
             return true;

@@ -104,6 +104,10 @@ impl GitOpsSteps<'_, '_> {
         }
         if !is_proven {
             record.rollout_holds = drifts.iter().filter_map(Drift::rollout_hold).collect();
+            self.control
+                .record_releases(&mut record)
+                .await
+                .map_err(to_failure)?;
         }
         store(handle, &record).await?;
 
@@ -206,6 +210,15 @@ impl GitOpsSteps<'_, '_> {
                 }
             }
 
+            let requires_commit = !is_proven
+                && drifts
+                    .iter()
+                    .any(|it| it.field.owner == *owner && !it.has_former_value());
+            let old_release = record
+                .releases_before_resume
+                .get(&owner.to_string())
+                .copied()
+                .filter(|_| requires_commit);
             let first_sync = match self.control.resume(pause).await?.pop_first() {
                 Some(cluster) if is_risky && record.is_direct(owner) => {
                     return Err(ResumeProblem::Shared(owner.to_string(), cluster));
@@ -217,7 +230,7 @@ impl GitOpsSteps<'_, '_> {
                 }
                 None => {
                     self.report_wait(&format!("{owner} is resumed, and syncs"));
-                    Some(self.control.watch_sync(owner, drifts).await?)
+                    Some(self.control.watch_sync(owner, drifts, old_release).await?)
                 }
             };
             match first_sync {
@@ -227,6 +240,13 @@ impl GitOpsSteps<'_, '_> {
                 Some(FirstSync::NotSeen) if is_risky => {
                     let definition = read_definition(self.control.api, owner).await?;
                     let cause = definition.failure().map(|it| format!(" It reports: {it}"));
+                    if cause.is_none()
+                        && old_release.is_some_and(|it| definition.rests_at_release(it))
+                    {
+                        return Err(ResumeProblem::NotArrived(format!(
+                            "{owner} has made no new release, and was paused again"
+                        )));
+                    }
                     return Err(ResumeProblem::NoSync(
                         owner.to_string(),
                         cause.unwrap_or_default(),
@@ -286,7 +306,8 @@ impl GitOpsSteps<'_, '_> {
             .filter(|it| record.is_direct(&it.owner))
         {
             for _ in 0..MAX_LATE_SYNCS {
-                if self.control.watch_sync(&pause.owner, drifts).await? != FirstSync::Reverted {
+                if self.control.watch_sync(&pause.owner, drifts, None).await? != FirstSync::Reverted
+                {
                     break;
                 }
             }

@@ -9,6 +9,6 @@ mod programs;
 #[cfg(test)]
 mod tests;
 
-pub use outcome::{RehearsalOutcome, reported_missing_programs};
+pub use outcome::{RehearsalOutcome, reported_missing_programs, reported_variables};
 pub use pod::{PREPARE_CONTAINER_NAME, Rehearsal, RehearsalRequest, SettingsInUse};
 pub use programs::{ConfigMapData, ProgramCall, current_name, mounted_config_maps, mounted_files};

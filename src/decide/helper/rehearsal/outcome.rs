@@ -1,6 +1,7 @@
 //! What the logs of a rehearsal prove. A failure counts only if the missing data, network and
 //! memory of the rehearsal cannot explain it.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use crate::model::start_failure::{LoggedFailureCause, parse_start_failure, redact_log_line};
@@ -51,6 +52,18 @@ pub enum RehearsalOutcome {
 pub fn reported_missing_programs(log: &str) -> impl Iterator<Item = &str> {
     log.lines()
         .filter_map(|line| line.strip_prefix("kubectl-mariadb: missing: "))
+}
+
+/// The variables that the log of a passed rehearsal reports.
+#[must_use]
+pub fn reported_variables(log: &str) -> BTreeMap<String, String> {
+    log.lines()
+        .filter_map(|line| {
+            line.strip_prefix("kubectl-mariadb: variable: ")?
+                .split_once('=')
+        })
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .collect()
 }
 
 impl RehearsalOutcome {

@@ -9,6 +9,7 @@ use crate::decide::helper::manifest::{data_volume_name, remove_service_account_t
 use crate::decide::helper::trial::{OMITTED_CONTAINER_FIELDS, make_shared_mounts_read_only};
 use crate::decide::helper::variables::{array_items, push_item, set_pod_name_variables};
 use crate::decide::helper::{Helper, HelperBuilder, HelperKind, PodTemplateError};
+use crate::decide::next_start::noticeable_variables;
 use crate::model::image_profile::{ImageProfile, OFFICIAL, with_image_lists};
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
@@ -107,7 +108,10 @@ impl HelperBuilder<'_> {
             with_image_lists(PREPARE_SCRIPT),
             "prepare",
             datadir,
-            SERVER_WRAPPER,
+            SERVER_WRAPPER.replace(
+                "{variables}",
+                &Vec::from_iter(noticeable_variables()).join(",")
+            ),
             server_paths.join(" "),
             Vec::from_iter(programs).join(" "),
             plugin_options.join(" "),

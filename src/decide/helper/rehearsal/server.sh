@@ -61,4 +61,10 @@ fi
 
 unknown=$(mariadb --version 2>&1 | sed -n "s/.*unknown [a-z]* '\([^=']*\).*/\1/p")
 [ -z "$unknown" ] || reject "the client rejects its option $unknown, and so may a probe that runs it"
+
+# In a run of its own, whose failure says nothing about the start. The plugin inserts the names.
+echo "SELECT CONCAT('kubectl-mariadb: variable: ', LOWER(VARIABLE_NAME), '=', GLOBAL_VALUE) INTO OUTFILE '$work/variables'" \
+  "FROM information_schema.SYSTEM_VARIABLES WHERE FIND_IN_SET(LOWER(VARIABLE_NAME), '{variables}');" |
+  "$server" "$@" --bootstrap --loose-wsrep-on=0 "--secure-file-priv=$work" >/dev/null 2>&1
+cat "$work/variables" >"$work/log"
 finish passed

@@ -30,6 +30,8 @@ pub struct RecoveryRequest {
     pub holds_traffic: bool,
     /// Whether the recovery is part of a `password reset`.
     pub adds_passwords: bool,
+    /// Whether this command has compared the rows of all members, and found no difference.
+    pub are_rows_identical: bool,
 }
 
 impl RecoveryRequest {
@@ -190,7 +192,11 @@ pub fn data_loss_refusal(
         ))
 }
 
-fn bootstrap_command_line(pod: &str, requested_members: Option<u32>, loss_token: &str) -> String {
+pub(super) fn bootstrap_command_line(
+    pod: &str,
+    requested_members: Option<u32>,
+    loss_token: &str,
+) -> String {
     let replicas_flag =
         requested_members.map_or_else(String::new, |count| format!(" --replicas {count}"));
     format!("galera bootstrap {pod}{replicas_flag} --accept-data-loss={loss_token}")

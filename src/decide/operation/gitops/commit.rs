@@ -3,9 +3,9 @@
 use serde_json::{Value, json};
 
 use super::resume::Drift;
+use crate::decide::chart::IMAGE_TAG_VALUE;
 use crate::model::kubernetes::gitops::GitOpsKind;
 use crate::model::kubernetes::gitops::record::FieldRole;
-use crate::model::kubernetes::{ChartKind, PodLayout};
 use crate::model::version::image_repository;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,41 +16,15 @@ pub struct CommitPart {
     pub lines: Value,
 }
 
-/// The name of the value with which a known chart sets a field of its StatefulSet.
-#[must_use]
-pub fn chart_value_name(layout: &PodLayout, role: &FieldRole) -> Option<String> {
-    let section = match layout.chart.as_ref().map(|chart| chart.kind) {
-        Some(ChartKind::Bitnami) => {
-            let component = layout.pod_labels.get("app.kubernetes.io/component");
-            if *role == FieldRole::Replicas && component.is_some_and(|it| it == "primary") {
-                return None;
-            }
-            let is_secondary =
-                *role == FieldRole::Replicas || component.is_some_and(|it| it == "secondary");
-            if is_secondary {
-                "secondary."
-            } else {
-                "primary."
-            }
-        }
-        Some(ChartKind::BitnamiGalera) => "",
-        None if !layout.is_cloud_pirates_galera() => return None,
-        None if *role == FieldRole::Replicas => "galera.",
-        None => "",
-    };
-    match role {
-        FieldRole::Image => Some("image".to_owned()),
-        FieldRole::Replicas => Some(format!("{section}replicaCount")),
-        FieldRole::Size(_) => Some(format!("{section}persistence.size")),
-        _ => None,
-    }
-}
-
 /// One part for each place that has to change.
 #[must_use]
 pub fn commit_parts(drifts: &[Drift]) -> Vec<CommitPart> {
+    merge_parts(drifts.iter().map(commit_part))
+}
+
+pub(super) fn merge_parts(all: impl Iterator<Item = CommitPart>) -> Vec<CommitPart> {
     let mut parts: Vec<CommitPart> = Vec::new();
-    for part in drifts.iter().map(commit_part) {
+    for part in all {
         match parts
             .iter_mut()
             .find(|it| it.description == part.description)
@@ -85,7 +59,12 @@ fn commit_part(drift: &Drift) -> CommitPart {
         || (owner.kind == GitOpsKind::Application
             && drift.live["metadata"]["labels"]["app.kubernetes.io/managed-by"] == "Helm");
 
-    let (description, lines) = match (&field.role, &field.chart_value) {
+    let values = field
+        .chart_value
+        .as_ref()
+        .and_then(|name| chart_lines(name, &field.before, &value));
+    let manifest = manifest_lines(&drift.live, &field.pointer, value);
+    let (description, lines) = match (&field.role, values) {
         (FieldRole::Repair(change), _) => {
             (format!("In the source of {object}: {change}."), Value::Null)
         }
@@ -95,41 +74,30 @@ fn commit_part(drift: &Drift) -> CommitPart {
         ),
         (FieldRole::Selector, _) => (
             format!("In the manifest of {object}, as its whole selector:"),
-            manifest_lines(drift, value),
+            manifest,
         ),
-        (role, Some(name)) if is_from_chart => {
-            let value = match (role, field.before.as_str().zip(value.as_str())) {
-                (FieldRole::Image, Some((from, to))) => image_values(from, to),
-                _ => value,
-            };
-            (
-                "In the values of the MariaDB chart (for a subchart, below its name):".to_owned(),
-                name.rsplit('.')
-                    .fold(value, |inner, key| json!({key: inner})),
-            )
-        }
+        (_, Some(values)) if is_from_chart => (
+            "In the values of the MariaDB chart (for a subchart, below its name):".to_owned(),
+            values,
+        ),
         _ if field.is_precaution => (
             format!("Only if the source of {object} has this field:"),
-            manifest_lines(drift, value),
+            manifest,
         ),
         _ if is_from_chart => (
             format!("In the chart's values, so that {object} gets:"),
-            manifest_lines(drift, value),
+            manifest,
         ),
-        _ => (
-            format!("In the manifest of {object}:"),
-            manifest_lines(drift, value),
-        ),
+        _ => (format!("In the manifest of {object}:"), manifest),
     };
     CommitPart { description, lines }
 }
 
 /// `value` at the place of the field. The item of a list keeps its name.
-fn manifest_lines(drift: &Drift, value: Value) -> Value {
-    let (mut pointer, mut lines) = (drift.field.pointer.as_str(), value);
+pub(super) fn manifest_lines(live: &Value, field: &str, value: Value) -> Value {
+    let (mut pointer, mut lines) = (field, value);
     while let Some((parent, key)) = pointer.rsplit_once('/') {
-        let item = drift
-            .live
+        let item = live
             .pointer(pointer)
             .filter(|_| key.parse::<usize>().is_ok());
         lines = match item {
@@ -145,15 +113,25 @@ fn manifest_lines(drift: &Drift, value: Value) -> Value {
         };
         pointer = parent;
     }
-    if drift.field.role == FieldRole::Replicas
-        && drift.live["spec"]["replicasAllowEvenNumber"] == true
-    {
+    if field == "/spec/replicas" && live["spec"]["replicasAllowEvenNumber"] == true {
         lines["spec"]["replicasAllowEvenNumber"] = true.into();
     }
     lines
 }
 
-fn image_values(from: &str, to: &str) -> Value {
+/// The values that set the chart's value `name`. `None` if the chart cannot express `value`.
+pub(super) fn chart_lines(name: &str, before: &Value, value: &Value) -> Option<Value> {
+    if name.starts_with("image") {
+        let values = image_values(before.as_str()?, value.as_str()?, name != IMAGE_TAG_VALUE)?;
+        return Some(json!({"image": values}));
+    }
+    Some(
+        name.rsplit('.')
+            .fold(value.clone(), |inner, key| json!({key: inner})),
+    )
+}
+
+fn image_values(from: &str, to: &str, has_digest_value: bool) -> Option<Value> {
     let (tagged, digest) = to.split_once('@').unwrap_or((to, ""));
     let repository = image_repository(to);
     let mut values = json!({});
@@ -163,6 +141,10 @@ fn image_values(from: &str, to: &str) -> Value {
             .unwrap_or(("docker.io", repository));
         values = json!({"registry": registry, "repository": path});
     }
+    if !has_digest_value {
+        values["tag"] = to[repository.len()..].strip_prefix(':')?.into();
+        return Some(values);
+    }
     if let Some(tag) = tagged[repository.len()..].strip_prefix(':') {
         values["tag"] = tag.into();
     }
@@ -170,7 +152,7 @@ fn image_values(from: &str, to: &str) -> Value {
     if from.contains('@') || !digest.is_empty() {
         values["digest"] = digest.into();
     }
-    values
+    Some(values)
 }
 
 fn selector_override(drift: &Drift) -> Value {

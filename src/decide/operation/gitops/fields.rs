@@ -2,11 +2,10 @@
 
 use serde_json::Value;
 
-use super::commit::chart_value_name;
+use crate::decide::chart::InstalledChart;
 use crate::decide::goal::Goal;
 use crate::decide::helper::variables::array_items;
 use crate::decide::manager::mariadb_object;
-use crate::decide::operation::plan::Plan;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::maintenance::{EditedObject, Maintenance, Remedy};
 use crate::model::cluster::snapshot::Snapshot;
@@ -33,13 +32,17 @@ pub struct WrittenField {
 }
 
 #[must_use]
-pub fn written_fields(goal: Goal, snapshot: &Snapshot, plan: &Plan) -> Vec<WrittenField> {
+pub fn written_fields<'a>(
+    goal: Goal,
+    snapshot: &Snapshot,
+    actions: impl IntoIterator<Item = &'a Action>,
+) -> Vec<WrittenField> {
     let mut collector = FieldCollector {
         snapshot,
         fields: Vec::new(),
     };
-    for step in &plan.steps {
-        collector.add_action(&step.action);
+    for action in actions {
+        collector.add_action(action);
     }
     for field in &mut collector.fields {
         field.leaves_failed_primary = goal == Goal::Failover && field.role == FieldRole::Primary;
@@ -247,6 +250,14 @@ impl FieldCollector<'_> {
 }
 
 impl WrittenField {
+    /// The name of the value with which a known chart sets it.
+    pub(super) fn chart_value(&self, snapshot: &Snapshot) -> Option<String> {
+        let workload = snapshot
+            .workloads()
+            .find(|it| it.object_name == self.object.name)?;
+        InstalledChart::detect(&workload.pod_layout)?.value_name(&self.role)
+    }
+
     /// The note for a primary that is not tracked, because the evidence for that can be outdated.
     #[must_use]
     pub fn untracked_note(&self, live: &Value) -> Option<String> {
@@ -265,18 +276,12 @@ impl WrittenField {
         live: &Value,
         record: &GitOpsRecord,
     ) -> Option<TrackedField> {
-        // mariadb-operator copies labels to the objects that it creates.
-        let is_generated =
-            array_items(&live["metadata"]["ownerReferences"]).any(|it| it["controller"] == true);
-        let workload = snapshot
-            .workloads()
-            .find(|it| it.object_name == self.object.name);
         let mut field = TrackedField {
-            owner: GitOpsOwner::of_object(live).filter(|_| !is_generated)?,
+            owner: GitOpsOwner::of_object(live).filter(|_| !is_generated(live))?,
             object: self.object.clone(),
             pointer: resolve_names(&self.path, live)?,
             role: self.role.clone(),
-            chart_value: workload.and_then(|it| chart_value_name(&it.pod_layout, &self.role)),
+            chart_value: self.chart_value(snapshot),
             before: Value::Null,
             may_be_committed: false,
             was_out_of_sync: false,
@@ -289,8 +294,19 @@ impl WrittenField {
     }
 }
 
+/// Whether a controller has created the object. mariadb-operator copies labels to such objects.
+pub(super) fn is_generated(live: &Value) -> bool {
+    array_items(&live["metadata"]["ownerReferences"]).any(|it| it["controller"] == true)
+}
+
+/// The manifest of the last client-side `kubectl apply`.
+pub(super) fn last_applied_manifest(live: &Value) -> Option<Value> {
+    let text = &live["metadata"]["annotations"]["kubectl.kubernetes.io/last-applied-configuration"];
+    serde_json::from_str(text.as_str()?).ok()
+}
+
 /// Replaces the names of list items by their numbers. `None` if there is no such item.
-fn resolve_names(path: &str, object: &Value) -> Option<String> {
+pub(super) fn resolve_names(path: &str, object: &Value) -> Option<String> {
     let mut pointer = String::new();
     for part in path.split('/').skip(1) {
         let part = match object.pointer(&pointer).and_then(Value::as_array) {
@@ -329,9 +345,7 @@ fn may_come_from_repository(field: &TrackedField, live: &Value, record: &GitOpsR
             .is_some_and(|name| prefixes.iter().any(|it| name.starts_with(it)))
     };
     let is_tool = |entry: &Value| is_named(entry, &["argocd-", "kustomize-controller", "helm"]);
-    let last_applied = metadata["annotations"]["kubectl.kubernetes.io/last-applied-configuration"]
-        .as_str()
-        .and_then(|text| serde_json::from_str::<Value>(text).ok());
+    let last_applied = last_applied_manifest(live);
     // A client-side apply stores the manifest itself. A server-side one leaves it outdated.
     let is_server_side = managers().any(|it| is_tool(it) && it["operation"] == "Apply");
     if let Some(manifest) = last_applied.filter(|_| !is_server_side && !field.owner.kind.is_flux())

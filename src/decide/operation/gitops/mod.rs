@@ -2,6 +2,7 @@
 
 pub mod commit;
 pub mod fields;
+pub mod manifest;
 pub mod pause;
 pub mod resume;
 

@@ -2,9 +2,14 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::commit::commit_parts;
+use super::commit::{chart_lines, commit_parts};
 use super::fields::WrittenField;
+use super::manifest::CompletedChanges;
 use super::resume::{CommitEvidence, Drift, PausedOwner};
+use crate::decide::chart::IMAGE_TAG_VALUE;
+use crate::decide::goal::Goal;
+use crate::decide::operation::plan::Step;
+use crate::decide::operation::plan::step_id::StepId;
 use crate::model::kubernetes::gitops::definition::GitOpsDefinition;
 use crate::model::kubernetes::gitops::record::{
     AppliedKind, AppliedObject, FieldRole, GitOpsRecord, Pause, TrackedField,
@@ -263,4 +268,53 @@ fn an_object_that_was_never_synced_needs_only_a_new_commit() {
             has_same_input
         );
     }
+}
+
+#[test]
+fn a_chart_without_a_value_for_the_digest_gets_it_in_the_tag() {
+    let lines = |to: &str| chart_lines(IMAGE_TAG_VALUE, &json!("a:1"), &json!(to));
+    assert_eq!(
+        lines("a:2@sha256:ab"),
+        Some(json!({"image": {"tag": "2@sha256:ab"}}))
+    );
+    assert_eq!(lines("a@sha256:ab"), None);
+}
+
+#[test]
+fn a_manifest_gets_the_replicas_after_a_scale_but_not_after_a_stop() {
+    let snapshot = healthy_galera();
+    let range = snapshot.ordinal_range();
+    let step = Step::change_ordinal_range(
+        StepId::RestoreReplicas,
+        "scale",
+        range,
+        range.with_replicas(5),
+    );
+    let changes = |goal| CompletedChanges {
+        goal,
+        actions: vec![&step.action],
+        snapshot: &snapshot,
+    };
+    assert_eq!(changes(Goal::Stop).lasting_fields(), []);
+
+    let scale = changes(Goal::Scale);
+    let parts = |live| scale.parts(&[(scale.lasting_fields().remove(0), live)]);
+    let mut live = json!({"spec": {"replicas": 5}});
+    assert_eq!(parts(live.clone())[0].lines, live);
+    live["metadata"] = json!({"ownerReferences": [{"controller": true}]});
+    assert_eq!(parts(live), []);
+}
+
+#[test]
+fn an_idle_helm_release_confirms_nothing_without_a_new_release() {
+    let release = |version: u64, mode: &str| GitOpsDefinition {
+        owner: owner(GitOpsKind::HelmRelease),
+        object: json!({
+            "spec": {"driftDetection": {"mode": mode}},
+            "status": {"history": [{"version": version}, {"version": 3}]},
+        }),
+    };
+    assert!(release(4, "warn").rests_at_release(4));
+    assert!(!release(5, "warn").rests_at_release(4));
+    assert!(!release(4, "enabled").rests_at_release(4));
 }

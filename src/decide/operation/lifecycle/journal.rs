@@ -200,11 +200,6 @@ impl Operation {
     #[must_use]
     pub fn final_remarks(&self, snapshot: &Snapshot) -> Vec<String> {
         let task_remarks = self.task.final_remarks(snapshot);
-        let source_remark = match &self.memo.helm_release {
-            _ if self.memo.gitops.is_some() => None,
-            Some(release) => super::helm::helm_values_remark(release, &self.task, snapshot),
-            None => super::helm::manifest_remark(&self.task),
-        };
         let operator_remark = match &self.task {
             Task::Switchover(failover) => operator_remark(snapshot, &self.memo, failover),
             _ => None,
@@ -218,7 +213,6 @@ impl Operation {
                     .filter(|it| it.has_bootstrapped)
                     .and_then(|it| it.volume_passwords.final_remark(&snapshot.target.name)),
             )
-            .chain(source_remark)
             .chain(operator_remark)
             .collect()
     }

@@ -1,6 +1,6 @@
 //! Which starts are rehearsed before an operation begins, and what follows from the results.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::decide::finding::Verb;
 use crate::decide::helper::rehearsal::{RehearsalOutcome, RehearsalRequest};
@@ -23,8 +23,7 @@ pub fn starts_to_rehearse(prepared: &PreparedOperation) -> Vec<RehearsalRequest<
     }
     let snapshot = &prepared.snapshot;
     let ordinals = BTreeSet::from_iter(prepared.impact().interrupted());
-    let mut steps = prepared.plan.steps.iter().rev();
-    let new_image = steps.find_map(|it| Some(it.action.old_and_new_rollout()?.1.image.as_str()));
+    let new_image = new_image(prepared);
     let request = |ordinal: &Ordinal| {
         let member = snapshot.members.get(ordinal)?;
         Some(RehearsalRequest {
@@ -44,12 +43,32 @@ pub fn starts_to_rehearse(prepared: &PreparedOperation) -> Vec<RehearsalRequest<
     first_and_last.flatten().collect()
 }
 
+/// The image that the plan sets.
+pub(super) fn new_image(prepared: &PreparedOperation) -> Option<&str> {
+    let mut steps = prepared.plan.steps.iter().rev();
+    steps.find_map(|it| Some(it.action.old_and_new_rollout()?.1.image.as_str()))
+}
+
+/// The members whose settings the plan compares with those of their next start.
+#[must_use]
+pub fn restarted_servers(prepared: &PreparedOperation) -> BTreeSet<Ordinal> {
+    let mut members = BTreeSet::from_iter(prepared.impact().interrupted());
+    members.retain(|it| {
+        REHEARSAL.applies_to(prepared.goal)
+            && !prepared.goal.is_urgent()
+            && responding_server(&prepared.snapshot, *it).is_some()
+    });
+    members
+}
+
 /// What the rehearsal of one member has shown.
 #[derive(Clone, Debug)]
 pub struct RehearsalReport {
     pub image: String,
     /// The version of the server in that image, if it has run.
     pub version: Option<Version>,
+    /// The variables that applications notice, as far as that server has reported them.
+    pub variables: BTreeMap<String, String>,
     pub outcome: RehearsalOutcome,
 }
 

@@ -6,6 +6,7 @@ use serde_json::Value;
 use crate::decide::finding::NextCommand;
 use crate::model::json::set_at;
 use crate::model::start_failure::FileRepair;
+use crate::model::version::series_from_image_tag;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -97,17 +98,8 @@ pub enum Treatment {
 /// Whether the tags show that the first image has an earlier series of MariaDB than the second.
 #[must_use]
 pub fn is_earlier_image(image: &str, other: &str) -> bool {
-    let series = |image: &str| -> Option<(u32, u32)> {
-        let mut parts = image
-            .split('@')
-            .next()?
-            .rsplit_once(':')?
-            .1
-            .split(['.', '-']);
-        Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
-    };
-    series(image)
-        .zip(series(other))
+    series_from_image_tag(image)
+        .zip(series_from_image_tag(other))
         .is_some_and(|(first, second)| first < second)
 }
 

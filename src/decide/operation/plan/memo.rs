@@ -78,6 +78,9 @@ pub struct Memo {
     /// For a scale: the replicas, running or removed earlier, that had no data of their own.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub replicas_without_own_data: BTreeSet<Ordinal>,
+    /// For the recovery of a cluster with a zero UUID: the state UUID that it gets.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub new_state_uuid: Option<uuid::Uuid>,
     /// The Helm release to which the cluster belongs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub helm_release: Option<String>,
@@ -160,6 +163,7 @@ impl Memo {
             pod_terminations: BTreeMap::new(),
             original_spec_details: OriginalSpecDetails::from_workload(set),
             replicas_without_own_data: BTreeSet::new(),
+            new_state_uuid: None,
             helm_release: None,
             gitops: None,
         }

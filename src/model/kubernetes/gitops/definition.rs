@@ -84,6 +84,24 @@ impl GitOpsDefinition {
         is_due || (has("Reconciling", "Progressing") && !has("Healthy", "Progressing"))
     }
 
+    /// The number of the newest Helm release that a HelmRelease has made.
+    #[must_use]
+    pub fn last_release(&self) -> Option<u64> {
+        let history = items(&self.object["status"]["history"]).iter();
+        history
+            .filter_map(|it| it["version"].as_u64())
+            .max()
+            .filter(|_| self.owner.kind == GitOpsKind::HelmRelease)
+    }
+
+    /// Whether a HelmRelease has applied nothing since `release`. Without drift detection, it applies
+    /// only when its chart or its values change.
+    #[must_use]
+    pub fn rests_at_release(&self, release: u64) -> bool {
+        self.last_release() == Some(release)
+            && self.object["spec"]["driftDetection"]["mode"] != "enabled"
+    }
+
     /// Why it has not applied its newest commit.
     #[must_use]
     pub fn failure(&self) -> Option<&str> {

@@ -1,6 +1,6 @@
 //! What the journal stores about GitOps. It outlasts an operation, because a pause does.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use jiff::Timestamp;
@@ -21,6 +21,9 @@ pub struct GitOpsRecord {
     pub changed_at: Option<Timestamp>,
     pub fields: Vec<TrackedField>,
     pub rollout_holds: Vec<RolloutHold>,
+    /// The last release of each HelmRelease before it was resumed. Only a later one shows a commit.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub releases_before_resume: BTreeMap<String, u64>,
     /// The fields that the repository has ever been seen to set. After a change, Kubernetes does not
     /// show that any more, until the tool has another reason to apply the object.
     pub known_fields: BTreeSet<(AppliedObject, String)>,

@@ -86,7 +86,7 @@ impl OperationMessages<'_> {
         end: &OperationEnd,
     ) -> Option<Result<OperationOutput, Failure>> {
         let name = &self.target.name;
-        let done = self.volume_report(PvcOperationOutcome::Done, None)?;
+        let mut done = self.volume_report(PvcOperationOutcome::Done, None)?;
         let unfinished = |outcome, why: &str| {
             let mut report = self.volume_report(outcome, Some(why))?;
             report.next_commands.push(Verb::Resume.command(name));
@@ -94,7 +94,10 @@ impl OperationMessages<'_> {
         };
 
         let report = match end {
-            OperationEnd::Done { .. } => done,
+            OperationEnd::Done { remarks, .. } => {
+                done.notes.extend_from_slice(remarks);
+                done
+            }
             OperationEnd::Stopped(_) => {
                 let failure = Failure::new(
                     FailureKind::Interrupted,

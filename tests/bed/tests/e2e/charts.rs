@@ -60,7 +60,7 @@ pub fn apply_after_scale(stage: &TestStage) -> Result<()> {
 
     let scale = ["scale", "db", "--replicas=2", "-y", LONG_POD_TIMEOUT_FLAG];
     let output = run_expecting_exit(stage, &scale, 0)?;
-    let remark = "to 2 in the values of the Helm release shop";
+    let remark = "the values of release shop";
     ensure!(
         stdout_contains(&output, remark),
         "{}",

@@ -1,7 +1,7 @@
 //! The steps of a recovery once the bootstrap node is elected, or chosen by the user.
 
 use crate::decide::galera::bootstrap_election::{
-    BootstrapEligibility, Election, ElectionCandidate, ElectionOutcome,
+    BootstrapDataLoss, BootstrapEligibility, Election, ElectionCandidate, ElectionOutcome,
 };
 use crate::decide::galera::stop_record::BootstrapNode;
 use crate::decide::operation::galera::bootstrap_sequence::{
@@ -35,7 +35,7 @@ pub(super) fn plan_bootstrap_of_chosen_member(
     choice: &BootstrapChoice,
     current_range: OrdinalRange,
 ) -> Decision {
-    let election = run_election(snapshot, memo);
+    let mut election = run_election(snapshot, memo);
     let outside =
         compare_with_external_members(snapshot, memo, progress, choice.ordinal, &election);
     if let Some(refusal) = outside
@@ -55,6 +55,16 @@ pub(super) fn plan_bootstrap_of_chosen_member(
         choice.ordinal,
         &election,
     ));
+    if let Some(chosen) = election.candidates.get_mut(&choice.ordinal)
+        && memo.new_state_uuid.is_some()
+    {
+        // The accepted loss includes the write sets after the chosen member has stopped.
+        chosen
+            .data_lost_if_elected
+            .retain(|it| !matches!(it, BootstrapDataLoss::WriteSets { .. }));
+        let description = "lost: all that only the other members have".to_owned();
+        other_losses.push((super::zero_uuid::loss_token(choice.ordinal), description));
+    }
     let members = progress.recovery.member_count_from_user;
     let (bootstrap_node, loss) =
         match validate_bootstrap_choice(snapshot, choice, members, &election, &other_losses) {
@@ -255,7 +265,16 @@ pub(super) fn steps_after_election(
         let description = if ordinal == bootstrap_node.ordinal {
             (
                 format!("write seqno {seqno} and safe_to_bootstrap 1 into grastate.dat of {pod}"),
-                ": the cluster keeps its state UUID",
+                if memo.new_state_uuid.is_some() {
+                    ", with a new state UUID"
+                } else {
+                    ": the cluster keeps its state UUID"
+                },
+            )
+        } else if change.before.as_ref().is_some_and(|it| it.uuid.is_nil()) {
+            (
+                format!("write safe_to_bootstrap 0 into grastate.dat of {pod}"),
+                ", so that it joins with an SST",
             )
         } else if seqno.is_empty() && is_behind(ordinal) && !isolated_members.contains(&ordinal) {
             (

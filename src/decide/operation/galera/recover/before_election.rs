@@ -15,7 +15,7 @@ use crate::decide::operation::plan::memo::{Memo, VolumeReadResults};
 use crate::decide::operation::plan::waiting::{wait_decision, wait_for_shutdown};
 use crate::decide::operation::plan::{Decision, Step, StepId};
 use crate::decide::operation::procedure::stop_all::stop_servers_steps;
-use crate::decide::recover::{RecoveryStrategy, choose_recovery_strategy};
+use crate::decide::recover::{RecoveryStrategy, choose_strategy_with, runs_with_zero_uuid};
 use crate::decide::rules::galera::PRIMARY_UNCERTAIN;
 use crate::model::cluster::galera::GaleraComponents;
 use crate::model::cluster::snapshot::Snapshot;
@@ -37,7 +37,10 @@ pub(super) fn decide_before_election(
     progress: &BootstrapProgress,
     current_range: OrdinalRange,
 ) -> Result<Decision, Why> {
-    if GaleraComponents::from_snapshot(snapshot).has_primary() {
+    let replaces_uuid = memo.new_state_uuid.is_some();
+    if GaleraComponents::from_snapshot(snapshot).has_primary()
+        && !(replaces_uuid && runs_with_zero_uuid(snapshot))
+    {
         return Ok(decide_after_primary_component_returned(
             snapshot,
             memo,
@@ -57,7 +60,7 @@ pub(super) fn decide_before_election(
         "Before the bootstrap, the data gets the passwords that the pods declare.".to_owned()
     }));
     if current_range.replicas > 0 {
-        match choose_recovery_strategy(snapshot) {
+        match choose_strategy_with(snapshot, replaces_uuid) {
             RecoveryStrategy::Bootstrap { running_members } => {
                 notes.extend(note_on_stopping_running_members(snapshot, &running_members));
             }
@@ -119,6 +122,7 @@ pub(super) fn decide_before_election(
     if !steps.is_empty() {
         let name = &snapshot.target.name;
         notes.push(match &progress.recovery.bootstrap_choice {
+            _ if replaces_uuid => super::zero_uuid::STOP_NOTE.to_owned(),
             None => format!(
                 "Then the command shows which member of {name} it would bootstrap, and asks again. Until then \
                  `kubectl mariadb operation abort {name}` restores the previous state."

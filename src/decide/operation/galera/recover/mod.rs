@@ -9,6 +9,7 @@ mod after_election;
 pub mod before_election;
 mod refusals;
 pub mod stages;
+mod zero_uuid;
 
 use std::collections::BTreeMap;
 
@@ -24,8 +25,9 @@ use crate::decide::operation::galera::scaled_to_zero::pvcs_outside_range;
 use crate::decide::operation::plan::waiting::wait_decision;
 use crate::decide::recover::{
     RecoveryStrategy, are_all_members_synced, are_probes_denied, choose_recovery_strategy,
-    plan_grastate_changes,
+    choose_strategy_with, plan_grastate_changes,
 };
+use crate::decide::rules::galera::ZERO_UUID;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::galera::grastate::Grastate;
@@ -83,6 +85,11 @@ pub fn begin_recovery(
         _ => begin_recovery_by_plugin(request, snapshot, stop_record)?,
     };
 
+    let new_state_uuid = zero_uuid::new_state_uuid(request, snapshot);
+    let decision = decision.map_memo(|memo| Memo {
+        new_state_uuid,
+        ..memo
+    });
     Ok(decision.map(|recovery| {
         let mut procedure = RecoverProcedure::new(RecoveryProgress {
             holds_traffic: request.holds_traffic,
@@ -107,7 +114,11 @@ fn begin_recovery_by_plugin(
     }
 
     let bootstrap_choice = request.bootstrap_choice.clone();
-    Ok(match choose_recovery_strategy(snapshot) {
+    let replaces_uuid = zero_uuid::new_state_uuid(request, snapshot).is_some();
+    Ok(match choose_strategy_with(snapshot, replaces_uuid) {
+        RecoveryStrategy::Refused(finding) if finding.rule == &ZERO_UUID => {
+            BeginDecision::Refuse(zero_uuid::choice_required_refusal(request, snapshot))
+        }
         RecoveryStrategy::NotNeeded => BeginDecision::NothingToDo(format!(
             "{} is healthy: there is nothing to recover",
             snapshot.target.name
@@ -139,6 +150,10 @@ fn begin_recovery_by_plugin(
         RecoveryStrategy::Bootstrap { .. } => {
             let refusal = bootstrap_choice
                 .as_ref()
+                // A zero UUID would count as unusable. The election checks the data later.
+                .filter(|choice| {
+                    !replaces_uuid || snapshot.desired_ordinals().all(|it| it != choice.ordinal)
+                })
                 .and_then(|choice| refuse_unusable_chosen_member(snapshot, choice));
             let recovery = RecoveryProgress {
                 bootstrap_choice,
@@ -257,11 +272,15 @@ pub fn decide_recovery(
 }
 
 fn run_election(snapshot: &Snapshot, memo: &Memo) -> Election {
+    let mut volumes = memo.volume_read_results.clone();
+    if let Some(uuid) = memo.new_state_uuid {
+        zero_uuid::replace_zero_uuid(&mut volumes, uuid);
+    }
     elect_from_files(
         snapshot,
-        &memo.volume_read_results.data_directories,
-        &memo.volume_read_results.unreadable_directories,
-        &memo.volume_read_results.recovered_positions,
+        &volumes.data_directories,
+        &volumes.unreadable_directories,
+        &volumes.recovered_positions,
     )
 }
 

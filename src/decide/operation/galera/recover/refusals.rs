@@ -135,6 +135,9 @@ pub(super) fn election_impossible_refusal(
         refusal =
             refusal.suggest_plugin_command(&format!("galera recover {name} --replicas {members}"));
     }
+    for command in super::zero_uuid::choices_after_stop(election, members) {
+        refusal = refusal.suggest_plugin_command(&command);
+    }
     // To be run after the abort: it accepts the loss of the data that could not be read.
     if let Some(command) = command_accepting_unreadable_data_loss(snapshot, members, election) {
         refusal = refusal.suggest_plugin_command(&command);

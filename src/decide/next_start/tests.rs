@@ -1,0 +1,109 @@
+use super::*;
+
+/// A server on which `SET GLOBAL` has set one variable.
+fn server([name, data_type, default, value]: [&str; 4], option: &str) -> ServerSettings {
+    let variable = Variable {
+        value: value.to_owned(),
+        default: default.to_owned(),
+        data_type: data_type.to_owned(),
+        block_size: 0,
+        is_set_by_sql: true,
+    };
+    let mut settings = ServerSettings::default();
+    settings.variables.insert(name.to_owned(), variable);
+    settings.add_option(option);
+    settings
+}
+
+fn options(changes: Vec<SettingChange>) -> Vec<String> {
+    changes.into_iter().filter_map(|it| it.option).collect()
+}
+
+#[test]
+fn a_set_global_is_lost_until_an_option_has_its_value_in_any_spelling() {
+    for (variable, option) in [
+        (
+            ["max_allowed_packet", "INT", "1", "67108864"],
+            "--max-allowed-packet=64m",
+        ),
+        (
+            ["slow_query_log", "BOOLEAN", "OFF", "ON"],
+            "--loose-log-slow-query",
+        ),
+        (
+            ["local_infile", "BOOLEAN", "ON", "OFF"],
+            "--skip-local-infile",
+        ),
+        (
+            ["long_query_time", "DOUBLE", "10", "0.500000"],
+            "--long_query_time=0.5",
+        ),
+        (
+            ["binlog_expire_logs_seconds", "INT", "0", "86400"],
+            "--expire_logs_days=1",
+        ),
+        (
+            ["time_zone", "VARCHAR", "SYSTEM", "+01:00"],
+            "--default-time-zone=+01:00",
+        ),
+        (
+            ["sql_mode", "SET", "", "ANSI_QUOTES,ANSI"],
+            "--sql-mode=ansi",
+        ),
+        (
+            ["optimizer_switch", "FLAGSET", "a=on,b=on", "a=on,b=off"],
+            "--optimizer-switch=b=off",
+        ),
+    ] {
+        let printed = options(lost_settings(&server(variable, ""), false));
+        for option in [option, &format!("--{}", printed[0])] {
+            assert_eq!(lost_settings(&server(variable, option), false), []);
+        }
+    }
+}
+
+#[test]
+fn roles_restored_defaults_and_the_init_file_raise_no_alarm() {
+    for variable in [
+        ["read_only", "BOOLEAN", "OFF", "ON"],
+        ["sync_binlog", "INT", "0", "1"],
+        ["wsrep_mode", "SET", "", ""],
+        ["wait_timeout", "INT", "28800", "60"],
+    ] {
+        let mut settings = server(variable, "");
+        settings.names_in_init_file.push("wait_timeout".to_owned());
+        assert_eq!(lost_settings(&settings, true), []);
+    }
+}
+
+#[test]
+fn free_text_is_not_shown() {
+    let settings = server(
+        ["init_connect", "VARCHAR", "", "hunter2"],
+        "--init-connect=hunter1",
+    );
+    let lost = lost_settings(&settings, false);
+    assert_eq!(lost.len(), 1);
+    assert!(!format!("{lost:?} {settings:?}").contains("hunter"));
+}
+
+#[test]
+fn a_new_default_is_named_until_an_option_overrides_it() {
+    let mut settings = server(["character_set_server", "ENUM", "latin1", "latin1"], "");
+    assert_eq!(changed_defaults(&settings, (10, 11), (11, 4)), []);
+    assert_eq!(changed_defaults(&settings, (11, 8), (11, 8)), []);
+
+    let printed = options(changed_defaults(&settings, (10, 11), (11, 8)));
+    assert_eq!(
+        printed,
+        [
+            "character_set_server=latin1",
+            "loose_character_set_collations=",
+            "loose_innodb_snapshot_isolation=OFF"
+        ]
+    );
+    for option in printed {
+        settings.add_option(&format!("--{option}"));
+    }
+    assert_eq!(changed_defaults(&settings, (10, 11), (11, 8)), []);
+}

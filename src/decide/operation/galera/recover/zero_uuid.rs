@@ -1,0 +1,107 @@
+//! The recovery of a cluster that has formed with a zero UUID (MDB207).
+//!
+//! Its members have counted seqnos together since then, but may have differed before. So the seqnos
+//! elect a member only if all have the same rows; otherwise the user chooses one. That member gets a
+//! new state UUID, and the others take an SST from it.
+
+#[cfg(test)]
+mod tests;
+
+use sha2::{Digest, Sha256};
+use uuid::Uuid;
+
+use crate::decide::galera::bootstrap_election::{BootstrapEligibility, Disqualification, Election};
+use crate::decide::operation::galera::chosen_bootstrap_node::{
+    RecoveryRequest, bootstrap_command_line,
+};
+use crate::decide::operation::plan::memo::VolumeReadResults;
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::galera::ZERO_UUID;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::fact::Fact;
+use crate::model::names::Ordinal;
+use crate::model::storage::disk::StateFile;
+use crate::decide::refusal::loss_token::DataLossToken;
+
+pub(super) const STOP_NOTE: &str = "The cluster has a zero UUID. Clients cannot connect until one \
+    member is bootstrapped with a new one; the others then take an SST from it. The command asks \
+    again before that. Once the members have stopped, an abort may leave them down.";
+
+/// The loss of all that only other members than `kept` have.
+pub(super) fn loss_token(kept: Ordinal) -> DataLossToken {
+    DataLossToken(format!("all-but-{}:zero-uuid", kept.name()))
+}
+
+/// The state UUID that replaces a zero one, if `request` allows that.
+pub(super) fn new_state_uuid(request: &RecoveryRequest, snapshot: &Snapshot) -> Option<Uuid> {
+    let is_allowed = match &request.bootstrap_choice {
+        Some(choice) => {
+            let mut accepted = choice
+                .accepted_loss
+                .iter()
+                .flat_map(DataLossToken::individual_losses);
+            accepted.any(|it| it == loss_token(choice.ordinal).0)
+        }
+        None => request.are_rows_identical,
+    };
+    let digest = Sha256::digest(format!("{:?} {}", snapshot.target, snapshot.taken_at));
+    Uuid::from_slice(&digest[..16]).ok().filter(|_| is_allowed)
+}
+
+/// Prepares the volumes for an election, as if their zero UUID were `uuid`.
+pub(super) fn replace_zero_uuid(volumes: &mut VolumeReadResults, uuid: Uuid) {
+    for disk in volumes.data_directories.values_mut() {
+        if let StateFile::Parsed(state) = &mut disk.grastate
+            && state.uuid.is_nil()
+        {
+            (state.uuid, state.seqno) = (uuid, None);
+        }
+    }
+    for recovered in volumes.recovered_positions.values_mut() {
+        if let Fact::Known(position) = &mut recovered.position
+            && position.uuid.is_nil()
+        {
+            position.uuid = uuid;
+        }
+    }
+}
+
+/// The refusal for a running cluster whose members may have different rows.
+pub(super) fn choice_required_refusal(request: &RecoveryRequest, snapshot: &Snapshot) -> Refusal {
+    let name = &snapshot.target.name;
+    let summary =
+        format!("{name} has a zero UUID, and its members are not known to have the same rows");
+    let advice = "stop the clients that write, compare the members, and choose one to keep: rows \
+                  that only the others have are erased";
+    let refusal = Refusal::new(&ZERO_UUID, summary)
+        .with_evidence([advice.to_owned()])
+        .suggest_plugin_command(&format!("verify-data {name}"));
+    let choice = request.bootstrap_choice.as_ref();
+    let members = snapshot
+        .desired_ordinals()
+        .filter(|it| choice.is_none_or(|choice| choice.ordinal == *it));
+    members.fold(refusal, |refusal, member| {
+        refusal.suggest_plugin_command(&command_keeping(member, None))
+    })
+}
+
+/// The commands to choose from if all members have stopped with a zero UUID.
+pub(super) fn choices_after_stop(election: &Election, member_count: Option<u32>) -> Vec<String> {
+    let zero_uuid = BootstrapEligibility::Disqualified(vec![Disqualification::ZeroUuid]);
+    if election
+        .candidates
+        .values()
+        .any(|it| it.eligibility != zero_uuid)
+    {
+        return Vec::new();
+    }
+    election
+        .candidates
+        .keys()
+        .map(|it| command_keeping(*it, member_count))
+        .collect()
+}
+
+fn command_keeping(member: Ordinal, member_count: Option<u32>) -> String {
+    bootstrap_command_line(&member.name(), member_count, &loss_token(member).0)
+}

@@ -1,0 +1,32 @@
+use super::super::{BeginDecision, begin_recovery};
+use super::*;
+use crate::decide::operation::galera::progress::BootstrapChoice;
+use crate::model::testing::zero_uuid_galera;
+
+#[test]
+fn a_zero_uuid_is_replaced_only_with_identical_rows_or_an_accepted_loss() {
+    let keep_first = |accepted: Option<u32>| {
+        Some(BootstrapChoice {
+            ordinal: Ordinal::new(0),
+            accepted_loss: accepted.map(|it| loss_token(Ordinal::new(it))),
+        })
+    };
+    for (are_rows_identical, bootstrap_choice, begins) in [
+        (false, None, false),
+        (true, None, true),
+        (false, keep_first(None), false),
+        (false, keep_first(Some(1)), false),
+        (false, keep_first(Some(0)), true),
+    ] {
+        let request = RecoveryRequest {
+            bootstrap_choice,
+            are_rows_identical,
+            ..RecoveryRequest::default()
+        };
+        match begin_recovery(&request, &zero_uuid_galera(), None).unwrap() {
+            BeginDecision::Begin(memo, _) => assert!(begins && memo.new_state_uuid.is_some()),
+            BeginDecision::Refuse(refusal) => assert!(!begins && refusal.rule == &ZERO_UUID),
+            _ => panic!("{request:?} neither begins nor is refused"),
+        }
+    }
+}

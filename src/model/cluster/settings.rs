@@ -1,0 +1,90 @@
+//! The global variables of a running server, beside the options that its next start reads.
+
+use std::collections::BTreeMap;
+
+/// Two names of one setting. The first is an option in every version.
+const OPTION_ALIASES: [(&str, &str); 7] = [
+    ("default_time_zone", "time_zone"),
+    ("transaction_isolation", "tx_isolation"),
+    ("max_binlog_total_size", "binlog_space_limit"),
+    ("slow_query_log", "log_slow_query"),
+    ("slow_query_log_file", "log_slow_query_file"),
+    ("long_query_time", "log_slow_query_time"),
+    ("slave_parallel_threads", "slave_parallel_workers"),
+];
+
+/// Its `Debug` output has only names, because a value may be a password.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct ServerSettings {
+    pub variables: BTreeMap<String, Variable>,
+    /// What option files and arguments set, by [`canonical_name`].
+    pub options: BTreeMap<String, String>,
+    /// The variables that `init_file` mentions.
+    pub names_in_init_file: Vec<String>,
+}
+
+impl std::fmt::Debug for ServerSettings {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_list().entries(self.variables.keys()).finish()
+    }
+}
+
+/// A row of `information_schema.SYSTEM_VARIABLES`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Variable {
+    pub value: String,
+    pub default: String,
+    /// Such as `BOOLEAN`, `SET` or `VARCHAR`.
+    pub data_type: String,
+    /// The server rounds a number to a multiple of this.
+    pub block_size: u32,
+    pub is_set_by_sql: bool,
+}
+
+/// The one name for a variable, its synonym and its option. It is valid as an option.
+#[must_use]
+pub fn canonical_name(name: &str) -> &str {
+    match OPTION_ALIASES
+        .iter()
+        .find(|(first, second)| [*first, *second].contains(&name))
+    {
+        Some((first, _)) => first,
+        None => name,
+    }
+}
+
+impl ServerSettings {
+    /// Adds an argument such as `--max-connections=200`. A later one replaces an earlier one.
+    pub fn add_option(&mut self, argument: &str) {
+        let Some(option) = argument.strip_prefix("--") else {
+            return;
+        };
+        let (name, value) = option.split_once('=').unwrap_or((option, "ON"));
+        let name = name.to_lowercase().replace('-', "_");
+        let name = name
+            .trim_start_matches("loose_")
+            .trim_start_matches("enable_");
+        let (name, value) = match name.strip_prefix("skip_").or(name.strip_prefix("disable_")) {
+            Some(name) => (name, "OFF"),
+            None => (name, value),
+        };
+        let twin = match (name, value.parse::<f64>()) {
+            ("expire_logs_days", Ok(days)) => Some(("binlog_expire_logs_seconds", days * 86_400.0)),
+            ("binlog_expire_logs_seconds", Ok(seconds)) => {
+                Some(("expire_logs_days", seconds / 86_400.0))
+            }
+            _ => None,
+        };
+        self.options
+            .extend(twin.map(|(name, value)| (name.to_owned(), value.to_string())));
+        self.options
+            .insert(canonical_name(name).to_owned(), value.to_owned());
+    }
+
+    #[must_use]
+    pub fn option(&self, variable: &str) -> Option<&str> {
+        self.options
+            .get(canonical_name(variable))
+            .map(String::as_str)
+    }
+}

@@ -1,0 +1,79 @@
+//! Reads the variables of a server, and the options of its next start.
+
+use std::time::Duration;
+
+use crate::api::script::CLIENT_SHELL_FUNCTIONS;
+use crate::api::sql::connection::SqlConnection;
+use crate::api::writes::ChangeFailure;
+use crate::api::{Api, PodRef};
+use crate::model::cluster::settings::{ServerSettings, Variable};
+use crate::model::fact::{Fact, Why};
+use crate::observe::reading_script::read_with_script;
+
+/// Leaves out passwords, as `settings.sh` does.
+const VARIABLES_QUERY: &str = "SELECT LOWER(VARIABLE_NAME), GLOBAL_VALUE, DEFAULT_VALUE, \
+    VARIABLE_TYPE, NUMERIC_BLOCK_SIZE, GLOBAL_VALUE_ORIGIN \
+    FROM information_schema.SYSTEM_VARIABLES WHERE VARIABLE_SCOPE <> 'SESSION ONLY' \
+    AND VARIABLE_NAME NOT RLIKE '(AUTH|PASSWORD|KEY|TOKEN|SECRET)$'";
+
+pub async fn read_server_settings(
+    api: &Api,
+    pod: &PodRef,
+    limit: Duration,
+) -> Fact<ServerSettings> {
+    let reading = async {
+        let mut settings = query_variables(api, pod).await?;
+        add_start_options(api, pod, &mut settings, limit).await?;
+        Ok(settings)
+    };
+    let result = tokio::time::timeout(limit, Box::pin(reading)).await;
+    result.unwrap_or(Err(Why::TimedOut(limit))).into()
+}
+
+async fn query_variables(api: &Api, pod: &PodRef) -> Result<ServerSettings, ChangeFailure> {
+    let mut connection = SqlConnection::open_read_only(api, pod).await?;
+    let rows = connection.execute(VARIABLES_QUERY).await;
+    connection.close();
+    let variables = rows?.into_iter().filter_map(|row| {
+        let row: [Option<String>; 6] = row.try_into().ok()?;
+        let [name, value, default, data_type, block_size, origin] =
+            row.map(Option::unwrap_or_default);
+        let variable = Variable {
+            value,
+            default,
+            data_type,
+            block_size: block_size.parse().unwrap_or(0),
+            is_set_by_sql: origin == "SQL",
+        };
+        Some((name, variable))
+    });
+    Ok(ServerSettings {
+        variables: variables.collect(),
+        ..ServerSettings::default()
+    })
+}
+
+async fn add_start_options(
+    api: &Api,
+    pod: &PodRef,
+    settings: &mut ServerSettings,
+    limit: Duration,
+) -> Result<(), Why> {
+    let changed = settings.variables.iter().filter(|(_, it)| it.is_set_by_sql);
+    let names = Vec::from_iter(changed.map(|(name, _)| name.as_str())).join("\n");
+    let init_file = settings
+        .variables
+        .get("init_file")
+        .map_or("", |it| &it.value);
+    let functions = [CLIENT_SHELL_FUNCTIONS, include_str!("settings.sh")];
+    let script = (&functions[..], "print_start_options");
+    let variables = [("names", names.as_str()), ("init_file", init_file)];
+    let output = read_with_script(api, pod, &variables, script, limit).await?;
+    for line in output.lines() {
+        match line.strip_prefix("init ") {
+            Some(name) => settings.names_in_init_file.push(name.to_lowercase()),
+            None => settings.add_option(line),
+        }
+    }
+    Ok(())
+}
