@@ -283,7 +283,8 @@ impl<'a> ClientDiagnosis<'a> {
     fn is_witnessed(&self, check: &str) -> bool {
         let signs = &self.client.signs;
         match check {
-            "settings" => signs.is_failing, "database" if signs.is_database_denied => self.arrives_here(),
+            "settings" => signs.is_failing,
+            "database" if signs.is_database_denied => self.arrives_here(),
             "service" => !self.is_connected() || signs.is_failing || signs.logged_error.is_some(),
             "account" | "limits" | "tls" | "database" => {
                 self.is_refused()

@@ -314,7 +314,7 @@ fn status_leaves_the_clients_of_other_servers_alone() {
         ..TroubleSigns::default()
     };
     expect_status("set env", &lost, |it| {
-        it.variables["DB_HOST"] = json!("mysql")
+        it.variables["DB_HOST"] = json!("mysql");
     });
     expect_status("Healthy", &lost, |it| {
         it.variables["DB_HOST"] = json!("mysql");

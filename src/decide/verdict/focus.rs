@@ -83,7 +83,8 @@ impl Verdict {
         let worst = &findings[*problems.first()?];
         let lends_command = |index: &usize| {
             let other = &findings[*index];
-            (may_borrow_commands(worst.rule) || other.rule == &kubernetes::PROBE_DENIED) && !may_borrow_commands(other.rule)
+            (may_borrow_commands(worst.rule) || other.rule == &kubernetes::PROBE_DENIED)
+                && !may_borrow_commands(other.rule)
                 && other.rule != &kubernetes::OPERATION_UNFINISHED
                 && first_command(other).is_some_and(|command| worst.next_commands.contains(command))
         };

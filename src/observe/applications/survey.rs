@@ -13,7 +13,6 @@ use super::candidates::{Candidate, NamespaceClients, PRESENT, find_candidates};
 use super::client_access::{choose_connection, observe_client};
 use super::clients::locate_hosts;
 use super::probe_tests::add_probe_tests;
-use crate::model::client_access::settings::SettingField;
 use crate::api::Api;
 use crate::api::PodRef;
 use crate::api::objects::NamespaceScope;
@@ -23,6 +22,7 @@ use crate::failure::Failure;
 use crate::model::client_access::ClientFacts;
 use crate::model::client_access::ClientName;
 use crate::model::client_access::settings::DEFAULT_PORT;
+use crate::model::client_access::settings::SettingField;
 use crate::model::client_access::survey::{ClientSurvey, SuspectClient, TroubleSigns};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::denied_login::DeniedLogin;
@@ -334,16 +334,27 @@ impl Surveyor<'_> {
             }
         }
         // Error 1044 names the account instead of the client's host.
-let lines = logs.values().filter_map(Fact::known).flat_map(|it| it.lines());
-let databases = BTreeSet::from_iter(lines.filter_map(|it| it.split_once("' to database '")?.1.strip_suffix('\'')));
-for candidate in self.candidates().filter(|_| !databases.is_empty()) {
- let mut own = candidate.connections.iter().filter_map(|it| it.text(SettingField::Database).ok()).peekable();
- if own.peek().is_none() || own.any(|it| databases.contains(it)) {
-  let (_, signs) = found.entry(candidate.name.to_string()).or_insert_with(|| (candidate.name.clone(), TroubleSigns::default()));
-  signs.is_database_denied = true;
- }
-}
-found.into_values().collect()
+        let lines = logs
+            .values()
+            .filter_map(Fact::known)
+            .flat_map(|it| it.lines());
+        let databases = BTreeSet::from_iter(
+            lines.filter_map(|it| it.split_once("' to database '")?.1.strip_suffix('\'')),
+        );
+        for candidate in self.candidates().filter(|_| !databases.is_empty()) {
+            let mut own = candidate
+                .connections
+                .iter()
+                .filter_map(|it| it.text(SettingField::Database).ok())
+                .peekable();
+            if own.peek().is_none() || own.any(|it| databases.contains(it)) {
+                let (_, signs) = found
+                    .entry(candidate.name.to_string())
+                    .or_insert_with(|| (candidate.name.clone(), TroubleSigns::default()));
+                signs.is_database_denied = true;
+            }
+        }
+        found.into_values().collect()
     }
 
     fn destination_of(&self, candidate: &Candidate) -> Destination {

@@ -132,8 +132,10 @@ impl<'a> ServerLogins<'a> {
             quote_lines(declared_root.map_or("", SecretText::reveal)),
         );
         let output = shell.run(&commands).await?;
-if let Some(login) = output.lines().find_map(|it| it.strip_prefix("known ")) { api.remember_login(&shell.pod, login.to_owned()); }
-let table = parse_account_table(&output)?;
+        if let Some(login) = output.lines().find_map(|it| it.strip_prefix("known ")) {
+            api.remember_login(&shell.pod, login.to_owned());
+        }
+        let table = parse_account_table(&output)?;
         Ok(Self { shell, table })
     }
 

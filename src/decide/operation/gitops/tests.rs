@@ -9,7 +9,7 @@ use super::resume::{CommitEvidence, Drift, PausedOwner};
 use crate::decide::chart::IMAGE_TAG_VALUE;
 use crate::decide::goal::Goal;
 use crate::decide::operation::plan::Step;
-use crate::decide::operation::plan::step_id::StepId;
+use crate::decide::operation::plan::StepId;
 use crate::model::kubernetes::gitops::definition::GitOpsDefinition;
 use crate::model::kubernetes::gitops::record::{
     AppliedKind, AppliedObject, FieldRole, GitOpsRecord, Pause, TrackedField,

@@ -81,7 +81,7 @@ fn predict_changes(
     let defaults = running
         .zip(series_from_image_tag(image))
         .map(|(from, to)| changed_defaults(settings, from, to));
-    let has_operator = snapshot.manager.operator().is_some();
+    let has_operator = snapshot.objects.manager.operator().is_some();
     [
         (
             "The new version changes defaults",

@@ -441,7 +441,15 @@ impl Author {
             (
                 only_if(declares_account, 1),
                 "change-app-password; follow doctor",
-            ), (only_if(declares_account, 1), "mistype-app-password; follow status"), (only_if(!self.is_operated(), 1), "break-service; follow status"),
+            ),
+            (
+                only_if(declares_account, 1),
+                "mistype-app-password; follow status",
+            ),
+            (
+                only_if(!self.is_operated(), 1),
+                "break-service; follow status",
+            ),
             (
                 only_if(!self.is_operated(), 1),
                 "edit-secret writer + restart-app; mariadb password set DB --client deploy/web; follow result",

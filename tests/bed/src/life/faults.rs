@@ -113,8 +113,19 @@ impl Fault {
                 "ALTER USER IF EXISTS root@localhost IDENTIFIED BY '{new_password}', \
                  root@'%' IDENTIFIED BY '{new_password}'"
             )),
-            Self::BreakService => kubectl(&["patch", "service", site.installation.client_service(), "-p", r#"{"spec":{"selector":{"tier":"sql"}}}"#]),
-Self::ChangeAppPassword | Self::MistypeAppPassword => { if *self == Self::ChangeAppPassword { site.execute(&format!("ALTER USER {WRITER_USER} IDENTIFIED BY '{new_password}'"))?; }
+            Self::BreakService => kubectl(&[
+                "patch",
+                "service",
+                site.installation.client_service(),
+                "-p",
+                r#"{"spec":{"selector":{"tier":"sql"}}}"#,
+            ]),
+            Self::ChangeAppPassword | Self::MistypeAppPassword => {
+                if *self == Self::ChangeAppPassword {
+                    site.execute(&format!(
+                        "ALTER USER {WRITER_USER} IDENTIFIED BY '{new_password}'"
+                    ))?;
+                }
                 let variable = if site.installation.url {
                     format!(
                         "DATABASE_URL={}",
@@ -141,7 +152,8 @@ pub fn wait_for_effects(site: &Site, faults: &[Fault]) {
         !site.installation.is_stock() || site.installation.stock.probes == Probes::Login;
     let is_slow = |fault: &Fault| match fault {
         Fault::Apply | Fault::EditSecret { .. } | Fault::LoseRootPassword => has_login_probes,
-        Fault::EditConfig { .. } => is_operated, Fault::BreakService | Fault::MistypeAppPassword => true,
+        Fault::EditConfig { .. } => is_operated,
+        Fault::BreakService | Fault::MistypeAppPassword => true,
         _ => false,
     };
     if faults.iter().any(is_slow) {

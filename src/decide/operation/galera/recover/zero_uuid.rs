@@ -16,12 +16,12 @@ use crate::decide::operation::galera::chosen_bootstrap_node::{
 };
 use crate::decide::operation::plan::memo::VolumeReadResults;
 use crate::decide::refusal::Refusal;
+use crate::decide::refusal::loss_token::DataLossToken;
 use crate::decide::rules::galera::ZERO_UUID;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
 use crate::model::names::Ordinal;
 use crate::model::storage::disk::StateFile;
-use crate::decide::refusal::loss_token::DataLossToken;
 
 pub(super) const STOP_NOTE: &str = "The cluster has a zero UUID. Clients cannot connect until one \
     member is bootstrapped with a new one; the others then take an SST from it. The command asks \
