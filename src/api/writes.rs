@@ -50,6 +50,8 @@ pub enum ResourceKind {
     Backups(OperatorApiGroup, BackupKind),
     /// `Restore` objects of mariadb-operator.
     Restores(OperatorApiGroup),
+    /// `User` objects of mariadb-operator.
+    Users(OperatorApiGroup),
     GitOps(GitOpsKind),
 }
 
@@ -98,6 +100,7 @@ impl ResourceKind {
             }
             Self::MariaDbs(group) => (operator_group_path(group), "mariadbs"),
             Self::Restores(group) => (operator_group_path(group), "restores"),
+            Self::Users(group) => (operator_group_path(group), "users"),
             Self::Backups(group, content_type) => {
                 (operator_group_path(group), content_type.resource_name())
             }

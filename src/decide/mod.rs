@@ -6,6 +6,7 @@ pub mod backup;
 pub mod binlog_purge;
 pub mod can_stop;
 pub mod chart;
+pub mod check;
 pub mod client_access;
 pub mod damaged_tables;
 pub mod data_volume;

@@ -88,7 +88,8 @@ impl FromStr for TargetName {
 }
 
 /// Whether `name` is valid for a Kubernetes object (an RFC 1123 subdomain).
-pub(super) fn is_valid_object_name(name: &str) -> bool {
+#[must_use]
+pub fn is_valid_object_name(name: &str) -> bool {
     let is_label = |part: &str| {
         let is_alphanumeric = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
         part.bytes()

@@ -3,7 +3,8 @@
 use jiff::Timestamp;
 use serde::Serialize;
 
-use crate::decide::doctor::{Audit, Check, CheckOutcome, Fix, Snippet};
+use crate::decide::check::{Check, CheckOutcome, Fix, Snippet};
+use crate::decide::doctor::Audit;
 use crate::decide::finding::{Finding, Severity};
 use crate::decide::verdict_exit_code;
 use crate::failure::Exit;

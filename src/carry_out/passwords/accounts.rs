@@ -9,9 +9,10 @@ use crate::api::sql::connection::SqlConnection;
 use crate::api::workloads::get_workload_json;
 use crate::api::writes::ChangeFailure;
 use crate::decide::helper::variables::array_items;
-use crate::decide::operation::password::statements::{WantedLogin, is_password_hash};
+use crate::decide::operation::password::statements::WantedLogin;
 use crate::decide::operation::plan::passwords::AccountChange;
 use crate::model::cluster::snapshot::Snapshot;
+use crate::model::credentials::PasswordHash;
 use crate::model::credentials::account::{ServerAccount, stored_methods};
 use crate::model::credentials::environment::{ContainerEnvironment, ReferencedData};
 use crate::model::credentials::{
@@ -108,7 +109,7 @@ pub async fn read_accounts_of_pods(
             (_, Fact::Unknown(Why::Forbidden(permission))) => {
                 return Err(ChangeFailure::Forbidden(permission));
             }
-            (Fact::Known(user), Fact::Known(hash)) if is_password_hash(&hash) => {
+            (Fact::Known(user), Fact::Known(hash)) if hash.is_of_password() => {
                 change.users.extend([user]);
             }
             _ => {}
@@ -173,7 +174,7 @@ impl<'a> DeclaredPasswords<'a> {
                 .into_iter()
                 .map(|it| it.credential),
         );
-        credentials.retain(|it| it.hash.as_result().is_ok_and(is_password_hash));
+        credentials.retain(|it| it.hash.as_result().is_ok_and(PasswordHash::is_of_password));
         let declared = Self {
             change,
             credentials,

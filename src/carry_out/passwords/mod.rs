@@ -16,7 +16,6 @@ use crate::api::writes::{
 };
 use crate::carry_out::executor::StepExecutor;
 use crate::carry_out::random_password::generate_password;
-use crate::decide::operation::password::statements::is_password_hash;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::passwords::{AccountChange, PasswordWork};
 use crate::decide::operation::repair::running::can_administer;
@@ -25,6 +24,7 @@ use crate::model::cluster::member_lookup::galera_state_of;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::credentials::CheckedCredential;
+use crate::model::credentials::PasswordHash;
 use crate::model::credentials::account::LoginOutcome;
 use crate::model::credentials::{CredentialRole, SecretText};
 use crate::model::fact::Fact;
@@ -253,7 +253,11 @@ impl StepExecutor<'_> {
                 .user
                 .as_result()
                 .is_ok_and(|it| change.users.contains(it))
-                && it.credential.hash.as_result().is_ok_and(is_password_hash)
+                && it
+                    .credential
+                    .hash
+                    .as_result()
+                    .is_ok_and(PasswordHash::is_of_password)
         });
         let why_unconfirmed = |member| {
             if credentials.is_empty() {

@@ -6,8 +6,7 @@
 use super::route::find_route;
 use super::services::ClusterServices;
 use super::{ClientContext, Remedy, check_client};
-use crate::decide::doctor::{AuditFinding, Check, CheckOutcome};
-use crate::decide::finding::Evidence;
+use crate::decide::check::{AuditFinding, Check, CheckOutcome};
 use crate::decide::finding::Finding;
 use crate::decide::finding::NextCommand;
 use crate::decide::logins::reset_command;
@@ -116,13 +115,7 @@ fn first_finding(snapshot: &Snapshot, outcome: &CheckOutcome) -> Option<Finding>
     finding
         .pods
         .retain(|it| snapshot.ordinal_of_pod(it).is_some());
-    finding.evidence.insert(
-        0,
-        Evidence {
-            source: "fix".to_owned(),
-            value: fix?.description,
-        },
-    );
+    let finding = Remedy::new(fix?.description, []).for_status(finding);
     let status = NextCommand::plugin(&format!("status {}", snapshot.target.name));
     (finding.next_commands != [status]).then_some(finding)
 }
@@ -249,6 +242,32 @@ impl<'a> ClientDiagnosis<'a> {
             || self.has_passed("account") && user != Some("root")
     }
 
+    /// Weaker signs than a login, which count only for a client that logs an error.
+    fn seems_meant_for_here(&self) -> bool {
+        let SuspectClient { facts, signs } = self.client;
+        let (Some(context), Some(_)) = (&self.context, signs.logged_error) else {
+            return false;
+        };
+        let database = context
+            .settings
+            .text(SettingField::Database)
+            .ok()
+            .filter(|it| !["mysql", "test"].contains(it));
+        let mut databases = facts
+            .servers
+            .values()
+            .filter_map(Fact::known)
+            .flat_map(|it| &it.databases);
+        let has_no_other_choice = !self.snapshot.clients.has_untroubled_client
+            && context.services.is_only_server()
+            && destination_of(self.snapshot, facts) == Destination::Nowhere
+            && context.settings.fields.len() == 1
+            && context.settings.variable(SettingField::Host).is_none();
+        !facts.users_of_password.is_empty()
+            || databases.any(|it| database == Some(it))
+            || has_no_other_choice
+    }
+
     fn is_connected(&self) -> bool {
         let facts = &self.client.facts;
         let mut hosts = facts
@@ -276,7 +295,12 @@ impl<'a> ClientDiagnosis<'a> {
             .servers_by_member()
             .all(|(_, it)| it.uptime.as_secs() > SETTLED_SECONDS);
         let error = self.client.signs.logged_error;
-        is_settled && error.is_some_and(|it| it != ConnectionError::Refused) && !self.is_connected()
+        (is_settled || !self.arrives_here())
+            && matches!(
+                error,
+                Some(ConnectionError::UnknownHost | ConnectionError::Unreachable)
+            )
+            && !self.is_connected()
     }
 
     /// Whether the client behaves as it would with a fault in this check.
@@ -291,13 +315,17 @@ impl<'a> ClientDiagnosis<'a> {
                     || self.arrives_here() && (signs.is_turned_away || signs.is_failing)
             }
             "password" => self.is_refused(),
-            "pods" => self.is_refused() || self.cannot_reach_server(),
+            // During a rotation, the old password still works.
+            "pods" => {
+                self.is_refused() && (signs.is_still_denied || !self.is_connected())
+                    || self.cannot_reach_server()
+            }
             _ => false,
         }
     }
 
     fn finding(&self) -> Option<Finding> {
-        if !self.arrives_here() && !self.has_login_here() {
+        if !self.arrives_here() && !self.has_login_here() && !self.seems_meant_for_here() {
             return None;
         }
         let witnessed = self.checks.iter().filter(|it| self.is_witnessed(it.name));
@@ -328,6 +356,18 @@ impl<'a> ClientDiagnosis<'a> {
     fn unexplained_fault(&self) -> Option<CheckOutcome> {
         let SuspectClient { facts, signs } = self.client;
         let client = &facts.name;
+        let has_crashed_at_link =
+            signs.is_failing && signs.logged_error == Some(ConnectionError::ServiceLink);
+        if (has_crashed_at_link || self.cannot_reach_server() && self.has_passed("policies"))
+            && self.has_passed("service")
+            && let Some(fault) = self
+                .context
+                .as_ref()
+                .and_then(ClientContext::override_service_link)
+        {
+            return Some(fault);
+        }
+
         let is_refused_now = self.is_refused()
             && signs.logged_error == Some(ConnectionError::Refused)
             && !self.is_connected();
@@ -348,6 +388,10 @@ impl<'a> ClientDiagnosis<'a> {
             || signs.denial.as_ref().is_some_and(|it| it.user != "root")
                 && !matches!(client.kind, ClientKind::Pod | ClientKind::Job);
         let (summary, description) = match (gap, &signs.denial) {
+            (Some(("tls", why)), _) => (
+                format!("{client} cannot connect; {why}"),
+                "Turn TLS on in the settings of the application.",
+            ),
             (Some((_, why)), _) => (
                 format!("{client} cannot connect; {why}"),
                 "Its log has the error.",
@@ -374,9 +418,8 @@ impl<'a> ClientDiagnosis<'a> {
         let (host, _) = context.settings.address().ok()?;
         let is_unknown = self.client.signs.logged_error == Some(ConnectionError::UnknownHost);
         let is_service = host.contains(".svc") || host.matches('.').count() == 1;
-        context
-            .use_own_service()
-            .ok()
-            .filter(|_| is_unknown && is_service && self.has_passed("password"))
+        context.use_own_service().ok().filter(|_| {
+            is_unknown && is_service && (self.has_passed("password") || self.seems_meant_for_here())
+        })
     }
 }

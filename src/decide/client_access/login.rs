@@ -1,13 +1,18 @@
 //! What a server does with the client's login, judged from its grant tables.
 
+use serde_json::{Value, json};
+
 use super::route::ClientRoute;
 use super::{ClientContext, Remedy, StepResult};
-use crate::decide::doctor::CheckOutcome;
+use crate::decide::check::CheckOutcome;
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::rules::on_request::{CLIENT_DATABASE, CLIENT_LOGIN};
 use crate::model::client_access::accounts::{ClientAccount, ServerAccess};
+use crate::model::client_access::logged::logged_fields;
+use crate::model::client_access::pods::name_of;
 use crate::model::client_access::settings::SettingField;
 use crate::model::cluster::server::Server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::credentials::account::{AuthMethod, LoginOutcome, ServerAccount};
 use crate::model::credentials::{PasswordHash, SecretText};
 use crate::model::fact::Fact;
@@ -39,18 +44,18 @@ impl ClientContext<'_> {
             .required()
     }
 
-    fn run_on_primary(&self, statement: &str) -> NextCommand {
-        NextCommand::Plugin(
-            [
-                "sql",
-                &self.snapshot.target.name,
-                "--write",
-                "-e",
-                statement,
-            ]
-            .map(str::to_owned)
-            .to_vec(),
-        )
+    /// `None` unless mariadb-operator manages the account, and would revert an `ALTER USER`.
+    fn patch_user_object(&self, account: &ServerAccount, spec: &Value) -> Option<NextCommand> {
+        let object = self.facts.operator_users.iter().find(|it| {
+            it["spec"]["name"].as_str().unwrap_or(name_of(it)) == account.user
+                && it["spec"]["host"].as_str().unwrap_or("%") == account.host
+        })?;
+        let group = self.snapshot.operator()?.api_group.name();
+        Some(NextCommand::kubectl(&format!(
+            "patch users.{group} {} --type=merge -p {}",
+            name_of(object),
+            json!({"spec": spec})
+        )))
     }
 
     fn set_password_command(&self) -> NextCommand {
@@ -163,7 +168,10 @@ pub(super) fn check_account(attempt: &LoginAttempt) -> StepResult {
         let summary = format!("{pod} takes {user} from {address} for the anonymous account {name}");
         let remedy = Remedy::new(
             "Drop the anonymous account, unless another client uses it.",
-            [context.run_on_primary(&format!("DROP USER {name}"))],
+            [run_on_primary(
+                context.snapshot,
+                &format!("DROP USER {name}"),
+            )],
         );
         return Ok(remedy.for_fault(attempt.refusal(summary)));
     }
@@ -179,10 +187,35 @@ pub(super) fn check_account(attempt: &LoginAttempt) -> StepResult {
     {
         finding = finding.with_evidence("for another host", quote_account(&other.login));
     }
-    let remedy = if user.trim() == *user {
+    let is_declared = context.settings.variable(SettingField::User).is_some();
+    if !is_declared {
+        finding = finding.with_evidence(
+            "user",
+            "no variable sets it; it may be the application's default",
+        );
+    }
+    // Installations often give several users one password, so an account for another host counts more.
+    let can_be_typo = is_declared
+        && context.facts.cluster_credentials.is_empty()
+        && attempt.access.accounts.iter().all(|it| {
+            !it.login
+                .methods
+                .iter()
+                .any(|it| matches!(it, AuthMethod::Native(hash) if hash.is_of_password()))
+        });
+    let meant = context
+        .facts
+        .users_of_password
+        .iter()
+        .find(|it| can_be_typo && *it != "root");
+    let remedy = if let Some(meant) = meant {
+        finding = finding.with_evidence("its password", format!("that of {meant}"));
+        context.set_field(SettingField::User, meant)
+    } else if user.trim() == *user {
         match context.ensure_password_can_be_set(attempt) {
             Ok(_) => Remedy::new(
-                "If the user name is right, create the account for all hosts, because pods change their addresses.",
+                "If the user name is right, create the account for all hosts, because pods change \
+                 their addresses.",
                 [context.set_password_command()],
             ),
             Err(reason) => context.edit_field(
@@ -270,7 +303,8 @@ pub(super) fn check_limits(attempt: &LoginAttempt) -> StepResult {
     } = attempt;
     let account = attempt.own_account()?;
     let name = quote_account(&account.login);
-    let alter = |change: &str| context.run_on_primary(&format!("ALTER USER {name} {change}"));
+    let alter =
+        |change: &str| run_on_primary(context.snapshot, &format!("ALTER USER {name} {change}"));
     let limit = match account.max_connections {
         0 => access.max_user_connections,
         own => own,
@@ -305,10 +339,10 @@ pub(super) fn check_limits(attempt: &LoginAttempt) -> StepResult {
         };
         ("has an expired password".to_owned(), remedy)
     } else if limit != 0 && access.user_connections >= limit {
-        let raise = alter(&format!(
-            "WITH MAX_USER_CONNECTIONS {}",
-            (2 * access.user_connections).max(10)
-        ));
+        let higher = (2 * access.user_connections).max(10);
+        let raise = context
+            .patch_user_object(&account.login, &json!({"maxUserConnections": higher}))
+            .unwrap_or_else(|| alter(&format!("WITH MAX_USER_CONNECTIONS {higher}")));
         (
             format!("has reached its limit of {} connections", limit.max(0)),
             Remedy::new("Shrink the client's pool, or raise the limit.", [raise]),
@@ -355,7 +389,8 @@ pub(super) fn check_tls(attempt: &LoginAttempt) -> StepResult {
             "{requirement}, and the client turns it on"
         ))),
         None => Err(Why::Failed(format!(
-            "{requirement}, and no variable says whether the client uses it; without TLS, the login is denied"
+            "{requirement}, and no variable says whether the client uses it; without TLS, the \
+             login is denied"
         ))),
     }
 }
@@ -379,10 +414,7 @@ pub(super) fn check_database(attempt: &LoginAttempt) -> StepResult {
             .find(|it| it.eq_ignore_ascii_case(database.trim()))
         {
             Some(similar) => context.set_field(SettingField::Database, similar),
-            None => Remedy::new(
-                "If the name is right, restore the database from a backup, or create an empty one.",
-                [context.run_on_primary(&format!("CREATE DATABASE {}", quote_name(&database)))],
-            ),
+            None => create_database(context.snapshot, &database),
         };
         return Ok(remedy.for_fault(fault(format!("{pod} has no database {database:?}"))));
     }
@@ -404,10 +436,10 @@ pub(super) fn check_database(attempt: &LoginAttempt) -> StepResult {
         quote_name(&account.login.user),
         quote_name(&account.login.host)
     );
-    let grant = context.run_on_primary(&format!(
-        "GRANT ALL ON {}.* TO {grantee}",
-        quote_name(&pattern)
-    ));
+    let grant = run_on_primary(
+        context.snapshot,
+        &format!("GRANT ALL ON {}.* TO {grantee}", quote_name(&pattern)),
+    );
     let remedy = Remedy::new(
         "Grant all privileges in it, or those that the application needs.",
         [grant],
@@ -415,4 +447,34 @@ pub(super) fn check_database(attempt: &LoginAttempt) -> StepResult {
     Ok(remedy.for_fault(fault(format!(
         "{name} on {pod} has no privileges in the database {database}"
     ))))
+}
+
+fn create_database(snapshot: &Snapshot, name: &str) -> Remedy {
+    Remedy::new(
+        "If the name is right, restore the database from a backup, or create an empty one.",
+        [run_on_primary(
+            snapshot,
+            &format!("CREATE DATABASE {}", quote_name(name)),
+        )],
+    )
+}
+
+/// Adds the fix to the finding about a probe whose `error` names a missing database.
+#[must_use]
+pub fn with_database_fix(mut finding: Finding, snapshot: &Snapshot, error: &str) -> Finding {
+    match logged_fields(error, true).get(&SettingField::Database) {
+        Some(name) if error.contains("Unknown database") => {
+            finding.summary += &format!(", because there is no database {name}");
+            create_database(snapshot, name).for_status(finding)
+        }
+        _ => finding,
+    }
+}
+
+fn run_on_primary(snapshot: &Snapshot, statement: &str) -> NextCommand {
+    NextCommand::Plugin(
+        ["sql", &snapshot.target.name, "--write", "-e", statement]
+            .map(str::to_owned)
+            .to_vec(),
+    )
 }

@@ -1,16 +1,17 @@
 //! Why an application cannot connect: each step of a connection is one check.
 
 pub mod health;
-mod login;
+pub mod login;
 mod policies;
-mod route;
+pub mod route;
 mod services;
 pub mod set_password;
 #[cfg(test)]
 mod tests;
 mod variables;
 
-use crate::decide::doctor::{AuditFinding, Check, CheckOutcome, Fix};
+use crate::decide::check::{AuditFinding, Check, CheckOutcome, Fix};
+use crate::decide::finding::Evidence;
 use crate::decide::finding::{Finding, NextCommand};
 use crate::model::client_access::ClientFacts;
 use crate::model::client_access::settings::ClientSettings;
@@ -142,6 +143,18 @@ impl Remedy {
             description: description.into(),
             commands: commands.into_iter().collect(),
         }
+    }
+
+    fn for_status(self, mut finding: Finding) -> Finding {
+        finding.evidence.insert(
+            0,
+            Evidence {
+                source: "fix".to_owned(),
+                value: self.description,
+            },
+        );
+        finding.next_commands.splice(0..0, self.commands);
+        finding
     }
 
     fn for_fault(self, mut finding: Finding) -> CheckOutcome {

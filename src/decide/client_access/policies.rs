@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::services::is_port_of;
 use super::{ClientContext, StepResult};
-use crate::decide::doctor::CheckOutcome;
+use crate::decide::check::CheckOutcome;
 use crate::model::client_access::pods::name_of;
 use crate::model::client_access::selects_labels;
 use crate::model::fact::Why;
@@ -63,7 +63,8 @@ pub(super) fn check_policies(context: &ClientContext, member: Ordinal) -> StepRe
         }) {
             let names = Vec::from_iter(isolating.iter().map(|it| name_of(it))).join(" ");
             return Err(Why::Failed(format!(
-                "a NetworkPolicy may block the connection: no {direction} rule is known to allow it; see `kubectl describe networkpolicy {names} -n {namespace}`"
+                "a NetworkPolicy may block the connection: no {direction} rule is known to allow \
+                 it; see `kubectl describe networkpolicy {names} -n {namespace}`"
             )));
         }
     }

@@ -7,7 +7,7 @@ use super::services::{
 };
 use super::{ClientContext, Remedy, StepResult};
 use crate::decide::advice::SpecChange;
-use crate::decide::doctor::CheckOutcome;
+use crate::decide::check::CheckOutcome;
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::manager::mariadb_object;
 use crate::decide::replication::binary_log_setup::append_options_patch;
@@ -16,13 +16,17 @@ use crate::decide::rules::on_request::CLIENT_ROUTE;
 use crate::model::client_access::pods::name_of;
 use crate::model::client_access::settings::SettingField;
 use crate::model::cluster::member_lookup::member_pod;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::json::items;
 use crate::model::kubernetes::{UpdateStrategy, WorkloadKind};
 use crate::model::names::Ordinal;
+use crate::model::target_name::is_valid_object_name;
 
 /// How many `ExternalName` Services are followed.
 const MAX_ALIASES: u32 = 3;
+const REMOVE_OPTION: &str =
+    "Remove the option from the configuration of the servers, and restart them.";
 
 pub(super) struct ClientRoute {
     pub result: StepResult,
@@ -169,6 +173,33 @@ impl ClientContext<'_> {
             return Ok(self.services.show_status());
         };
         let services = self.facts.server_objects.services.required()?;
+        let (client_host, client_port) = self.settings.address()?;
+        let create_service = |name: &str| {
+            [
+                NextCommand::kubectl(&format!(
+                    "create service clusterip {name} --tcp={client_port}:{port}"
+                )),
+                patch_service(name, "/spec/selector", &selector),
+            ]
+        };
+        let is_free_name = is_valid_object_name(&client_host)
+            && !client_host.contains(['.', ':'])
+            && client_host != "localhost"
+            && services.iter().all(|it| name_of(it) != client_host);
+        // A selector with the name of a pod would not follow the primary.
+        if is_free_name
+            && self.shares_namespace()
+            && self.settings.variable(SettingField::Host).is_none()
+            && writers.len() == self.snapshot.members.len()
+        {
+            let description = format!(
+                "If it is meant for {}, correct the host in its configuration, or add a Service \
+                 of that name.",
+                self.snapshot.target.name
+            );
+            return Ok(Remedy::new(description, create_service(&client_host)));
+        }
+
         let suitable = services.iter().filter(|service| {
             let selected = self.services.selected_members(service);
             let has_port = is_headless(service)
@@ -195,19 +226,13 @@ impl ClientContext<'_> {
         } else {
             format!("{name}.{}.svc", target.namespace)
         };
-        let (_, client_port) = self.settings.address()?;
+
         if self.settings.text(SettingField::Host)?.contains(':') {
             host = format!("{host}:{client_port}");
         }
         let mut remedy = self.set_field(SettingField::Host, &host);
         if existing.is_none() {
-            let create = NextCommand::kubectl(&format!(
-                "create service clusterip {name} --tcp={client_port}:{port}"
-            ));
-            remedy.commands.splice(
-                0..0,
-                [create, patch_service(&name, "/spec/selector", &selector)],
-            );
+            remedy.commands.splice(0..0, create_service(&name));
             remedy.description.insert_str(0, "Create a Service. ");
         }
         Ok(remedy)
@@ -343,39 +368,53 @@ pub(super) fn check_listener(context: &ClientContext, member: Ordinal) -> StepRe
     };
     context.ensure_no_proxy(member)?;
 
+    let remedy = open_listener(snapshot, member).unwrap_or_else(|| {
+        Remedy::new(
+            REMOVE_OPTION,
+            [NextCommand::plugin(&format!("restart {cluster}"))],
+        )
+    });
+    let summary = format!("{pod} accepts connections from its own pod only ({setting})");
+    Ok(remedy.for_fault(Finding::new(&ACCEPTS_NO_NETWORK, summary).with_pods([pod])))
+}
+
+/// Adds the fix to the finding of `status` about a server that listens only in its pod.
+#[must_use]
+pub fn with_listener_fix(finding: Finding, snapshot: &Snapshot, member: Ordinal) -> Finding {
+    open_listener(snapshot, member)
+        .unwrap_or_else(|| Remedy::new(REMOVE_OPTION, []))
+        .for_status(finding)
+}
+
+/// `None` if a patch of the workload would not be safe, or would have no effect.
+fn open_listener(snapshot: &Snapshot, member: Ordinal) -> Option<Remedy> {
     let set = snapshot.workload_of(member);
     let can_patch = snapshot.members.len() == 1
         && mariadb_object(snapshot).is_none()
         && set.kind != WorkloadKind::Pod
-        && set.overlapping_strategy.is_none()
         && snapshot.folder_lost_with_pod(member).is_none()
         && (set.kind == WorkloadKind::Deployment
             || set.update_strategy == UpdateStrategy::RollingUpdate { partition: 0 });
-    let remedy = match set.pod_layout.server_arguments.filter(|_| can_patch) {
-        Some(arguments) => {
-            let patch = append_options_patch(
-                arguments,
-                &["--skip-networking=OFF", "--bind-address=*"].map(str::to_owned),
-            );
-            let patch = SpecChange::JsonPatch(patch).of(set.path());
-            // A StatefulSet does not replace a pod that is not Ready.
-            let is_stuck = set.is_stateful_set()
-                && member_pod(snapshot, member).is_some_and(|it| !it.is_ready);
-            let replace = if is_stuck {
-                NextCommand::replace_pod(snapshot, member)
-            } else {
-                NextCommand::kubectl(&format!("rollout status {}", set.path()))
-            };
-            Remedy::new(
-                "Override the option. This restarts the server.",
-                [patch, replace],
-            )
-        }
-        None => Remedy::new(
-            "Remove the option from the configuration of the servers, and restart them.",
-            [NextCommand::plugin(&format!("restart {cluster}"))],
-        ),
+    let arguments = set.pod_layout.server_arguments.filter(|_| can_patch)?;
+    let mut patch = append_options_patch(
+        arguments,
+        &["--skip-networking=OFF", "--bind-address=*"].map(str::to_owned),
+    );
+    if set.overlapping_strategy.is_some() {
+        patch
+            .as_array_mut()?
+            .push(json!({"op": "add", "path": "/spec/strategy", "value": {"type": "Recreate"}}));
+    }
+    // A StatefulSet does not replace a pod that is not Ready.
+    let is_stuck =
+        set.is_stateful_set() && member_pod(snapshot, member).is_some_and(|it| !it.is_ready);
+    let replace = if is_stuck {
+        NextCommand::replace_pod(snapshot, member)
+    } else {
+        NextCommand::kubectl(&format!("rollout status {}", set.path()))
     };
-    let summary = format!("{pod} accepts connections from its own pod only ({setting})");
-    Ok(remedy.for_fault(Finding::new(&ACCEPTS_NO_NETWORK, summary).with_pods([pod])))
+    Some(Remedy::new(
+        "Override the option, unless it is set for maintenance. This restarts the server.",
+        [SpecChange::JsonPatch(patch).of(set.path()), replace],
+    ))
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::Remedy;
-use crate::decide::doctor::CheckOutcome;
+use crate::decide::check::CheckOutcome;
 use crate::decide::finding::Finding;
 use crate::decide::finding::NextCommand;
 use crate::decide::rules::on_request::CLIENT_ROUTE;
@@ -164,6 +164,12 @@ impl<'a> ClusterServices<'a> {
         })
     }
 
+    /// Whether no Service of the namespace leads to another server.
+    pub fn is_only_server(&self) -> bool {
+        self.sql_services()
+            .all(|(it, _)| !self.selected_members(it).is_empty())
+    }
+
     pub fn is_exposed(&self) -> bool {
         self.sql_services()
             .any(|(it, _)| !self.selected_members(it).is_empty())
@@ -275,12 +281,9 @@ impl<'a> ClusterServices<'a> {
             });
         let is_managed =
             !service["metadata"]["ownerReferences"].is_null() && self.snapshot.operator().is_some();
-        let Some(own) = self
-            .writer_selector()
-            .filter(|_| is_complete && !is_managed)
-        else {
+        if !is_complete || is_managed {
             return Ok(self.show_status());
-        };
+        }
         if self
             .objects
             .template_labels
@@ -292,6 +295,21 @@ impl<'a> ClusterServices<'a> {
                 "Service {name} is for another workload, which has no pod"
             )));
         }
+        let Some(own) = self.writer_selector() else {
+            let selector = service["spec"]["selector"]
+                .as_object()
+                .into_iter()
+                .flatten();
+            let labels = String::from_iter(
+                selector.filter_map(|(key, value)| Some(format!(" {key}={}", value.as_str()?))),
+            );
+            let command =
+                NextCommand::kubectl(&format!("label pod {}{labels}", self.snapshot.target.name));
+            return Ok(Remedy::new(
+                "Label the pod, also in its manifest.",
+                [command],
+            ));
+        };
         let description = format!("Select the pods of {}.", self.snapshot.target.name);
         Ok(Remedy::new(
             description,

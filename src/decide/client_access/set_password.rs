@@ -3,7 +3,6 @@
 use super::ClientContext;
 use super::login::{LoginAttempt, quote_account};
 use super::route::find_route;
-use crate::decide::operation::password::statements::is_password_hash;
 use crate::model::client_access::ClientFacts;
 use crate::model::client_access::ClientName;
 use crate::model::client_access::passwords::PasswordHolder;
@@ -148,7 +147,7 @@ fn change_of_account(
     let is_new = !account.methods.contains(&wanted);
     let keeps_old = !dependent.is_empty() || is_declared && !is_new;
     let is_kept = |method: &&AuthMethod| match method {
-        AuthMethod::Native(old) => old != hash && is_password_hash(old) && keeps_old,
+        AuthMethod::Native(old) => old != hash && old.is_of_password() && keeps_old,
         _ => true,
     };
     let methods = Vec::from_iter(

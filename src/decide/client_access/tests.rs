@@ -5,6 +5,7 @@ use super::*;
 use crate::decide::verdict::{ClusterState, compute_verdict};
 use crate::model::client_access::accounts::{AccessGrant, ClientAccount, GrantScope, ServerAccess};
 use crate::model::client_access::passwords::PasswordHolder;
+use crate::model::client_access::settings::SettingField;
 use crate::model::client_access::settings::{RunningValues, find_connections};
 use crate::model::client_access::survey::{
     ClientSurvey, ConnectionError, SuspectClient, TroubleSigns,
@@ -120,6 +121,8 @@ fn observe(change: impl Fn(&mut ClientScene)) -> (Snapshot, ClientFacts) {
             .map(|it| (*it, Fact::Known(scene.access.clone())))
             .collect(),
         cluster_credentials: Vec::new(),
+        users_of_password: Vec::new(),
+        operator_users: Vec::new(),
     };
     (snapshot, facts)
 }
@@ -303,6 +306,10 @@ fn status_needs_both_a_fault_and_a_witness() {
     expect_status("Healthy", &denied, |_| {});
     expect_status("Healthy", &quiet, |it| it.running_password = "old");
     expect_status("rollout restart", &denied, |it| it.running_password = "old");
+    expect_status("Healthy", &denied, |it| {
+        it.running_password = "old";
+        it.access.connected_hosts.push("10.1.2.3".to_owned());
+    });
     denied.is_still_denied = true;
     expect_status("logs deploy/web", &denied, |_| {});
 }
@@ -319,6 +326,7 @@ fn status_leaves_the_clients_of_other_servers_alone() {
     expect_status("Healthy", &lost, |it| {
         it.variables["DB_HOST"] = json!("mysql");
         it.access.accounts.clear();
+        it.access.databases.clear();
     });
     expect_status("Healthy", &TroubleSigns::default(), |it| {
         it.variables["DB_HOST"] = json!("mysql");
@@ -380,4 +388,52 @@ fn password_set_keeps_the_password_of_another_client() {
     };
     assert!(keeps_old(&[other]));
     assert!(!keeps_old(&[]));
+}
+
+#[test]
+fn status_finds_a_client_with_two_faults_by_its_database() {
+    let lost = TroubleSigns {
+        logged_error: Some(ConnectionError::UnknownHost),
+        ..TroubleSigns::default()
+    };
+    for host in ["localhost", "db.other.svc.cluster.local"] {
+        expect_status("set env deploy/web -c web DB_HOST=db", &lost, |it| {
+            it.variables["DB_HOST"] = json!(host);
+            it.access.accounts.clear();
+        });
+    }
+}
+
+#[test]
+fn a_host_that_only_the_log_names_gets_a_service() {
+    let (snapshot, mut facts) = observe(|it| it.variables["DB_HOST"] = json!(""));
+    let mut settings = facts.settings.known().unwrap().clone();
+    settings.complete_from_log(&[(SettingField::Host, "mysql")].into());
+    facts.settings = Fact::Known(settings);
+
+    let checks = check_client(&snapshot, &facts);
+    let fault = checks.iter().flat_map(Check::findings).next().unwrap();
+    assert_eq!(
+        fault.finding.next_commands[0].words().join(" "),
+        "create service clusterip mysql --tcp=3306:3306"
+    );
+}
+
+#[test]
+fn status_overrides_the_port_that_a_service_injects() {
+    let (snapshot, mut facts) = observe(|_| {});
+    facts.client_objects = facts.server_objects.clone();
+    let signs = TroubleSigns {
+        is_failing: true,
+        logged_error: ConnectionError::find("not a number: 'tcp://10.96.0.7:3306'"),
+        ..TroubleSigns::default()
+    };
+    let survey = ClientSurvey {
+        suspects: vec![SuspectClient { facts, signs }],
+        ..ClientSurvey::default()
+    };
+    assert_eq!(
+        status_of(snapshot, survey),
+        "set env deploy/web -c web DB_PORT=3306"
+    );
 }

@@ -4,10 +4,12 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
+use super::services::is_headless;
 use super::{ClientContext, Remedy, StepResult, combine_results};
-use crate::decide::doctor::CheckOutcome;
+use crate::decide::check::CheckOutcome;
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::rules::on_request::CLIENT_SETTINGS;
+use crate::model::client_access::pods::name_of;
 use crate::model::client_access::settings::{ClientSetting, SettingField};
 use crate::model::client_access::{ClientInstance, ClientKind};
 use crate::model::credentials::ValueOrigin;
@@ -138,7 +140,7 @@ impl ClientContext<'_> {
 
     /// Opens the object that declares a field. `change` completes "In VARIABLE, …".
     pub(super) fn edit_field(&self, field: SettingField, change: &str) -> Remedy {
-        let Some(setting) = self.settings.fields.get(&field) else {
+        let Some(setting) = self.settings.variable(field) else {
             return Remedy::new(
                 format!("In the application's settings, {change}."),
                 self.edit_template(),
@@ -148,7 +150,8 @@ impl ClientContext<'_> {
         let mut description = format!("In {}, from {origin}, {change}.", setting.variable);
         let edit = match origin {
             ValueOrigin::Secret(key) => {
-                description.push_str(" The editor shows the value in base64.");
+                description
+                    .push_str(" The editor shows the value in base64; encode it with `echo -n`.");
                 self.kubectl(&["edit", "secret", &key.name])
             }
             ValueOrigin::ConfigMap { name, .. } => self.kubectl(&["edit", "configmap", name]),
@@ -173,8 +176,7 @@ impl ClientContext<'_> {
         let mut remedy = self.edit_field(field, &format!("set the {} to {value}", field.name()));
         let Some(setting) = self
             .settings
-            .fields
-            .get(&field)
+            .variable(field)
             .filter(|it| !it.is_part_of_url)
         else {
             return remedy;
@@ -204,6 +206,51 @@ impl ClientContext<'_> {
             _ => return remedy,
         };
         remedy
+    }
+
+    /// Overrides the variable for the port, if Kubernetes sets it to `tcp://…` for a Service of that name.
+    pub(super) fn override_service_link(&self) -> Option<CheckOutcome> {
+        let prefix = self
+            .settings
+            .variable(SettingField::Host)?
+            .variable
+            .strip_suffix("_HOST")?;
+        let mut services = self
+            .facts
+            .client_objects
+            .services
+            .known_items()
+            .filter(|it| !is_headless(it))
+            .map(name_of);
+        let service = services.find(|it| it.replace('-', "_").to_ascii_uppercase() == prefix)?;
+        if self.settings.fields.contains_key(&SettingField::Port)
+            || self.facts.template["spec"]["enableServiceLinks"] == false
+        {
+            return None;
+        }
+
+        let client = &self.facts.name;
+        let assignment = format!("{prefix}_PORT={}", self.settings.address().ok()?.1);
+        let commands = if self.has_editable_template() {
+            vec![self.kubectl(&[
+                "set",
+                "env",
+                &client.path(),
+                "-c",
+                &self.settings.container,
+                &assignment,
+            ])]
+        } else {
+            self.edit_template()
+        };
+        let summary = format!(
+            "{client} has no port number in {prefix}_PORT: Kubernetes sets it to tcp://… for \
+             Service {service}"
+        );
+        Some(
+            Remedy::new(format!("Set {assignment}."), commands)
+                .for_fault(Finding::new(&CLIENT_SETTINGS, summary)),
+        )
     }
 
     /// Gives the client the password that the cluster declares in `origin`.

@@ -1,5 +1,6 @@
 //! Checks the age of the last backup, and whether its schedules work and are up to date.
 
+use crate::decide::check::{AuditFinding, CheckOutcome};
 use crate::decide::finding::{Finding, NextCommand, Verb};
 use crate::decide::limited_account::limited_account;
 use crate::decide::schedules::{OutdatedSchedule, ScheduleError, ScheduleName, failed_job_finding};
@@ -14,9 +15,7 @@ use crate::decide::rules::audit as rules;
 use crate::decide::schedules::address::{DEFAULT_SQL_PORT, ServerAddresses};
 use crate::model::schedule::{BackupCronJob, is_overdue};
 
-use super::CheckOutcome;
 use super::context::{AuditContext, MIB, required};
-use super::fix::AuditFinding;
 
 /// The age from which a backup is old, if no schedule says otherwise.
 const MAX_UNSCHEDULED_AGE_SECONDS: i64 = 7 * 86_400;
@@ -27,7 +26,13 @@ pub(super) fn check_backups(context: &AuditContext) -> Result<CheckOutcome, Why>
     let mut of_schedules: Vec<AuditFinding> = cron_jobs
         .clone()
         .filter_map(|job| OutdatedSchedule::find(job, context.snapshot))
-        .map(|schedule| with_fix(schedule.to_finding(), "Refresh it. If Git has its manifests, add --dry-run -o yaml and commit the output."))
+        .map(|schedule| {
+            with_fix(
+                schedule.to_finding(),
+                "Refresh it. If Git has its manifests, add --dry-run -o yaml and commit the \
+                 output.",
+            )
+        })
         .collect();
     of_schedules.dedup();
     of_schedules.extend(
@@ -68,7 +73,8 @@ fn check_partial_schedule(context: &AuditContext, job: &BackupCronJob) -> Option
             hidden
                 .as_result()
                 .map_or_else(|why| format!("unknown: {why}"), |it| it.join(", ")),
-            "Grant them to the application's account, or repeat `backup schedule` with --password-from.",
+            "Grant them to the application's account, or repeat `backup schedule` with \
+             --password-from.",
         ),
     };
     let finding = Finding::new(
@@ -243,7 +249,7 @@ fn schedule_command(context: &AuditContext, class_flag: &str) -> NextCommand {
     // mariadb-operator deletes backups only by age.
     let unit = context.snapshot.operator().map_or("", |_| "d");
     NextCommand::plugin(&format!(
-        "backup schedule {name} --cron @daily --to pvc/{name}-backups --size {gibibytes}Gi \
-         --keep {SUGGESTED_BACKUP_COUNT}{unit}{class_flag}"
+        "backup schedule {name} --cron @daily --to pvc/{name}-backups --size {gibibytes}Gi --keep \
+         {SUGGESTED_BACKUP_COUNT}{unit}{class_flag}"
     ))
 }

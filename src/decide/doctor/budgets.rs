@@ -3,6 +3,7 @@
 use serde_json::json;
 
 use crate::decide::advice::SpecChange;
+use crate::decide::check::{AuditFinding, CheckOutcome};
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::rules::audit as rules;
 use crate::model::cluster::member_lookup::member_pod;
@@ -11,9 +12,8 @@ use crate::model::fact::Why;
 use crate::model::kubernetes::disruption::DisruptionBudget;
 use crate::model::kubernetes::{POD_NAME_LABEL, Workload, WorkloadKind};
 
-use super::CheckOutcome;
 use super::context::{AuditContext, required};
-use super::fix::{AuditFinding, fix_by_values, known_release};
+use super::fix::{fix_by_values, known_release};
 
 /// A pod of the cluster, and the budgets that cover it.
 struct Coverage<'a> {

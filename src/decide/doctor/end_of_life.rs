@@ -3,6 +3,7 @@
 use jiff::civil::{Date, date};
 use jiff::tz::TimeZone;
 
+use crate::decide::check::{AuditFinding, CheckOutcome};
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::rules::audit as rules;
 use crate::decide::rules::unreadable::VERSION_TOO_OLD;
@@ -15,9 +16,7 @@ use crate::model::unsupported::UnsupportedServer;
 use crate::model::version::Version;
 use crate::model::version::image_repository;
 
-use super::CheckOutcome;
 use super::context::AuditContext;
-use super::fix::AuditFinding;
 
 /// The long-term series, each with the last day of its maintenance by the MariaDB Foundation. Every
 /// other series before the last of them has ended.

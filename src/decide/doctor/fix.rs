@@ -5,41 +5,13 @@ use serde_json::{Value, json};
 
 use crate::decide::advice::SpecChange;
 use crate::decide::chart::{KnownRelease, place_options};
+use crate::decide::check::{AuditFinding, Fix, Snippet};
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::manager::{grace_period_field, mariadb_object};
 use crate::model::kubernetes::{Workload, WorkloadKind};
 use crate::model::names::Ordinal;
 
 use super::context::AuditContext;
-
-/// A finding with its fix. The commands of the fix are those of the finding.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AuditFinding {
-    pub finding: Finding,
-    /// `None` for a present fault, whose commands `status` chooses.
-    pub fix: Option<Fix>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fix {
-    /// What to change, and where.
-    pub description: String,
-    pub snippet: Option<Snippet>,
-}
-
-/// Text for the user to put into a file or a statement.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Snippet {
-    Lines(Vec<String>),
-    /// Helm values, or a part of a manifest.
-    Yaml(Value),
-}
-
-impl From<Finding> for AuditFinding {
-    fn from(finding: Finding) -> Self {
-        Self { finding, fix: None }
-    }
-}
 
 impl AuditFinding {
     pub(super) fn new(finding: Finding, description: impl Into<String>) -> Self {

@@ -18,6 +18,7 @@ mod tests;
 
 use std::cmp::Reverse;
 
+use crate::decide::check::{AuditFinding, Check, CheckOutcome};
 use crate::decide::manager::rollout::is_rolling_out;
 use crate::decide::verdict::{compute_verdict, verdict_without_statefulset};
 use crate::decide::{MissingFact, MissingFacts, missing_facts};
@@ -29,7 +30,6 @@ use crate::model::fact::Why;
 use crate::model::kubernetes::WorkloadKind;
 
 use context::AuditContext;
-pub use fix::{AuditFinding, Fix, Snippet};
 
 /// The checks that apply to one cluster, with their results.
 #[derive(Clone, Debug, PartialEq)]
@@ -37,45 +37,6 @@ pub struct Audit {
     pub checks: Vec<Check>,
     /// What could not be read. The required part decides the exit code, as it does for `status`.
     pub missing: MissingFacts,
-}
-
-#[derive(Clone, Debug, PartialEq)]
-pub struct Check {
-    /// The stable name of the check, such as `memory`.
-    pub name: &'static str,
-    /// An error is the reason why the check was skipped.
-    pub result: Result<CheckOutcome, Why>,
-}
-
-#[derive(Clone, Debug, PartialEq)]
-pub enum CheckOutcome {
-    /// Nothing was found. The text says what was seen.
-    Passed(String),
-    Found(Vec<AuditFinding>),
-}
-
-impl CheckOutcome {
-    fn from_findings(
-        findings: impl IntoIterator<Item = AuditFinding>,
-        if_passed: impl Into<String>,
-    ) -> Self {
-        let findings: Vec<AuditFinding> = findings.into_iter().collect();
-        if findings.is_empty() {
-            Self::Passed(if_passed.into())
-        } else {
-            Self::Found(findings)
-        }
-    }
-}
-
-impl Check {
-    #[must_use]
-    pub fn findings(&self) -> &[AuditFinding] {
-        match &self.result {
-            Ok(CheckOutcome::Found(findings)) => findings,
-            Ok(CheckOutcome::Passed(_)) | Err(_) => &[],
-        }
-    }
 }
 
 impl Audit {

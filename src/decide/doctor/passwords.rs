@@ -1,7 +1,7 @@
 //! The findings of `password check`.
 
-use super::CheckOutcome;
 use super::context::AuditContext;
+use crate::decide::check::CheckOutcome;
 use crate::decide::logins::{login_findings, unchecked_logins};
 use crate::model::fact::Why;
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
+use crate::decide::check::{AuditFinding, CheckOutcome};
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::rules::audit as rules;
 use crate::model::cluster::galera::GaleraComponents;
@@ -13,9 +14,8 @@ use crate::model::fact::Why;
 use crate::model::kubernetes::{Node, Workload, ZONE_LABEL};
 use crate::model::names::Ordinal;
 
-use super::CheckOutcome;
 use super::context::{AuditContext, required};
-use super::fix::{AuditFinding, PodChange, fix_by_pod_change};
+use super::fix::{PodChange, fix_by_pod_change};
 
 const HOSTNAME_LABEL: &str = "kubernetes.io/hostname";
 

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::decide::chart::KnownChart;
+use crate::decide::check::{AuditFinding, CheckOutcome};
 use crate::decide::finding::Finding;
 use crate::decide::manager::mariadb_object;
 use crate::decide::operation::scale::probes::{
@@ -16,9 +17,8 @@ use crate::model::fact::Why;
 use crate::model::kubernetes::{Probe, ProbeHandler, Workload};
 use crate::model::names::Ordinal;
 
-use super::CheckOutcome;
 use super::context::{AuditContext, MIB, required};
-use super::fix::{AuditFinding, PodChange, fix_by_pod_change, known_release};
+use super::fix::{PodChange, fix_by_pod_change, known_release};
 
 /// What a server with few connections uses beside its buffer pool.
 const BASE_MEMORY_BYTES: u64 = 128 * MIB;

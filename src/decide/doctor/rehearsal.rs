@@ -1,6 +1,7 @@
 //! Asks `failover`, `galera recover` and `upgrade` what they would decide. The first two are shown
 //! a copy of the snapshot in which servers have crashed.
 
+use crate::decide::check::{AuditFinding, CheckOutcome};
 use crate::decide::finding::{Finding, NextCommand, Rule, Verb};
 use crate::decide::helper::bootstrap_pod::build_bootstrap_pod;
 use crate::decide::helper::server_option::ServerOption;
@@ -25,9 +26,8 @@ use crate::model::kubernetes::{
 use crate::model::names::Ordinal;
 use crate::model::storage::disk::ServerProcess;
 
-use super::CheckOutcome;
 use super::context::AuditContext;
-use super::fix::{AuditFinding, commands_to_await_pod};
+use super::fix::commands_to_await_pod;
 use super::pods::EXEC_THE_SERVER;
 
 /// Stands for any other image. It has no version, so no check of versions applies.

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::decide::check::{AuditFinding, CheckOutcome};
 use crate::decide::finding::Finding;
 use crate::decide::next_start::{SettingChange, lost_settings};
 use crate::decide::rules::audit as rules;
@@ -11,9 +12,8 @@ use crate::model::fact::Why;
 use crate::model::names::Ordinal;
 use crate::model::quote::quote_string;
 
-use super::CheckOutcome;
 use super::context::AuditContext;
-use super::fix::{AuditFinding, fix_by_options, set_global_commands};
+use super::fix::{fix_by_options, set_global_commands};
 
 const SUGGESTED_BINLOG_DAYS: u64 = 7;
 

@@ -1,5 +1,6 @@
 //! The findings of the verdict: the present faults, and the advice that `status` leaves to `doctor`.
 
+use crate::decide::check::{AuditFinding, CheckOutcome};
 use crate::decide::finding::{Finding, NextCommand, Severity, Verb};
 use crate::decide::manager::mariadb_object;
 use crate::decide::manager::rollout::is_rolling_out;
@@ -13,9 +14,8 @@ use crate::model::fact::Why;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
 
-use super::CheckOutcome;
 use super::context::AuditContext;
-use super::fix::{AuditFinding, fix_by_options, set_global_commands};
+use super::fix::{fix_by_options, set_global_commands};
 
 pub(super) fn check_status(context: &AuditContext) -> CheckOutcome {
     // Each check says by itself which objects it could not read, and schedules have a check of their own.

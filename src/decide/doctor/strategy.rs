@@ -2,12 +2,12 @@
 
 use serde_json::json;
 
+use crate::decide::check::CheckOutcome;
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::manager::rollout::is_rolling_out;
 use crate::decide::rules::audit as rules;
 use crate::model::fact::Why;
 
-use super::CheckOutcome;
 use super::context::AuditContext;
 use super::fix::{fix_by_patch, recreate_strategy};
 

@@ -1,14 +1,13 @@
 //! Checks for tables that Galera replicates slowly, or not at all.
 
+use crate::decide::check::{AuditFinding, CheckOutcome, Snippet};
 use crate::decide::finding::{Finding, NextCommand, Rule};
 use crate::decide::rules::audit as rules;
 use crate::model::cluster::audit::{UnusualTable, UnusualTables};
 use crate::model::fact::Why;
 use crate::model::quote::quote_qualified_name;
 
-use super::CheckOutcome;
 use super::context::{AuditContext, required};
-use super::fix::{AuditFinding, Snippet};
 
 const MAX_LISTED_TABLES: usize = 10;
 

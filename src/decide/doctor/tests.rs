@@ -5,6 +5,7 @@ use serde_json::json;
 
 use super::context::MIB;
 use super::*;
+use crate::decide::check::Snippet;
 use crate::decide::finding::{NextCommand, Rule, Severity};
 use crate::decide::rules::audit::{self as rules, ADVICE_RULES};
 use crate::model::cluster::audit::{GlobalVariables, SetDefinition, UnusualTable, UnusualTables};

@@ -4,6 +4,7 @@ use super::exit::{ServerAvailability, database_container, server_availability};
 use crate::model::cluster::member_lookup::{member_datadir_state, member_pod, responding_server};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::denied_login::DeniedLogin;
+use crate::model::kubernetes::probe_test::script_for_variables;
 use crate::model::kubernetes::{
     Container, ContainerState, Event, Pod, Probe, ProbeHandler, UpdateStrategy,
 };
@@ -26,6 +27,8 @@ pub enum StartFault {
     /// A probe ends the server before it accepts connections.
     KilledWhileStarting,
     ProbeDenied,
+    /// A probe passes the name of a variable as its password.
+    ProbeLacksShell,
     /// The account of `healthcheck.sh` is missing, or does not fit its file in the data directory.
     HealthcheckDenied,
     /// The volume was full at the last start, and has been expanded since.
@@ -59,6 +62,13 @@ impl StartFault {
         };
         if !pod.is_ready && probe_says(&["mysql", "not found"]) {
             return Some(Self::ProgramMissing);
+        }
+        let lacks_shell = |it: &Probe| matches!(&it.handler, ProbeHandler::Exec(command) if script_for_variables(&Vec::from_iter(command.split(' '))).is_some());
+        if !pod.is_ready
+            && probe_says(&["Access denied"])
+            && snapshot.layout_of(ordinal).probes().any(lacks_shell)
+        {
+            return Some(Self::ProbeLacksShell);
         }
         if !pod.is_ready && is_healthcheck_denied(snapshot, ordinal, pod, events) {
             return Some(Self::HealthcheckDenied);
@@ -158,13 +168,23 @@ impl StartFault {
             Self::ImageUnavailable(image) => format!("the image {image} cannot be pulled"),
             Self::Blocked(why) => why.clone(),
             Self::OutOfMemory => "it is OOMKilled".to_owned(),
-            Self::ProgramMissing => "a probe or its command calls a mysql… program, which the image has only as mariadb…".to_owned(),
+            Self::ProgramMissing => "a probe or its command calls a mysql… program, \
+                which the image has only as mariadb…"
+                .to_owned(),
             Self::KilledWhileStarting => "a probe ends it before it accepts connections".to_owned(),
-Self::HealthcheckDenied => "it rejects the login of healthcheck.sh".to_owned(),
-Self::VolumeWasFull => "its volume was full, and Kubernetes has not started it again since the expansion".to_owned(),
+            Self::HealthcheckDenied => "it rejects the login of healthcheck.sh".to_owned(),
+            Self::VolumeWasFull => "its volume was full, and Kubernetes \
+                has not started it again since the expansion"
+                .to_owned(),
+            Self::ProbeLacksShell => {
+                "a probe has no shell to expand the variable with its password".to_owned()
+            }
             Self::ProbeDenied => "it rejects the password of its probe".to_owned(),
             Self::Logged(failure) if failure.cause.is_some() => failure.explain(),
-            Self::Logged(failure) => format!("the cause is unknown; the first error is: {}", failure.log_line),
+            Self::Logged(failure) => format!(
+                "the cause is unknown; the first error is: {}",
+                failure.log_line
+            ),
             Self::Hidden => "the container's log does not show why".to_owned(),
         }
     }

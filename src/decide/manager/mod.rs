@@ -138,3 +138,9 @@ pub fn resets_binary_logs(snapshot: &Snapshot) -> Option<bool> {
     };
     Some(version < FIRST_VERSION_KEEPING_LOGS)
 }
+
+/// True also while the operator is suspended.
+#[must_use]
+pub fn has_operator(snapshot: &Snapshot) -> bool {
+    snapshot.operator().is_some()
+}

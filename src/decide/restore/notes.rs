@@ -71,7 +71,12 @@ impl RestoreInputs {
                 .filter(|it| it.is_copy())
                 .flat_map(|it| self.copy_notes(it)),
         );
-        notes.extend(self.inventory.first_uncommitted_change.iter().map(|at| format!("The file never commits its changes from {at} on, and may be cut short. The restore commits them; the mariadb client would roll them back.")));
+        notes.extend(self.inventory.first_uncommitted_change.iter().map(|at| {
+            format!(
+                "The file never commits its changes from {at} on, and may be cut short. The \
+                 restore commits them; the mariadb client would roll them back."
+            )
+        }));
         notes.extend(self.account_notes(job));
         notes.extend(self.skipped_statements_note());
         notes.extend(
@@ -121,8 +126,9 @@ impl RestoreInputs {
         match RENAMES_PER_SECOND.map(|rate| renames.div_ceil(rate)) {
             [_, 0 | 1] => format!("During the swap, {who} wait about 1 s."),
             [least, most] => format!(
-                "During the swap, {who} wait about {least} to {most} s, or longer on a busy server: it renames {renames} tables at once. \
-                 With -D or --table, it renames fewer."
+                "During the swap, {who} wait about {least} to {most} s, or longer on a busy \
+                 server: it renames {renames} tables at once. With -D or --table, it renames \
+                 fewer."
             ),
         }
     }

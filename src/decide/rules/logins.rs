@@ -42,5 +42,5 @@ Create it with the password that the server has. A running container still has t
     "A workload has the old password in a variable, a URL or a mounted file, or has not restarted since it got the new one. A connected \
 client whose password cannot be read counts, too. Give it the new password, and repeat the command.
 
-With `--ignore-clients`, `password rotate --finish` ends the old password at once. Open sessions stay: `kubectl mariadb kill` ends them.";
+With `--ignore-clients`, `password rotate --finish` ends the old password at once. Open sessions stay: the command `kill` ends them.";
 }

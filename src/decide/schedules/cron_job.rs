@@ -76,7 +76,8 @@ pub fn cron_job_manifests(
         (Some(BinlogCopySchedule::OnCron(cron)), None) => Some(cron.clone()),
         (None, Some(obstacle)) => {
             notes.push(format!(
-                "Only the times of the backups can be restored. Binary logs are not copied, because {obstacle}."
+                "Only the times of the backups can be restored. Binary logs are not copied, \
+                 because {obstacle}."
             ));
             None
         }
@@ -92,7 +93,11 @@ pub fn cron_job_manifests(
         .filter(|it| login.is_application_account && !it.is_empty())
     {
         env.push(literal_env_variable("HIDDEN_DATABASES", &hidden.join(" ")));
-        notes.push(format!("Every backup will be INCOMPLETE, and its Job fail, because that account may not read {}. For complete ones, {ADMINISTRATOR_HINT}.", hidden.join(", ")));
+        notes.push(format!(
+            "Every backup will be INCOMPLETE, and its Job fail, because that account may not read \
+             {}. For complete ones, {ADMINISTRATOR_HINT}.",
+            hidden.join(", ")
+        ));
     }
     let mut base_pod_spec = build_job_pod_spec(&sources, template, env, &login);
     if data_volume_name(snapshot).is_none() {
@@ -142,15 +147,18 @@ pub fn cron_job_manifests(
 const fn describe_login(login: &BackupJobCredentials) -> Option<&'static str> {
     if login.is_application_account {
         Some(
-            "The container has no root password that works, so the Jobs use the account of the application. They save its databases, but no others, and no accounts.",
+            "The container has no root password that works, so the Jobs use the account of the \
+             application. They save its databases, but no others, and no accounts.",
         )
     } else if login.own_account.is_some() {
         Some(
-            "The Jobs cannot log in as root. They get an account that can read all data from any host, with a random password in the Secret.",
+            "The Jobs cannot log in as root. They get an account that can read all data from any \
+             host, with a random password in the Secret.",
         )
     } else if login.own_secret.is_some() {
         Some(
-            "The Secret gets a copy of the password in the pod template. Repeat this command when that password changes.",
+            "The Secret gets a copy of the password in the pod template. Repeat this command when \
+             that password changes.",
         )
     } else {
         None

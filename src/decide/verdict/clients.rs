@@ -3,6 +3,7 @@
 
 use crate::decide::client_access::health::application_findings;
 use crate::decide::client_access::health::may_have_local_client;
+use crate::decide::client_access::route::with_listener_fix;
 use crate::decide::finding::Rule;
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::rules::kubernetes as rule;
@@ -137,7 +138,11 @@ fn check_client_access(
             "{name} accepts connections from its own pod only, so no client can connect ({blocking_setting})"
         );
         return Some(with_setting(
-            Finding::new(&rule::ACCEPTS_NO_NETWORK, summary),
+            with_listener_fix(
+                Finding::new(&rule::ACCEPTS_NO_NETWORK, summary),
+                context.snapshot,
+                ordinal,
+            ),
             blocking_setting,
         ));
     }

@@ -30,6 +30,7 @@ const CLUSTER_SYMPTOM_RULES: &[&Rule] = &[
 
 /// The rules whose commands help only together, so that none of them may be left out.
 const RULES_WITH_COMMAND_SEQUENCE: &[&Rule] = &[
+    &kubernetes::ACCEPTS_NO_NETWORK,
     &galera::STOPPED_MEMBER_AHEAD,
     &storage::CLAIMS_GO_WITH_SET,
     &managers::CERTIFICATE_REJECTED,

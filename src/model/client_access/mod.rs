@@ -1,6 +1,7 @@
 //! What decides whether one application can connect: its settings, its route, and its account.
 
 pub mod accounts;
+pub mod logged;
 pub mod passwords;
 pub mod pods;
 pub mod settings;
@@ -153,6 +154,10 @@ pub struct ClientFacts {
     pub servers: BTreeMap<Ordinal, Fact<ServerAccess>>,
     /// The credentials of the client's user that the cluster's own pods name.
     pub cluster_credentials: Vec<Credential>,
+    /// The users for whom the cluster declares the client's password.
+    pub users_of_password: Vec<String>,
+    /// The `User` objects of mariadb-operator in the cluster's namespace, if they can be read.
+    pub operator_users: Vec<Value>,
 }
 
 /// Whether a `LabelSelector` of Kubernetes selects these labels.

@@ -29,9 +29,17 @@ const FIELDS: [(SettingField, &str, &[&str]); 8] = [
     (
         Host,
         "host",
-        &["HOST", "HOSTNAME", "SERVER", "ADDR", "ADDRESS"],
+        &[
+            "HOST",
+            "HOSTNAME",
+            "SERVER",
+            "ADDR",
+            "ADDRESS",
+            "ENDPOINT",
+            "SERVICEHOST",
+        ],
     ),
-    (Port, "port", &["PORTNUMBER", "PORT"]),
+    (Port, "port", &["PORTNUMBER", "PORT", "SERVICEPORT"]),
     (User, "user", &["USERNAME", "USER", "USERID", "UID"]),
     (Password, "password", &["PASSWORD", "PASSWD", "PASS", "PWD"]),
     (
@@ -72,6 +80,9 @@ const SHARED_ADDRESS_PREFIXES: [&str; 3] = ["MARIADB", "MYSQL", "DB"];
 const OTHER_PRODUCTS: [&str; 7] = [
     "POSTGRES", "PGSQL", "SQLITE", "MONGO", "INFLUX", "COUCH", "REDIS",
 ];
+
+/// Stands for the variable of a field that only the log names.
+const LOG_AS_VARIABLE: &str = "its log";
 
 pub const DEFAULT_PORT: u16 = 3306;
 
@@ -122,6 +133,33 @@ pub struct ClientSettings {
 }
 
 impl ClientSettings {
+    /// Adds the fields that no variable names. Without a declared password, people may type the login.
+    pub fn complete_from_log(&mut self, logged: &BTreeMap<SettingField, &str>) {
+        if self.fields.contains_key(&Url) {
+            return;
+        }
+        let has_password = self.fields.contains_key(&Password);
+        for (field, text) in logged
+            .iter()
+            .filter(|(field, _)| has_password || **field == Host)
+        {
+            self.fields.entry(*field).or_insert_with(|| ClientSetting {
+                variable: LOG_AS_VARIABLE.to_owned(),
+                declared: DeclaredValue::only_in_container(),
+                text: Fact::Known(SecretText::new(*text)),
+                is_part_of_url: false,
+            });
+        }
+    }
+
+    /// `None` also if only the log names the field.
+    #[must_use]
+    pub fn variable(&self, field: SettingField) -> Option<&ClientSetting> {
+        self.fields
+            .get(&field)
+            .filter(|it| it.variable != LOG_AS_VARIABLE)
+    }
+
     pub fn text(&self, field: SettingField) -> Result<&str, Why> {
         let unread_url = || {
             self.fields
@@ -129,7 +167,11 @@ impl ClientSettings {
                 .filter(|it| it.text.as_result().is_err())
         };
         let setting = self.fields.get(&field).or_else(unread_url).ok_or_else(|| {
-            Why::Failed(format!("no variable names the {}, so the application uses its default or a configuration file", field.name()))
+            Why::Failed(format!(
+                "no variable names the {}, so the application uses its default or a configuration \
+                 file",
+                field.name()
+            ))
         })?;
         setting
             .text
@@ -194,10 +236,12 @@ pub fn find_connections(
     mut environment: ContainerEnvironment,
     running: &RunningValues,
 ) -> Vec<ClientSettings> {
-    // Kubernetes sets DB_PORT=tcp://… for a Service that is named db.
-    let inherited = running
-        .iter()
-        .filter(|(name, value)| !name.starts_with('/') && !value.reveal().starts_with("tcp://"));
+    // Kubernetes sets DB_PORT=tcp://… and DB_SERVICE_HOST for a Service that is named db.
+    let inherited = running.iter().filter(|(name, value)| {
+        !name.starts_with('/')
+            && !value.reveal().starts_with("tcp://")
+            && !name.contains("_SERVICE_")
+    });
     let mut names = environment.variable_names();
     names.extend(inherited.map(|(name, _)| name.clone()));
     let variables = Vec::from_iter(
@@ -270,7 +314,8 @@ impl SettingSearch<'_, '_> {
                 }
                 None => {
                     url.text = Fact::Unknown(Why::Failed(format!(
-                        "{} is not a valid connection string; in a URL, special characters of a password must be percent-encoded",
+                        "{} is not a valid connection string; in a URL, special characters of a \
+                         password must be percent-encoded",
                         url.variable
                     )));
                 }

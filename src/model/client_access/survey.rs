@@ -53,6 +53,8 @@ pub enum ConnectionError {
     Refused,
     UnknownHost,
     Unreachable,
+    /// The value that Kubernetes gives to a variable such as `DB_PORT`.
+    ServiceLink,
 }
 
 /// In lower case. The first error with a match wins.
@@ -64,6 +66,8 @@ const ERROR_PHRASES: [(ConnectionError, &[&str]); 3] = [
             "is not allowed to connect",
             "unknown database",
             "max_user_connections",
+            "max_connections_per_hour",
+            "account is locked",
             "too many credential errors",
             "password has expired",
             "must set password",
@@ -102,12 +106,24 @@ impl ConnectionError {
     /// The last one in a log.
     #[must_use]
     pub fn find(log: &str) -> Option<Self> {
-        log.to_ascii_lowercase().lines().rev().find_map(|line| {
-            let mut errors = ERROR_PHRASES.iter();
-            errors
-                .find(|(_, phrases)| phrases.iter().any(|it| line.contains(it)))
-                .map(|(error, _)| *error)
-        })
+        log.to_ascii_lowercase()
+            .lines()
+            .rev()
+            .find_map(|line| {
+                let mut errors = ERROR_PHRASES.iter();
+                errors
+                    .find(|(_, phrases)| phrases.iter().any(|it| line.contains(it)))
+                    .map(|(error, _)| *error)
+            })
+            .or_else(|| {
+                let mut addresses = log
+                    .split("tcp://")
+                    .skip(1)
+                    .filter_map(|it| it.split_once(":3306"));
+                addresses
+                    .any(|(host, _)| host.parse::<core::net::IpAddr>().is_ok())
+                    .then_some(Self::ServiceLink)
+            })
     }
 
     /// The line itself is never shown, because it may contain a connection string.
@@ -117,6 +133,7 @@ impl ConnectionError {
             Self::Refused => "a login is refused",
             Self::UnknownHost => "a host name is not found",
             Self::Unreachable => "a connection fails",
+            Self::ServiceLink => "an address of the form tcp://…",
         }
     }
 }

@@ -56,6 +56,12 @@ impl fmt::Debug for SecretText {
 pub struct PasswordHash(SecretText);
 
 impl PasswordHash {
+    /// False for an empty password, which is never set.
+    #[must_use]
+    pub fn is_of_password(&self) -> bool {
+        self.reveal().starts_with('*')
+    }
+
     #[must_use]
     pub fn new(hash: &str) -> Self {
         Self(SecretText(hash.trim().to_ascii_uppercase()))

@@ -2,6 +2,7 @@
 
 use crate::model::credentials::ProbeKind;
 use crate::model::denied_login::DeniedLogin;
+use crate::model::quote::shell_quote;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProbeTest {
@@ -47,6 +48,38 @@ pub fn only_reads(command: &str) -> bool {
         .fold(command.replace("$(", ";"), |text, it| text.replace(it, ""));
     !command.contains(['>', '<', '`', '('])
         && command.split([';', '|', '&', '\n']).all(is_reading_call)
+}
+
+/// The script for `sh -c` that a probe requires if it passes a variable as the password. Without a
+/// shell, the client gets the name of the variable.
+#[must_use]
+pub fn script_for_variables(words: &[&str]) -> Option<String> {
+    let program = words.first()?.rsplit('/').next()?;
+    let unquoted = |word: &str| word.replace(['"', '\''], "");
+    let is_password = |word: &&str| {
+        ["-p$", "--password=$"]
+            .iter()
+            .any(|it| unquoted(word).starts_with(it))
+    };
+    let for_shell = |word: &&str| match unquoted(word)
+        .split_once('$')
+        .map(|(start, name)| (start, name.trim_matches(['(', ')', '{', '}'])))
+    {
+        Some((start, name))
+            if name
+                .chars()
+                .all(|it| it.is_ascii_alphanumeric() || it == '_') =>
+        {
+            format!("{}\"${name}\"", shell_quote(start))
+        }
+        _ => shell_quote(word),
+    };
+    ((CLIENTS.contains(&program) || ADMIN_CLIENTS.contains(&program))
+        && words.iter().any(is_password))
+    .then(|| {
+        let arguments = Vec::from_iter(words[1..].iter().map(for_shell));
+        format!("{} {}", words[0], arguments.join(" "))
+    })
 }
 
 fn is_reading_call(call: &str) -> bool {

@@ -16,11 +16,13 @@ use crate::api::pod_log::LogPart;
 use crate::api::pod_log::read_log_tail;
 use crate::model::client_access::ClientName;
 use crate::model::client_access::NamespaceObjects;
+use crate::model::client_access::logged::logged_fields;
 use crate::model::client_access::pods::{
     container_statuses, containers_of, is_live, is_own_helper, is_ready, name_of, parse_time,
     workload_of_pod,
 };
 use crate::model::client_access::settings::ClientSettings;
+use crate::model::client_access::settings::DEFAULT_PORT;
 use crate::model::client_access::settings::RunningValues;
 use crate::model::client_access::settings::SettingField;
 use crate::model::client_access::settings::find_connections;
@@ -35,7 +37,7 @@ use crate::observe::ObserveOptions;
 use crate::observe::credentials::resolve_with_data;
 use crate::observe::options::unknown_on_timeout;
 
-/// How many workloads are looked at. Those with failing pods come first.
+/// How many workloads are looked at. Those with failing pods come first, then those with variables.
 const MAX_CANDIDATES: usize = 30;
 /// For how long an error in a log counts as present, and a new pod as starting.
 pub(super) const PRESENT: Duration = Duration::from_secs(60);
@@ -65,12 +67,8 @@ pub(super) async fn find_candidates(
         return Fact::Unknown(Why::TimedOut(options.pod_timeout));
     };
     let now = options.clock.now();
-    let may_connect = |pod: &&Value| {
-        containers_of(&pod["spec"]).any(|it| {
-            !items(&it["envFrom"]).is_empty()
-                || !declared_connections(pod, it, &mut ReferencedData::default()).is_empty()
-        })
-    };
+    let may_connect =
+        |pod: &&Value| !containers_of(&pod["spec"]).any(is_server) || names_connection(pod);
     let mut pods = Vec::from_iter(
         objects
             .pods
@@ -82,7 +80,7 @@ pub(super) async fn find_candidates(
     let by_workload =
         BTreeMap::from_iter(pods.into_iter().map(|it| (workload_of_pod(it).path(), it)));
     let mut pods = Vec::from_iter(by_workload.into_values());
-    pods.sort_by_key(|it| !is_failing(it, now));
+    pods.sort_by_cached_key(|it| (!is_failing(it, now), !names_connection(it)));
 
     let reads = pods
         .into_iter()
@@ -92,6 +90,23 @@ pub(super) async fn find_candidates(
     Fact::Known(NamespaceClients {
         objects: Arc::new(objects),
         candidates,
+    })
+}
+
+fn is_server(container: &Value) -> bool {
+    let mut mounts = items(&container["volumeMounts"])
+        .iter()
+        .filter_map(|it| it["mountPath"].as_str());
+    items(&container["ports"])
+        .iter()
+        .any(|it| it["containerPort"] == DEFAULT_PORT)
+        || mounts.any(|it| it.starts_with("/var/lib/mysql") || it.starts_with("/bitnami/mariadb"))
+}
+
+fn names_connection(pod: &Value) -> bool {
+    containers_of(&pod["spec"]).any(|it| {
+        !items(&it["envFrom"]).is_empty()
+            || !declared_connections(pod, it, &mut ReferencedData::default()).is_empty()
     })
 }
 
@@ -123,7 +138,7 @@ fn has_just_crashed(status: &Value, now: Timestamp) -> bool {
     end["exitCode"].as_i64().is_some_and(|it| it != 0) && (is_recent || status["ready"] != true)
 }
 
-fn is_failing(pod: &Value, now: Timestamp) -> bool {
+pub(super) fn is_failing(pod: &Value, now: Timestamp) -> bool {
     let is_old =
         parse_time(&pod["metadata"]["creationTimestamp"]).is_some_and(|at| at < now - PRESENT);
     is_old && !is_ready(pod)
@@ -147,18 +162,53 @@ async fn read_candidate(
     };
     let connections =
         resolve_with_data(api, namespace, &mut ReferencedData::default(), limit, find).await;
-    let containers = Vec::from_iter(containers_of(&pod["spec"]).filter(|container| {
+    let containers = containers_of(&pod["spec"]).filter(|container| {
         connections
             .iter()
             .any(|it| container["name"] == it.container)
             || items(&container["envFrom"])
                 .iter()
                 .any(|it| it["secretRef"].is_object())
-    }));
-    containers.first()?;
+    });
+    let containers = Vec::from_iter(containers.filter_map(|it| it["name"].as_str()));
+    let logs = read_present_logs(api, pod, &containers, now, limit).await;
 
-    let statuses = container_statuses(pod)
-        .filter(|status| containers.iter().any(|it| it["name"] == status["name"]));
+    let is_failing = is_failing(pod, now);
+    let mut texts = logs.values().filter_map(Fact::known);
+    if containers.is_empty()
+        && texts
+            .clone()
+            .all(|it| logged_fields(it, is_failing).is_empty())
+    {
+        return None;
+    }
+    let signs = TroubleSigns {
+        is_failing,
+        logged_error: texts.find_map(|it| ConnectionError::find(it)),
+        ..TroubleSigns::default()
+    };
+    Some(Candidate {
+        name: workload_of_pod(pod),
+        pod: pod.clone(),
+        connections,
+        signs,
+        why_log_unread: logs.values().find_map(|it| it.required().err()),
+    })
+}
+
+/// The recent log, or that of the last crash, by container. Without `containers`, it reads the first
+/// one and those that are not ready.
+pub(super) async fn read_present_logs(
+    api: &Api,
+    pod: &Value,
+    containers: &[&str],
+    now: Timestamp,
+    limit: Duration,
+) -> BTreeMap<String, Fact<String>> {
+    let statuses = container_statuses(pod).filter(|status| match containers {
+        [] => status["name"] == pod["spec"]["containers"][0]["name"] || status["ready"] != true,
+        names => names.iter().any(|it| status["name"] == *it),
+    });
     let reads = statuses.map(async |status| {
         let state = &status["state"];
         let part = if state["terminated"]["exitCode"]
@@ -174,31 +224,16 @@ async fn read_candidate(
                 .map(|_| LogPart::Since(now - PRESENT))?
         };
         let container = PodRef {
-            namespace: namespace.to_owned(),
+            namespace: pod["metadata"]["namespace"].as_str()?.to_owned(),
             name: name_of(pod).to_owned(),
             container: status["name"].as_str()?.to_owned(),
         };
-        Some(
-            unknown_on_timeout(
-                limit,
-                Box::pin(read_log_tail(api, &container, part, LOG_LINES)),
-            )
-            .await,
+        let log = unknown_on_timeout(
+            limit,
+            Box::pin(read_log_tail(api, &container, part, LOG_LINES)),
         )
+        .await;
+        Some((container.container, log))
     });
-    let logs = Vec::from_iter(join_all(reads).await.into_iter().flatten());
-    let signs = TroubleSigns {
-        is_failing: is_failing(pod, now),
-        logged_error: logs
-            .iter()
-            .find_map(|it| ConnectionError::find(it.known()?)),
-        ..TroubleSigns::default()
-    };
-    Some(Candidate {
-        name: workload_of_pod(pod),
-        pod: pod.clone(),
-        connections,
-        signs,
-        why_log_unread: logs.iter().find_map(|it| it.required().err()),
-    })
+    join_all(reads).await.into_iter().flatten().collect()
 }

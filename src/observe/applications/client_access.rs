@@ -1,10 +1,12 @@
 //! Reads an application's workload and containers, and what the servers know about its user.
 
+use super::candidates::{is_failing, read_present_logs};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
+use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::api::client_pods::list_pod_objects;
@@ -14,6 +16,7 @@ use crate::api::writes::{ChangeFailure, ResourceKind, read_all_objects, read_obj
 use crate::api::{Api, PodRef};
 use crate::failure::{Failure, FailureKind};
 use crate::model::client_access::accounts::{AccessGrant, ClientAccount, GrantScope, ServerAccess};
+use crate::model::client_access::logged::logged_fields;
 use crate::model::client_access::pods::{container_statuses, containers_of, is_live};
 use crate::model::client_access::service_selects;
 use crate::model::client_access::settings::{
@@ -67,11 +70,7 @@ pub async fn observe_client(
         limit,
     };
     let pods = oldest_pods_of(&client_objects.pods, name, &workload);
-    let mut instances = join_all(
-        pods.into_iter()
-            .map(|pod| reader.read_instance(pod, &template)),
-    )
-    .await;
+    let mut instances = join_all(pods.iter().map(|pod| reader.read_instance(pod, &template))).await;
 
     // The variables name the files, whose content may complete the settings.
     let mut data = ReferencedData::default();
@@ -87,7 +86,16 @@ pub async fn observe_client(
     let connections = reader
         .find_connections(&template["spec"], &instances, &mut data)
         .await;
-    let settings = choose_connection(snapshot, connections).ok_or_else(|| {
+    let mut settings = choose_connection(snapshot, connections);
+    if let Some(pod) = pods
+        .iter()
+        .max_by_key(|it| is_failing(it, snapshot.taken_at))
+    {
+        reader
+            .complete_from_log(&mut settings, pod, snapshot.taken_at)
+            .await;
+    }
+    let settings = settings.ok_or_else(|| {
         let unread = data
             .objects
             .iter()
@@ -99,13 +107,15 @@ pub async fn observe_client(
             });
         unread.unwrap_or_else(|| {
             Why::Failed(format!(
-                "no variable of {name} names a MariaDB connection; configuration files are not read"
+                "no variable of {name} names a MariaDB connection; configuration files are not \
+                 read"
             ))
         })
     });
 
     let mut servers = BTreeMap::new();
     let mut cluster_credentials = Vec::new();
+    let mut users_of_password = Vec::new();
     if let Ok(settings) = &settings {
         let reads = snapshot.members.keys().map(async |member| {
             (
@@ -117,6 +127,17 @@ pub async fn observe_client(
         });
         servers.extend(join_all(reads).await);
         cluster_credentials = Box::pin(read_declared_credentials(api, snapshot, limit)).await;
+        if let Ok(password) = settings.text(SettingField::Password)
+            && !password.is_empty()
+        {
+            let hash = Fact::Known(SecretText::new(password.trim()).native_hash());
+            users_of_password.extend(
+                cluster_credentials
+                    .iter()
+                    .filter(|it| it.hash == hash)
+                    .filter_map(|it| it.user.known().cloned()),
+            );
+        }
         cluster_credentials.retain(|it| {
             it.user
                 .as_result()
@@ -138,7 +159,26 @@ pub async fn observe_client(
         server_objects,
         servers,
         cluster_credentials,
+        users_of_password,
+        operator_users: read_operator_users(api, snapshot).await,
     })
+}
+
+async fn read_operator_users(api: &Api, snapshot: &Snapshot) -> Vec<Value> {
+    let Some(operator) = snapshot.operator() else {
+        return Vec::new();
+    };
+    let users = list_in(
+        api,
+        ResourceKind::Users(operator.api_group),
+        &snapshot.target.namespace,
+    )
+    .await;
+    users
+        .known_items()
+        .filter(|it| it["spec"]["mariaDbRef"]["name"] == operator.name)
+        .cloned()
+        .collect()
 }
 
 pub(super) async fn read_workload(
@@ -297,6 +337,47 @@ pub(super) struct ClientReader<'a> {
 }
 
 impl ClientReader<'_> {
+    async fn complete_from_log(
+        &self,
+        settings: &mut Option<ClientSettings>,
+        pod: &Value,
+        now: Timestamp,
+    ) {
+        let is_complete = |it: &ClientSettings| {
+            [
+                SettingField::Host,
+                SettingField::User,
+                SettingField::Database,
+            ]
+            .iter()
+            .all(|field| it.fields.contains_key(field))
+        };
+        if settings.as_ref().is_some_and(is_complete) {
+            return;
+        }
+        let container = settings.as_ref().map(|it| it.container.as_str());
+        let logs = Box::pin(read_present_logs(
+            self.api,
+            pod,
+            container.as_slice(),
+            now,
+            self.limit,
+        ))
+        .await;
+        for (container, log) in logs {
+            let logged =
+                logged_fields(log.known().map_or("", String::as_str), is_failing(pod, now));
+            if settings.is_some() || logged.contains_key(&SettingField::Host) {
+                settings
+                    .get_or_insert_with(|| ClientSettings {
+                        container,
+                        fields: BTreeMap::new(),
+                    })
+                    .complete_from_log(&logged);
+            }
+        }
+    }
+
     async fn read_file(&self, pod: &str, container: &str, path: &str) -> Result<String, Why> {
         let pod = PodRef {
             namespace: self.namespace.to_owned(),
@@ -461,9 +542,9 @@ async fn query_access(api: &Api, pod: &PodRef, user: &str) -> Result<ServerAcces
     let mut connection = SqlConnection::open_read_only(api, pod).await?;
     let quoted_user = quote_string(user);
     let query = format!(
-        "SELECT @@skip_name_resolve + 0, @@GLOBAL.max_user_connections, @@max_password_errors, UNIX_TIMESTAMP(), \
-         @@default_password_lifetime, COUNT(*), COUNT(IF(COMMAND = 'Binlog Dump', 1, NULL)) \
-         FROM information_schema.PROCESSLIST WHERE USER = {quoted_user}"
+        "SELECT @@skip_name_resolve + 0, @@GLOBAL.max_user_connections, @@max_password_errors, \
+         UNIX_TIMESTAMP(), @@default_password_lifetime, COUNT(*), COUNT(IF(COMMAND = 'Binlog \
+         Dump', 1, NULL)) FROM information_schema.PROCESSLIST WHERE USER = {quoted_user}"
     );
     let numbers = connection
         .execute(&query)
@@ -533,10 +614,18 @@ async fn query_access(api: &Api, pod: &PodRef, user: &str) -> Result<ServerAcces
     let blocked_accounts = if max_errors == i64::from(u32::MAX) {
         Ok(Vec::new())
     } else {
-        let query = "SELECT USER FROM information_schema.USERS WHERE PASSWORD_ERRORS >= @@max_password_errors";
-        query_texts::<1>(&mut connection, query).await.map(|rows| rows.concat()).map_err(|_| {
-            Why::Failed("this server does not show whether max_password_errors has blocked the account; FLUSH PRIVILEGES unblocks it".to_owned())
-        })
+        let query = "SELECT USER FROM information_schema.USERS WHERE PASSWORD_ERRORS >= \
+                     @@max_password_errors";
+        query_texts::<1>(&mut connection, query)
+            .await
+            .map(|rows| rows.concat())
+            .map_err(|_| {
+                Why::Failed(
+                    "this server does not show whether max_password_errors has blocked the \
+                     account; FLUSH PRIVILEGES unblocks it"
+                        .to_owned(),
+                )
+            })
     };
     let connected_hosts = query_connected_hosts(&mut connection, user).await?;
     connection.close();

@@ -369,6 +369,8 @@ impl Surveyor<'_> {
             server_objects: Arc::clone(&self.clients.objects),
             servers: BTreeMap::new(),
             cluster_credentials: Vec::new(),
+            users_of_password: Vec::new(),
+            operator_users: Vec::new(),
         };
         destination_of(self.snapshot, &facts)
     }

@@ -20,6 +20,7 @@ const FLAGS_WITHOUT_VALUE: &[&str] = &[
     "-it",
     "-t",
     "-w",
+    "--all-containers",
     "--force",
     "--ignore-daemonsets",
     "--ignore-not-found",

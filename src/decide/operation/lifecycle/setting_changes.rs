@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::decide::chart::{KnownRelease, place_options};
 use crate::decide::finding::note_with_lines;
+use crate::decide::manager::has_operator;
 use crate::decide::next_start::{
     SettingChange, changed_defaults, lost_settings, noticeable_changes,
 };
@@ -81,7 +82,7 @@ fn predict_changes(
     let defaults = running
         .zip(series_from_image_tag(image))
         .map(|(from, to)| changed_defaults(settings, from, to));
-    let has_operator = snapshot.objects.manager.operator().is_some();
+
     [
         (
             "The new version changes defaults",
@@ -89,7 +90,7 @@ fn predict_changes(
         ),
         (
             "The restart reverts a SET GLOBAL",
-            lost_settings(settings, has_operator),
+            lost_settings(settings, has_operator(snapshot)),
         ),
     ]
 }

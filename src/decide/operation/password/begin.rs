@@ -8,7 +8,6 @@ use super::PasswordChange;
 use super::clients::{DependentClient, restart_commands};
 use super::secrets::{SecretReader, helm_release, source_of_secret};
 use super::secrets::{WATCH_LABEL, WATCH_PAUSED_ANNOTATION, rewrite_connection_strings};
-use super::statements::is_password_hash;
 use crate::decide::advice::SpecChange;
 use crate::decide::evidence::start_fault::StartFault;
 use crate::decide::finding::NextCommand;
@@ -24,6 +23,7 @@ use crate::decide::rules::operations::PASSWORD_UNCHANGEABLE;
 use crate::model::client_access::passwords::PasswordHolder;
 use crate::model::cluster::member_lookup::{member_datadir_state, member_pod, responding_server};
 use crate::model::cluster::snapshot::Snapshot;
+use crate::model::credentials::PasswordHash;
 use crate::model::credentials::account::LoginOutcome;
 use crate::model::credentials::{CheckedCredential, CredentialRole, MemberLogin, ValueOrigin};
 use crate::model::fact::{Fact, Why};
@@ -177,7 +177,12 @@ impl PasswordFacts<'_> {
             }
         }
         let usable = Vec::from_iter(named.iter().copied().filter(|it| {
-            user_of(it).is_some() && it.credential.hash.as_result().is_ok_and(is_password_hash)
+            user_of(it).is_some()
+                && it
+                    .credential
+                    .hash
+                    .as_result()
+                    .is_ok_and(PasswordHash::is_of_password)
         }));
         let change = match mode {
             _ if usable.is_empty() => Err(self.undeclared_refusal(&named)),
@@ -526,7 +531,7 @@ impl PasswordFacts<'_> {
                 "Do not apply the old manifest of the Secret {name} again."
             ));
         }
-        if snapshot.operator().is_some() && metadata["labels"][WATCH_LABEL].is_string() {
+        if manager::has_operator(snapshot) && metadata["labels"][WATCH_LABEL].is_string() {
             change.notes.push(format!(
                 "Until --finish, the Secret {name} loses the label {WATCH_LABEL}, with which \
                  mariadb-operator would end the old password at once."

@@ -42,7 +42,7 @@ impl WantedLogin<'_> {
                 .into_iter()
                 .chain(declared),
         );
-        passwords.retain(|(hash, _)| is_password_hash(hash));
+        passwords.retain(|(hash, _)| hash.is_of_password());
         passwords.dedup_by(|a, b| a.0 == b.0);
         passwords
     }
@@ -64,7 +64,7 @@ impl WantedLogin<'_> {
         };
         let has_password = |account: &ServerAccount| {
             account.methods.iter().any(|it| match it {
-                AuthMethod::Native(hash) => is_password_hash(hash),
+                AuthMethod::Native(hash) => hash.is_of_password(),
                 AuthMethod::Plugin(name) => PLUGINS_WITH_PASSWORD.contains(&name.as_str()),
                 AuthMethod::UnixSocket => false,
             })
@@ -208,10 +208,4 @@ fn allowing_hashes(statement: &str) -> String {
         "BEGIN NOT ATOMIC DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN {SET} 1; RESIGNAL; END; \
          {SET} 0; {statement}; {SET} 1; END"
     )
-}
-
-/// False for an empty password, which is never set.
-#[must_use]
-pub fn is_password_hash(hash: &PasswordHash) -> bool {
-    hash.reveal().starts_with('*')
 }

@@ -122,6 +122,7 @@ impl Diagnoser<'_> {
             StartFault::KilledWhileStarting => sources
                 .allow_slow_start()
                 .map_or(Treatment::Unknown, Treatment::Apply),
+            StartFault::ProbeLacksShell => self.apply_or_edit(sources.run_probes_in_shell()),
             StartFault::ProbeDenied => self.refer("password reset", ""),
             StartFault::HealthcheckDenied => {
                 Treatment::Apply(Remedy::Files(FileRepair::HealthcheckAccount))

@@ -8,6 +8,7 @@ use crate::decide::operation::plan::maintenance::{
     EditedObject, FieldChange, ObjectEdit, Remedy, is_earlier_image,
 };
 use crate::model::kubernetes::Workload;
+use crate::model::kubernetes::probe_test::script_for_variables;
 use crate::model::storage::quantity::Quantity;
 
 const POD_SPEC: &str = "/spec/template/spec";
@@ -293,6 +294,20 @@ impl PodSources<'_> {
             fields,
         )
         .filter(|_| !added.is_empty())
+    }
+
+    #[must_use]
+    pub fn run_probes_in_shell(&self) -> Option<Remedy> {
+        let fields = ["startup", "liveness", "readiness"]
+            .iter()
+            .filter_map(|kind| {
+                let pointer = format!("{}/{kind}Probe/exec/command", self.server_pointer());
+                let words = array_items(self.declaring_object().1.pointer(&pointer)?)
+                    .filter_map(Value::as_str);
+                let script = script_for_variables(&Vec::from_iter(words))?;
+                Some((pointer, json!(["sh", "-c", script])))
+            });
+        self.set_fields("run the probes with sh -c", fields.collect())
     }
 
     /// Gives the programs in the command, probes and hooks of the server their present names.

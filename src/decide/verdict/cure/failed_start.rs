@@ -63,7 +63,9 @@ pub(super) fn suggest_repair(
         }
         StartFault::Blocked(_) => has_new_template,
         StartFault::ProbeDenied => false,
-        StartFault::HealthcheckDenied | StartFault::VolumeWasFull => true,
+        StartFault::HealthcheckDenied | StartFault::ProbeLacksShell | StartFault::VolumeWasFull => {
+            true
+        }
         StartFault::KilledWhileStarting => is_single,
         StartFault::Logged(failure) => failure.cure().map_or(is_single, |it| it != Cure::Manual),
         StartFault::Hidden => set.pod_layout.profile.hidden_error_advice.is_some(),

@@ -124,7 +124,13 @@ fn check_denied_probes(context: &VerdictContext, findings: &[Finding]) -> Option
         .snapshot
         .ordinal_of_pod(first_pod)
         .and_then(|it| StartFault::find(context.snapshot, it));
-    if fault == Some(StartFault::HealthcheckDenied) {
+    if let Some(fault @ StartFault::ProbeLacksShell) = &fault {
+        finding.summary = format!("Access denied for {user} on {names}: {}", fault.explain());
+    }
+    if matches!(
+        fault,
+        Some(StartFault::HealthcheckDenied | StartFault::ProbeLacksShell)
+    ) {
         return Some(
             finding.suggest_plugin_command(&format!("repair {}", context.snapshot.target.name)),
         );

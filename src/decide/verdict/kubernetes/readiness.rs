@@ -1,5 +1,6 @@
 //! Pods whose readiness disagrees with the state of their server.
 
+use crate::decide::client_access::login::with_database_fix;
 use crate::decide::evidence::exit::ServerAvailability;
 use crate::decide::finding::Finding;
 use crate::decide::rules::kubernetes as rule;
@@ -80,7 +81,13 @@ fn check_no_pod_ready(context: &VerdictContext) -> Option<Finding> {
              probe fails",
             context.snapshot.target.name
         );
-        with_unready_pods(context, Finding::new(&rule::NO_POD_READY, summary), &pods)
+        let finding = with_unready_pods(context, Finding::new(&rule::NO_POD_READY, summary), &pods);
+        let error = context
+            .snapshot
+            .probe_tests
+            .values()
+            .find_map(|it| it.failure.as_deref());
+        with_database_fix(finding, context.snapshot, error.unwrap_or(""))
     })
 }
 

@@ -29,3 +29,18 @@ fn a_probe_that_may_change_something_is_not_run() {
         assert!(!only_reads(command), "{command}");
     }
 }
+
+#[test]
+fn a_password_variable_needs_a_shell() {
+    for word in ["-p$PW", "-p${PW}", "-p$(PW)", "-p\"$PW\""] {
+        assert_eq!(
+            super::script_for_variables(&["mysql", word, "-e", "SELECT 1"]).as_deref(),
+            Some("mysql '-p'\"$PW\" '-e' 'SELECT 1'")
+        );
+    }
+    assert_eq!(super::script_for_variables(&["mysql", "-ppa$word"]), None);
+    assert_eq!(
+        super::script_for_variables(&["sh", "-c", "mysql", "-p$PW"]),
+        None
+    );
+}

@@ -1,0 +1,107 @@
+//! The host, user and database that an application's errors name. They stand in for variables if it
+//! has these in a file, or uses its defaults.
+
+use std::collections::BTreeMap;
+
+use super::settings::SettingField::{self, Database, Host, User};
+
+/// What precedes a quoted value in the errors of MariaDB's servers and C libraries.
+const QUOTED: [(SettingField, &str); 6] = [
+    (Host, "server host '"),
+    (Host, "connect to server on '"),
+    (Host, "connect to MySQL server on '"),
+    (User, "Access denied for user '"),
+    (Database, "Unknown database '"),
+    (Database, "' to database '"),
+];
+/// What precedes an unknown host in the errors of PHP, Node.js, Java and Go, for any kind of server.
+const UNRESOLVED: [&str; 5] = [
+    "getaddrinfo for ",
+    "ENOTFOUND ",
+    "EAI_AGAIN ",
+    "UnknownHostException: ",
+    "dial tcp: lookup ",
+];
+const MAX_VALUE_BYTES: usize = 253;
+/// In a pod that works, fewer errors may be typing errors.
+const MIN_REPEATS: usize = 3;
+
+/// The last value of each field.
+#[must_use]
+pub fn logged_fields(log: &str, is_pod_failing: bool) -> BTreeMap<SettingField, &str> {
+    let mut counts = BTreeMap::new();
+    let repeated = log.lines().flat_map(fields_of_line).filter(|it| {
+        let count = counts.entry(*it).or_insert(0);
+        *count += 1;
+        is_pod_failing || *count >= MIN_REPEATS
+    });
+    repeated.collect()
+}
+
+fn fields_of_line(line: &str) -> impl Iterator<Item = (SettingField, &str)> {
+    let quoted = QUOTED.iter().filter_map(move |(field, start)| {
+        Some((*field, line.split_once(start)?.1.split_once('\'')?.0))
+    });
+    let unresolved = UNRESOLVED.iter().filter_map(move |start| {
+        let host = line
+            .split_once(start)?
+            .1
+            .split([' ', ':', '"', '\\'])
+            .next()?;
+        let line = line.to_ascii_lowercase();
+        ["mysql", "mariadb", "[2002]"]
+            .iter()
+            .any(|it| line.contains(it))
+            .then_some((Host, host))
+    });
+    // Visitors can write into a log, and the values become parts of printed commands.
+    let is_plain = |field, it: char| {
+        it.is_ascii_alphanumeric() || "-_.:".contains(it) || it == ' ' && field == User
+    };
+    quoted.chain(unresolved).filter(move |(field, value)| {
+        value.starts_with(char::is_alphanumeric)
+            && value.len() <= MAX_VALUE_BYTES
+            && value.chars().all(|it| is_plain(*field, it))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_errors_about_mariadb_name_a_host() {
+        for (line, host) in [
+            (
+                "ERROR 2005 (HY000): Unknown server host 'db' (-2)",
+                Some("db"),
+            ),
+            (
+                "SQLSTATE[HY000] [2002] getaddrinfo for db failed",
+                Some("db"),
+            ),
+            (
+                "dial tcp: lookup shop-mysql on 10.96.0.10:53: no such host",
+                Some("shop-mysql"),
+            ),
+            ("Error: getaddrinfo ENOTFOUND redis", None),
+            ("Unknown server host 'db -n other'", None),
+        ] {
+            assert_eq!(
+                logged_fields(line, true).get(&Host).copied(),
+                host,
+                "{line}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_working_pod_has_to_repeat_an_error() {
+        let line = "Access denied for user 'a b'@'%' to database 'shop'\n";
+        assert!(logged_fields(line, false).is_empty());
+        assert_eq!(
+            logged_fields(&line.repeat(3), false),
+            [(User, "a b"), (Database, "shop")].into()
+        );
+    }
+}
