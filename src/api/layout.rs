@@ -2,9 +2,9 @@
 //! bootstrap a new cluster.
 
 mod bootstrap;
+mod mounted_files;
 mod password;
 mod program;
-mod secret_mounts;
 
 use std::collections::BTreeMap;
 
@@ -365,7 +365,8 @@ pub(super) fn detect_layout(
         has_sql_proxy: program::has_sql_proxy_container(&spec.containers)
             || program::has_sql_proxy_container(&spec.init_containers),
         declared_source_host: find_declared_source_host(container),
-        secret_mounts: secret_mounts::find_secret_mounts(&container.volume_mounts, &spec.volumes),
+        option_files: mounted_files::find_option_files(&container.volume_mounts, &spec.volumes),
+        secret_mounts: mounted_files::find_secret_mounts(&container.volume_mounts, &spec.volumes),
         root_password_secrets: password::find_root_password_secrets(container),
         pinned_node: spec.pinned_node(),
         pod_labels: template.metadata.labels.clone(),

@@ -170,10 +170,14 @@ pub fn place_options(
         );
     }
     let Some(KnownRelease { name, chart }) = release else {
-        return (
-            "[mariadb] in the option file of the servers".to_owned(),
-            options,
-        );
+        let mut names = snapshot
+            .workloads()
+            .map(|it| it.pod_layout.only_option_config_map());
+        let place = match (names.next(), names.next()) {
+            (Some(Some(name)), None) => format!("ConfigMap {name}"),
+            _ => "the option file of the servers".to_owned(),
+        };
+        return (format!("[mariadb] in {place}"), options);
     };
     let flags = options.iter().map(|option| format!("--{option}")).collect();
     let (value, lines) = match chart.kind {

@@ -142,19 +142,39 @@ pub fn lost_settings(settings: &ServerSettings, has_operator: bool) -> Vec<Setti
             if is_same_value(variable, next) {
                 return None;
             }
+            let (present, next) = values_to_show(variable, next);
             let is_public = variable.data_type != "VARCHAR"
                 || PUBLIC_TEXT_PREFIXES.iter().any(|it| name.starts_with(it));
             Some(SettingChange {
                 name: name.clone(),
                 description: if is_public {
-                    describe_values(&variable.value, next)
+                    describe_values(&present, &next)
                 } else {
                     "(its value is not shown)".to_owned()
                 },
-                option: is_public.then(|| format!("{}={}", canonical_name(name), variable.value)),
+                option: is_public.then(|| format!("{}={present}", canonical_name(name))),
             })
         })
         .collect()
+}
+
+/// The present and the next value, without the flags that keep their defaults: another version may
+/// not know those, and would not start.
+fn values_to_show(variable: &Variable, next: &str) -> (String, String) {
+    if variable.data_type != "FLAGSET" {
+        return (variable.value.clone(), next.to_owned());
+    }
+    let name_of = |flag: &str| flag.split('=').next().map(str::to_owned);
+    let defaults = || variable.default.split(',');
+    let pairs = variable.value.split(',').filter_map(|flag| {
+        let next = next
+            .split(',')
+            .chain(defaults())
+            .find(|it| name_of(it) == name_of(flag))?;
+        (flag != next || defaults().all(|it| it != flag)).then_some((flag, next))
+    });
+    let (present, next): (Vec<_>, Vec<_>) = pairs.unzip();
+    (present.join(","), next.join(","))
 }
 
 /// Whether an option with the value `text` gives the variable its present value.

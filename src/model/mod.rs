@@ -1,5 +1,6 @@
 //! The data model. Values only: no clock, no network, no terminal, no dependency on other modules.
 
+pub mod applications;
 pub mod backup;
 pub mod certificate_error;
 pub mod client_access;
@@ -16,6 +17,7 @@ pub mod json;
 pub mod kubernetes;
 pub mod names;
 pub mod operator;
+pub mod probe_test;
 pub mod process_counters;
 pub mod quote;
 pub mod redaction;

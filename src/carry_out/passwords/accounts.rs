@@ -22,7 +22,7 @@ use crate::model::fact::{Fact, Why};
 use crate::model::quote::quote_string;
 use crate::observe::credentials::{check_credentials, check_login, resolve_with_data};
 
-const READ_TIMEOUT: Duration = Duration::from_secs(20);
+pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(20);
 const ER_PARSE_ERROR: u32 = 1064;
 
 /// The checked credentials of a cluster. If its pods declare no root password, that of

@@ -21,6 +21,7 @@ use crate::decide::operation::plan::passwords::{AccountChange, PasswordWork};
 use crate::decide::operation::repair::running::can_administer;
 use crate::decide::operation::switchover::roles::source_in_cluster;
 use crate::model::cluster::member_lookup::galera_state_of;
+use crate::model::cluster::sessions::SessionScope;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::credentials::CheckedCredential;
@@ -30,7 +31,9 @@ use crate::model::credentials::{CredentialRole, SecretText};
 use crate::model::fact::Fact;
 use crate::model::names::Ordinal;
 use crate::model::quote::quote_string;
+use crate::observe::ObserveOptions;
 use crate::observe::applications::password_holders::find_password_holders;
+use crate::observe::cluster::members::sample_member;
 
 pub use accounts::{DeclaredPasswords, read_accounts_of_pods, read_settable_credentials};
 
@@ -215,6 +218,24 @@ impl StepExecutor<'_> {
         change: &AccountChange,
         credentials: &[CheckedCredential],
     ) -> Vec<String> {
+        if change.users.contains("root") && !change.users_keeping_old.contains("root") {
+            // This finds the new password for the containers that have the ended one.
+            let options = ObserveOptions {
+                should_exec: true,
+                pod_timeout: accounts::READ_TIMEOUT,
+                clock: self.clock,
+                sessions: SessionScope::IfSlow,
+            };
+            for (member, _) in snapshot.servers_by_member() {
+                sample_member(
+                    self.api,
+                    &PodRef::for_member(snapshot, member),
+                    snapshot.layout_of(member),
+                    options,
+                )
+                .await;
+            }
+        }
         let mut remarks = Vec::new();
         for user in &change.users {
             let Some(checked) = credentials
@@ -223,8 +244,14 @@ impl StepExecutor<'_> {
             else {
                 continue;
             };
-            match find_password_holders(self.api, snapshot, user, Some(&checked.credential.origin))
-                .await
+            match find_password_holders(
+                self.api,
+                snapshot,
+                user,
+                Some(&checked.credential.origin),
+                &[],
+            )
+            .await
             {
                 Ok(holders) => {
                     let denied = holders

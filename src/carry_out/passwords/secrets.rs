@@ -11,7 +11,8 @@ use crate::api::writes::ResourceKind;
 use crate::api::writes::patch_if_unchanged;
 use crate::api::writes::read_object;
 use crate::decide::operation::password::secrets::{
-    WATCH_LABEL, WATCH_PAUSED_ANNOTATION, rewrite_connection_strings,
+    CLIENTS_ANNOTATION, WATCH_LABEL, WATCH_PAUSED_ANNOTATION, clients_by_key,
+    rewrite_connection_strings,
 };
 use crate::decide::operation::plan::passwords::{AccountChange, Rotation};
 use crate::model::cluster::snapshot::Snapshot;
@@ -43,6 +44,9 @@ pub(super) fn rotated(
     }
     let metadata = &mut changed["metadata"];
     metadata["annotations"][ROTATION_ANNOTATION] = json!(rotation.id);
+    let mut clients = clients_by_key(secret);
+    clients.insert(rotation.key.clone(), rotation.clients.clone());
+    metadata["annotations"][CLIENTS_ANNOTATION] = json!(json!(clients).to_string());
     if snapshot.operator().is_some() && remove_mark(metadata, "labels", WATCH_LABEL) {
         metadata["annotations"][WATCH_PAUSED_ANNOTATION] = json!(rotation.key);
     }

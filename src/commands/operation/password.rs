@@ -20,7 +20,7 @@ use crate::decide::operation::lifecycle::events::OperationEvent;
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::password::begin::{PasswordFacts, PasswordMode, PasswordRequest};
 use crate::decide::operation::password::cluster::{ResetRoute, choose_reset_route};
-use crate::decide::operation::password::secrets::{SecretReader, refers_to};
+use crate::decide::operation::password::secrets::{SecretReader, clients_by_key, refers_to};
 use crate::decide::operation::repair::running::can_administer;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::cluster::snapshot::Snapshot;
@@ -273,11 +273,22 @@ async fn plan_change(
                 .known()
                 .filter(|it| account.is_none_or(|name| name == *it) && !holders.contains_key(*it))
             {
+                let earlier = match &credential.origin {
+                    ValueOrigin::Secret(key)
+                        if matches!(mode, PasswordMode::Finish | PasswordMode::Revoke) =>
+                    {
+                        secrets
+                            .get(&key.name)
+                            .and_then(|it| clients_by_key(it).remove(&key.key))
+                    }
+                    _ => None,
+                };
                 let found = Box::pin(find_password_holders(
                     api,
                     &snapshot,
                     user,
                     Some(&credential.origin),
+                    &earlier.unwrap_or_default(),
                 ))
                 .await;
                 // Nothing may delay the end of a leaked password.

@@ -25,8 +25,10 @@ pub(super) async fn read_restarted_servers(
 ) -> RestartedServers {
     let limit = context.observe_options.pod_timeout;
     let reads = restarted_servers(prepared).into_iter().map(async |member| {
-        let pod = PodRef::for_member(&prepared.snapshot, member);
-        (member, read_server_settings(api, &pod, limit).await)
+        (
+            member,
+            read_server_settings(api, &prepared.snapshot, member, limit).await,
+        )
     });
     RestartedServers(join_all(reads).await.into_iter().collect())
 }

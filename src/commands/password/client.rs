@@ -104,7 +104,7 @@ async fn set_password(
         .required()
         .and_then(|it| it.text(SettingField::User))
     {
-        Ok(user) => Box::pin(find_password_holders(&api, &snapshot, user, None))
+        Ok(user) => Box::pin(find_password_holders(&api, &snapshot, user, None, &[]))
             .await
             .map_err(missing_information_failure)?,
         Err(_) => Vec::new(),

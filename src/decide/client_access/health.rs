@@ -3,6 +3,7 @@
 //! A fault in a client's variables is reported only with a second witness: a log, a failing pod, or
 //! an account that shows that the client is meant for this cluster.
 
+use super::login::{LoginAttempt, explain_rejection};
 use super::route::find_route;
 use super::services::ClusterServices;
 use super::{ClientContext, Remedy, check_client};
@@ -85,11 +86,15 @@ pub fn application_findings(snapshot: &Snapshot) -> Vec<Finding> {
     }
 
     let needs_reset = of_logins.iter().any(|it| !it.next_commands.is_empty());
-    for finding in survey
-        .suspects
-        .iter()
-        .filter_map(|it| ClientDiagnosis::new(snapshot, it).finding())
-    {
+    let mut clients = Vec::from_iter(
+        survey
+            .suspects
+            .iter()
+            .map(|it| ClientDiagnosis::new(snapshot, it)),
+    );
+    // With max_password_errors, a wrong password blocks the other clients again and again.
+    clients.sort_by_key(|it| it.has_passed("password"));
+    for finding in clients.iter().filter_map(ClientDiagnosis::finding) {
         if finding.rule == &CLIENT_LOGIN {
             of_logins.retain(|it| !it.next_commands.is_empty());
         }
@@ -334,7 +339,10 @@ impl<'a> ClientDiagnosis<'a> {
             .find(|it| matches!(it, CheckOutcome::Found(_)));
         let mut finding = first_finding(
             self.snapshot,
-            &fault.cloned().or_else(|| self.unexplained_fault())?,
+            &fault
+                .cloned()
+                .or_else(|| self.rejected_work())
+                .or_else(|| self.unexplained_fault())?,
         )?;
 
         let SuspectClient { facts, signs } = self.client;
@@ -352,13 +360,22 @@ impl<'a> ClientDiagnosis<'a> {
         Some(finding)
     }
 
+    fn rejected_work(&self) -> Option<CheckOutcome> {
+        let rejection = self.client.signs.rejection.as_ref()?;
+        let context = self.context.as_ref().filter(|_| self.arrives_here())?;
+        LoginAttempt::all(context, &find_route(context))
+            .iter()
+            .flatten()
+            .find_map(|it| explain_rejection(it, rejection))
+    }
+
     /// A failure that goes on, although no check has found its cause.
     fn unexplained_fault(&self) -> Option<CheckOutcome> {
         let SuspectClient { facts, signs } = self.client;
         let client = &facts.name;
         let has_crashed_at_link =
             signs.is_failing && signs.logged_error == Some(ConnectionError::ServiceLink);
-        if (has_crashed_at_link || self.cannot_reach_server() && self.has_passed("policies"))
+        if has_crashed_at_link
             && self.has_passed("service")
             && let Some(fault) = self
                 .context
@@ -375,7 +392,12 @@ impl<'a> ClientDiagnosis<'a> {
             let why = check.result.as_ref().err()?;
             let is_likely_cause = match check.name {
                 "service" | "policies" => {
-                    self.cannot_reach_server() && !matches!(why, Why::Forbidden(_))
+                    self.cannot_reach_server()
+                        && !matches!(why, Why::Forbidden(_))
+                        && !self
+                            .context
+                            .as_ref()
+                            .is_some_and(ClientContext::has_external_host)
                 }
                 "account" | "password" | "limits" | "tls" | "database" => is_refused_now,
                 _ => false,
@@ -412,14 +434,14 @@ impl<'a> ClientDiagnosis<'a> {
         Some(remedy.for_fault(Finding::new(&CLIENT_FAILS, summary)))
     }
 
-    /// For the name of a Service in another namespace, which the client cannot resolve.
+    /// For the name of a Service that the client cannot resolve.
     fn replace_unknown_service(&self) -> Option<Remedy> {
-        let context = self.context.as_ref()?;
-        let (host, _) = context.settings.address().ok()?;
         let is_unknown = self.client.signs.logged_error == Some(ConnectionError::UnknownHost);
-        let is_service = host.contains(".svc") || host.matches('.').count() == 1;
-        context.use_own_service().ok().filter(|_| {
-            is_unknown && is_service && (self.has_passed("password") || self.seems_meant_for_here())
-        })
+        let context = self.context.as_ref().filter(|_| {
+            is_unknown && (self.has_passed("password") || self.seems_meant_for_here())
+        })?;
+        context
+            .use_cluster_dns()
+            .or_else(|| context.use_own_service().ok())
     }
 }

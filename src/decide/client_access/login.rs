@@ -6,10 +6,10 @@ use super::route::ClientRoute;
 use super::{ClientContext, Remedy, StepResult};
 use crate::decide::check::CheckOutcome;
 use crate::decide::finding::{Finding, NextCommand};
-use crate::decide::rules::on_request::{CLIENT_DATABASE, CLIENT_LOGIN};
+use crate::decide::rules::on_request::{CLIENT_DATABASE, CLIENT_FAILS, CLIENT_LOGIN};
+use crate::model::applications::pods::name_of;
 use crate::model::client_access::accounts::{ClientAccount, ServerAccess};
-use crate::model::client_access::logged::logged_fields;
-use crate::model::client_access::pods::name_of;
+use crate::model::client_access::logged::{LoggedRejection, logged_fields};
 use crate::model::client_access::settings::SettingField;
 use crate::model::cluster::server::Server;
 use crate::model::cluster::snapshot::Snapshot;
@@ -426,20 +426,7 @@ pub(super) fn check_database(attempt: &LoginAttempt) -> StepResult {
             "{name} has privileges in {database}"
         )));
     }
-    // In a grant, the name of a database is a pattern.
-    let pattern = database
-        .replace('\\', r"\\")
-        .replace('_', r"\_")
-        .replace('%', r"\%");
-    let grantee = format!(
-        "{}@{}",
-        quote_name(&account.login.user),
-        quote_name(&account.login.host)
-    );
-    let grant = run_on_primary(
-        context.snapshot,
-        &format!("GRANT ALL ON {}.* TO {grantee}", quote_name(&pattern)),
-    );
+    let grant = grant_in_database(attempt, &account.login, "ALL", &database);
     let remedy = Remedy::new(
         "Grant all privileges in it, or those that the application needs.",
         [grant],
@@ -447,6 +434,89 @@ pub(super) fn check_database(attempt: &LoginAttempt) -> StepResult {
     Ok(remedy.for_fault(fault(format!(
         "{name} on {pod} has no privileges in the database {database}"
     ))))
+}
+
+fn grant_in_database(
+    attempt: &LoginAttempt,
+    account: &ServerAccount,
+    privilege: &str,
+    database: &str,
+) -> NextCommand {
+    // The name in a grant is a pattern. The server applies one pattern, so a second would hide the first.
+    let pattern = match attempt.access.privileges_in(account, database).next() {
+        Some((existing, _)) => existing.to_owned(),
+        None => database
+            .replace('\\', r"\\")
+            .replace('_', r"\_")
+            .replace('%', r"\%"),
+    };
+    let [pattern, user, host] = [&pattern, &account.user, &account.host].map(|it| quote_name(it));
+    run_on_primary(
+        attempt.context.snapshot,
+        &format!("GRANT {privilege} ON {pattern}.* TO {user}@{host}"),
+    )
+}
+
+/// The fault behind an error in the client's log, if the server still has it.
+pub(super) fn explain_rejection(
+    attempt: &LoginAttempt,
+    rejection: &LoggedRejection,
+) -> Option<CheckOutcome> {
+    let LoginAttempt {
+        context,
+        access,
+        pod,
+        ..
+    } = attempt;
+    let (snapshot, client) = (context.snapshot, &context.facts.name);
+    let account = attempt.own_account().ok()?;
+    let grantee = quote_account(&account.login);
+    let (summary, remedy) = match rejection {
+        LoggedRejection::HourlyLimit(limit) if account.hourly_limits.contains(limit) => {
+            let statement = format!("ALTER USER {grantee} WITH {} 0", limit.to_uppercase());
+            (
+                format!("{client} has used up the {limit} of {grantee}"),
+                Remedy::new(
+                    "Raise the limit, or remove it.",
+                    [run_on_primary(snapshot, &statement)],
+                ),
+            )
+        }
+        LoggedRejection::InitConnect if access.has_init_connect => (
+            format!("{pod} closes the connections of {client}, because init_connect fails"),
+            Remedy::new(
+                "Correct this setting or empty it, also in the option file.",
+                [NextCommand::sql_write(
+                    &snapshot.target.name,
+                    pod,
+                    "SELECT @@init_connect; SET GLOBAL init_connect = ''",
+                )],
+            ),
+        ),
+        LoggedRejection::Privilege {
+            name,
+            user,
+            database,
+        } if user == attempt.user => {
+            let own = context.settings.text(SettingField::Database).ok()?;
+            if database.as_ref().is_some_and(|it| it != own)
+                || access
+                    .privileges_in(&account.login, own)
+                    .any(|it| it.1 == *name)
+            {
+                return None;
+            }
+            (
+                format!("{client} is denied {name} in the database {own}, as {grantee}"),
+                Remedy::new(
+                    "If it is meant to do that, grant it. Only new connections get the privilege.",
+                    [grant_in_database(attempt, &account.login, name, own)],
+                ),
+            )
+        }
+        _ => return None,
+    };
+    Some(remedy.for_fault(Finding::new(&CLIENT_FAILS, summary).with_pods([pod])))
 }
 
 fn create_database(snapshot: &Snapshot, name: &str) -> Remedy {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::services::is_port_of;
 use super::{ClientContext, StepResult};
 use crate::decide::check::CheckOutcome;
-use crate::model::client_access::pods::name_of;
+use crate::model::applications::pods::name_of;
 use crate::model::client_access::selects_labels;
 use crate::model::fact::Why;
 use crate::model::json::items;

@@ -13,7 +13,7 @@ use crate::decide::manager::mariadb_object;
 use crate::decide::replication::binary_log_setup::append_options_patch;
 use crate::decide::rules::kubernetes::{ACCEPTS_NO_NETWORK, CONNECTIONS_USED_UP};
 use crate::decide::rules::on_request::CLIENT_ROUTE;
-use crate::model::client_access::pods::name_of;
+use crate::model::applications::pods::name_of;
 use crate::model::client_access::settings::SettingField;
 use crate::model::cluster::member_lookup::member_pod;
 use crate::model::cluster::snapshot::Snapshot;
@@ -25,8 +25,6 @@ use crate::model::target_name::is_valid_object_name;
 
 /// How many `ExternalName` Services are followed.
 const MAX_ALIASES: u32 = 3;
-const REMOVE_OPTION: &str =
-    "Remove the option from the configuration of the servers, and restart them.";
 
 pub(super) struct ClientRoute {
     pub result: StepResult,
@@ -72,7 +70,50 @@ pub(super) fn find_route(context: &ClientContext) -> ClientRoute {
     }
 }
 
+fn uses_cluster_dns(pod_spec: &Value) -> bool {
+    match pod_spec["dnsPolicy"].as_str() {
+        None | Some("ClusterFirst") => pod_spec["hostNetwork"] != true,
+        policy => policy == Some("ClusterFirstWithHostNet"),
+    }
+}
+
 impl ClientContext<'_> {
+    /// Whether the host, or what its `ExternalName` stands for, is a DNS name outside of Kubernetes.
+    pub(super) fn has_external_host(&self) -> bool {
+        self.settings.address().is_ok_and(|(host, _)| {
+            let alias = self
+                .facts
+                .client_objects
+                .services
+                .known_items()
+                .find(|it| name_of(it) == host)
+                .and_then(|it| it["spec"]["externalName"].as_str());
+            let labels = Vec::from_iter(alias.unwrap_or(&host).split('.'));
+            labels.len() > 2
+                && !labels.contains(&"svc")
+                && labels[1..3]
+                    .iter()
+                    .all(|it| *it != self.snapshot.target.namespace)
+                && host.parse::<core::net::IpAddr>().is_err()
+        })
+    }
+
+    /// `None` if the client's pods can resolve Services already.
+    pub(super) fn use_cluster_dns(&self) -> Option<Remedy> {
+        let spec = &self.facts.template["spec"];
+        let policy = if spec["hostNetwork"] == true {
+            "ClusterFirstWithHostNet"
+        } else {
+            "ClusterFirst"
+        };
+        (!uses_cluster_dns(spec)).then(|| {
+            Remedy::new(
+                format!("Set dnsPolicy to {policy}, so that it finds Services."),
+                self.patch_pod_spec(&json!({"dnsPolicy": policy})),
+            )
+        })
+    }
+
     /// Resolves a host as the DNS of the client's pod does.
     fn resolve(&self, host: &str, aliases_left: u32) -> Result<HostTarget<'_>, Why> {
         let facts = self.facts;
@@ -108,14 +149,11 @@ impl ClientContext<'_> {
                 |it| Ok(HostTarget::Member(it)),
             );
         }
-        let uses_cluster_dns = match spec["dnsPolicy"].as_str() {
-            None | Some("ClusterFirst") => spec["hostNetwork"] != true,
-            policy => policy == Some("ClusterFirstWithHostNet"),
-        };
+
         let has_alias = items(&spec["hostAliases"])
             .iter()
             .any(|it| items(&it["hostnames"]).contains(&json!(host)));
-        if !uses_cluster_dns || has_alias || spec["dnsConfig"]["searches"].is_array() {
+        if !uses_cluster_dns(spec) || has_alias || spec["dnsConfig"]["searches"].is_array() {
             return unknown(
                 "the pod has its own DNS settings (dnsPolicy, hostNetwork, hostAliases)",
             );
@@ -348,7 +386,6 @@ impl ClientContext<'_> {
 
 pub(super) fn check_listener(context: &ClientContext, member: Ordinal) -> StepResult {
     let snapshot = context.snapshot;
-    let cluster = &snapshot.target.name;
     let pod = snapshot.pod_name(member);
     let server = snapshot.members[&member].server.required()?;
     if server.connections.available() == 0 {
@@ -368,12 +405,7 @@ pub(super) fn check_listener(context: &ClientContext, member: Ordinal) -> StepRe
     };
     context.ensure_no_proxy(member)?;
 
-    let remedy = open_listener(snapshot, member).unwrap_or_else(|| {
-        Remedy::new(
-            REMOVE_OPTION,
-            [NextCommand::plugin(&format!("restart {cluster}"))],
-        )
-    });
+    let remedy = open_listener(snapshot, member);
     let summary = format!("{pod} accepts connections from its own pod only ({setting})");
     Ok(remedy.for_fault(Finding::new(&ACCEPTS_NO_NETWORK, summary).with_pods([pod])))
 }
@@ -381,13 +413,35 @@ pub(super) fn check_listener(context: &ClientContext, member: Ordinal) -> StepRe
 /// Adds the fix to the finding of `status` about a server that listens only in its pod.
 #[must_use]
 pub fn with_listener_fix(finding: Finding, snapshot: &Snapshot, member: Ordinal) -> Finding {
-    open_listener(snapshot, member)
-        .unwrap_or_else(|| Remedy::new(REMOVE_OPTION, []))
-        .for_status(finding)
+    open_listener(snapshot, member).for_status(finding)
+}
+
+fn open_listener(snapshot: &Snapshot, member: Ordinal) -> Remedy {
+    override_listener(snapshot, member).unwrap_or_else(|| {
+        let edit = match (
+            mariadb_object(snapshot),
+            snapshot.layout_of(member).only_option_config_map(),
+        ) {
+            (Some(object), _) => Some(SpecChange::Edit.of(format!("mariadb/{}", object.name))),
+            (None, name) => name.map(|it| NextCommand::kubectl(&format!("edit configmap {it}"))),
+        };
+        let restart = NextCommand::plugin(&format!("restart {}", snapshot.target.name));
+        let commands = match edit {
+            Some(edit) => vec![edit, restart],
+            None => vec![NextCommand::kubectl(&format!(
+                "describe pod {}",
+                snapshot.pod_name(member)
+            ))],
+        };
+        Remedy::new(
+            "Remove the option from the configuration of the servers, and restart them.",
+            commands,
+        )
+    })
 }
 
 /// `None` if a patch of the workload would not be safe, or would have no effect.
-fn open_listener(snapshot: &Snapshot, member: Ordinal) -> Option<Remedy> {
+fn override_listener(snapshot: &Snapshot, member: Ordinal) -> Option<Remedy> {
     let set = snapshot.workload_of(member);
     let can_patch = snapshot.members.len() == 1
         && mariadb_object(snapshot).is_none()

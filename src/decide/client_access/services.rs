@@ -10,7 +10,7 @@ use crate::decide::rules::on_request::CLIENT_ROUTE;
 use crate::decide::sql::ServerSelector;
 use crate::decide::sql::SqlEffect;
 use crate::decide::sql::choose_server;
-use crate::model::client_access::pods::{
+use crate::model::applications::pods::{
     containers_of, is_live, is_own_helper, is_ready, name_of, workload_of_pod,
 };
 use crate::model::client_access::settings::DEFAULT_PORT;

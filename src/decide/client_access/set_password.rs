@@ -3,9 +3,9 @@
 use super::ClientContext;
 use super::login::{LoginAttempt, quote_account};
 use super::route::find_route;
+use crate::model::applications::passwords::PasswordHolder;
 use crate::model::client_access::ClientFacts;
 use crate::model::client_access::ClientName;
-use crate::model::client_access::passwords::PasswordHolder;
 use crate::model::client_access::settings::SettingField;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::credentials::account::AuthMethod;

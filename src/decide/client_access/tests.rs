@@ -3,8 +3,9 @@ use serde_json::{Value, json};
 use super::set_password::{SetPasswordObstacle, plan_set_password};
 use super::*;
 use crate::decide::verdict::{ClusterState, compute_verdict};
+use crate::model::applications::passwords::PasswordHolder;
 use crate::model::client_access::accounts::{AccessGrant, ClientAccount, GrantScope, ServerAccess};
-use crate::model::client_access::passwords::PasswordHolder;
+use crate::model::client_access::logged::LoggedRejection;
 use crate::model::client_access::settings::SettingField;
 use crate::model::client_access::settings::{RunningValues, find_connections};
 use crate::model::client_access::survey::{
@@ -57,6 +58,8 @@ fn observe(change: impl Fn(&mut ClientScene)) -> (Snapshot, ClientFacts) {
                 "%",
                 GrantScope::Databases(r"my\_%".to_owned()),
             )],
+            database_privileges: Vec::new(),
+            has_init_connect: false,
             databases: vec!["my_shop".to_owned()],
             connected_hosts: Vec::new(),
             resolves_names: true,
@@ -436,4 +439,78 @@ fn status_overrides_the_port_that_a_service_injects() {
         status_of(snapshot, survey),
         "set env deploy/web -c web DB_PORT=3306"
     );
+}
+
+#[test]
+fn status_reports_rejected_work_until_its_cause_is_gone() {
+    let finding = |error: &str, change: fn(&mut ServerAccess)| {
+        let (mut snapshot, facts) = observe(|it| change(&mut it.access));
+        let signs = TroubleSigns {
+            rejection: LoggedRejection::find(error, true),
+            ..TroubleSigns::default()
+        };
+        snapshot.clients = ClientSurvey {
+            suspects: vec![SuspectClient { facts, signs }],
+            ..ClientSurvey::default()
+        }
+        .into();
+        super::health::application_findings(&snapshot)
+            .pop()
+            .map(|it| it.next_commands[0].words().join(" "))
+    };
+    let limit = "User 'app' has exceeded the 'max_queries_per_hour' resource";
+    assert_eq!(finding(limit, |_| {}), None);
+    assert!(
+        finding(limit, |it| it.accounts[0]
+            .hourly_limits
+            .push("max_queries_per_hour"))
+        .unwrap()
+        .ends_with("MAX_QUERIES_PER_HOUR 0")
+    );
+
+    let aborted = "Aborted connection 9 (init_connect command failed)";
+    assert_eq!(finding(aborted, |_| {}), None);
+    assert!(finding(aborted, |it| it.has_init_connect = true).is_some());
+
+    let denied = "INSERT command denied to user 'app'@'10.1.2.3' for table `my_shop`.`t`";
+    assert!(
+        finding(denied, |it| it
+            .database_privileges
+            .push(["'app'@'%'", "my_shop", "SELECT"].map(str::to_owned)))
+        .unwrap()
+        .contains("GRANT INSERT ON `my_shop`.*")
+    );
+    assert_eq!(
+        finding(denied, |it| it
+            .database_privileges
+            .push(["'app'@'%'", "my%", "INSERT"].map(str::to_owned))),
+        None
+    );
+    assert_eq!(finding(&denied.replace("my_shop", "mysql"), |_| {}), None);
+}
+
+#[test]
+fn errors_about_other_servers_raise_no_alarm() {
+    let signs = TroubleSigns {
+        logged_error: ConnectionError::find("RedisException: Connection refused"),
+        ..TroubleSigns::default()
+    };
+    for host in ["db", "prod.rds.example.org"] {
+        let (snapshot, mut facts) = observe(|it| it.variables["DB_HOST"] = json!(host));
+        facts.client_objects = facts.server_objects.clone();
+        let suspects = vec![SuspectClient {
+            facts,
+            signs: signs.clone(),
+        }];
+        assert_eq!(
+            status_of(
+                snapshot,
+                ClientSurvey {
+                    suspects,
+                    ..ClientSurvey::default()
+                }
+            ),
+            "Healthy"
+        );
+    }
 }

@@ -9,13 +9,15 @@ use super::{ClientContext, Remedy, StepResult, combine_results};
 use crate::decide::check::CheckOutcome;
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::rules::on_request::CLIENT_SETTINGS;
-use crate::model::client_access::pods::name_of;
+use crate::model::applications::pods::name_of;
 use crate::model::client_access::settings::{ClientSetting, SettingField};
 use crate::model::client_access::{ClientInstance, ClientKind};
 use crate::model::credentials::ValueOrigin;
 use crate::model::fact::Why;
 use crate::model::json::items;
 use crate::model::kubernetes::secret_key::SecretKey;
+
+const BASE64_HINT: &str = " The editor shows the value in base64; encode it with `echo -n`.";
 
 pub(super) fn check_declared(context: &ClientContext) -> CheckOutcome {
     let client = &context.facts.name;
@@ -120,6 +122,23 @@ impl ClientContext<'_> {
         }]
     }
 
+    pub(super) fn patch_pod_spec(&self, spec: &Value) -> Vec<NextCommand> {
+        if !self.has_editable_template() {
+            return self.edit_template();
+        }
+        let client = &self.facts.name;
+        let parents = client
+            .kind
+            .template_pointer()
+            .rsplit('/')
+            .filter(|it| !it.is_empty());
+        let patch = parents.fold(
+            json!({"spec": spec}),
+            |inner, parent| json!({parent: inner}),
+        );
+        vec![self.kubectl(&["patch", &client.path(), "-p", &patch.to_string()])]
+    }
+
     /// `None` for a pod that no controller would create again.
     fn replace_pods(&self) -> Option<NextCommand> {
         match self.facts.name.kind {
@@ -150,8 +169,7 @@ impl ClientContext<'_> {
         let mut description = format!("In {}, from {origin}, {change}.", setting.variable);
         let edit = match origin {
             ValueOrigin::Secret(key) => {
-                description
-                    .push_str(" The editor shows the value in base64; encode it with `echo -n`.");
+                description.push_str(BASE64_HINT);
                 self.kubectl(&["edit", "secret", &key.name])
             }
             ValueOrigin::ConfigMap { name, .. } => self.kubectl(&["edit", "configmap", name]),
@@ -205,6 +223,7 @@ impl ClientContext<'_> {
             }
             _ => return remedy,
         };
+        remedy.description = remedy.description.replace(BASE64_HINT, "");
         remedy
     }
 
@@ -274,18 +293,12 @@ impl ClientContext<'_> {
             let source =
                 json!({"secretKeyRef": {"name": name, "key": key}, "configMapKeyRef": null});
             let variable = json!({"name": setting.variable, "value": null, "valueFrom": source});
-            let template =
-                json!({"spec": {"containers": [{"name": container, "env": [variable]}]}});
-            let parents = self
-                .facts
-                .name
-                .kind
-                .template_pointer()
-                .rsplit('/')
-                .filter(|it| !it.is_empty());
-            let patch = parents.fold(template, |inner, parent| json!({parent: inner}));
-            remedy.commands =
-                vec![self.kubectl(&["patch", &self.facts.name.path(), "-p", &patch.to_string()])];
+            remedy = Remedy::new(
+                format!("Take {} from {origin}.", setting.variable),
+                self.patch_pod_spec(
+                    &json!({"containers": [{"name": container, "env": [variable]}]}),
+                ),
+            );
         }
         remedy
     }

@@ -202,8 +202,8 @@ fn fix_by_schedule(context: &AuditContext, finding: Finding) -> AuditFinding {
                 &format!("a label in the pod template that {pod} lacks"),
             );
         }
-        Err(ScheduleError::NoService { service, .. }) => {
-            return backup_alone(finding, &format!("the headless Service {service}"));
+        Err(ScheduleError::NoService { .. }) => {
+            return backup_alone(finding, "the headless Service that spec.serviceName names");
         }
         Err(_) => return save_each(finding),
         Ok(_) => None,

@@ -4,11 +4,11 @@ use super::exit::{ServerAvailability, database_container, server_availability};
 use crate::model::cluster::member_lookup::{member_datadir_state, member_pod, responding_server};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::denied_login::DeniedLogin;
-use crate::model::kubernetes::probe_test::script_for_variables;
 use crate::model::kubernetes::{
     Container, ContainerState, Event, Pod, Probe, ProbeHandler, UpdateStrategy,
 };
 use crate::model::names::Ordinal;
+use crate::model::probe_test::script_for_variables;
 use crate::model::start_failure::{Cure, LoggedFailureCause, StartFailure, redact_log_line};
 use crate::model::storage::disk::ServerProcess;
 use crate::model::version::Version;

@@ -107,3 +107,22 @@ fn a_new_default_is_named_until_an_option_overrides_it() {
     }
     assert_eq!(changed_defaults(&settings, (10, 11), (11, 8)), []);
 }
+
+#[test]
+fn only_the_changed_flags_are_printed() {
+    let variable = [
+        "optimizer_switch",
+        "FLAGSET",
+        "a=on,b=on,c=on",
+        "a=on,b=off,c=on",
+    ];
+    for (option, line) in [
+        ("", "optimizer_switch=b=off"),
+        ("--optimizer-switch=c=off", "optimizer_switch=b=off,c=on"),
+    ] {
+        assert_eq!(
+            options(lost_settings(&server(variable, option), false)),
+            [line]
+        );
+    }
+}

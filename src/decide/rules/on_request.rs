@@ -8,9 +8,9 @@ interrupted before the image had created the accounts, and no later start create
 `kubectl mariadb password reset` creates the accounts that the pod declares. If it declares none, \
 `kubectl mariadb password set --client KIND/NAME` creates that of an application.";
 
-    CLIENT_FAILS = "MDB152", Error, "A client keeps failing to connect",
-    "The log of the client or of the server shows failures in the last minute, but the client's variables do not prove a cause. It may \
-read a configuration file, lack TLS, or be blocked by a NetworkPolicy.
+    CLIENT_FAILS = "MDB152", Error, "A client keeps failing",
+    "The log of the client or of the server shows failures in the last minute. The server may reject the client's work: for an hourly \
+limit, a missing privilege, or a failing `init_connect`. If no cause is named, the client may read a configuration file, lack TLS, or be blocked by a NetworkPolicy.
 
 `kubectl mariadb password check --client KIND/NAME` shows what was checked. The finding ends a minute after the last failure.";
 

@@ -1,5 +1,6 @@
 //! Which account a server chooses for a client, and what that account may use.
 
+use super::logged::HOURLY_LIMITS;
 use core::net::Ipv4Addr;
 
 use serde_json::Value;
@@ -18,6 +19,8 @@ pub struct ClientAccount {
     pub requires_certificate: bool,
     /// 0 leaves the limit to the server, and -1 allows no connection.
     pub max_connections: i64,
+    /// The names of the hourly limits that it has.
+    pub hourly_limits: Vec<&'static str>,
     pub default_role: Option<String>,
 }
 
@@ -31,6 +34,11 @@ impl ClientAccount {
             requires_tls: ssl_type > 0,
             requires_certificate: ssl_type > 1,
             max_connections: row["max_user_connections"].as_i64().unwrap_or(0),
+            hourly_limits: HOURLY_LIMITS
+                .iter()
+                .filter(|it| row[it.1].as_u64() > Some(0))
+                .map(|it| it.0)
+                .collect(),
             default_role: row["default_role"]
                 .as_str()
                 .filter(|it| !it.is_empty())
@@ -64,6 +72,9 @@ pub struct ServerAccess {
     /// The accounts of the user, and the anonymous ones.
     pub accounts: Vec<ClientAccount>,
     pub grants: Vec<AccessGrant>,
+    /// The grantee as `'user'@'host'`, the pattern of databases, and the privilege.
+    pub database_privileges: Vec<[String; 3]>,
+    pub has_init_connect: bool,
     pub databases: Vec<String>,
     pub resolves_names: bool,
     pub max_user_connections: i64,
@@ -100,6 +111,22 @@ impl ServerAccess {
             }
         }
         Ok(None)
+    }
+
+    /// The patterns and privileges that are granted to the account itself for all of `database`.
+    pub fn privileges_in(
+        &self,
+        account: &ServerAccount,
+        database: &str,
+    ) -> impl Iterator<Item = (&str, &str)> {
+        let name = format!("'{}'@'{}'", account.user, account.host);
+        let own = self
+            .database_privileges
+            .iter()
+            .filter(move |[grantee, pattern, _]| {
+                *grantee == name && is_like(database.as_bytes(), pattern.as_bytes())
+            });
+        own.map(|[_, pattern, privilege]| (pattern.as_str(), privilege.as_str()))
     }
 
     fn matches_host(&self, pattern: &str, address: Result<&str, &Why>) -> Result<bool, Why> {

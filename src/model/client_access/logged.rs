@@ -1,5 +1,5 @@
-//! The host, user and database that an application's errors name. They stand in for variables if it
-//! has these in a file, or uses its defaults.
+//! What an application's errors name. A host, user or database stands in for a variable if the
+//! application has it in a file, or uses its default.
 
 use std::collections::BTreeMap;
 
@@ -29,13 +29,19 @@ const MIN_REPEATS: usize = 3;
 /// The last value of each field.
 #[must_use]
 pub fn logged_fields(log: &str, is_pod_failing: bool) -> BTreeMap<SettingField, &str> {
+    repeated(log.lines().flat_map(fields_of_line), is_pod_failing).collect()
+}
+
+fn repeated<T: Clone + Ord>(
+    errors: impl Iterator<Item = T>,
+    is_pod_failing: bool,
+) -> impl Iterator<Item = T> {
     let mut counts = BTreeMap::new();
-    let repeated = log.lines().flat_map(fields_of_line).filter(|it| {
-        let count = counts.entry(*it).or_insert(0);
+    errors.filter(move |it| {
+        let count = counts.entry(it.clone()).or_insert(0);
         *count += 1;
         is_pod_failing || *count >= MIN_REPEATS
-    });
-    repeated.collect()
+    })
 }
 
 fn fields_of_line(line: &str) -> impl Iterator<Item = (SettingField, &str)> {
@@ -63,6 +69,70 @@ fn fields_of_line(line: &str) -> impl Iterator<Item = (SettingField, &str)> {
             && value.len() <= MAX_VALUE_BYTES
             && value.chars().all(|it| is_plain(*field, it))
     })
+}
+
+/// A limit of an account: its name in errors and statements, and its field in `mysql.global_priv`.
+pub const HOURLY_LIMITS: [(&str, &str); 3] = [
+    ("max_queries_per_hour", "max_questions"),
+    ("max_updates_per_hour", "max_updates"),
+    ("max_connections_per_hour", "max_connections"),
+];
+const DATABASE_PRIVILEGES: [&str; 11] = [
+    "SELECT",
+    "INSERT",
+    "UPDATE",
+    "DELETE",
+    "CREATE",
+    "DROP",
+    "ALTER",
+    "INDEX",
+    "TRIGGER",
+    "CREATE VIEW",
+    "SHOW VIEW",
+];
+
+/// An error with which a server rejects the work of a client whose password it accepts.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LoggedRejection {
+    HourlyLimit(&'static str),
+    InitConnect,
+    /// Older servers do not name the database.
+    Privilege {
+        name: &'static str,
+        user: String,
+        database: Option<String>,
+    },
+}
+
+impl LoggedRejection {
+    /// The last one in a log.
+    #[must_use]
+    pub fn find(log: &str, is_pod_failing: bool) -> Option<Self> {
+        repeated(log.lines().filter_map(Self::parse), is_pod_failing).last()
+    }
+
+    fn parse(line: &str) -> Option<Self> {
+        if line.contains("init_connect command failed") {
+            return Some(Self::InitConnect);
+        }
+        if let Some((_, rest)) = line.split_once("has exceeded the '") {
+            return HOURLY_LIMITS
+                .iter()
+                .find(|it| rest.starts_with(it.0))
+                .map(|it| Self::HourlyLimit(it.0));
+        }
+        let (before, rest) = line.split_once(" command denied to user '")?;
+        let table = rest
+            .split_once(" for table `")
+            .and_then(|it| it.1.split_once("`.`"));
+        Some(Self::Privilege {
+            name: DATABASE_PRIVILEGES
+                .into_iter()
+                .find(|it| before.ends_with(it))?,
+            user: rest.split_once('\'')?.0.to_owned(),
+            database: table.map(|it| it.0.to_owned()),
+        })
+    }
 }
 
 #[cfg(test)]

@@ -2,13 +2,11 @@
 
 pub mod accounts;
 pub mod logged;
-pub mod passwords;
-pub mod pods;
 pub mod settings;
 pub mod survey;
 #[cfg(test)]
 mod tests;
-mod url;
+pub(super) mod url;
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -225,7 +225,8 @@ fn names_other_product(text: &str) -> bool {
 }
 
 /// The variable that `NAME_FILE` or `FILE__NAME` stands for.
-fn variable_of_file(name: &str) -> Option<&str> {
+#[must_use]
+pub fn variable_of_file(name: &str) -> Option<&str> {
     name.strip_suffix("_FILE")
         .or_else(|| name.strip_prefix("FILE__"))
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::logged::LoggedRejection;
 use super::{ClientFacts, NamespaceObjects};
 use crate::model::credentials::CheckedCredentials;
 use crate::model::denied_login::DeniedLogin;
@@ -37,6 +38,7 @@ pub struct TroubleSigns {
     /// Whether a pod crashes, or stays NotReady.
     pub is_failing: bool,
     pub logged_error: Option<ConnectionError>,
+    pub rejection: Option<LoggedRejection>,
     /// Whether a server has logged a connection from it that ended without a login.
     pub is_turned_away: bool,
     /// The last such line that names a user.

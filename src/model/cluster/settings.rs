@@ -88,3 +88,43 @@ impl ServerSettings {
             .map(String::as_str)
     }
 }
+
+/// The settings of the server in an option file or a command: each with its offset, and the prefix
+/// that disables it.
+#[must_use]
+pub fn options_in(text: &str) -> Vec<(usize, &str, &'static str)> {
+    let (mut options, mut start, mut is_server_group) = (Vec::new(), 0, false);
+    for line in text.split_inclusive('\n') {
+        let content = line.split('#').next().unwrap_or_default();
+        let setting = content.trim();
+        if let Some(group) = setting
+            .strip_prefix('[')
+            .and_then(|it| it.strip_suffix(']'))
+        {
+            let group = group
+                .trim_end_matches(|it: char| !it.is_alphabetic())
+                .to_lowercase();
+            is_server_group = [
+                "mysqld",
+                "mariadb",
+                "mariadbd",
+                "server",
+                "galera",
+                "client-server",
+            ]
+            .contains(&group.as_str());
+        } else if is_server_group && setting.starts_with(char::is_alphabetic) {
+            options.push((
+                start + content.len() - content.trim_start().len(),
+                setting,
+                "# ",
+            ));
+        }
+        for (at, _) in content.match_indices("--") {
+            let word = content[at + 2..].split_whitespace().next();
+            options.extend(word.map(|word| (start + at + 2, word, "loose-disabled-")));
+        }
+        start += line.len();
+    }
+    options
+}

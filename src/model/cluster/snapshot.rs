@@ -17,12 +17,12 @@ use crate::model::client_access::survey::ClientSurvey;
 use crate::model::fact::{Fact, Why};
 use crate::model::failing_container::FailingContainer;
 use crate::model::galera::recovered::LastStartOutcome;
-use crate::model::kubernetes::probe_test::ProbeTest;
 use crate::model::kubernetes::{
     Claim, EndpointSlice, Event, Node, NodeReady, Pod, Service, Workload,
 };
 use crate::model::names::{Ordinal, Target};
 use crate::model::operator::BackupKind;
+use crate::model::probe_test::ProbeTest;
 use crate::model::schedule::BackupCronJob;
 use crate::model::storage::disk::DataDirState;
 use crate::model::storage::disk::ServerProcess;

@@ -8,7 +8,6 @@ pub mod other_controllers;
 mod pod;
 pub mod pod_fault;
 mod pod_layout;
-pub mod probe_test;
 pub mod secret_key;
 pub mod set_role;
 mod workload;
@@ -25,8 +24,8 @@ pub use pod::{
     Pod, RoleLabel,
 };
 pub use pod_layout::{
-    Chart, ChartKind, Mount, PodLayout, Probe, ProbeHandler, SecretMount, ServerArguments,
-    VolumeSource,
+    Chart, ChartKind, Mount, OptionFiles, PodLayout, Probe, ProbeHandler, SecretMount,
+    ServerArguments, VolumeSource,
 };
 pub use workload::{
     ControllerRef, OUTDATED_REVISION, OmittedSpecFields, PodManagement, RESTARTED_AT_ANNOTATION,

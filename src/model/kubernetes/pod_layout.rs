@@ -55,6 +55,7 @@ pub struct PodLayout {
     /// The keys of Secrets from which the server's container may get its root password.
     pub root_password_secrets: Vec<SecretKey>,
     pub secret_mounts: Vec<SecretMount>,
+    pub option_files: Vec<OptionFiles>,
     /// The only node on which the pods can run, because the template names it or the Kubernetes
     /// cluster has no other node.
     pub pinned_node: Option<String>,
@@ -69,6 +70,15 @@ impl Default for &'static ImageProfile {
 }
 
 impl PodLayout {
+    #[must_use]
+    pub fn only_option_config_map(&self) -> Option<&str> {
+        let name = &self.option_files.first()?.config_map;
+        self.option_files
+            .iter()
+            .all(|it| it.config_map == *name)
+            .then_some(name)
+    }
+
     pub fn probes(&self) -> impl Iterator<Item = &Probe> {
         [
             &self.startup_probe,
@@ -102,6 +112,14 @@ pub struct SecretMount {
     pub secret: String,
     /// Whether a change of the Secret reaches a running container. With `subPath`, it does not.
     pub is_updated: bool,
+}
+
+/// A ConfigMap that is mounted where servers read their option files.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OptionFiles {
+    pub config_map: String,
+    /// `None` for all keys that end in `.cnf`.
+    pub key: Option<String>,
 }
 
 /// The `args` of a container that passes them on to the server.

@@ -109,6 +109,7 @@ pub(crate) fn test_stateful_set(replicas: u32) -> Workload {
             declared_source_host: None,
             root_password_secrets: Vec::new(),
             secret_mounts: Vec::new(),
+            option_files: Vec::new(),
             pod_labels: BTreeMap::new(),
             pinned_node: None,
         },

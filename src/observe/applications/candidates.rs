@@ -14,13 +14,13 @@ use crate::api::Api;
 use crate::api::PodRef;
 use crate::api::pod_log::LogPart;
 use crate::api::pod_log::read_log_tail;
-use crate::model::client_access::ClientName;
-use crate::model::client_access::NamespaceObjects;
-use crate::model::client_access::logged::logged_fields;
-use crate::model::client_access::pods::{
+use crate::model::applications::pods::{
     container_statuses, containers_of, is_live, is_own_helper, is_ready, name_of, parse_time,
     workload_of_pod,
 };
+use crate::model::client_access::ClientName;
+use crate::model::client_access::NamespaceObjects;
+use crate::model::client_access::logged::{LoggedRejection, logged_fields};
 use crate::model::client_access::settings::ClientSettings;
 use crate::model::client_access::settings::DEFAULT_PORT;
 use crate::model::client_access::settings::RunningValues;
@@ -97,9 +97,10 @@ fn is_server(container: &Value) -> bool {
     let mut mounts = items(&container["volumeMounts"])
         .iter()
         .filter_map(|it| it["mountPath"].as_str());
-    items(&container["ports"])
-        .iter()
-        .any(|it| it["containerPort"] == DEFAULT_PORT)
+    container["name"] == "mariadb"
+        || items(&container["ports"])
+            .iter()
+            .any(|it| it["containerPort"] == DEFAULT_PORT)
         || mounts.any(|it| it.starts_with("/var/lib/mysql") || it.starts_with("/bitnami/mariadb"))
 }
 
@@ -184,6 +185,9 @@ async fn read_candidate(
     }
     let signs = TroubleSigns {
         is_failing,
+        rejection: texts
+            .clone()
+            .find_map(|it| LoggedRejection::find(it, is_failing)),
         logged_error: texts.find_map(|it| ConnectionError::find(it)),
         ..TroubleSigns::default()
     };

@@ -15,9 +15,9 @@ use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::{ChangeFailure, ResourceKind, read_all_objects, read_object};
 use crate::api::{Api, PodRef};
 use crate::failure::{Failure, FailureKind};
+use crate::model::applications::pods::{container_statuses, containers_of, is_live};
 use crate::model::client_access::accounts::{AccessGrant, ClientAccount, GrantScope, ServerAccess};
 use crate::model::client_access::logged::logged_fields;
-use crate::model::client_access::pods::{container_statuses, containers_of, is_live};
 use crate::model::client_access::service_selects;
 use crate::model::client_access::settings::{
     ClientSettings, RunningValues, SettingField, find_connections,
@@ -544,7 +544,8 @@ async fn query_access(api: &Api, pod: &PodRef, user: &str) -> Result<ServerAcces
     let query = format!(
         "SELECT @@skip_name_resolve + 0, @@GLOBAL.max_user_connections, @@max_password_errors, \
          UNIX_TIMESTAMP(), @@default_password_lifetime, COUNT(*), COUNT(IF(COMMAND = 'Binlog \
-         Dump', 1, NULL)) FROM information_schema.PROCESSLIST WHERE USER = {quoted_user}"
+         Dump', 1, NULL)), @@init_connect <> '' IS TRUE FROM information_schema.PROCESSLIST \
+         WHERE USER = {quoted_user}"
     );
     let numbers = connection
         .execute(&query)
@@ -560,6 +561,7 @@ async fn query_access(api: &Api, pod: &PodRef, user: &str) -> Result<ServerAcces
         lifetime,
         user_connections,
         replicas,
+        init_connect,
     ] = Vec::from_iter(numbers)[..]
     else {
         return Err(ChangeFailure::NotRun(
@@ -614,25 +616,21 @@ async fn query_access(api: &Api, pod: &PodRef, user: &str) -> Result<ServerAcces
     let blocked_accounts = if max_errors == i64::from(u32::MAX) {
         Ok(Vec::new())
     } else {
-        let query = "SELECT USER FROM information_schema.USERS WHERE PASSWORD_ERRORS >= \
-                     @@max_password_errors";
-        query_texts::<1>(&mut connection, query)
-            .await
-            .map(|rows| rows.concat())
-            .map_err(|_| {
-                Why::Failed(
-                    "this server does not show whether max_password_errors has blocked the \
-                     account; FLUSH PRIVILEGES unblocks it"
-                        .to_owned(),
-                )
-            })
+        query_blocked_accounts(&mut connection).await
     };
+    let query = format!(
+        "SELECT GRANTEE, TABLE_SCHEMA, PRIVILEGE_TYPE FROM information_schema.SCHEMA_PRIVILEGES \
+         WHERE LOCATE({quoted_user}, GRANTEE) = 2"
+    );
+    let database_privileges = query_texts(&mut connection, &query).await?;
     let connected_hosts = query_connected_hosts(&mut connection, user).await?;
     connection.close();
 
     Ok(ServerAccess {
         accounts,
         grants,
+        database_privileges,
+        has_init_connect: init_connect != 0,
         databases,
         connected_hosts,
         resolves_names: skips_names == 0,
@@ -644,6 +642,16 @@ async fn query_access(api: &Api, pod: &PodRef, user: &str) -> Result<ServerAcces
             "its authentication plugin requires a login from the client".to_owned(),
         )),
     })
+}
+
+async fn query_blocked_accounts(connection: &mut SqlConnection) -> Result<Vec<String>, Why> {
+    let query =
+        "SELECT USER FROM information_schema.USERS WHERE PASSWORD_ERRORS >= @@max_password_errors";
+    let unknown = "this server does not show whether max_password_errors has blocked the account; \
+                   FLUSH PRIVILEGES unblocks it";
+    let rows = query_texts::<1>(connection, query).await;
+    rows.map(|it| it.concat())
+        .map_err(|_| Why::Failed(unknown.to_owned()))
 }
 
 pub(super) async fn query_connected_hosts(

@@ -17,15 +17,16 @@ use crate::api::PodRef;
 use crate::api::client_pods::list_pod_objects;
 use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::ResourceKind;
-use crate::model::client_access::ClientKind;
-use crate::model::client_access::ClientName;
-use crate::model::client_access::passwords::{
+use crate::failure::FailureKind;
+use crate::model::applications::passwords::{
     HolderPod, NamedText, PasswordHolder, declared_texts, keeps_own_copy,
 };
-use crate::model::client_access::pods::containers_of;
-use crate::model::client_access::pods::{
+use crate::model::applications::pods::containers_of;
+use crate::model::applications::pods::{
     container_statuses, is_live, is_own_helper, name_of, parse_time, workload_of_pod,
 };
+use crate::model::client_access::ClientKind;
+use crate::model::client_access::ClientName;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::credentials::ValueOrigin;
 use crate::model::credentials::environment::ReferencedData;
@@ -38,12 +39,14 @@ use crate::observe::credentials::resolve_with_data;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// A workload with a variable from `origin` is a client, even if it names no user.
+/// A workload with a variable from `origin` is a client, even if it names no user. So are the
+/// `earlier` clients, unless their workloads are gone.
 pub async fn find_password_holders(
     api: &Api,
     snapshot: &Snapshot,
     user: &str,
     origin: Option<&ValueOrigin>,
+    earlier: &[String],
 ) -> Result<Vec<PasswordHolder>, Why> {
     let home = snapshot.target.namespace.as_str();
     let pods = Fact::Known(list_pod_objects(api, home).await?);
@@ -72,6 +75,7 @@ pub async fn find_password_holders(
         snapshot,
         user,
         origin,
+        earlier,
         data: BTreeMap::new(),
     };
     let mut holders = Vec::new();
@@ -79,19 +83,39 @@ pub async fn find_password_holders(
         let is_connected = connected.contains(&Ok(name.clone()));
         holders.extend(Box::pin(search.read(name, &workload, &pods, is_connected)).await);
     }
-    connected.retain(|client| holders.iter().all(|it| it.client != *client));
-    for client in connected {
+    let idle = earlier.iter().map(|it| it.parse().map_err(|_| it.clone()));
+    for client in connected.iter().cloned().chain(idle) {
+        if holders.iter().any(|it| it.client == client) {
+            continue;
+        }
+        let is_connected = connected.contains(&client);
+        let namespace = client
+            .as_ref()
+            .ok()
+            .and_then(|it| it.namespace.as_deref())
+            .unwrap_or(home);
+        let workload = match &client {
+            Ok(name) => match read_workload(api, namespace, name).await {
+                Err(failure) if failure.kind == FailureKind::NotFound && !is_connected => continue,
+                Ok(it)
+                    if !is_connected
+                        && (!is_live(&it) || it["status"]["completionTime"].is_string()) =>
+                {
+                    continue;
+                }
+                result => result.ok(),
+            },
+            Err(_) => None,
+        };
         let elsewhere = async {
-            let name = client.clone().ok()?;
-            let namespace = name.namespace.as_deref().unwrap_or(home);
-            let workload = read_workload(api, namespace, &name).await.ok()?;
+            let (name, workload) = client.clone().ok().zip(workload)?;
             let pods = Fact::Known(list_pod_objects(api, namespace).await.ok()?);
-            search.read(name, &workload, &pods, true).await
+            search.read(name, &workload, &pods, is_connected).await
         };
         let holder = Box::pin(elsewhere).await;
         holders.push(holder.unwrap_or(PasswordHolder {
             client,
-            is_connected: true,
+            is_connected,
             keeps_own_copy: false,
             declared: Vec::new(),
             pods: Vec::new(),
@@ -172,6 +196,7 @@ struct HolderSearch<'a> {
     snapshot: &'a Snapshot,
     user: &'a str,
     origin: Option<&'a ValueOrigin>,
+    earlier: &'a [String],
     /// By namespace.
     data: BTreeMap<String, ReferencedData>,
 }
@@ -212,7 +237,10 @@ impl HolderSearch<'_> {
             texts.iter().any(|it| it.names_cluster(snapshot))
                 && texts.iter().any(|it| it.names_user(user))
         };
-        let is_certain = is_connected || reads_key || is_client(&declared);
+        let is_certain = is_connected
+            || self.earlier.contains(&name.to_string())
+            || reads_key
+            || is_client(&declared);
         let spec_text = template["spec"].to_string();
         let has_unread = data.objects.iter().any(|(object, it)| {
             it.known().is_none() && spec_text.contains(&format!("\"{}\"", object.name))

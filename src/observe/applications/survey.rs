@@ -242,7 +242,12 @@ impl Surveyor<'_> {
             {
                 signs.is_failing = is_failing;
                 signs.logged_error = logged_error;
-            } else if is_failing || logged_error.is_some() || destination == Destination::Nowhere {
+                signs.rejection.clone_from(&candidate.signs.rejection);
+            } else if is_failing
+                || logged_error.is_some()
+                || candidate.signs.rejection.is_some()
+                || destination == Destination::Nowhere
+            {
                 let position = if destination == Destination::Unknown {
                     suspects.len()
                 } else {

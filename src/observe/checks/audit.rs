@@ -59,9 +59,7 @@ pub async fn read_audit_facts(
             let variables = read_within(limit, query_variables(api, snapshot, ordinal));
             let variables = variables.await;
             let settings = match &variables {
-                Fact::Known(_) => {
-                    read_server_settings(api, &PodRef::for_member(snapshot, ordinal), limit).await
-                }
+                Fact::Known(_) => read_server_settings(api, snapshot, ordinal, limit).await,
                 Fact::Unknown(why) => Fact::Unknown(why.clone()),
             };
             ((ordinal, variables), (ordinal, settings))

@@ -4,10 +4,13 @@ use std::time::Duration;
 
 use crate::api::script::CLIENT_SHELL_FUNCTIONS;
 use crate::api::sql::connection::SqlConnection;
-use crate::api::writes::ChangeFailure;
+use crate::api::writes::{ChangeFailure, ResourceKind, read_object};
 use crate::api::{Api, PodRef};
-use crate::model::cluster::settings::{ServerSettings, Variable};
+use crate::model::cluster::settings::{ServerSettings, Variable, options_in};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
+use crate::model::kubernetes::PodLayout;
+use crate::model::names::Ordinal;
 use crate::observe::reading_script::read_with_script;
 
 /// Leaves out passwords, as `settings.sh` does.
@@ -18,12 +21,15 @@ const VARIABLES_QUERY: &str = "SELECT LOWER(VARIABLE_NAME), GLOBAL_VALUE, DEFAUL
 
 pub async fn read_server_settings(
     api: &Api,
-    pod: &PodRef,
+    snapshot: &Snapshot,
+    member: Ordinal,
     limit: Duration,
 ) -> Fact<ServerSettings> {
+    let pod = &PodRef::for_member(snapshot, member);
     let reading = async {
         let mut settings = query_variables(api, pod).await?;
-        add_start_options(api, pod, &mut settings, limit).await?;
+        let declared = read_declared_options(api, &pod.namespace, snapshot.layout_of(member)).await;
+        add_start_options(api, pod, &mut settings, &declared, limit).await?;
         Ok(settings)
     };
     let result = tokio::time::timeout(limit, Box::pin(reading)).await;
@@ -57,6 +63,7 @@ async fn add_start_options(
     api: &Api,
     pod: &PodRef,
     settings: &mut ServerSettings,
+    declared: &[String],
     limit: Duration,
 ) -> Result<(), Why> {
     let changed = settings.variables.iter().filter(|(_, it)| it.is_set_by_sql);
@@ -72,8 +79,50 @@ async fn add_start_options(
     for line in output.lines() {
         match line.strip_prefix("init ") {
             Some(name) => settings.names_in_init_file.push(name.to_lowercase()),
+            // A mounted file follows its ConfigMap late, and with subPath never.
+            None if line == "arguments" => {
+                for option in declared
+                    .iter()
+                    .filter(|it| output.lines().all(|line| line != *it))
+                {
+                    settings.add_option(option);
+                }
+            }
             None => settings.add_option(line),
         }
     }
     Ok(())
+}
+
+/// The options in the ConfigMaps that can be read, as `my_print_defaults` writes them.
+async fn read_declared_options(api: &Api, namespace: &str, layout: &PodLayout) -> Vec<String> {
+    let mut options = Vec::new();
+    for files in &layout.option_files {
+        let object = read_object(api, ResourceKind::ConfigMaps, namespace, &files.config_map)
+            .await
+            .unwrap_or_default();
+        let is_read = |key: &String| {
+            files
+                .key
+                .as_ref()
+                .map_or(key.rsplit('.').next() == Some("cnf"), |it| it == key)
+        };
+        let texts = object["data"]
+            .as_object()
+            .into_iter()
+            .flatten()
+            .filter(|it| is_read(it.0))
+            .filter_map(|it| it.1.as_str());
+        options.extend(texts.flat_map(options_in).map(|(_, setting, _)| {
+            match setting.split_once('=') {
+                Some((name, value)) => format!(
+                    "--{}={}",
+                    name.trim(),
+                    value.trim().trim_matches(['"', '\''])
+                ),
+                None => format!("--{setting}"),
+            }
+        }));
+    }
+    options
 }

@@ -8,7 +8,7 @@ print_start_options() {
   # Unlike mariadbd --help, this requires almost no memory.
   from_files=$(my_print_defaults ${defaults:+"$defaults"} --mysqld) || exit 1
   # Passwords stay in the container.
-  printf '%s\n' "$from_files" "$options" | grep -e '^--' | grep -viE '^[^=]*(auth|password|key|token|secret)='
+  printf '%s\n' "$from_files" arguments "$options" | grep -e '^--' -e '^arguments$' | grep -viE '^[^=]*(auth|password|key|token|secret)='
   [ -z "$init_file" ] || [ -z "$names" ] || grep -oiwF -e "$names" "$init_file" | sed 's/^/init /'
   echo "$end"
 }

@@ -27,12 +27,14 @@ async fn the_page_has_the_measured_permissions() {
         verb,
         is_namespaced: true,
     }));
-    // For `repair` and `password reset`, which the trials of `repair` check.
+    // For `repair` and `password reset`, which the trials of `repair` check, and for clients in trouble.
     for (group, resource, verb) in [
         ("apps", "controllerrevisions", "list"),
         ("apps", "replicasets", "list"),
         ("apps", "daemonsets", "list"),
         ("", "events", "create"),
+        ("networking.k8s.io", "networkpolicies", "list"),
+        ("k8s.mariadb.com", "users", "list"),
     ] {
         all.insert(Permission {
             group: group.to_owned(),

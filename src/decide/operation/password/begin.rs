@@ -1,6 +1,6 @@
 //! Which passwords a `password reset` or `rotate` changes, and whether a server has to stop for it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
@@ -20,7 +20,7 @@ use crate::decide::operation::repair::is_login_denied;
 use crate::decide::operation::repair::running::can_administer;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations::PASSWORD_UNCHANGEABLE;
-use crate::model::client_access::passwords::PasswordHolder;
+use crate::model::applications::passwords::PasswordHolder;
 use crate::model::cluster::member_lookup::{member_datadir_state, member_pod, responding_server};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::credentials::PasswordHash;
@@ -494,7 +494,7 @@ impl PasswordFacts<'_> {
         secret: &Value,
     ) -> PasswordChange {
         let (snapshot, name) = (self.snapshot, &key.name);
-        let users = sharing
+        let users: BTreeSet<_> = sharing
             .iter()
             .filter_map(|it| user_of(it))
             .map(str::to_owned)
@@ -517,6 +517,13 @@ impl PasswordFacts<'_> {
             secret: name.clone(),
             key: key.key.clone(),
             id: snapshot.taken_at.to_string(),
+            clients: users
+                .iter()
+                .filter_map(|it| self.holders.get(it))
+                .flatten()
+                .filter(|it| it.is_connected)
+                .map(PasswordHolder::name)
+                .collect(),
         });
 
         change.remarks.extend(helm_release(secret).map(|it| {
@@ -588,7 +595,18 @@ impl PasswordFacts<'_> {
         change
             .notes
             .push("Clients that still have the old password cannot connect afterwards.".to_owned());
-        change.next_commands.clear();
+        if unfinished
+            .iter()
+            .all(|it| self.dependent_clients(it, &[]).is_empty())
+        {
+            change.next_commands.clear();
+        } else {
+            change.notes.push(
+                "If max_password_errors is set, stop these clients first: their retries block the \
+                 account for all."
+                    .to_owned(),
+            );
+        }
         Ok((!unfinished.is_empty()).then_some(change))
     }
 
@@ -636,7 +654,9 @@ impl PasswordFacts<'_> {
                 .iter()
                 .flat_map(|it| self.dependent_clients(it, rewritten)),
         );
-        notes.extend(clients.iter().map(|it| format!("{}.", it.describe())));
+        notes.extend(BTreeSet::from_iter(
+            clients.iter().map(|it| format!("{}.", it.describe())),
+        ));
         let readers = credentials
             .iter()
             .flat_map(|it| self.readers_of(it))

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 
 use crate::decide::helper::variables::array_items;
-use crate::model::client_access::passwords::NamedText;
+use crate::model::applications::passwords::NamedText;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::credentials::SecretText;
 use crate::model::credentials::ValueOrigin;
@@ -18,6 +18,16 @@ use crate::model::kubernetes::secret_key::SecretKey;
 pub const WATCH_LABEL: &str = "k8s.mariadb.com/watch";
 /// Names the key for whose rotation that label was removed.
 pub const WATCH_PAUSED_ANNOTATION: &str = "kubectl-mariadb/watch-paused";
+
+/// As JSON, the clients that were connected at the last rotation of each key.
+pub const CLIENTS_ANNOTATION: &str = "kubectl-mariadb/clients";
+
+#[must_use]
+pub fn clients_by_key(secret: &Value) -> BTreeMap<String, Vec<String>> {
+    let text = secret["metadata"]["annotations"][CLIENTS_ANNOTATION].as_str();
+    text.and_then(|it| serde_json::from_str(it).ok())
+        .unwrap_or_default()
+}
 
 /// A workload outside of the cluster that gets one of its passwords.
 #[derive(Clone, Debug)]

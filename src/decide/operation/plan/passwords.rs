@@ -25,6 +25,9 @@ pub struct Rotation {
     pub key: String,
     /// Written to the Secret together with the password, so that a resume can tell that.
     pub id: String,
+    /// The clients that were connected. `--finish` asks about them even if they are idle then.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub clients: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -86,7 +86,8 @@ fn check_no_pod_ready(context: &VerdictContext) -> Option<Finding> {
             .snapshot
             .probe_tests
             .values()
-            .find_map(|it| it.failure.as_deref());
+            .find_map(|it| it.failure.as_deref())
+            .or_else(|| Some(&current_probe_failure(context, pods[0].0, "readiness")?.message));
         with_database_fix(finding, context.snapshot, error.unwrap_or(""))
     })
 }

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::{ClientKind, ClientName};
+use crate::model::client_access::{ClientKind, ClientName};
 use crate::model::cluster::journal_summary::JOURNAL_LABEL;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::json::items;

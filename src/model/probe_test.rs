@@ -28,7 +28,7 @@ const READING_SCRIPTS: [&str; 4] = [
     "/opt/bitnami/scripts/mariadb/healthcheck.sh",
     "/opt/bitnami/scripts/mariadb-galera/healthcheck.sh",
 ];
-const OPTIONS_WITH_VALUE: [&str; 4] = ["-h", "-u", "-P", "-S"];
+const OPTIONS_WITH_VALUE: [&str; 5] = ["-h", "-u", "-P", "-S", "-D"];
 
 /// Whether a probe's command is known to change nothing. Some probes promote a server, write a
 /// heartbeat or count their failures, so all that is not recognized counts as a change.

@@ -4,10 +4,10 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-use super::ClientName;
-use super::pods::containers_of;
-use super::settings::SettingField;
-use super::url::parse_connection_string;
+use crate::model::applications::pods::containers_of;
+use crate::model::client_access::ClientName;
+use crate::model::client_access::settings::{SettingField, variable_of_file};
+use crate::model::client_access::url::parse_connection_string;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::credentials::PasswordHash;
 use crate::model::credentials::SecretText;
@@ -134,8 +134,9 @@ impl NamedText {
     }
 }
 
-/// The variables and mounted keys that a new pod would get, as far as `data` has them.
+/// The variables, arguments and mounted keys that a new pod would get, as far as `data` has them.
 pub fn declared_texts(pod_spec: &Value, data: &mut ReferencedData) -> Vec<NamedText> {
+    let mut texts = Vec::new();
     let mut values = Vec::new();
     for container in containers_of(pod_spec) {
         let mut environment = ContainerEnvironment {
@@ -145,24 +146,83 @@ pub fn declared_texts(pod_spec: &Value, data: &mut ReferencedData) -> Vec<NamedT
             running: None,
         };
         for name in environment.variable_names() {
-            values.extend(environment.variable(&name).map(|it| (name, it)));
+            let Some(value) = environment.variable(&name) else {
+                continue;
+            };
+            values.push(match variable_of_file(&name).zip(value.known_text()) {
+                Some((name, path)) => (name.to_owned(), environment.file(path)),
+                None => (name, value),
+            });
         }
+        let words = items(&container["command"])
+            .iter()
+            .chain(items(&container["args"]))
+            .filter_map(Value::as_str);
+        texts.extend(arguments_in(
+            &Vec::from_iter(words).join(" "),
+            &ValueOrigin::Literal,
+        ));
     }
     values.extend(
         items(&pod_spec["volumes"])
             .iter()
             .flat_map(|it| data.keys_of_volume(it)),
     );
-    values
-        .into_iter()
-        .filter_map(|(name, it)| {
-            Some(NamedText {
+    for (name, value) in values {
+        if let Some(text) = value.text.known() {
+            texts.extend(arguments_in(text.reveal(), &value.origin));
+            texts.push(NamedText {
                 name,
-                text: it.text.known()?.clone(),
-                origin: it.origin,
-            })
-        })
-        .collect()
+                origin: value.origin,
+                text: text.clone(),
+            });
+        }
+    }
+    texts
+}
+
+/// The literal values in the lines of a script that call a client program or have a URL for one.
+fn arguments_in(script: &str, origin: &ValueOrigin) -> Vec<NamedText> {
+    const OPTIONS: [(&str, &str); 3] = [("-h", "--host"), ("-u", "--user"), ("-p", "--password")];
+    let script = script.replace("\\\n", " ");
+    let calls = script.lines().filter(|line| {
+        ["mysql", "mariadb", "mydumper", "--db", "--database"]
+            .iter()
+            .any(|it| line.contains(it))
+    });
+    let mut texts = Vec::new();
+    for line in calls {
+        let mut words = line.split_whitespace().peekable();
+        while let Some(word) = words.next() {
+            let option = OPTIONS.iter().find_map(|(short, long)| {
+                Some((
+                    *long,
+                    if word == *long {
+                        ""
+                    } else {
+                        word.strip_prefix(short)?
+                    },
+                ))
+            });
+            let (name, value) = match option
+                .or(word.contains("://").then_some(("", word)))
+                .or_else(|| word.split_once('='))
+            {
+                Some((name, "")) => (name, words.peek().copied().unwrap_or("")),
+                Some(pair) => pair,
+                None => continue,
+            };
+            if !value.trim_start_matches('"').starts_with('$') {
+                let text = SecretText::new(value.trim_end_matches(';').trim_matches(['"', '\'']));
+                texts.push(NamedText {
+                    name: name.to_owned(),
+                    origin: origin.clone(),
+                    text,
+                });
+            }
+        }
+    }
+    texts
 }
 
 #[must_use]

@@ -84,3 +84,34 @@ fn a_client_needs_the_old_password_until_it_is_known_to_have_the_new_one() {
         );
     }
 }
+
+#[test]
+fn a_login_is_found_in_a_command() {
+    for command in [
+        json!(["mariadb-dump", "-h", "db-0", "-uapp", "-pold", "shop"]),
+        json!([
+            "sh",
+            "-c",
+            "MYSQL_PWD='old' mysql --host=db-0 \\\n --user app"
+        ]),
+        json!(["migrate", "--url=mysql://app:old@db-0/shop"]),
+    ] {
+        let texts = declared_texts(
+            &json!({"containers": [{"command": command}]}),
+            &mut ReferencedData::default(),
+        );
+        assert!(
+            texts
+                .iter()
+                .any(|it| it.names_cluster(&single_server_snapshot())),
+            "{command}"
+        );
+        assert!(texts.iter().any(|it| it.names_user("app")), "{command}");
+        assert!(
+            texts
+                .iter()
+                .any(|it| it.password_hashes().contains(&hash("old"))),
+            "{command}"
+        );
+    }
+}
