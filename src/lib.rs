@@ -152,6 +152,9 @@ fn dispatch_command(request: &CommandLine, process: &mut Process, printer: &mut 
             verb: PvcVerb::Expand(args),
         }) => commands::operation::run_pvc_expand(request, args, process, printer),
         TopLevelCommand::Pvc(PvcArgs {
+            verb: PvcVerb::Move(args),
+        }) => commands::operation::pvc_move::run_pvc_move(request, args, process, printer),
+        TopLevelCommand::Pvc(PvcArgs {
             verb: PvcVerb::Usage(args),
         }) => commands::volume_usage::run_pvc_usage(request, args, process, printer),
         TopLevelCommand::Binlog(BinlogArgs {

@@ -41,6 +41,8 @@ pub enum ResourceKind {
     ReplicaSets,
     Events,
     Claims,
+    /// PersistentVolumes, which have no namespace.
+    Volumes,
     Services,
     Secrets,
     VolumeSnapshots,
@@ -85,6 +87,7 @@ impl ResourceKind {
             Self::ReplicaSets => ("/apis/apps/v1", "replicasets"),
             Self::Events => ("/api/v1", "events"),
             Self::Claims => ("/api/v1", "persistentvolumeclaims"),
+            Self::Volumes => ("/api/v1", "persistentvolumes"),
             Self::Secrets => ("/api/v1", "secrets"),
             Self::Services => ("/api/v1", "services"),
             Self::VolumeSnapshots => ("/apis/snapshot.storage.k8s.io/v1", "volumesnapshots"),
@@ -109,7 +112,11 @@ impl ResourceKind {
             verb,
             api_group_path,
             resource,
-            namespace: Some(namespace),
+            namespace: if matches!(self, Self::Volumes) {
+                None
+            } else {
+                Some(namespace)
+            },
             name,
         }
     }

@@ -538,6 +538,17 @@ pub const MANUAL_PAGES: &[ManualPage] = &[
         exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
+        command: "pvc move",
+        examples: &[
+            ("Put data that is on no PVC on one", "pvc move db"),
+            (
+                "Replace a volume that cannot grow",
+                "pvc move db --size 20Gi",
+            ),
+        ],
+        exit_codes: WRITE_COMMAND_EXITS,
+    },
+    ManualPage {
         command: "binlog purge",
         examples: &[
             (

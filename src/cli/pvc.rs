@@ -5,8 +5,9 @@ use clap::{Args, Subcommand};
 use super::write::ChangeFlags;
 use crate::model::storage::quantity::Quantity;
 use crate::model::target_name::TargetName;
+use crate::model::target_name::is_valid_object_name;
 
-/// List, measure, delete and expand the PVCs of clusters
+/// List, measure, delete, expand and move the PVCs of clusters
 #[derive(Args, Clone, Debug)]
 #[command(disable_help_subcommand = true)]
 pub struct PvcArgs {
@@ -20,6 +21,7 @@ pub enum PvcVerb {
     Usage(PvcUsageArgs),
     Prune(PvcPruneArgs),
     Expand(PvcExpandArgs),
+    Move(PvcMoveArgs),
 }
 
 /// List the PVCs of MariaDB, their content, and whether they are in use
@@ -88,4 +90,31 @@ pub struct PvcExpandArgs {
     pub size: Quantity,
     #[command(flatten)]
     pub write: ChangeFlags,
+}
+
+/// Move the data of a single server to a new volume
+///
+/// The data may be in the container, on an emptyDir, on a hostPath, or on a PVC that is too small or
+/// of the wrong class. Clients cannot write during the copy. A server is started on the copy before
+/// it is used; if that fails, the old files are used again. An old volume is never deleted.
+#[derive(Args, Clone, Debug)]
+pub struct PvcMoveArgs {
+    /// Class of the new volume [default: the present one, or the default class]
+    #[arg(long, value_name = "CLASS")]
+    pub storage_class: Option<String>,
+    /// Size of the new volume [default: the present one, or twice the data and at least 8Gi]
+    #[arg(long, value_name = "SIZE")]
+    pub size: Option<Quantity>,
+    /// Use this empty PVC instead of creating one
+    #[arg(long, value_name = "pvc/NAME", value_parser = parse_claim, conflicts_with_all = ["storage_class", "size"])]
+    pub to: Option<String>,
+    #[command(flatten)]
+    pub cluster: super::operation::ClusterChangeArgs,
+}
+
+fn parse_claim(text: &str) -> Result<String, &'static str> {
+    let name = text.strip_prefix("pvc/").unwrap_or(text);
+    is_valid_object_name(name)
+        .then(|| name.to_owned())
+        .ok_or("write pvc/NAME")
 }

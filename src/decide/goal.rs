@@ -45,6 +45,8 @@ pub enum Goal {
     /// Enlarge the data volumes.
     #[serde(rename = "expand")]
     ExpandPvcs,
+    /// Put the data of a single server on another volume.
+    MovePvc,
     /// Make a server start again, or repair its tables.
     Repair,
     /// Give the servers the passwords that their pods declare.
@@ -92,6 +94,7 @@ impl Goal {
             Self::LogicalRestore | Self::PhysicalRestore => "restore",
             Self::PrunePvcs => "pvc prune",
             Self::ExpandPvcs => "pvc expand",
+            Self::MovePvc => "pvc move",
             Self::Repair => "repair",
             Self::ResetPassword => "password reset",
             Self::RotatePassword => "password rotate",
@@ -119,6 +122,7 @@ impl Goal {
             | Self::Repair
             | Self::ResetPassword
             | Self::RotatePassword
+            | Self::MovePvc
             | Self::ExpandPvcs => "complete it",
         }
     }
@@ -136,6 +140,7 @@ impl Goal {
             | Self::Restart
             | Self::Repair
             | Self::ResetPassword
+            | Self::MovePvc
             | Self::RotatePassword => GoalEffect::StopsOrStartsPods,
             Self::Suspend | Self::Unsuspend => GoalEffect::ChangesOperatorSettings,
             Self::Switchover | Self::Failover => GoalEffect::MovesPrimary,
@@ -224,7 +229,7 @@ impl Goal {
     pub const fn is_maintenance(self) -> bool {
         matches!(
             self,
-            Self::Repair | Self::ResetPassword | Self::RotatePassword
+            Self::Repair | Self::ResetPassword | Self::RotatePassword | Self::MovePvc
         )
     }
 

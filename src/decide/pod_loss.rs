@@ -6,14 +6,20 @@ use serde_json::json;
 use crate::decide::advice::{ManualChange, SpecChange};
 use crate::decide::evidence::exit::{ServerAvailability, server_availability};
 use crate::decide::finding::{Finding, NextCommand, Verb};
+use crate::decide::manager::has_operator;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
+use crate::decide::rules::volumes::NOT_MOVABLE;
 use crate::model::cluster::folders::{ServerFolder, StorageMedium};
 use crate::model::cluster::member_lookup::member_pod;
+use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
+use crate::model::kubernetes::ProbeHandler;
+use crate::model::kubernetes::UpdateStrategy;
 use crate::model::kubernetes::{Claim, WorkloadKind};
 use crate::model::names::Ordinal;
+use crate::model::probe_test::only_reads;
 use crate::model::storage::quantity::Quantity;
 
 #[must_use]
@@ -31,6 +37,9 @@ pub fn ephemeral_data_refusal(snapshot: &Snapshot, member: Ordinal) -> Option<Re
     let refusal = Refusal::new(&rules::NO_CLAIM, summary)
         .with_evidence([format!("{path} in {pod} is on: {}", folder.medium)]);
 
+    if let Some(command) = rescuing_move(snapshot) {
+        return Some(refusal.with_command(command));
+    }
     let commands = commands_to_save_files(snapshot, member, &folder);
     let advice = if commands.is_empty() {
         format!(
@@ -375,4 +384,74 @@ fn withdraw_harmful_commands(
         .find_map(|(index, it)| Some((index, it.data_loss(snapshot)?)))?;
     commands.splice(index.., loss.next_commands(&snapshot.target.name));
     Some(loss)
+}
+
+/// The refusal that needs no further facts.
+#[must_use]
+pub fn unmovable_refusal(snapshot: &Snapshot) -> Option<Refusal> {
+    let member = snapshot.ordinal_range().first;
+    let (set, name) = (snapshot.workload_of(member), &snapshot.target.name);
+    let folder = snapshot.server_folders(member).swap_remove(0);
+    let has_unknown_probe = set.pod_layout.liveness_probe.as_ref().is_some_and(
+        |it| matches!(&it.handler, ProbeHandler::Exec(command) if !only_reads(command)),
+    );
+    let obstacle = if has_operator(snapshot) {
+        "mariadb-operator defines its volumes"
+    } else if snapshot.desired_member_count() > 1 || snapshot.member_pods().count() > 1 {
+        "it has several servers"
+    } else if set.kind == WorkloadKind::Pod {
+        "nothing would create its pod again"
+    } else if set.is_paused
+        || matches!(
+            set.update_strategy,
+            UpdateStrategy::RollingUpdate { partition: 1.. }
+        )
+    {
+        "its rollout is paused"
+    } else if set.replicas == 0 {
+        return Some(
+            Refusal::new(
+                &NOT_MOVABLE,
+                format!("{name} is stopped, so it is unknown where its data is"),
+            )
+            .suggest_plugin_command(&format!("start {name}")),
+        );
+    } else if folder.medium == StorageMedium::ContainerLayer && has_unknown_probe {
+        "its liveness probe may write, and a restart would delete the data"
+    } else if folder.medium.is_deleted_with_pod() && !copies_running_server(snapshot, member) {
+        return ephemeral_data_refusal(snapshot, member);
+    } else {
+        return None;
+    };
+    Some(by_backup_refusal(name, obstacle))
+}
+
+#[must_use]
+pub fn by_backup_refusal(name: &str, obstacle: &str) -> Refusal {
+    Refusal::new(
+        &NOT_MOVABLE,
+        format!("the data of {name} cannot be moved in place: {obstacle}"),
+    )
+    .with_evidence([
+        "stop the writers, and restore a backup with --accounts into a new installation".to_owned(),
+    ])
+    .suggest(Verb::CreateBackup, name)
+}
+
+/// A stopped pod loses an `emptyDir`, and may return on another node than its `hostPath`.
+#[must_use]
+pub fn copies_running_server(snapshot: &Snapshot, member: Ordinal) -> bool {
+    !matches!(
+        snapshot.server_folders(member)[0].medium,
+        StorageMedium::Claim(_) | StorageMedium::Remote(_)
+    ) && responding_server(snapshot, member)
+        .is_some_and(|it| it.galera.is_none() && it.limited_account.is_none())
+}
+
+/// `pvc move`, if it ends the loss of the data with the pod.
+#[must_use]
+pub fn rescuing_move(snapshot: &Snapshot) -> Option<NextCommand> {
+    (copies_running_server(snapshot, snapshot.ordinal_range().first)
+        && unmovable_refusal(snapshot).is_none())
+    .then(|| NextCommand::plugin(&format!("pvc move {}", snapshot.target.name)))
 }

@@ -10,7 +10,7 @@ pub mod text_logs;
 pub mod volumes;
 pub mod watch;
 
-mod cluster;
+pub mod cluster;
 mod options;
 mod reading_script;
 

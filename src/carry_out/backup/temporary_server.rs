@@ -38,7 +38,7 @@ pub struct TemporaryServer {
     /// An API client that logs in without a password, because the temporary server has none.
     api: Api,
     pub pod: PodRef,
-    pub(super) ip: String,
+    pub ip: String,
     /// The path of the cluster's data directory. It is set only if the restored files will be
     /// copied to the cluster.
     pub(super) cluster_datadir: Option<String>,

@@ -3,6 +3,7 @@
 mod edits;
 mod files;
 mod pod;
+mod relocate;
 mod salvage;
 mod tables;
 
@@ -24,6 +25,7 @@ use crate::model::start_failure::parse_start_failure;
 
 pub use edits::read_pod_sources;
 use pod::MaintenancePod;
+pub use relocate::read_move_facts;
 
 struct HeldMember<'a> {
     executor: &'a StepExecutor<'a>,
@@ -56,7 +58,7 @@ impl StepExecutor<'_> {
             sources: read_pod_sources(self.api, snapshot, ordinal).await?,
             run_id: repair.map_or("none", |it| &it.run_id),
         };
-        if !dry_run {
+        if !dry_run && !matches!(work, Maintenance::Move(..)) {
             member
                 .runner()
                 .remove_abandoned_job(&member.helper(Purpose::Server)?)
@@ -72,6 +74,14 @@ impl StepExecutor<'_> {
             survey: None,
         };
         let (result, failure_prefix, treatment) = match work {
+            Maintenance::Move(plan, step) => {
+                return relocate::Mover {
+                    member: &member,
+                    plan,
+                }
+                .run(step)
+                .await;
+            }
             Maintenance::RemoveHelper => return Ok(ActionResults::default()),
             Maintenance::Revert(remedy) => return Box::pin(member.revert(remedy)).await,
             Maintenance::SetPasswords(_) | Maintenance::AddPasswordsOfPods => {

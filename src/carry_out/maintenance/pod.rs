@@ -149,7 +149,7 @@ impl MaintenancePod<'_> {
             )
             .await?;
             if object["spec"]["replicas"] != 0 {
-                self.run_script("! is_server_running || stop_server")
+                self.run_with(&[], &[], "! is_server_running || stop_server")
                     .await?;
                 return Err(ChangeFailure::OutcomeUnknown(format!(
                     "another client has started {} again",
@@ -157,13 +157,25 @@ impl MaintenancePod<'_> {
                 )));
             }
         }
-        self.run_script(call).await
+        self.run_with(&[], &[], call).await
     }
 
-    async fn run_script(&self, call: &str) -> Result<ScriptOutput, ChangeFailure> {
+    /// Runs a script with further variables and functions, whether or not the member is held.
+    pub async fn run_with(
+        &self,
+        variables: &[(&str, &str)],
+        functions: &[&str],
+        call: &str,
+    ) -> Result<ScriptOutput, ChangeFailure> {
         let (api, pod) = (self.server.api(), &self.server.pod);
         let call = format!("locate; beat; {call}; rest; echo; echo \"$done\"");
-        let script = build_sql_script(api, pod, &self.variables, &FUNCTIONS, &call);
+        let script = build_sql_script(
+            api,
+            pod,
+            &[&self.variables, variables].concat(),
+            &[&FUNCTIONS, functions].concat(),
+            &call,
+        );
         match run_long_script(api, pod, &script).await {
             Ok(text) => Ok(ScriptOutput(text)),
             Err(PodScriptError::Failed {

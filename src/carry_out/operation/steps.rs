@@ -113,6 +113,7 @@ impl OperationRunner<'_> {
                         return Err(self.end_with_timeout(handle, &step.description.full).await);
                     }
                     None => {
+                        self.restore_writes(handle).await?;
                         return Err(release_lock(
                             handle,
                             OperationEnd::Stopped(StopPoint::During(step.id.clone())),

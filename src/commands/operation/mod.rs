@@ -8,6 +8,7 @@ mod give_up;
 mod manifest;
 mod new_operation;
 mod password;
+pub mod pvc_move;
 mod rehearsal;
 mod repair;
 mod restore;

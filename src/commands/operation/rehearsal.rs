@@ -3,7 +3,7 @@
 
 use futures::future::join_all;
 
-use crate::api::{Api, PodRef};
+use crate::api::Api;
 use crate::carry_out::helper::HelperRunner;
 use crate::decide::operation::lifecycle::events::OperationEvent;
 use crate::decide::operation::lifecycle::intent::Intent;

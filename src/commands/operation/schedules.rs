@@ -19,7 +19,12 @@ async fn list_affected(
 ) -> Vec<BackupCronJob> {
     if !matches!(
         goal,
-        Goal::Upgrade | Goal::Scale | Goal::Repair | Goal::Switchover | Goal::PhysicalRestore
+        Goal::Upgrade
+            | Goal::Scale
+            | Goal::Repair
+            | Goal::MovePvc
+            | Goal::Switchover
+            | Goal::PhysicalRestore
     ) {
         return Vec::new();
     }

@@ -14,6 +14,7 @@ use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::rolling::upgrade::UpgradeRequest;
 use crate::decide::operation::switchover::failover::FailoverRequest;
+use crate::decide::pod_loss::rescuing_move;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::{audit as rules, galera, kubernetes, operations, primary};
 use crate::decide::{ClusterState, missing_facts};
@@ -248,6 +249,10 @@ fn upgrade_refusal_finding(context: &AuditContext, refusal: &Refusal) -> AuditFi
         _ if context.snapshot.desired_member_count() > 1 => return general,
         _ if set.kind == WorkloadKind::Pod => {
             "Make a backup, and restore it into a Deployment or a StatefulSet that has a PVC."
+        }
+        (&operations::NO_CLAIM, _) if rescuing_move(context.snapshot).is_some() => {
+            commands = Vec::from_iter(rescuing_move(context.snapshot));
+            "Move the data to a PVC. This pauses writes, and restarts the server."
         }
         _ if context.loses_data_with_pod(set) => {
             "Stop the writers, and make a backup. Then mount a PVC at the data directory, which \

@@ -218,7 +218,8 @@ impl HelperBuilder<'_> {
     }
 
     /// Builds a helper from the complete `spec` of a pod. Its list of PVCs is left empty.
-    pub(super) fn helper_from_spec(
+    #[must_use]
+    pub fn helper_from_spec(
         &self,
         ordinal: Ordinal,
         kind: HelperKind,

@@ -65,7 +65,7 @@ pub fn array_items(value: &Value) -> impl Iterator<Item = &Value> {
 }
 
 /// Appends to a list in a manifest, and creates the list if it is missing.
-pub(super) fn push_item(list: &mut Value, item: Value) {
+pub fn push_item(list: &mut Value, item: Value) {
     match list.as_array_mut() {
         Some(items) => items.push(item),
         None => *list = json!([item]),

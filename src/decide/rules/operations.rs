@@ -79,8 +79,8 @@ pod template. To accept that, run the printed command. To keep the older image, 
 
     NO_CLAIM = "MDB708", Error, "The data is not on a PersistentVolumeClaim",
     "Data on an `emptyDir` or on no volume is deleted with its pod, so no pod is stopped. The same \
-applies if the PVC is mounted at the wrong path. Make a backup, mount a PVC at the data \
-directory, and restore.
+applies if the PVC is mounted at the wrong path. `kubectl mariadb pvc move NAME` puts the data \
+of a single server on a PVC.
 
 With `hostPath`, only `restart` and `upgrade` work, and only for one pod that a `nodeSelector` \
 ties to its node. For anything else, move the data to local PersistentVolumes.";

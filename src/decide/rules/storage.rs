@@ -58,8 +58,8 @@ provider, and create a PersistentVolume for it with the old name.";
 no volume. It is lost with the pod or, without a volume, at any container restart. Either there is \
 no PVC, or it is mounted at the wrong path, such as `/bitnami/mariadb` with the official image.
 
-Do not restart, upgrade or scale. Run `kubectl mariadb backup create NAME --to FILE`, mount a PVC \
-at that folder, and restore. Galera members can instead move one at a time, each by an SST.";
+Do not restart, upgrade or scale. `kubectl mariadb pvc move NAME` puts the data of a single \
+server on a PVC. Galera members can instead move one at a time, each by an SST.";
 
     FLUSH_NOT_ONE = "MDB431", Info, "Acknowledged rows can be lost in a power failure",
     "`innodb_flush_log_at_trx_commit` is not 1, so commits are acknowledged before they are on \

@@ -71,7 +71,7 @@ command, whose `--accept-data-loss` accepts exactly this loss. `-y` never does."
     "The StorageClass does not have `allowVolumeExpansion: true`. If its driver supports \
 expansion, ask an administrator to set that; it also applies to existing PVCs.
 
-Otherwise move the members to another class, one at a time, or make room with `kubectl mariadb \
+Otherwise `kubectl mariadb pvc move NAME --size SIZE` gives a single server a larger volume. Or make room with `kubectl mariadb \
 binlog purge NAME --free SIZE`.";
 
     NEVER_SHRINKS = "MDB759", Error, "A volume cannot shrink",
@@ -107,4 +107,11 @@ trying.
 `kubectl describe pvc NAME` shows the driver's message. Correct the cause, and run the command \
 again to continue. If the size can never be met, Kubernetes 1.34 and later let you lower the \
 request to anything above the current size.";
+
+    NOT_MOVABLE = "MDB779", Error, "The data cannot be moved to another volume in place",
+    "`pvc move` works for one server in a Deployment or StatefulSet, whose files are on one volume. \
+No other pod may mount a PVC that it fills or renames.
+
+With mariadb-operator or several servers, install a second cluster on the new storage. Then stop \
+the writers, make a backup, and restore it there with `--accounts`.";
 }

@@ -1,6 +1,7 @@
 //! Volumes and PVCs.
 
 use crate::decide::finding::{Finding, Rule, Verb};
+use crate::decide::pod_loss::rescuing_move;
 use crate::decide::pod_loss::{VolumeFate, commands_to_keep_volumes, commands_to_renew_claims};
 use crate::decide::rules::storage as rule;
 use crate::model::kubernetes::{Claim, ContainerState, Pod, VolumeSource};
@@ -182,7 +183,9 @@ fn check_ephemeral_data(context: &VerdictContext) -> Option<Finding> {
         );
     }
 
-    if snapshot.desired_member_count() == 1 {
+    if let Some(command) = rescuing_move(snapshot) {
+        finding = finding.with_command(command);
+    } else if snapshot.desired_member_count() == 1 {
         finding = finding.suggest(Verb::CreateBackup, &snapshot.target.name);
     }
     Some(finding.with_pods(context.pods().map(|(_, pod)| pod.name.clone())))

@@ -1,7 +1,9 @@
 //! Decides whether the volumes of a cluster can be expanded, and which of them need it.
 
 use crate::decide::data_volume::{data_claim_in_pod_template, data_claim_template};
+use crate::decide::finding::NextCommand;
 use crate::decide::manager::refusals;
+use crate::decide::pod_loss::unmovable_refusal;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::volumes::{CLAIM_NOT_EXPANDABLE, CLASS_NOT_EXPANDABLE, NEVER_SHRINKS};
@@ -48,6 +50,35 @@ fn data_claim_names(snapshot: &Snapshot) -> Option<Vec<(Ordinal, String)>> {
 /// # Errors
 /// If a StorageClass or the requested size of a PVC is unknown.
 pub fn decide_expansion(
+    snapshot: &Snapshot,
+    volumes: &[PvcDetails],
+    classes: &[(&str, Fact<Option<StorageClass>>)],
+    size: &Quantity,
+) -> Result<ExpansionDecision, Why> {
+    let mut decision = find_expansions(snapshot, volumes, classes, size)?;
+    if let ExpansionDecision::Refuse(refusal) = &mut decision
+        && [
+            &CLASS_NOT_EXPANDABLE,
+            &CLAIM_NOT_EXPANDABLE,
+            &rules::NO_CLAIM,
+        ]
+        .contains(&refusal.rule)
+        && unmovable_refusal(snapshot).is_none()
+        && snapshot
+            .objects
+            .claims
+            .known_items()
+            .all(|it| it.phase == "Bound" && it.deletion_timestamp.is_none())
+    {
+        refusal.suggested_commands = vec![NextCommand::plugin(&format!(
+            "pvc move {} --size {size}",
+            snapshot.target.name
+        ))];
+    }
+    Ok(decision)
+}
+
+fn find_expansions(
     snapshot: &Snapshot,
     volumes: &[PvcDetails],
     classes: &[(&str, Fact<Option<StorageClass>>)],

@@ -8,6 +8,7 @@ use crate::decide::helper::variables::array_items;
 use crate::decide::manager::mariadb_object;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::maintenance::{EditedObject, Maintenance, Remedy};
+use crate::decide::operation::plan::volume_move::{MoveStep, VolumeMove, VolumeSwitch};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::writer_service::{has_contradictory_selector, pod_named_by_selector};
 use crate::model::kubernetes::Workload;
@@ -200,11 +201,15 @@ impl FieldCollector<'_> {
                     }
                 }
             }
-            Action::Maintain { ordinal, work, .. } => {
-                if let Maintenance::Apply(remedy) = &**work {
-                    self.add_remedy(snapshot.workload_of(*ordinal), remedy);
+            Action::Maintain { ordinal, work, .. } => match &**work {
+                Maintenance::Apply(remedy) => {
+                    self.add_remedy(snapshot.workload_of(*ordinal), remedy)
                 }
-            }
+                Maintenance::Move(plan, MoveStep::Switch(_)) => {
+                    self.add_move(snapshot.workload_of(*ordinal), plan)
+                }
+                _ => {}
+            },
             _ => {}
         }
     }
@@ -218,6 +223,26 @@ impl FieldCollector<'_> {
                 &format!("/spec/storage/{path}"),
                 FieldRole::Size(size.to_owned()),
             );
+        }
+    }
+
+    fn add_move(&mut self, set: &Workload, plan: &VolumeMove) {
+        match &plan.switch {
+            VolumeSwitch::Edit(edit) => self.add_remedy(set, &Remedy::Edit(edit.clone())),
+            VolumeSwitch::Rebind { old, .. } if set.ordinal_of_claim(&old.name).is_none() => {
+                for field in ["storageClassName", REQUESTED_SIZE] {
+                    let role = FieldRole::Repair(
+                        "set the new class and size, and no volumeName".to_owned(),
+                    );
+                    self.add(
+                        AppliedKind::PersistentVolumeClaim,
+                        &old.name,
+                        &format!("/spec/{field}"),
+                        role,
+                    );
+                }
+            }
+            VolumeSwitch::Rebind { .. } => {}
         }
     }
 

@@ -6,9 +6,11 @@ use super::commit::{CommitPart, chart_lines, manifest_lines, merge_parts};
 use super::fields::{
     WrittenField, is_generated, last_applied_manifest, resolve_names, written_fields,
 };
+use crate::decide::chart::InstalledChart;
 use crate::decide::goal::Goal;
 use crate::decide::operation::plan::action::Action;
-use crate::decide::operation::plan::maintenance::{FieldChange, Maintenance, Remedy};
+use crate::decide::operation::plan::maintenance::{FieldChange, Maintenance};
+use crate::decide::operation::plan::volume_move::MoveStep;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::gitops::record::{AppliedKind, FieldRole};
 
@@ -63,13 +65,28 @@ impl CompletedChanges<'_> {
     fn value_before_repair(&self, field: &WrittenField) -> Option<&Value> {
         self.actions.iter().find_map(|action| {
             if let Action::Maintain { work, .. } = action
-                && let Maintenance::Apply(Remedy::Edit(edit)) = &**work
+                && let Some(edit) = work.edit()
                 && let (_, FieldChange::Value { from, .. }) =
                     edit.changes.iter().find(|it| it.0 == field.path)?
             {
                 return Some(from);
             }
             None
+        })
+    }
+
+    /// The values with which a known chart uses the PVC of a move.
+    fn claim_values(&self) -> Option<Value> {
+        self.actions.iter().find_map(|action| {
+            let Action::Maintain { ordinal, work, .. } = action else {
+                return None;
+            };
+            let Maintenance::Move(plan, MoveStep::Switch(_)) = &**work else {
+                return None;
+            };
+            InstalledChart::detect(self.snapshot.layout_of(*ordinal))?.place_values(
+                json!({"persistence": {"enabled": true, "existingClaim": plan.claim}}),
+            )
         })
     }
 
@@ -113,8 +130,10 @@ impl CompletedChanges<'_> {
 
         let object = &field.object;
         let release = live["metadata"]["annotations"]["meta.helm.sh/release-name"].as_str();
-        let values =
-            release.and_then(|_| chart_lines(&field.chart_value(self.snapshot)?, &before, &value));
+        let values = release.and_then(|_| {
+            self.claim_values()
+                .or_else(|| chart_lines(&field.chart_value(self.snapshot)?, &before, &value))
+        });
         let condition = if is_optional {
             ", if it sets this field"
         } else {

@@ -151,7 +151,14 @@ const GUARDS: &[Guard] = &[
         waivers: &[
             CLUSTER_IS_DOWN,
             (
-                &[Stop, Start, PhysicalRestore, Repair, ResetPassword],
+                &[
+                    Stop,
+                    Start,
+                    PhysicalRestore,
+                    Repair,
+                    ResetPassword,
+                    Goal::MovePvc,
+                ],
                 "it removes members only to stop a whole workload",
             ),
         ],

@@ -24,7 +24,12 @@ pub(super) fn keep_data(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
     let snapshot = impact.snapshot;
     let off_pvc =
         |it| ephemeral_data_refusal(snapshot, it).or_else(|| other_node_refusal(snapshot, it));
-    if let Some(refusal) = impact.stopped().into_iter().find_map(off_pvc) {
+    if let Some(refusal) = impact
+        .stopped()
+        .into_iter()
+        .filter(|it| !impact.has(Effect::Relocates(*it)))
+        .find_map(off_pvc)
+    {
         return Ok(Some(Objection::Refusal(refusal)));
     }
 
@@ -39,7 +44,7 @@ pub(super) fn keep_data(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
                 members.push(it);
             }
             Effect::Mounts(it) => mounted.push(it),
-            Effect::Copies { .. } | Effect::BlocksWrites(_) => {}
+            Effect::Copies { .. } | Effect::BlocksWrites(_) | Effect::Relocates(_) => {}
         }
     }
 

@@ -223,6 +223,9 @@ fn describe_changes(snapshot: &Snapshot, operation: &Operation) -> Vec<String> {
             repair.run_id
         ));
     }
+    if let Task::MovePvc(moving) = &operation.task {
+        lines.push(moving.describe_leftovers());
+    }
     if let Task::StagedRestore(restore) = &operation.task {
         lines.extend(restore.describe_leftovers());
     }
@@ -464,6 +467,7 @@ impl ManualCommandList<'_> {
             Task::Rebuild(rebuild) => {
                 self.push_plugin_command(&["rebuild", &snapshot.pod_name(rebuild.ordinal)]);
             }
+            Task::MovePvc(moving) => self.commands.extend(moving.manual_release(snapshot)),
             Task::RebuildReplica(renewed) => self.push_rebuild_commands(renewed, operation),
             Task::InPlaceRestore(restoring) => {
                 if restoring.is_partly_loaded()

@@ -3,11 +3,13 @@
 use crate::decide::limited_account::refuse_unconverted_upgrade;
 use crate::decide::operation::password::begin::{PasswordMode, PasswordRequest};
 use crate::decide::operation::procedure::Procedure;
+use crate::decide::operation::pvc::relocate::begin::MoveRequest;
 use crate::decide::operation::repair::begin::RepairRequest;
 use crate::decide::operation::repair::running::TableRepairRequest;
 use crate::decide::operation::stop_start::has_signs_of_galera;
 use crate::decide::operation::stop_start::start::{StartServers, other_size_refusal};
 use crate::decide::operation::stop_start::stop::StopServers;
+use crate::decide::pod_loss::unmovable_refusal;
 use crate::decide::refusal::loss_token::DataLossToken;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
@@ -58,6 +60,7 @@ pub enum Intent {
     /// Deletes leftover PVCs, with the data loss that the user accepts.
     PrunePvcs(Option<DataLossToken>),
     ExpandPvcs(Quantity),
+    MovePvc(Box<MoveRequest>),
     RepairStart(Box<RepairRequest>),
     RepairTables(TableRepairRequest),
     ChangePasswords(Box<PasswordRequest>),
@@ -83,6 +86,7 @@ impl Intent {
             Self::PhysicalRestore(_) => Goal::PhysicalRestore,
             Self::PrunePvcs(_) => Goal::PrunePvcs,
             Self::ExpandPvcs(_) => Goal::ExpandPvcs,
+            Self::MovePvc(_) => Goal::MovePvc,
             Self::RepairStart(_) | Self::RepairTables(_) => Goal::Repair,
             Self::ChangePasswords(request) if matches!(request.mode, PasswordMode::Reset) => {
                 Goal::ResetPassword
@@ -115,6 +119,7 @@ impl Intent {
             | Self::RepairStart(_)
             | Self::RepairTables(_)
             | Self::ChangePasswords(_)
+            | Self::MovePvc(_)
             | Self::ExpandPvcs(_) => None,
         }
     }
@@ -158,6 +163,7 @@ impl Intent {
             Self::PrunePvcs(accepted) => accepted.as_ref().map_or_else(String::new, |loss| {
                 format!(" --accept-data-loss={}", loss.0)
             }),
+            Self::MovePvc(request) => request.target.flags(),
             Self::ExpandPvcs(size) => format!(" --size {size}"),
             Self::ChangePasswords(request) => request.flags(),
             Self::RepairStart(request) => request.flags.clone(),
@@ -238,6 +244,14 @@ impl Intent {
             && let Some(refusal) = request.referral()
         {
             return Ok(BeginDecision::Refuse(refusal.clone()));
+        }
+        if let Self::MovePvc(request) = self
+            && let Some(refusal) = request
+                .refusal
+                .clone()
+                .or_else(|| unmovable_refusal(snapshot))
+        {
+            return Ok(BeginDecision::Refuse(refusal));
         }
         let member_count_from_user = match self {
             Self::Recover(request) => request.member_count_from_user,
@@ -359,6 +373,9 @@ impl Intent {
                 prune::begin_prune(accepted.as_ref(), snapshot, controllers, stop_record)?
                     .map(|procedure| Task::PrunePvcs(Box::new(procedure)))
             }
+            Self::MovePvc(request) => request
+                .begin(snapshot)
+                .map(|it| Task::MovePvc(Box::new(it))),
             Self::ExpandPvcs(size) => expand::begin_expand(size, snapshot)?
                 .map(|procedure| Task::ExpandPvcs(Box::new(procedure))),
             Self::RepairStart(request) => request

@@ -10,7 +10,8 @@ use serde_json::{Value, json};
 use crate::decide::operation::galera::progress::BootstrapProgress;
 
 /// The JSON keys of the task kinds whose state the journal stores as a nested object in `memo`.
-const NESTED_TASK_KEYS: [&str; 17] = [
+const NESTED_TASK_KEYS: [&str; 18] = [
+    "movePvc",
     "changePasswords",
     "repairStart",
     "repairTables",

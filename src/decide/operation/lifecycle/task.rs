@@ -17,6 +17,7 @@ use crate::decide::operation::password::PasswordChange;
 use crate::decide::operation::procedure::Procedure;
 use crate::decide::operation::pvc::expand::ExpandProcedure;
 use crate::decide::operation::pvc::prune::PruneProcedure;
+use crate::decide::operation::pvc::relocate::MoveProcedure;
 use crate::decide::operation::rebuild::GaleraRebuild;
 use crate::decide::operation::rebuild::replica::ReplicaRebuild;
 use crate::decide::operation::repair::StartRepair;
@@ -72,6 +73,7 @@ pub enum Task {
     PrunePvcs(Box<PruneProcedure>),
     #[serde(rename = "expanding")]
     ExpandPvcs(Box<ExpandProcedure>),
+    MovePvc(Box<MoveProcedure>),
     RepairStart(Box<StartRepair>),
     RepairTables(Box<TableRepair>),
     ChangePasswords(Box<PasswordChange>),
@@ -152,6 +154,7 @@ impl Deref for Task {
             Self::PhysicalRestore(procedure) => procedure.as_ref(),
             Self::PrunePvcs(procedure) => procedure.as_ref(),
             Self::ExpandPvcs(procedure) => procedure.as_ref(),
+            Self::MovePvc(procedure) => procedure.as_ref(),
             Self::RepairStart(procedure) => procedure.as_ref(),
             Self::RepairTables(procedure) => procedure.as_ref(),
             Self::ChangePasswords(procedure) => procedure.as_ref(),
@@ -181,6 +184,7 @@ impl DerefMut for Task {
             Self::PhysicalRestore(procedure) => procedure.as_mut(),
             Self::PrunePvcs(procedure) => procedure.as_mut(),
             Self::ExpandPvcs(procedure) => procedure.as_mut(),
+            Self::MovePvc(procedure) => procedure.as_mut(),
             Self::RepairStart(procedure) => procedure.as_mut(),
             Self::RepairTables(procedure) => procedure.as_mut(),
             Self::ChangePasswords(procedure) => procedure.as_mut(),

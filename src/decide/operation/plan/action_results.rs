@@ -47,6 +47,7 @@ pub struct ActionResults {
     /// The members that were not seen to accept a new password, each with the reason.
     pub unconfirmed_members: BTreeMap<Ordinal, String>,
     pub damaged_tables: Vec<String>,
+    pub move_result: Option<super::volume_move::MoveResult>,
 }
 
 impl ActionResults {

@@ -2,6 +2,7 @@
 
 use crate::decide::manager::declared_cluster_mode;
 use crate::decide::manager::rollout::RolloutSettings;
+use crate::decide::operation::plan::volume_move::MoveStep;
 use crate::model::cluster::member_lookup::{member_pod, responding_server};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
@@ -29,6 +30,8 @@ pub enum Effect {
     },
     /// A server that is no replica stops accepting writes.
     BlocksWrites(Ordinal),
+    /// The next pod gets a tested copy of the data.
+    Relocates(Ordinal),
 }
 
 impl Action {
@@ -173,6 +176,20 @@ fn rollout_effects(snapshot: &Snapshot, to: &RolloutSettings) -> Vec<Effect> {
 fn maintenance_effects(snapshot: &Snapshot, member: Ordinal, work: &Maintenance) -> Vec<Effect> {
     match work {
         Maintenance::RemoveHelper => Vec::new(),
+        Maintenance::Move(plan, step) => match (step, &plan.running_source) {
+            (MoveStep::Prepare | MoveStep::Copy, None) => vec![Effect::Mounts(member)],
+            (MoveStep::Copy, Some(_)) => vec![Effect::BlocksWrites(member)],
+            (MoveStep::Switch(_), Some(_)) => {
+                vec![Effect::Relocates(member), Effect::Removes(member)]
+            }
+            (
+                MoveStep::Prepare
+                | MoveStep::Switch(_)
+                | MoveStep::Release
+                | MoveStep::Discard { .. },
+                _,
+            ) => Vec::new(),
+        },
         Maintenance::TestStart | Maintenance::SetPasswords(_) | Maintenance::AddPasswordsOfPods => {
             vec![Effect::Mounts(member)]
         }

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::decide::finding::NextCommand;
+use crate::decide::operation::plan::volume_move::{MoveStep, VolumeMove, VolumeSwitch};
 use crate::model::json::set_at;
 use crate::model::start_failure::FileRepair;
 use crate::model::version::series_from_image_tag;
@@ -20,6 +21,8 @@ pub enum Maintenance {
     SetPasswords(super::passwords::AccountChange),
     /// Adds the declared passwords that the pods themselves need, and keeps the old ones.
     AddPasswordsOfPods,
+    /// A server whose data would go with its pod keeps running for this.
+    Move(Box<VolumeMove>, MoveStep),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -101,6 +104,21 @@ pub fn is_earlier_image(image: &str, other: &str) -> bool {
     series_from_image_tag(image)
         .zip(series_from_image_tag(other))
         .is_some_and(|(first, second)| first < second)
+}
+
+impl Maintenance {
+    /// The lasting change of an object.
+    #[must_use]
+    pub fn edit(&self) -> Option<&ObjectEdit> {
+        match self {
+            Self::Apply(Remedy::Edit(edit)) => Some(edit),
+            Self::Move(plan, MoveStep::Switch(_)) => match &plan.switch {
+                VolumeSwitch::Edit(edit) => Some(edit),
+                VolumeSwitch::Rebind { .. } => None,
+            },
+            _ => None,
+        }
+    }
 }
 
 impl ObjectEdit {

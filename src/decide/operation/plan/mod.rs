@@ -12,6 +12,7 @@ pub mod physical_restore;
 pub mod pod_termination;
 pub mod staged_restore;
 mod step_id;
+pub mod volume_move;
 pub mod waiting;
 
 use std::time::Duration;

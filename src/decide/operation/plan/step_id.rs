@@ -96,6 +96,7 @@ step_ids! {
     SuspendOperator = "suspend mariadb-operator",
     SwapTables = "swap the tables",
     SwapTablesBack = "swap back",
+    SwitchVolume = "switch to the new volume",
     TestImage = "try the image",
     TestStart = "try the start",
 

@@ -2,3 +2,4 @@
 
 pub mod expand;
 pub mod prune;
+pub mod relocate;

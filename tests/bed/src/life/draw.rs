@@ -395,6 +395,13 @@ impl Author {
         };
         let major = format!("upgrade DB --image bed.local/{repository}:11.8 --allow-lts-skip");
         let expand = format!("pvc expand DB --size {}Mi", 1024 + 64 * self.lines.len());
+        let relocate = expand.replace("expand", "move");
+        // A later event may apply the first manifest, which has to fit the new volume.
+        let has_claim_template = matches!(
+            self.installation.workload,
+            Workload::Statefulset | Workload::Bitnami
+        ) && self.installation.stock.storage == Storage::Pvc;
+        let can_move = self.installation.is_single() && (has_claim_template || !self.can_restart());
         let commands = [
             (3, "restart DB"),
             (
@@ -403,6 +410,7 @@ impl Author {
             ),
             (only_if(!self.is_on_last_series, 5), &major),
             (only_if(self.installation.expandable, 3), &expand),
+            (only_if(can_move, 3), &relocate),
             (2, "stop DB; mariadb start DB"),
             (
                 only_if(self.is_operated(), 1),
@@ -415,7 +423,7 @@ impl Author {
 
         if command.contains("; ") || command.starts_with("kill") {
             self.add(&format!("mariadb {command}"));
-        } else if self.can_restart() {
+        } else if self.can_restart() || command == relocate {
             self.add_operation(command);
         } else {
             self.add(&format!("mariadb {command}; follow result"));

@@ -2,7 +2,9 @@
 
 use crate::decide::helper::GrastateChange;
 use crate::decide::manager::rollout::RolloutSettings;
+use crate::decide::operation::plan::maintenance::Maintenance;
 use crate::decide::operation::plan::staged_restore::RestoreStep;
+use crate::decide::operation::plan::volume_move::MoveStep;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::operator::OperatorControls;
 
@@ -295,14 +297,15 @@ impl Action {
     /// Whether this action can be interrupted at any moment, because it changes nothing that
     /// clients use.
     #[must_use]
-    pub const fn is_interruptible(&self) -> bool {
-        matches!(
-            self,
-            Self::StagedRestoreStep {
-                step: RestoreStep::LoadIntoStaging,
-                ..
-            }
-        )
+    pub fn is_interruptible(&self) -> bool {
+        matches!(self, Self::Maintain { work, .. } if matches!(**work, Maintenance::Move(_, MoveStep::Prepare | MoveStep::Copy)))
+            || matches!(
+                self,
+                Self::StagedRestoreStep {
+                    step: RestoreStep::LoadIntoStaging,
+                    ..
+                }
+            )
     }
 
     /// Whether this action waits for locked tables, and blocks clients while it waits.

@@ -36,7 +36,8 @@ impl Part {
     /// The commands whose job it may be to change it.
     const fn changed_by(self) -> &'static [&'static str] {
         match self {
-            Self::Templates | Self::ConfigMaps | Self::Settings => &["repair"],
+            Self::Templates => &["repair", "pvc move"],
+            Self::ConfigMaps | Self::Settings => &["repair"],
             Self::Secret => &["password rotate"],
             Self::Schedules => &["backup schedule"],
             Self::Accounts => &["password", "restore", "sql"],
@@ -147,6 +148,7 @@ impl Player<'_> {
         Ok(match words[..] {
             _ if has("--dry-run") => before.pods == after.pods && before.parts == after.parts,
             ["stop", ..] => after.pods.is_empty(),
+            ["pvc", "move", ..] => before.pods.is_disjoint(&after.pods),
             ["restart", ..] if !has("--pod") => before.pods.is_disjoint(&after.pods),
             ["upgrade", ..] if has("--image") && !has("--partition") => {
                 self.site.members()?.iter().all(|pod| {

@@ -34,6 +34,7 @@ pub fn repairs(stage: &TestStage) -> Result<()> {
         let cluster = &stage.cluster;
         damage(stage, BREAK_ARIA_LOG)?;
         recorder.record("repair db -y", 0)?;
+        recorder.record("pvc move db --size 20Gi -y", 0)?;
 
         cluster.sql(0, LOSE_ROOT_PASSWORD)?;
         recorder.record("password check db", 3)?;

@@ -1,0 +1,528 @@
+//! The steps of `pvc move`.
+
+mod claims;
+mod frozen;
+
+use serde_json::{Value, json};
+
+use self::claims::ClaimBinder;
+use self::frozen::FrozenServer;
+use super::pod::{MaintenancePod, ScriptOutput};
+use super::{HeldMember, results_with_remarks};
+use crate::api::writes::{
+    ChangeFailure, ResourceKind, patch_if_unchanged, read_all_objects, read_object,
+};
+use crate::api::{Api, PodRef};
+use crate::carry_out::backup::new_volume::provisioned_spec;
+use crate::carry_out::in_pod::{build_plain_script, run_long_script};
+use crate::carry_out::relay::{RelayEndpoint, relay_between_pods};
+use crate::decide::backup::route::MemberTrafficEncryption;
+use crate::decide::helper::HelperBuilder;
+use crate::decide::helper::HelperKind;
+use crate::decide::helper::MaintenancePurpose;
+use crate::decide::helper::clone_claim_spec;
+use crate::decide::helper::exclusive_mount_conflict;
+use crate::decide::operation::plan::action_results::ActionResults;
+use crate::decide::operation::plan::volume_move::{
+    CREATED_ANNOTATION, CopyWitness, MoveResult, MoveStep, VolumeMove, VolumeSwitch,
+};
+use crate::decide::operation::pvc::relocate::begin::MoveRequest;
+use crate::decide::operation::pvc::relocate::template::moved_workload;
+use crate::decide::operation::repair::sources::PodSources;
+use crate::decide::pod_loss::copies_running_server;
+use crate::model::applications::pods::name_of;
+use crate::model::cluster::folders::StorageMedium;
+use crate::model::cluster::member_lookup::member_pod;
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::json::items;
+
+const SCRIPT: &str = include_str!("move.sh");
+/// InnoDB stores the statistics of a table up to ten seconds after its last change.
+const MAX_COPY_ATTEMPTS: u32 = 4;
+/// What a server needs beside its files to start.
+const SPARE_KIB: u64 = 32 << 10;
+
+/// Adds the facts to a request that has only its target.
+pub async fn read_move_facts(
+    api: &Api,
+    snapshot: &Snapshot,
+    request: &mut MoveRequest,
+) -> Result<(), ChangeFailure> {
+    let member = snapshot.ordinal_range().first;
+    let set = snapshot.workload_of(member);
+    let namespace = &set.namespace;
+    request.workload = read_object(api, set.kind.into(), namespace, &set.object_name).await?;
+    request.pods = read_all_objects(api, ResourceKind::Pods, namespace).await?;
+    let claims = read_all_objects(api, ResourceKind::Claims, namespace).await?;
+    let find = |name: &str| claims.iter().find(|it| name_of(it) == name).cloned();
+    request.taken_names = claims.iter().map(|it| name_of(it).to_owned()).collect();
+    request.given_claim = request
+        .target
+        .claim
+        .as_deref()
+        .and_then(find)
+        .unwrap_or_default();
+
+    if let StorageMedium::Claim(name) = &snapshot.server_folders(member)[0].medium {
+        let claim = find(name)
+            .filter(|it| it["status"]["phase"] == "Bound")
+            .ok_or_else(|| ChangeFailure::Rejected(format!("the PVC {name} has no volume")))?;
+        request.present_spec = clone_claim_spec(
+            provisioned_spec(api, &claim)
+                .await
+                .as_ref()
+                .unwrap_or(&claim["spec"]),
+            None,
+        );
+        request.present_spec["resources"] = json!({"requests": claim["status"]["capacity"]});
+        if request.keeps_name(snapshot, name) {
+            request.binding = Some(
+                ClaimBinder {
+                    api,
+                    namespace,
+                    dry_run: true,
+                }
+                .read_binding(name)
+                .await?,
+            );
+        }
+    } else if copies_running_server(snapshot, member) {
+        let mount = request.data_mount(snapshot, member);
+        let script = build_plain_script(
+            &[("path", mount["mountPath"].as_str().unwrap_or(""))],
+            &[SCRIPT],
+            r#"measure "$path"; echo "$done""#,
+        );
+        let output = run_long_script(api, &PodRef::for_member(snapshot, member), &script)
+            .await
+            .map_err(|it| it.into_change_failure("measuring the data"))?;
+        request.data_bytes = Some(
+            reported_kib(&ScriptOutput(output), "size")
+                .ok_or_else(|| rejected("the size of the data is unknown"))?
+                << 10,
+        );
+    }
+    Ok(())
+}
+
+fn reported_kib(output: &ScriptOutput, key: &str) -> Option<u64> {
+    output.value(key)?.parse().ok()
+}
+
+fn rejected(why: &str) -> ChangeFailure {
+    ChangeFailure::Rejected(why.to_owned())
+}
+
+fn results(result: MoveResult) -> ActionResults {
+    ActionResults {
+        move_result: Some(result),
+        ..ActionResults::default()
+    }
+}
+
+pub(super) struct Mover<'a> {
+    pub member: &'a HeldMember<'a>,
+    pub plan: &'a VolumeMove,
+}
+
+impl Mover<'_> {
+    pub async fn run(&self, step: &MoveStep) -> Result<ActionResults, ChangeFailure> {
+        let result = match step {
+            MoveStep::Prepare => Box::pin(self.prepare()).await,
+            MoveStep::Copy => Box::pin(self.copy()).await,
+            MoveStep::Switch(witness) => return Box::pin(self.switch(witness)).await,
+            MoveStep::Release | MoveStep::Discard { .. } if self.member.dry_run => {
+                Ok(ActionResults::default())
+            }
+            MoveStep::Release => {
+                return Box::pin(self.release())
+                    .await
+                    .map(|()| ActionResults::default());
+            }
+            MoveStep::Discard { has_files } => {
+                let failure = Box::pin(self.discard(*has_files)).await.err();
+                Ok(results_with_remarks(Vec::from_iter(failure.map(|it| {
+                    format!("The PVC {} stays as it is: {it}.", self.plan.claim)
+                }))))
+            }
+        };
+        result.or_else(|it| self.give_up(it))
+    }
+
+    /// Makes the operation return to the old files.
+    fn give_up(&self, error: ChangeFailure) -> Result<ActionResults, ChangeFailure> {
+        match error {
+            error if self.member.dry_run => Err(error),
+            ChangeFailure::OutcomeUnknown(why) => Ok(results(MoveResult::Failed(why))),
+            error => Ok(results(MoveResult::Failed(error.to_string()))),
+        }
+    }
+
+    const fn api(&self) -> &Api {
+        self.member.executor.api
+    }
+
+    fn binder(&self) -> ClaimBinder<'_> {
+        ClaimBinder {
+            api: self.api(),
+            namespace: &self.member.sources.set.namespace,
+            dry_run: self.member.dry_run,
+        }
+    }
+
+    fn source_pod(&self) -> PodRef {
+        PodRef::for_member(self.member.snapshot, self.member.ordinal)
+    }
+
+    /// Once that container is gone, the copy may be all that is left.
+    fn ensure_source_is_intact(&self) -> Result<(), ChangeFailure> {
+        let is_intact = self
+            .plan
+            .running_source
+            .as_ref()
+            .is_none_or(|it| it.is_intact(self.member.snapshot, self.member.ordinal));
+        is_intact.then_some(()).ok_or_else(|| {
+            rejected(
+                "the server's container has ended since the move began, and may have lost its data",
+            )
+        })
+    }
+
+    fn variables(&self) -> [(&str, &str); 3] {
+        [
+            ("mount_path", self.plan.mount_path()),
+            ("moved_datadir", &self.plan.datadir),
+            (
+                "includes_binlog",
+                if self.plan.includes_binlog { "yes" } else { "" },
+            ),
+        ]
+    }
+
+    async fn run_in(
+        &self,
+        pod: &MaintenancePod<'_>,
+        call: &str,
+    ) -> Result<ScriptOutput, ChangeFailure> {
+        pod.run_with(&self.variables(), &[SCRIPT], call).await
+    }
+
+    /// Runs `work` in a helper pod that has the new volume where the server has the old one.
+    async fn in_pod(
+        &self,
+        mounts_old: bool,
+        work: impl AsyncFnOnce(&MaintenancePod<'_>) -> Result<ActionResults, ChangeFailure>,
+    ) -> Result<ActionResults, ChangeFailure> {
+        let HeldMember {
+            sources, ordinal, ..
+        } = self.member;
+        let (set, workload) = moved_workload(
+            self.plan,
+            (sources.set, &sources.workload),
+            *ordinal,
+            mounts_old,
+        )
+        .ok_or_else(|| rejected("another client has changed the volumes of the pod template"))?;
+        let sources = PodSources {
+            set: &set,
+            workload,
+            mariadb: None,
+            config_maps: sources.config_maps.clone(),
+            revisions: Vec::new(),
+        };
+        self.remove_helper().await?;
+        Box::pin(
+            HeldMember {
+                sources,
+                ..*self.member
+            }
+            .in_pod(MaintenancePurpose::Server, work),
+        )
+        .await
+    }
+
+    async fn remove_helper(&self) -> Result<(), ChangeFailure> {
+        let HeldMember {
+            sources,
+            ordinal,
+            dry_run,
+            ..
+        } = self.member;
+        if !dry_run {
+            let builder = HelperBuilder {
+                set: sources.set,
+                pod_template: sources.template(),
+            };
+            self.member
+                .runner()
+                .remove_abandoned_job(&builder.helper_from_spec(
+                    *ordinal,
+                    HelperKind::Maintenance,
+                    &sources.set.pod_layout.image,
+                    &sources.template()["spec"],
+                ))
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn prepare(&self) -> Result<ActionResults, ChangeFailure> {
+        let VolumeMove {
+            claim,
+            claim_spec,
+            running_source,
+            replaces_files,
+            switch,
+            ..
+        } = self.plan;
+        if let Some(spec) = claim_spec {
+            self.binder()
+                .create(
+                    &json!({"name": claim, "annotations": {CREATED_ANNOTATION: claim}}),
+                    spec,
+                )
+                .await?;
+        }
+        let mounts_old = running_source.is_none()
+            && exclusive_mount_conflict(self.member.snapshot, self.member.ordinal).is_none();
+        self.in_pod(mounts_old, async |pod| {
+            let output = self.run_in(pod, "inspect_volumes").await?;
+            let file = output
+                .value("file")
+                .ok_or_else(|| rejected("the new volume was not read"))?;
+            if !file.is_empty() && !replaces_files {
+                return Err(rejected(&format!(
+                    "the PVC {claim} is not empty: it has {file}"
+                )));
+            }
+            let size = running_source
+                .as_ref()
+                .map(|it| it.data_bytes >> 10)
+                .or(reported_kib(&output, "size"));
+            if let Some((size, room)) = size.zip(reported_kib(&output, "room"))
+                && size + SPARE_KIB > room
+            {
+                return Err(rejected(&format!(
+                    "it needs {} MiB, and the new volume has {} MiB",
+                    (size + SPARE_KIB) >> 10,
+                    room >> 10
+                )));
+            }
+            Ok(results(MoveResult::Prepared(match switch {
+                VolumeSwitch::Edit(_) => None,
+                VolumeSwitch::Rebind { .. } => Some(self.binder().read_binding(claim).await?),
+            })))
+        })
+        .await
+    }
+
+    async fn copy(&self) -> Result<ActionResults, ChangeFailure> {
+        self.ensure_source_is_intact()?;
+        let is_stopped = self.plan.running_source.is_none();
+        self.in_pod(is_stopped, async |pod| {
+            let mut witness = CopyWitness {
+                generation: self.member.sources.set.generation,
+                lock_session: None,
+            };
+            if is_stopped {
+                self.run_in(pod, "copy_files").await?;
+                match self.run_in(pod, "start_on_copy; shut_down").await {
+                    Err(ChangeFailure::Rejected(_)) if !self.plan.was_running => {}
+                    result => {
+                        result?;
+                    }
+                }
+            } else {
+                witness.lock_session = Some(Box::pin(self.copy_running_server(pod)).await?);
+            }
+            self.run_in(pod, "flush_copy").await?;
+            Ok(results(MoveResult::Copied(witness)))
+        })
+        .await
+    }
+
+    /// Returns the session that keeps clients from writing.
+    async fn copy_running_server(
+        &self,
+        helper: &MaintenancePod<'_>,
+    ) -> Result<String, ChangeFailure> {
+        let (api, snapshot, pod) = (self.api(), self.member.snapshot, self.source_pod());
+        let ip = member_pod(snapshot, self.member.ordinal)
+            .and_then(|it| it.ip.as_deref())
+            .ok_or(ChangeFailure::NotFound)?;
+        let script = |call| build_plain_script(&self.variables(), &[SCRIPT], call);
+        let sender = RelayEndpoint {
+            pod: &pod,
+            ip,
+            script: script("send_files"),
+        };
+        let receiver = RelayEndpoint {
+            pod: &helper.server.pod,
+            ip: &helper.server.ip,
+            script: script("receive_files"),
+        };
+
+        let mut server = FrozenServer::connect(api, &pod).await?;
+        let session = server.stop_writes(api, &pod).await?;
+        for _ in 0..MAX_COPY_ATTEMPTS {
+            // An idle helper pod ends.
+            let keep_alive = async {
+                loop {
+                    tokio::time::sleep(std::time::Duration::from_secs(20)).await;
+                    let _ = self.run_in(helper, "sleep 10").await;
+                }
+            };
+            let counters = tokio::select! { counters = server.await_quiet() => counters?, never = keep_alive => never };
+            relay_between_pods(
+                api,
+                MemberTrafficEncryption::from_snapshot(snapshot),
+                &sender,
+                &receiver,
+            )
+            .await
+            .map_err(|it| rejected(&it.to_string()))?;
+            if server.write_counters().await? == counters {
+                self.run_in(helper, "start_on_copy").await?;
+                let mut copy = helper.connect().await?;
+                server.compare_with(&mut copy).await?;
+                copy.close();
+                self.run_in(helper, "shut_down").await?;
+                return Ok(session);
+            }
+        }
+        Err(rejected("InnoDB kept writing to its files during the copy"))
+    }
+
+    async fn read_workload(&self) -> Result<Value, ChangeFailure> {
+        let set = self.member.sources.set;
+        read_object(
+            self.api(),
+            set.kind.into(),
+            &set.namespace,
+            &set.object_name,
+        )
+        .await
+    }
+
+    async fn ensure_copy_is_current(
+        &self,
+        witness: &CopyWitness,
+        workload: &Value,
+    ) -> Result<(), ChangeFailure> {
+        self.ensure_source_is_intact()?;
+        let is_current = match &witness.lock_session {
+            _ if self.member.dry_run => true,
+            Some(_) => {
+                FrozenServer::connect(self.api(), &self.source_pod())
+                    .await?
+                    .lock_session()
+                    .await?
+                    == witness.lock_session
+            }
+            None => workload["metadata"]["generation"] == witness.generation,
+        };
+        is_current.then_some(()).ok_or_else(|| {
+            rejected("another client has let the server accept writes since the copy")
+        })
+    }
+
+    async fn switch(&self, witness: &CopyWitness) -> Result<ActionResults, ChangeFailure> {
+        let (binder, dry_run) = (self.binder(), self.member.dry_run);
+        match &self.plan.switch {
+            VolumeSwitch::Edit(edit) => {
+                let before = self.read_workload().await?;
+                let volumes = items(&before["spec"]["template"]["spec"]["volumes"]);
+                if volumes
+                    .iter()
+                    .any(|it| it["persistentVolumeClaim"]["claimName"] == self.plan.claim)
+                {
+                    return Ok(ActionResults::default());
+                }
+                if let Err(error) = self.ensure_copy_is_current(witness, &before).await {
+                    return self.give_up(error);
+                }
+                let Some(mut after) = edit.applied_to(&before) else {
+                    return self.give_up(ChangeFailure::Conflict);
+                };
+                // This ends the old pod before the new one starts, whatever the strategy is.
+                after["spec"]["replicas"] = json!(0);
+                match patch_if_unchanged(
+                    self.api(),
+                    self.member.sources.set.kind.into(),
+                    &before,
+                    &after,
+                    dry_run,
+                )
+                .await
+                {
+                    Err(error @ (ChangeFailure::Rejected(_) | ChangeFailure::Forbidden(_))) => {
+                        return self.give_up(error);
+                    }
+                    result => result?,
+                }
+            }
+            VolumeSwitch::Rebind {
+                old,
+                new: Some(new),
+                former_claim,
+            } if !dry_run => {
+                // A PVC that a StatefulSet creates from now on gets the copy, and no empty volume.
+                binder.reserve(new, &old.name).await?;
+                if binder.has(&old.name, old).await?
+                    && let Err(error) = self
+                        .ensure_copy_is_current(witness, &self.read_workload().await?)
+                        .await
+                {
+                    binder.restore(new).await?;
+                    binder.restore(old).await?;
+                    return self.give_up(error);
+                }
+                binder.exchange(old, new, former_claim).await?;
+            }
+            VolumeSwitch::Rebind {
+                old, former_claim, ..
+            } if dry_run => binder.reserve(old, former_claim).await?,
+            VolumeSwitch::Rebind { .. } => {
+                return self.give_up(rejected("the new volume is unknown"));
+            }
+        }
+        Ok(ActionResults::default())
+    }
+
+    async fn release(&self) -> Result<(), ChangeFailure> {
+        // A helper pod that stays only reads the old files.
+        let _ = self.remove_helper().await;
+        if let Some(source) = &self.plan.running_source
+            && self.ensure_source_is_intact().is_ok()
+        {
+            FrozenServer::connect(self.api(), &self.source_pod())
+                .await?
+                .allow_writes(source.was_read_only)
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn discard(&self, has_files: bool) -> Result<(), ChangeFailure> {
+        if has_files && self.plan.running_source.is_some() {
+            self.ensure_source_is_intact()?;
+            responding_server(self.member.snapshot, self.member.ordinal)
+                .ok_or_else(|| rejected("the server does not respond"))?;
+        }
+        let claim = self.binder().read(&self.plan.claim).await?;
+        if self.plan.claim_spec.is_some()
+            && claim["metadata"]["annotations"][CREATED_ANNOTATION] == self.plan.claim
+        {
+            self.binder().delete(&claim).await?;
+        } else if has_files && !claim.is_null() {
+            self.in_pod(false, async |pod| {
+                self.run_in(pod, "clear_new_volume")
+                    .await
+                    .map(|_| ActionResults::default())
+            })
+            .await?;
+        }
+        Ok(())
+    }
+}

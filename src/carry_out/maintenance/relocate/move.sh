@@ -1,0 +1,77 @@
+# shellcheck shell=sh disable=SC2154,SC2015,SC2034
+# The files of `pvc move`. Set by the caller: mount_path (where the server has the volume), moved_datadir, and includes_binlog (yes or empty).
+old=/kubectl-mariadb/old new=/kubectl-mariadb/new
+
+list_entries() { find . -mindepth 1 -maxdepth 1 ! -name lost+found; }
+list_files() (cd "$1" && find . -path ./lost+found -prune -o ! -type d ! -type s -print)
+measure() { echo "kubectl-mariadb: size $(du -sk "$1/" 2>/dev/null | cut -f 1)"; }
+
+# In the helper pod, after server.sh.
+inspect_volumes() {
+  [ -w "$new" ] || fail "user $(id -u) cannot write to the new volume: set securityContext.fsGroup in the pod template"
+  report file "$(list_files "$new" | head -n 1)"
+  report room $(($(df -Pk "$new" | { read -r _; read -r _ _ _ free _; echo "$free"; }) + $(du -sk "$new" 2>/dev/null | cut -f 1)))
+  [ ! -d "$old" ] || measure "$old"
+}
+
+# Folders outside of the server's mount stay, because a subPath may be mounted from them.
+clear_new_volume() {
+  find "$new" -path "$new/lost+found" -prune -o ! -type d -exec rm -f {} + || fail "the new volume cannot be cleared"
+  find "$mount_path" -xdev -depth -mindepth 1 -type d ! -name lost+found -exec rmdir {} + 2>/dev/null
+}
+
+# The kubelet owns the folders that exist already.
+copy_into() {
+  [ "$(id -u)" != 0 ] || chown "$(stat -c %u:%g "$1")" "$2"
+  [ -r "$1" ] || fail "$1 cannot be read"
+  for entry in "$1"/* "$1"/.[!.]* "$1"/..?*; do
+    { [ -e "$entry" ] || [ -L "$entry" ]; } && [ ! -S "$entry" ] && [ "$entry" != "$old/lost+found" ] || continue
+    if [ -d "$2/${entry##*/}" ]; then copy_into "$entry" "$2/${entry##*/}"; else cp -a "$entry" "$2/" || fail "the files could not be copied"; fi
+  done
+}
+
+copy_files() {
+  clear_new_volume
+  copy_into "$old" "$new"
+}
+
+receive_files() {
+  clear_new_volume
+  beat
+  ended=$({ { receive_from_peer; echo "received:$?" >&3; } | { tar -x -p -f - -C "$new" >&2; echo "stored:$?" >&3; cat >/dev/null; }; } 3>&1)
+  case $ended in *stored:0*) ;; *) fail "the files could not be stored" ;; esac
+  case $ended in *received:0*) ;; *) fail "the files did not arrive" ;; esac
+  rest
+  echo "$done"
+}
+
+start_on_copy() {
+  [ ! -d "$moved_datadir/mysql" ] || default_datadir=$moved_datadir
+  locate
+  is_on_volume "$data" && [ -d "$data/mysql" ] || fail "the copy has no database in $data"
+  give_to_owner "$data"
+  [ -n "$includes_binlog" ] || { binlog=''; set -- --skip-log-bin; }
+  start_server --skip-grant-tables --innodb-buffer-pool-size=64M "$@" || fail "no server starts on the copy: $(print_cause "$run/log")"
+}
+
+flush_copy() { sync -f "$new" 2>/dev/null || sync; }
+
+# In the server's container. Text logs keep growing, which makes GNU tar exit with 1.
+send_files() {
+  cd "$mount_path" || fail "$mount_path cannot be entered"
+  beat
+  ended=$({ { list_entries | tar_listed; echo "read:$?;" >&3; } | { send_to_peer; echo "sent:$?" >&3; }; } 3>&1)
+  case $ended$(tar --version 2>&1) in *read:0*|*'read:1;'*GNU*) ;; *) fail "the files could not be read" ;; esac
+  case $ended in *sent:0*) ;; *) fail "the files could not be sent" ;; esac
+  rest
+  echo "$done"
+}
+
+# After client.sh. The session outlives this command, so that the lock lasts until the pod is gone.
+run_detached() {
+  find_server
+  find_socket
+  find_client && log_in || fail "the server lets no administrator in"
+  (trap '' HUP; query --skip-reconnect -e "$statements") </dev/null >/dev/null 2>&1 &
+  echo "$done"
+}

@@ -1,0 +1,84 @@
+//! `pvc move`: reads the volumes, and begins the operation.
+
+use super::context::{OperationContext, run_with_context};
+use super::new_operation::begin_operation;
+use crate::api::Api;
+use crate::carry_out::backup::new_volume::ensure_volume_can_be_had;
+use crate::carry_out::maintenance::read_move_facts;
+use crate::carry_out::operation::prepare::missing_information_failure;
+use crate::cli::CommandLine;
+use crate::cli::pvc::PvcMoveArgs;
+use crate::decide::operation::lifecycle::intent::Intent;
+use crate::decide::operation::pvc::relocate::begin::{MoveRequest, MoveTarget};
+use crate::decide::pod_loss::unmovable_refusal;
+use crate::failure::{Exit, Failure};
+use crate::model::names::Target;
+use crate::observe::observe_cluster;
+use crate::output::Printer;
+use crate::process::{Process, run_until_interrupted};
+
+pub fn run_pvc_move(
+    request: &CommandLine,
+    args: &PvcMoveArgs,
+    process: &mut Process,
+    printer: &mut Printer,
+) -> Exit {
+    let cluster = &args.cluster;
+    run_with_context(
+        request,
+        (cluster.target.as_ref(), cluster.write),
+        process,
+        printer,
+        async |context, api, target| {
+            let reading = Box::pin(read_request(context, api, target, args));
+            let intent = Intent::MovePvc(Box::new(
+                run_until_interrupted(context.process.signals, reading).await?,
+            ));
+            Box::pin(begin_operation(
+                context,
+                api,
+                target,
+                &intent,
+                cluster.gitops_paused,
+            ))
+            .await
+        },
+    )
+}
+
+async fn read_request(
+    context: &OperationContext<'_>,
+    api: &Api,
+    target: &Target,
+    args: &PvcMoveArgs,
+) -> Result<MoveRequest, Failure> {
+    let snapshot = observe_cluster(api, target, context.observe_options).await?;
+    let mut request = MoveRequest {
+        target: MoveTarget {
+            storage_class: args.storage_class.clone(),
+            size: args.size.clone(),
+            claim: args.to.clone(),
+        },
+        refusal: unmovable_refusal(&snapshot),
+        ..MoveRequest::default()
+    };
+    if request.refusal.is_some() {
+        return Ok(request);
+    }
+    read_move_facts(api, &snapshot, &mut request)
+        .await
+        .map_err(|it| missing_information_failure(it.into()))?;
+
+    if let Some(name) = args.to.as_ref().filter(|_| request.given_claim.is_null()) {
+        return Err(Failure::not_found(format!("there is no PVC {name}"))
+            .with_hint("create it, or leave out --to"));
+    }
+    if let Some(spec) = request.claim_spec()
+        && let Err(why) = ensure_volume_can_be_had(api, &spec).await
+    {
+        return Err(Failure::usage(why.to_string()).with_hint(
+            "choose a --storage-class from `kubectl get storageclass`, or create a PVC for --to",
+        ));
+    }
+    Ok(request)
+}

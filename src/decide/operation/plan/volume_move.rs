@@ -1,0 +1,133 @@
+//! What `pvc move` copies, and how the server then gets the copy.
+
+use crate::model::cluster::member_lookup::member_pod;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::kubernetes::ContainerState;
+use crate::model::names::Ordinal;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::maintenance::ObjectEdit;
+
+/// On the PVC that a move creates. Its value is that PVC's name.
+pub const CREATED_ANNOTATION: &str = "kubectl-mariadb/created-by-move";
+/// On the PVC that keeps a former volume. Its value is the PVC that had the volume.
+pub const FORMER_ANNOTATION: &str = "kubectl-mariadb/former-volume-of";
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct VolumeMove {
+    /// The server's `volumeMount` that has the data. Its volume does not exist if that is in the container.
+    pub mount: Value,
+    pub datadir: String,
+    /// Whether the binary log is on the moved volume, if there is one.
+    pub includes_binlog: bool,
+    /// The PVC that gets the copy.
+    pub claim: String,
+    /// `None` if the user has created it.
+    pub claim_spec: Option<Value>,
+    /// Whether it is a former volume of this server, whose files are replaced.
+    pub replaces_files: bool,
+    /// `None` if the server is stopped for the copy.
+    pub running_source: Option<RunningSource>,
+    /// A copy of a server that did not start need not start either.
+    pub was_running: bool,
+    pub switch: VolumeSwitch,
+}
+
+/// A server whose files may be out of reach once its pod ends.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RunningSource {
+    pub pod_uid: String,
+    pub restart_count: u32,
+    pub was_read_only: bool,
+    pub data_bytes: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum VolumeSwitch {
+    /// The pod template names the new PVC.
+    Edit(ObjectEdit),
+    /// The server's PVC keeps its name, so that no `kubectl apply` or `helm upgrade` leads back to the old files.
+    Rebind {
+        old: Box<Binding>,
+        new: Option<Box<Binding>>,
+        former_claim: String,
+    },
+}
+
+/// A PVC and its volume, before the move changes either.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Binding {
+    pub name: String,
+    pub volume: String,
+    pub reclaim_policy: String,
+    /// Labels, annotations and owners that belong to the name.
+    pub metadata: Value,
+    /// The annotations that belong to the volume.
+    pub volume_annotations: Value,
+    pub spec: Value,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
+pub enum MoveStep {
+    Prepare,
+    Copy,
+    Switch(CopyWitness),
+    /// Ends a copy, and lets a running server accept writes again.
+    Release,
+    Discard {
+        has_files: bool,
+    },
+}
+
+/// While this stays the same, no client has written since the copy.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CopyWitness {
+    /// That of the workload.
+    pub generation: i64,
+    /// The session that holds the global read lock of a running server.
+    pub lock_session: Option<String>,
+}
+
+pub enum MoveResult {
+    Prepared(Option<Box<Binding>>),
+    Copied(CopyWitness),
+    /// The server still has its old files.
+    Failed(String),
+}
+
+impl RunningSource {
+    /// Whether the container still runs that had the data when the move began.
+    #[must_use]
+    pub fn is_intact(&self, snapshot: &Snapshot, member: Ordinal) -> bool {
+        let pod = member_pod(snapshot, member)
+            .filter(|it| it.uid == self.pod_uid && it.deletion_timestamp.is_none());
+        pod.and_then(|it| snapshot.server_container_in(it))
+            .is_some_and(|it| {
+                it.restart_count == self.restart_count
+                    && matches!(it.state, ContainerState::Running { .. })
+            })
+    }
+}
+
+impl VolumeMove {
+    /// The PVC that the server has afterwards.
+    #[must_use]
+    pub fn final_claim(&self) -> &str {
+        match &self.switch {
+            VolumeSwitch::Edit(_) => &self.claim,
+            VolumeSwitch::Rebind { old, .. } => &old.name,
+        }
+    }
+
+    #[must_use]
+    pub fn mount_path(&self) -> &str {
+        self.mount["mountPath"].as_str().unwrap_or(&self.datadir)
+    }
+}

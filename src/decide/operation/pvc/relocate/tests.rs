@@ -1,0 +1,131 @@
+use serde_json::{Value, json};
+
+use super::begin::MoveRequest;
+use super::template::{mount_claim, moved_workload};
+use super::*;
+use crate::decide::operation::plan::begin_decision::BeginDecision;
+use crate::model::kubernetes::VolumeSource;
+use crate::model::testing::single_server_snapshot;
+
+fn workload(mounts: &Value) -> Value {
+    json!({"spec": {"template": {"spec": {"containers": [{"name": "mariadb", "volumeMounts": mounts}], "volumes": [{"name": "data", "emptyDir": {}}]}}}})
+}
+
+fn begin(is_ephemeral: bool) -> (Snapshot, MoveProcedure) {
+    let mut snapshot = single_server_snapshot();
+    let mut request = MoveRequest {
+        workload: workload(&json!([{"name": "data", "mountPath": "/var/lib/mysql"}])),
+        ..MoveRequest::default()
+    };
+    request.target.storage_class = Some("other".to_owned());
+    if is_ephemeral {
+        snapshot.target_workload_mut().pod_layout.mounts[0].source = VolumeSource::EmptyDir;
+        request.data_bytes = Some(5 << 30);
+    }
+    let BeginDecision::Begin(_, procedure) = request.begin(&snapshot) else {
+        panic!("it does not begin")
+    };
+    (snapshot, procedure)
+}
+
+/// Takes the next step, and returns its id.
+fn take(
+    procedure: &mut MoveProcedure,
+    snapshot: &Snapshot,
+    move_result: Option<MoveResult>,
+) -> StepId {
+    let Ok(Decision::Proceed(plan)) = procedure.decide(snapshot, &Memo::new(snapshot)) else {
+        panic!("there is no step")
+    };
+    let step = &plan.steps[0];
+    procedure.record_step_start(step, snapshot.taken_at);
+    procedure.record_result(
+        &step.action,
+        &ActionResults {
+            move_result,
+            ..ActionResults::default()
+        },
+        false,
+    );
+    step.id.clone()
+}
+
+#[test]
+fn a_pod_with_the_only_data_is_not_stopped_after_a_failed_copy() {
+    let (snapshot, mut moving) = begin(true);
+    assert_eq!(size_of(moving.plan.claim_spec.as_ref().unwrap()), "10Gi");
+    let member = moving.member;
+    let results = [
+        Some(MoveResult::Prepared(None)),
+        Some(MoveResult::Failed("no room".to_owned())),
+        None,
+        None,
+    ];
+    assert_eq!(
+        results.map(|it| take(&mut moving, &snapshot, it)),
+        [
+            StepId::CreatePvcs(member),
+            StepId::CopyData(member),
+            StepId::AllowWrites,
+            StepId::DeleteCopy(member)
+        ]
+    );
+    assert_eq!(
+        moving.decide(&snapshot, &Memo::new(&snapshot)),
+        Ok(Decision::Done)
+    );
+    assert!(moving.has_missed_goal(&snapshot));
+}
+
+#[test]
+fn a_copy_is_not_used_once_clients_may_have_written() {
+    let (snapshot, mut moving) = begin(false);
+    let witness = CopyWitness {
+        generation: snapshot.target_workload().generation - 1,
+        lock_session: None,
+    };
+    moving.stage = Stage::Copied(witness.clone());
+    assert_eq!(
+        take(&mut moving, &snapshot, None),
+        StepId::Stop(moving.member)
+    );
+
+    let (snapshot, mut moving) = begin(true);
+    moving.stage = Stage::Copied(witness);
+    assert_eq!(
+        take(&mut moving.clone(), &snapshot, None),
+        StepId::SwitchVolume
+    );
+    moving.record_step_start(&moving.step(MoveStep::Release), snapshot.taken_at);
+    assert_eq!(
+        take(&mut moving, &snapshot, None),
+        StepId::CopyData(moving.member)
+    );
+}
+
+#[test]
+fn other_folders_of_the_volume_stay_and_are_only_read() {
+    let (snapshot, mut moving) = begin(false);
+    let set = snapshot.target_workload();
+    let mounts = json!([{"name": "data", "mountPath": "/var/lib/mysql", "subPath": "db"}, {"name": "data", "mountPath": "/uploads", "subPath": "web"}]);
+    let before = workload(&mounts);
+    moving.plan.mount = mounts[0].clone();
+    moving.plan.switch = VolumeSwitch::Edit(mount_claim(set, &before, &mounts[0], "new"));
+    let (_, helper) = moved_workload(&moving.plan, (set, &before), moving.member, true).unwrap();
+    let mounts = helper["spec"]["template"]["spec"]["containers"][0]["volumeMounts"]
+        .as_array()
+        .unwrap();
+    assert_eq!(
+        Value::from_iter(mounts.iter().map(|it| json!([
+            it["name"],
+            it["subPath"],
+            it["readOnly"]
+        ]))),
+        json!([
+            ["mariadb-data", "db", null],
+            ["data", "web", true],
+            ["mariadb-data", "db", null],
+            ["kubectl-mariadb-old", "db", true]
+        ])
+    );
+}
