@@ -46,6 +46,8 @@ struct RelevantAnnotations {
     backup_copy_succeeded_at: Option<String>,
     #[serde(rename = "volume.kubernetes.io/selected-node")]
     selected_node: Option<String>,
+    #[serde(rename = "kubectl-mariadb/moved-from")]
+    moved_from: Option<String>,
     #[serde(rename = "volume.kubernetes.io/storage-provisioner")]
     provisioner: Option<String>,
     #[serde(rename = "argocd.argoproj.io/tracking-id")]
@@ -326,6 +328,7 @@ impl RawMemberClaim {
             volume_name: spec.origin.volume_name(),
             selected_node: metadata.annotations.selected_node,
             is_node_local: None,
+            moved_from: metadata.annotations.moved_from,
             provisioner: metadata.annotations.provisioner,
         };
         Some((metadata.namespace, claim))

@@ -10,8 +10,10 @@ use crate::model::cluster::settings::{ServerSettings, Variable, canonical_name};
 
 /// The prefixes of variables that describe a role or a passing state. The operator, Galera, backup
 /// programs and this plugin set them, and they must not be put into an option file.
-const RUNTIME_STATE_PREFIXES: [&str; 21] = [
+const RUNTIME_STATE_PREFIXES: [&str; 23] = [
     "read_only",
+    "tx_read_only",
+    "transaction_read_only",
     "gtid_",
     "rpl_semi_sync_",
     "server_id",

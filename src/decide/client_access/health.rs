@@ -397,7 +397,7 @@ impl<'a> ClientDiagnosis<'a> {
                         && !self
                             .context
                             .as_ref()
-                            .is_some_and(ClientContext::has_external_host)
+                            .is_some_and(ClientContext::names_other_server)
                 }
                 "account" | "password" | "limits" | "tls" | "database" => is_refused_now,
                 _ => false,

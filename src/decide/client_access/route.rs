@@ -78,9 +78,12 @@ fn uses_cluster_dns(pod_spec: &Value) -> bool {
 }
 
 impl ClientContext<'_> {
-    /// Whether the host, or what its `ExternalName` stands for, is a DNS name outside of Kubernetes.
-    pub(super) fn has_external_host(&self) -> bool {
+    /// Whether the host is a Service of other pods, or stands for a DNS name outside of Kubernetes.
+    pub(super) fn names_other_server(&self) -> bool {
         self.settings.address().is_ok_and(|(host, _)| {
+            if let Ok(HostTarget::Service(service)) = self.resolve(&host, MAX_ALIASES) {
+                return self.services.selected_members(service).is_empty();
+            }
             let alias = self
                 .facts
                 .client_objects

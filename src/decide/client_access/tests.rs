@@ -514,3 +514,35 @@ fn errors_about_other_servers_raise_no_alarm() {
         );
     }
 }
+
+#[test]
+fn a_client_of_a_second_server_with_the_same_login_raises_no_alarm() {
+    let (snapshot, mut facts) = observe(|it| it.variables["DB_HOST"] = json!("other"));
+    let objects = std::sync::Arc::make_mut(&mut facts.server_objects);
+    objects.services = Fact::Known(vec![
+        json!({"metadata": {"name": "other"}, "spec": {"selector": {"app": "other"}}}),
+    ]);
+    objects.pods = Fact::Known(
+        objects
+            .pods
+            .known_items()
+            .cloned()
+            .chain([json!({"metadata": {"name": "other-0", "labels": {"app": "other"}}})])
+            .collect(),
+    );
+    let signs = TroubleSigns {
+        is_failing: true,
+        logged_error: Some(ConnectionError::Unreachable),
+        ..TroubleSigns::default()
+    };
+    assert_eq!(
+        status_of(
+            snapshot,
+            ClientSurvey {
+                suspects: vec![SuspectClient { facts, signs }],
+                ..ClientSurvey::default()
+            }
+        ),
+        "Healthy"
+    );
+}

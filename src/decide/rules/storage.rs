@@ -61,6 +61,13 @@ no PVC, or it is mounted at the wrong path, such as `/bitnami/mariadb` with the 
 Do not restart, upgrade or scale. `kubectl mariadb pvc move NAME` puts the data of a single \
 server on a PVC. Galera members can instead move one at a time, each by an SST.";
 
+    MOVE_UNDONE = "MDB422", Error, "The server is back on the storage from before `pvc move`",
+    "An old manifest, `helm upgrade` or rollback has removed the new PVC from the pod template. The \
+server is empty, or has outdated data. The PVC still has all that was written until then.
+
+Back up what clients have written since, mount the PVC again, and correct the manifest. If you have \
+gone back on purpose, delete the PVC, or its annotation `kubectl-mariadb/moved-from`.";
+
     FLUSH_NOT_ONE = "MDB431", Info, "Acknowledged rows can be lost in a power failure",
     "`innodb_flush_log_at_trx_commit` is not 1, so commits are acknowledged before they are on \
 disk. A power failure can lose the last second; with 0, so can a killed server. Other Galera \

@@ -1,11 +1,13 @@
 //! Volumes and PVCs.
 
+use crate::decide::advice::SpecChange;
 use crate::decide::finding::{Finding, Rule, Verb};
 use crate::decide::pod_loss::rescuing_move;
 use crate::decide::pod_loss::{VolumeFate, commands_to_keep_volumes, commands_to_renew_claims};
 use crate::decide::rules::storage as rule;
 use crate::model::kubernetes::{Claim, ContainerState, Pod, VolumeSource};
 use crate::model::names::Ordinal;
+use serde_json::json;
 
 use super::kubernetes::events;
 use crate::decide::evidence::exit::ServerAvailability;
@@ -21,7 +23,7 @@ pub(super) fn storage_findings(context: &VerdictContext) -> Vec<Finding> {
             .pods()
             .filter_map(|(member, pod)| check_terminating_claims(context, member, pod)),
     );
-    findings.extend(check_ephemeral_data(context));
+    findings.extend(check_undone_move(context).or_else(|| check_ephemeral_data(context)));
     findings.extend(check_flush_log_at_commit(context));
     findings
 }
@@ -220,4 +222,53 @@ fn check_flush_log_at_commit(context: &VerdictContext) -> Option<Finding> {
     }
 
     (!non_durable.is_empty()).then(|| finding.with_pods(names))
+}
+
+fn check_undone_move(context: &VerdictContext) -> Option<Finding> {
+    let snapshot = context.snapshot;
+    let (member, pod) = context.pods().next()?;
+    let claim = &snapshot
+        .objects
+        .claims
+        .known_items()
+        .find(|it| {
+            it.moved_from
+                .as_ref()
+                .is_some_and(|it| *it == snapshot.data_place(member))
+        })?
+        .name;
+    let (set, folder) = (
+        snapshot.workload_of(member),
+        snapshot.server_folders(member).swap_remove(0),
+    );
+    if set
+        .pod_layout
+        .shared_pvcs_by_volume
+        .values()
+        .any(|it| it == claim)
+    {
+        return None;
+    }
+
+    let path = snapshot
+        .mount_containing(member, &folder.path, None)
+        .map_or(&folder.path, |it| &it.path);
+    let mut spec = json!({"template": {"spec": {
+     "volumes": [{"name": "moved-data", "persistentVolumeClaim": {"claimName": claim}}],
+     "containers": [{"name": set.pod_layout.server_container, "volumeMounts": [{"name": "moved-data", "mountPath": path}]}],
+    }}});
+    if set.overlapping_strategy.is_some() {
+        spec["strategy"] = json!({"type": "Recreate", "rollingUpdate": null});
+    }
+    let summary = format!(
+        "the data of {} was moved to the PVC {claim}, which it no longer mounts",
+        set.name
+    );
+    Some(
+        Finding::new(&rule::MOVE_UNDONE, summary)
+            .with_evidence(format!("{} is on", folder.path), &folder.medium)
+            .suggest(Verb::CreateBackup, &set.name)
+            .with_command(SpecChange::MergeByKeys(spec).of(set.path()))
+            .with_pods([&pod.name]),
+    )
 }

@@ -180,6 +180,18 @@ impl Snapshot {
             .find(is_essential_and_ephemeral)
     }
 
+    /// The workload and the storage of a member's data, as `NAME:PLACE`. PVCs store this form.
+    #[must_use]
+    pub fn data_place(&self, ordinal: Ordinal) -> String {
+        let place = match self.server_folders(ordinal).swap_remove(0).medium {
+            StorageMedium::Claim(place)
+            | StorageMedium::Remote(place)
+            | StorageMedium::HostPath { path: place, .. } => place,
+            StorageMedium::EphemeralVolume(_) | StorageMedium::ContainerLayer => String::new(),
+        };
+        format!("{}:{place}", ordinal.workload_name())
+    }
+
     /// The PVC that contains all files of the database of this ordinal.
     pub fn data_pvc_name(&self, ordinal: Ordinal) -> Result<String, DataNotOnOnePvc> {
         let pod = self.pod_name(ordinal);

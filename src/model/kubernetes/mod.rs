@@ -59,6 +59,8 @@ pub struct Claim {
     pub volume_name: Option<String>,
     /// Whether the PVC never had a volume, and names no source of data for one.
     pub is_blank: bool,
+    /// The `Snapshot::data_place` from which `pvc move` has filled it.
+    pub moved_from: Option<String>,
     /// The node that the scheduler selected for this PVC's volume. The volume is either on that
     /// node's disk, or was provisioned for that node.
     pub selected_node: Option<String>,

@@ -185,6 +185,7 @@ pub(crate) fn bound_claim(ordinal: u32) -> Claim {
         access_modes: vec!["ReadWriteOnce".to_owned()],
         volume_name: Some(format!("pv-{ordinal}")),
         is_blank: false,
+        moved_from: None,
         status_changed_at: None,
         selected_node: None,
         is_node_local: None,

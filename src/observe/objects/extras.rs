@@ -96,6 +96,10 @@ impl OptionalObjects {
             set.ordinal_of_claim(&claim.name).is_some()
                 || mounted.contains(&claim.name)
                 || is_temporary(&claim.name)
+                || claim
+                    .moved_from
+                    .as_ref()
+                    .is_some_and(|it| it.split(':').next() == Some(&set.name))
         });
 
         let addresses: BTreeMap<&String, &String> = snapshot

@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::api::Api;
 use crate::api::writes::ResourceKind::{Claims, Volumes};
+use crate::api::writes::apply_merge_patch;
 use crate::api::writes::{
     ChangeFailure, apply_json_patch, create_object, delete_object, read_object,
 };
@@ -102,6 +103,18 @@ impl ClaimBinder<'_> {
         Ok(())
     }
 
+    pub async fn annotate(
+        &self,
+        name: &str,
+        key: &str,
+        value: Option<&str>,
+    ) -> Result<(), ChangeFailure> {
+        let patch = json!({"metadata": {"annotations": {key: value}}});
+        apply_merge_patch(self.api, Claims, self.namespace, name, &patch)
+            .await
+            .map(drop)
+    }
+
     async fn patch_volume(
         &self,
         binding: &Binding,
@@ -135,19 +148,7 @@ impl ClaimBinder<'_> {
             self.delete(&claim).await?;
         }
         let reference = json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "namespace": self.namespace, "name": name});
-        self.patch_volume(binding, "claimRef", reference).await?;
-
-        // A PVC that comes before the controller has seen this waits up to 15 s for its next round.
-        let deadline = Instant::now() + CONTROLLER_TIMEOUT;
-        while !self.dry_run
-            && Instant::now() < deadline
-            && !self.has(name, binding).await?
-            && read_object(self.api, Volumes, "", &binding.volume).await?["status"]["phase"]
-                != "Available"
-        {
-            sleep(POLL_INTERVAL).await;
-        }
-        Ok(())
+        self.patch_volume(binding, "claimRef", reference).await
     }
 
     async fn bind(
@@ -162,6 +163,12 @@ impl ClaimBinder<'_> {
         (metadata["name"], spec["volumeName"]) = (json!(name), json!(binding.volume));
         json_patch::merge(&mut metadata["annotations"], &binding.volume_annotations);
         self.create(&metadata, &spec).await?;
+        // Without a change of the PVC, the controller often binds it only in its next round, after 15 s.
+        for value in [Some(""), None] {
+            sleep(POLL_INTERVAL).await;
+            self.annotate(name, "kubectl-mariadb/binding", value)
+                .await?;
+        }
         let is_bound = |it: &Value| {
             it["status"]["phase"] == "Bound"
                 && it["spec"]["volumeName"] == binding.volume

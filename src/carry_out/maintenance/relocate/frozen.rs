@@ -136,6 +136,12 @@ impl FrozenServer {
         Ok(counters)
     }
 
+    pub async fn has_user_tables(&mut self) -> Result<bool, ChangeFailure> {
+        let query = "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA NOT IN \
+                     ('mysql', 'sys', 'information_schema', 'performance_schema') LIMIT 1";
+        Ok(!self.0.execute(query).await?.is_empty())
+    }
+
     /// Fails unless each table that keeps its rows over a restart has as many in `copy`.
     pub async fn compare_with(&mut self, copy: &mut SqlConnection) -> Result<(), ChangeFailure> {
         let query = "SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES \

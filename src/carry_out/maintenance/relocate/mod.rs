@@ -24,7 +24,8 @@ use crate::decide::helper::clone_claim_spec;
 use crate::decide::helper::exclusive_mount_conflict;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::volume_move::{
-    CREATED_ANNOTATION, CopyWitness, MoveResult, MoveStep, VolumeMove, VolumeSwitch,
+    CREATED_ANNOTATION, CopyWitness, MOVED_ANNOTATION, MoveResult, MoveStep, VolumeMove,
+    VolumeSwitch,
 };
 use crate::decide::operation::pvc::relocate::begin::MoveRequest;
 use crate::decide::operation::pvc::relocate::template::moved_workload;
@@ -40,6 +41,8 @@ use crate::model::json::items;
 const SCRIPT: &str = include_str!("move.sh");
 /// InnoDB stores the statistics of a table up to ten seconds after its last change.
 const MAX_COPY_ATTEMPTS: u32 = 4;
+/// A pod this young whose server lets no one in is still creating its database.
+const FIRST_START_SECONDS: i64 = 30;
 /// What a server needs beside its files to start.
 const SPARE_KIB: u64 = 32 << 10;
 
@@ -427,6 +430,52 @@ impl Mover<'_> {
         })
     }
 
+    /// Whether the old files have gone with their container, and no new server has a table of a user.
+    async fn is_copy_all_that_is_left(&self) -> bool {
+        let HeldMember {
+            snapshot, ordinal, ..
+        } = *self.member;
+        let (Some(source), Some(_)) = (
+            &self.plan.running_source,
+            snapshot.folder_lost_with_pod(ordinal),
+        ) else {
+            return false;
+        };
+        for (member, it) in &snapshot.members {
+            let Some(pod) = it.pod.as_ref().filter(|it| it.deletion_timestamp.is_none()) else {
+                continue;
+            };
+            let is_empty =
+                match FrozenServer::connect(self.api(), &PodRef::for_member(snapshot, *member))
+                    .await
+                {
+                    Ok(mut server) => server.has_user_tables().await == Ok(false),
+                    Err(_) => {
+                        pod.uid != source.pod_uid
+                            && snapshot.taken_at.duration_since(pod.created_at).as_secs()
+                                < FIRST_START_SECONDS
+                    }
+                };
+            if !is_empty {
+                return false;
+            }
+        }
+        !source.is_intact(snapshot, ordinal)
+    }
+
+    async fn mark_claim(&self) -> Result<ActionResults, ChangeFailure> {
+        if !self.member.dry_run {
+            self.binder()
+                .annotate(
+                    &self.plan.claim,
+                    MOVED_ANNOTATION,
+                    Some(&self.plan.old_place),
+                )
+                .await?;
+        }
+        Ok(ActionResults::default())
+    }
+
     async fn switch(&self, witness: &CopyWitness) -> Result<ActionResults, ChangeFailure> {
         let (binder, dry_run) = (self.binder(), self.member.dry_run);
         match &self.plan.switch {
@@ -437,9 +486,11 @@ impl Mover<'_> {
                     .iter()
                     .any(|it| it["persistentVolumeClaim"]["claimName"] == self.plan.claim)
                 {
-                    return Ok(ActionResults::default());
+                    return self.mark_claim().await;
                 }
-                if let Err(error) = self.ensure_copy_is_current(witness, &before).await {
+                if let Err(error) = self.ensure_copy_is_current(witness, &before).await
+                    && !self.is_copy_all_that_is_left().await
+                {
                     return self.give_up(error);
                 }
                 let Some(mut after) = edit.applied_to(&before) else {
@@ -447,6 +498,10 @@ impl Mover<'_> {
                 };
                 // This ends the old pod before the new one starts, whatever the strategy is.
                 after["spec"]["replicas"] = json!(0);
+                // With Recreate, Kubernetes does not scale a Deployment that is in the middle of a rollout.
+                if let Some(strategy) = before["spec"].get("strategy") {
+                    after["spec"]["strategy"] = strategy.clone();
+                }
                 match patch_if_unchanged(
                     self.api(),
                     self.member.sources.set.kind.into(),
@@ -461,6 +516,7 @@ impl Mover<'_> {
                     }
                     result => result?,
                 }
+                return self.mark_claim().await;
             }
             VolumeSwitch::Rebind {
                 old,

@@ -15,7 +15,8 @@ use crate::cli::write::DryRun;
 use crate::commands::backup::{
     AccessibleBackup, ClusterHandle, DumpExtraction, ensure_can_create_file,
 };
-use crate::commands::operation::begin::begin_cluster_operation;
+use crate::commands::operation::context::run_with_context;
+use crate::commands::operation::new_operation::begin_operation;
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::restore::{RestoreRequest, choose_restore_server};
 use crate::decide::restore::forecast::predict_dump_inventory;
@@ -56,17 +57,38 @@ pub(super) fn run_logical_restore(
             temporary_files: &mut temporary_files,
             later_time_note: None,
         };
-        run_async(
-            false,
-            Box::pin(preparation.prepare_request(process, printer)),
-        )
+        run_async(false, async {
+            let site =
+                ClusterHandle::find(request, args.cluster_change.target.as_ref(), None, process)
+                    .await?;
+            let api = site.api.clone();
+            Ok((
+                Box::pin(preparation.prepare_request(site, process, printer)).await?,
+                api,
+            ))
+        })
     });
 
     let (exit, may_be_resumed) = match prepared {
-        Ok(restore) => {
+        Ok((restore, earlier_api)) => {
             let intent = Intent::LogicalRestore(Box::new(restore));
-            let exit =
-                begin_cluster_operation(&intent, request, &args.cluster_change, process, printer);
+            let change = &args.cluster_change;
+            let exit = run_with_context(
+                request,
+                (change.target.as_ref(), change.write),
+                process,
+                printer,
+                async |context, api, target| {
+                    begin_operation(
+                        context,
+                        &api.with_logins_of(&earlier_api),
+                        target,
+                        &intent,
+                        change.gitops_paused,
+                    )
+                    .await
+                },
+            );
             (exit, may_be_unfinished(exit))
         }
         Err(failure) => (printer.print_failure(&failure), false),
@@ -202,16 +224,10 @@ struct LogicalRestorePreparation<'a> {
 impl LogicalRestorePreparation<'_> {
     async fn prepare_request(
         &mut self,
+        site: ClusterHandle<'_>,
         process: &Process,
         printer: &mut Printer,
     ) -> Result<RestoreRequest, Failure> {
-        let site = ClusterHandle::find(
-            self.request,
-            self.args.cluster_change.target.as_ref(),
-            None,
-            process,
-        )
-        .await?;
         let observe_options = ObserveOptions::new(self.request.pod_timeout, process.clock);
         let snapshot = Box::pin(observe::observe_cluster(
             &site.api,

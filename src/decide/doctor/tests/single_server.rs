@@ -62,7 +62,6 @@ fn no_fix_ends_a_pod_that_has_the_only_copy() {
         &rules::UNCLEAN_SHUTDOWN,
         &rules::BUDGET_BLOCKS_DRAINS,
         &rules::END_OF_LIFE,
-        &rules::UPGRADE_REFUSED,
     ] {
         assert_eq!(
             commands(&cluster.find(rule).unwrap()),
@@ -71,6 +70,10 @@ fn no_fix_ends_a_pod_that_has_the_only_copy() {
             rule.code
         );
     }
+    assert_eq!(
+        commands(&cluster.find(&rules::UPGRADE_REFUSED).unwrap()),
+        ["pvc move db"]
+    );
 }
 
 #[test]

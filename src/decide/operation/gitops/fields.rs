@@ -203,10 +203,10 @@ impl FieldCollector<'_> {
             }
             Action::Maintain { ordinal, work, .. } => match &**work {
                 Maintenance::Apply(remedy) => {
-                    self.add_remedy(snapshot.workload_of(*ordinal), remedy)
+                    self.add_remedy(snapshot.workload_of(*ordinal), remedy);
                 }
                 Maintenance::Move(plan, MoveStep::Switch(_)) => {
-                    self.add_move(snapshot.workload_of(*ordinal), plan)
+                    self.add_move(snapshot.workload_of(*ordinal), plan);
                 }
                 _ => {}
             },

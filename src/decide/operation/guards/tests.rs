@@ -183,7 +183,11 @@ fn advice_that_would_delete_the_data_is_withdrawn() {
         let commands = advising(harmful)
             .with_safe_advice(&ephemeral)
             .suggested_commands;
-        assert_eq!(commands, [Verb::CreateBackup.command("db")], "{harmful:?}");
+        assert_eq!(
+            commands,
+            [NextCommand::plugin("pvc move db")],
+            "{harmful:?}"
+        );
     }
     for harmless in &[
         SpecChange::Edit.of("configmap/db"),

@@ -88,6 +88,7 @@ step_ids! {
     SetOperatorSize = "set the size in the MariaDB object",
     SetPartition = "set the partition",
     SetPasswords = "set the passwords",
+    SetStrategy = "set the strategy",
     StageBackup = "stage the backup",
     StartAll = "start all members",
     StartOnNewData = "start on the new data",

@@ -11,6 +11,8 @@ use super::maintenance::ObjectEdit;
 
 /// On the PVC that a move creates. Its value is that PVC's name.
 pub const CREATED_ANNOTATION: &str = "kubectl-mariadb/created-by-move";
+/// Lets `status` notice that an old manifest has taken the new PVC away.
+pub const MOVED_ANNOTATION: &str = "kubectl-mariadb/moved-from";
 /// On the PVC that keeps a former volume. Its value is the PVC that had the volume.
 pub const FORMER_ANNOTATION: &str = "kubectl-mariadb/former-volume-of";
 
@@ -20,6 +22,8 @@ pub struct VolumeMove {
     /// The server's `volumeMount` that has the data. Its volume does not exist if that is in the container.
     pub mount: Value,
     pub datadir: String,
+    /// Its [`Snapshot::data_place`].
+    pub old_place: String,
     /// Whether the binary log is on the moved volume, if there is one.
     pub includes_binlog: bool,
     /// The PVC that gets the copy.

@@ -65,6 +65,15 @@ pub(super) fn storage_cases() -> Vec<RuleCase> {
             near_miss: no_change,
         },
         RuleCase {
+            rule: &rule::MOVE_UNDONE,
+            base: crate::model::testing::single_server_snapshot,
+            trigger: |snapshot| {
+                claims_of(snapshot)[0].moved_from = Some("db:".to_owned());
+                snapshot.target_workload_mut().pod_layout.mounts[0].source = VolumeSource::EmptyDir;
+            },
+            near_miss: |snapshot| claims_of(snapshot)[0].moved_from = Some("db:".to_owned()),
+        },
+        RuleCase {
             rule: &rule::LOST_WITH_POD,
             base,
             trigger: |snapshot| {

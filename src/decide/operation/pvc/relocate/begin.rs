@@ -288,6 +288,7 @@ impl MoveRequest {
             mount,
             claim,
             datadir: data.path,
+            old_place: snapshot.data_place(member),
             includes_binlog: folders.is_empty(),
             claim_spec: self.claim_spec(),
             replaces_files: self
@@ -312,6 +313,7 @@ impl MoveRequest {
                 stage: Stage::Planned,
                 was_ready,
                 has_begun_copy: false,
+                has_tested_copy: false,
                 failure: None,
                 remarks: Vec::new(),
             },

@@ -50,6 +50,7 @@ pub struct MoveProcedure {
     stage: Stage,
     was_ready: bool,
     has_begun_copy: bool,
+    has_tested_copy: bool,
     failure: Option<String>,
     remarks: Vec<String>,
 }
@@ -113,10 +114,9 @@ impl MoveProcedure {
                 ),
             ),
             (MoveStep::Release, ..) => (StepId::AllowWrites, "return to the old files".to_owned()),
-            (MoveStep::Discard { .. }, ..) => (
-                StepId::DeleteCopy(self.member),
-                "delete the copy".to_owned(),
-            ),
+            (MoveStep::Discard { .. }, ..) => {
+                (StepId::DeleteCopy(self.member), "clean up".to_owned())
+            }
         };
         let work = Box::new(Maintenance::Move(Box::new(self.plan.clone()), step));
         Step::new(
@@ -143,6 +143,22 @@ impl MoveProcedure {
             format!("{verb} {}", set.name),
             Action::SetOrdinalRange { from, to },
         )
+    }
+
+    fn strategy_step(&self, snapshot: &Snapshot) -> Option<Step> {
+        snapshot
+            .workload_of(self.member)
+            .overlapping_strategy
+            .as_ref()?;
+        let action = Action::SetDeploymentStrategy {
+            strategy: serde_json::json!({"type": "Recreate"}),
+        };
+        let description = (
+            "set the strategy to Recreate",
+            ", so that two servers never share the PVC",
+        );
+        matches!(self.plan.switch, VolumeSwitch::Edit(_))
+            .then(|| Step::new(StepId::SetStrategy, description, action))
     }
 
     fn is_scaled_down(&self, snapshot: &Snapshot) -> bool {
@@ -179,6 +195,7 @@ impl MoveProcedure {
             self.step(MoveStep::Switch(witness.cloned().unwrap_or_default()))
                 .into_irreversible(),
         );
+        steps.extend(self.strategy_step(snapshot));
         steps.push(self.scale_step(snapshot, 1));
 
         let pause = if is_running_source {
@@ -213,10 +230,19 @@ impl MoveProcedure {
 
     fn decide_start(&self, snapshot: &Snapshot, memo: &Memo) -> Decision {
         let set = snapshot.workload_of(self.member);
-        if set.replicas == 0 {
-            return self
-                .wait_for_stop(snapshot)
-                .unwrap_or_else(|| Decision::take(vec![self.scale_step(snapshot, 1)]));
+        if let Some(wait) = self.wait_for_stop(snapshot) {
+            return wait;
+        }
+        let strategy = self
+            .strategy_step(snapshot)
+            .filter(|_| self.stage == Stage::Switched);
+        let steps = Vec::from_iter(
+            strategy
+                .into_iter()
+                .chain((set.replicas == 0).then(|| self.scale_step(snapshot, 1))),
+        );
+        if !steps.is_empty() {
+            return Decision::take(steps);
         }
         let can_start = self.was_ready || self.stage == Stage::Switched;
         if can_start && !self.is_serving(snapshot) && self.start_fault(snapshot).is_none() {
@@ -366,7 +392,21 @@ impl Procedure for MoveProcedure {
         let set = snapshot.workload_of(self.member);
         let mut remarks = self.remarks.clone();
         match &self.plan.switch {
-            _ if self.stage != Stage::Switched => {}
+            _ if self.stage != Stage::Switched => {
+                if self.has_tested_copy
+                    && self
+                        .plan
+                        .running_source
+                        .as_ref()
+                        .is_some_and(|it| !it.is_intact(snapshot, self.member))
+                {
+                    remarks.push(format!(
+                        "That copy is complete. If {} has lost its data, mount the PVC at {}.",
+                        set.name,
+                        self.plan.mount_path()
+                    ));
+                }
+            }
             VolumeSwitch::Rebind {
                 old,
                 new: Some(new),
@@ -425,19 +465,17 @@ impl Procedure for MoveProcedure {
     }
 
     fn blocked_writes_warning(&self, snapshot: &Snapshot, _: &[StartedStep]) -> Option<String> {
-        (self.is_scaled_down(snapshot) || self.may_block_writes(snapshot)).then(|| {
-            format!(
-                "{} accepts no writes until the operation is resumed",
-                snapshot.target.name
-            )
-        })
+        (self.is_scaled_down(snapshot) || self.may_block_writes(snapshot))
+            .then(|| format!("{} accepts no writes", snapshot.target.name))
     }
 
     fn record_step_start(&mut self, step: &Step, _: Timestamp) {
         match (move_step_of(&step.action), &self.stage) {
             (Some(MoveStep::Switch(witness)), _) => self.stage = Stage::Switching(witness.clone()),
             (_, Stage::Copied(_)) => self.stage = Stage::Prepared,
-            (Some(MoveStep::Copy), _) => self.has_begun_copy = true,
+            (Some(MoveStep::Copy), _) => {
+                (self.has_begun_copy, self.has_tested_copy) = (true, false);
+            }
             _ => {}
         }
     }
@@ -452,7 +490,9 @@ impl Procedure for MoveProcedure {
                 }
                 self.stage = Stage::Prepared;
             }
-            (Some(MoveResult::Copied(witness)), _) => self.stage = Stage::Copied(witness.clone()),
+            (Some(MoveResult::Copied(witness)), _) => {
+                (self.stage, self.has_tested_copy) = (Stage::Copied(witness.clone()), true);
+            }
             (None, Some(MoveStep::Switch(_))) => self.stage = Stage::Switched,
             (None, Some(MoveStep::Release)) => self.stage = Stage::Released,
             (None, Some(MoveStep::Discard { .. })) => self.stage = Stage::Discarded,

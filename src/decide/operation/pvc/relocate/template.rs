@@ -175,10 +175,13 @@ pub fn moved_workload(
     spec["containers"][index]["resources"]["requests"] = json!({"cpu": "10m", "memory": "64Mi"});
     if mounts_old {
         let mut volume = old_volume?;
-        volume["name"] = json!(OLD_VOLUME);
-        push_item(&mut spec["volumes"], volume);
+        // A pod that has one PVC as two volumes never starts.
+        if volume["name"] == name {
+            volume["name"] = json!(OLD_VOLUME);
+        }
+        put_volume(&mut spec["volumes"], volume.clone());
         (folder["name"], folder["mountPath"], folder["readOnly"]) =
-            (json!(OLD_VOLUME), json!(OLD_PATH), json!(true));
+            (volume["name"].take(), json!(OLD_PATH), json!(true));
         push_item(&mut spec["containers"][index]["volumeMounts"], folder);
     }
 

@@ -125,7 +125,7 @@ fn other_folders_of_the_volume_stay_and_are_only_read() {
             ["mariadb-data", "db", null],
             ["data", "web", true],
             ["mariadb-data", "db", null],
-            ["kubectl-mariadb-old", "db", true]
+            ["data", "db", true]
         ])
     );
 }
