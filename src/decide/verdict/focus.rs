@@ -32,6 +32,7 @@ const CLUSTER_SYMPTOM_RULES: &[&Rule] = &[
 const RULES_WITH_COMMAND_SEQUENCE: &[&Rule] = &[
     &kubernetes::ACCEPTS_NO_NETWORK,
     &galera::STOPPED_MEMBER_AHEAD,
+    &storage::MOVE_UNDONE,
     &storage::CLAIMS_GO_WITH_SET,
     &managers::CERTIFICATE_REJECTED,
     &managers::CERTIFICATE_EXPIRED,

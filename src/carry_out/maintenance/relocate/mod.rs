@@ -337,7 +337,7 @@ impl Mover<'_> {
                     }
                 }
             } else {
-                witness.lock_session = Some(Box::pin(self.copy_running_server(pod)).await?);
+                witness.lock_session = Box::pin(self.copy_running_server(pod)).await?;
             }
             self.run_in(pod, "flush_copy").await?;
             Ok(results(MoveResult::Copied(witness)))
@@ -349,7 +349,7 @@ impl Mover<'_> {
     async fn copy_running_server(
         &self,
         helper: &MaintenancePod<'_>,
-    ) -> Result<String, ChangeFailure> {
+    ) -> Result<Option<String>, ChangeFailure> {
         let (api, snapshot, pod) = (self.api(), self.member.snapshot, self.source_pod());
         let ip = member_pod(snapshot, self.member.ordinal)
             .and_then(|it| it.ip.as_deref())
@@ -388,7 +388,11 @@ impl Mover<'_> {
             if server.write_counters().await? == counters {
                 self.run_in(helper, "start_on_copy").await?;
                 let mut copy = helper.connect().await?;
-                server.compare_with(&mut copy).await?;
+                let session = match server.compare_with(&mut copy).await {
+                    // Without a session, the copy is used only if the old files are gone.
+                    Err(ChangeFailure::OutcomeUnknown(_)) => None,
+                    result => result.map(|()| Some(session))?,
+                };
                 copy.close();
                 self.run_in(helper, "shut_down").await?;
                 return Ok(session);
@@ -423,24 +427,36 @@ impl Mover<'_> {
                     .await?
                     == witness.lock_session
             }
-            None => workload["metadata"]["generation"] == witness.generation,
+            None => {
+                self.plan.running_source.is_none()
+                    && workload["metadata"]["generation"] == witness.generation
+            }
         };
-        is_current.then_some(()).ok_or_else(|| {
-            rejected("another client has let the server accept writes since the copy")
-        })
+        is_current
+            .then_some(())
+            .ok_or_else(|| rejected("the server may have accepted writes since the copy"))
     }
 
-    /// Whether the old files have gone with their container, and no new server has a table of a user.
-    async fn is_copy_all_that_is_left(&self) -> bool {
+    fn are_old_files_gone(&self) -> bool {
         let HeldMember {
             snapshot, ordinal, ..
         } = *self.member;
-        let (Some(source), Some(_)) = (
+        let (Some(source), Some(folder)) = (
             &self.plan.running_source,
             snapshot.folder_lost_with_pod(ordinal),
         ) else {
             return false;
         };
+        let has_pod = snapshot
+            .member_pods()
+            .any(|it| it.uid == source.pod_uid && it.deletion_timestamp.is_none());
+        !has_pod
+            || folder.medium == StorageMedium::ContainerLayer
+                && !source.is_intact(snapshot, ordinal)
+    }
+
+    async fn are_new_servers_empty(&self) -> bool {
+        let snapshot = self.member.snapshot;
         for (member, it) in &snapshot.members {
             let Some(pod) = it.pod.as_ref().filter(|it| it.deletion_timestamp.is_none()) else {
                 continue;
@@ -451,16 +467,15 @@ impl Mover<'_> {
                 {
                     Ok(mut server) => server.has_user_tables().await == Ok(false),
                     Err(_) => {
-                        pod.uid != source.pod_uid
-                            && snapshot.taken_at.duration_since(pod.created_at).as_secs()
-                                < FIRST_START_SECONDS
+                        snapshot.taken_at.duration_since(pod.created_at).as_secs()
+                            < FIRST_START_SECONDS
                     }
                 };
             if !is_empty {
                 return false;
             }
         }
-        !source.is_intact(snapshot, ordinal)
+        true
     }
 
     async fn mark_claim(&self) -> Result<ActionResults, ChangeFailure> {
@@ -488,10 +503,16 @@ impl Mover<'_> {
                 {
                     return self.mark_claim().await;
                 }
-                if let Err(error) = self.ensure_copy_is_current(witness, &before).await
-                    && !self.is_copy_all_that_is_left().await
-                {
-                    return self.give_up(error);
+                match self.ensure_copy_is_current(witness, &before).await {
+                    Ok(()) => {}
+                    // The next snapshot shows whether the pod is ending.
+                    Err(error @ ChangeFailure::OutcomeUnknown(_)) => return Err(error),
+                    Err(error) if !self.are_old_files_gone() => return self.give_up(error),
+                    Err(_) if self.are_new_servers_empty().await => {}
+                    Err(error) => {
+                        self.mark_claim().await?;
+                        return self.give_up(error);
+                    }
                 }
                 let Some(mut after) = edit.applied_to(&before) else {
                     return self.give_up(ChangeFailure::Conflict);
