@@ -228,6 +228,9 @@ impl CommandLine {
             TopLevelCommand::Change(Rebuild(args)) => args.skip_rehearsal,
             TopLevelCommand::Change(Scale(args)) => args.skip_rehearsal,
             TopLevelCommand::Restore(args) => args.skip_rehearsal,
+            TopLevelCommand::Pvc(args) => {
+                matches!(&args.verb, pvc::PvcVerb::Move(args) if args.skip_rehearsal)
+            }
             TopLevelCommand::Password(args) => {
                 matches!(&args.verb, password::PasswordVerb::Reset(args) if args.skip_rehearsal)
             }

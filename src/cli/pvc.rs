@@ -108,6 +108,9 @@ pub struct PvcMoveArgs {
     /// Use this empty PVC instead of creating one
     #[arg(long, value_name = "pvc/NAME", value_parser = parse_claim, conflicts_with_all = ["storage_class", "size"])]
     pub to: Option<String>,
+    /// Do not try the next start on scratch volumes first
+    #[arg(long, help_heading = "Changes")]
+    pub skip_rehearsal: bool,
     #[command(flatten)]
     pub cluster: super::operation::ClusterChangeArgs,
 }
