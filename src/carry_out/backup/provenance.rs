@@ -19,7 +19,7 @@ const CREATION_TIME_QUERY: &str = "SELECT /* backup */ UNIX_TIMESTAMP(MIN(CREATE
 const TABLE_TIMES_QUERY: &str = "SELECT /* backup */ DISTINCT UNIX_TIMESTAMP(CREATE_TIME) FROM information_schema.TABLES \
     WHERE TABLE_SCHEMA <> 'information_schema' AND CREATE_TIME IS NOT NULL ORDER BY 1 LIMIT 20";
 
-async fn read_values(
+pub async fn read_values(
     connection: &mut SqlConnection,
     query: &str,
 ) -> Result<Vec<String>, ChangeFailure> {

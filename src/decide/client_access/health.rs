@@ -92,7 +92,7 @@ pub fn application_findings(snapshot: &Snapshot) -> Vec<Finding> {
             .iter()
             .map(|it| ClientDiagnosis::new(snapshot, it)),
     );
-    // With max_password_errors, a wrong password blocks the other clients again and again.
+    // With max_password_errors, a wrong password keeps blocking the other clients.
     clients.sort_by_key(|it| it.has_passed("password"));
     for finding in clients.iter().filter_map(ClientDiagnosis::finding) {
         if finding.rule == &CLIENT_LOGIN {

@@ -29,10 +29,10 @@ const MIN_REPEATS: usize = 3;
 /// The last value of each field.
 #[must_use]
 pub fn logged_fields(log: &str, is_pod_failing: bool) -> BTreeMap<SettingField, &str> {
-    repeated(log.lines().flat_map(fields_of_line), is_pod_failing).collect()
+    keep_repeated(log.lines().flat_map(fields_of_line), is_pod_failing).collect()
 }
 
-fn repeated<T: Clone + Ord>(
+fn keep_repeated<T: Clone + Ord>(
     errors: impl Iterator<Item = T>,
     is_pod_failing: bool,
 ) -> impl Iterator<Item = T> {
@@ -108,7 +108,7 @@ impl LoggedRejection {
     /// The last one in a log.
     #[must_use]
     pub fn find(log: &str, is_pod_failing: bool) -> Option<Self> {
-        repeated(log.lines().filter_map(Self::parse), is_pod_failing).last()
+        keep_repeated(log.lines().filter_map(Self::parse), is_pod_failing).last()
     }
 
     fn parse(line: &str) -> Option<Self> {

@@ -11,6 +11,7 @@ use super::SCRIPT;
 use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
+use crate::carry_out::backup::provenance::read_values;
 use crate::carry_out::in_pod::{build_sql_script, run_long_script};
 use crate::decide::operation::pvc::relocate::LOCK_NAME;
 use crate::model::quote::quote_name;
@@ -23,19 +24,6 @@ const MAX_FLUSH_TIME: Duration = Duration::from_secs(600);
 
 pub(super) struct FrozenServer(SqlConnection);
 
-async fn query_values(
-    connection: &mut SqlConnection,
-    query: &str,
-) -> Result<Vec<String>, ChangeFailure> {
-    Ok(connection
-        .execute(query)
-        .await?
-        .into_iter()
-        .flatten()
-        .flatten()
-        .collect())
-}
-
 impl FrozenServer {
     pub async fn connect(api: &Api, pod: &PodRef) -> Result<Self, ChangeFailure> {
         SqlConnection::open(api, pod).await.map(Self)
@@ -43,7 +31,7 @@ impl FrozenServer {
 
     /// The session that has the global read lock.
     pub async fn lock_session(&mut self) -> Result<Option<String>, ChangeFailure> {
-        Ok(query_values(
+        Ok(read_values(
             &mut self.0,
             &format!("SELECT IS_USED_LOCK('{LOCK_NAME}-held')"),
         )
@@ -87,7 +75,7 @@ impl FrozenServer {
         self.end_sessions(&format!("ID = IS_USED_LOCK('{LOCK_NAME}')"))
             .await?;
         if !was_read_only
-            && query_values(&mut self.0, "SELECT @@global.tx_read_only + 0").await? == ["1"]
+            && read_values(&mut self.0, "SELECT @@global.tx_read_only + 0").await? == ["1"]
         {
             self.0.execute("SET GLOBAL tx_read_only = 0").await?;
             // A session keeps the value with which it began.
@@ -102,7 +90,7 @@ impl FrozenServer {
             "SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() \
              AND USER <> 'system user' AND COMMAND NOT IN ('Daemon', 'Binlog Dump') AND {condition}"
         );
-        for id in query_values(&mut self.0, &query).await? {
+        for id in read_values(&mut self.0, &query).await? {
             match self.0.execute(&format!("KILL {id}")).await {
                 Ok(_)
                 | Err(ChangeFailure::SqlError {
@@ -117,7 +105,7 @@ impl FrozenServer {
 
     /// If these are the same before and after a copy, it shows InnoDB's files at one moment.
     pub async fn write_counters(&mut self) -> Result<Vec<String>, ChangeFailure> {
-        query_values(&mut self.0, "SHOW GLOBAL STATUS WHERE Variable_name IN ('Innodb_data_writes', 'Innodb_pages_written', \
+        read_values(&mut self.0, "SHOW GLOBAL STATUS WHERE Variable_name IN ('Innodb_data_writes', 'Innodb_pages_written', \
              'Innodb_lsn_current', 'Innodb_os_log_written')").await
     }
 
@@ -147,7 +135,7 @@ impl FrozenServer {
         let query = "SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES \
                      WHERE ENGINE IN ('InnoDB', 'Aria', 'MyISAM', 'ROCKSDB', 'ARCHIVE') AND TABLE_TYPE NOT LIKE '%VIEW' \
                      AND (TABLE_SCHEMA <> 'mysql' OR TABLE_NAME IN ('global_priv', 'db', 'proc', 'event'))";
-        for names in query_values(&mut self.0, query).await?.chunks_exact(2) {
+        for names in read_values(&mut self.0, query).await?.chunks_exact(2) {
             let table = format!("{}.{}", quote_name(&names[0]), quote_name(&names[1]));
             let count = format!("SELECT COUNT(*) FROM {table}");
             let (original, copied) =

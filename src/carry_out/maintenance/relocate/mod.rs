@@ -41,8 +41,6 @@ use crate::model::json::items;
 const SCRIPT: &str = include_str!("move.sh");
 /// InnoDB stores the statistics of a table up to ten seconds after its last change.
 const MAX_COPY_ATTEMPTS: u32 = 4;
-/// A pod this young whose server lets no one in is still creating its database.
-const FIRST_START_SECONDS: i64 = 30;
 /// What a server needs beside its files to start.
 const SPARE_KIB: u64 = 32 << 10;
 
@@ -117,7 +115,7 @@ fn rejected(why: &str) -> ChangeFailure {
     ChangeFailure::Rejected(why.to_owned())
 }
 
-fn results(result: MoveResult) -> ActionResults {
+fn results_with_move(result: MoveResult) -> ActionResults {
     ActionResults {
         move_result: Some(result),
         ..ActionResults::default()
@@ -157,8 +155,8 @@ impl Mover<'_> {
     fn give_up(&self, error: ChangeFailure) -> Result<ActionResults, ChangeFailure> {
         match error {
             error if self.member.dry_run => Err(error),
-            ChangeFailure::OutcomeUnknown(why) => Ok(results(MoveResult::Failed(why))),
-            error => Ok(results(MoveResult::Failed(error.to_string()))),
+            ChangeFailure::OutcomeUnknown(why) => Ok(results_with_move(MoveResult::Failed(why))),
+            error => Ok(results_with_move(MoveResult::Failed(error.to_string()))),
         }
     }
 
@@ -192,6 +190,23 @@ impl Mover<'_> {
         })
     }
 
+    fn names_new_claim(&self, workload: &Value) -> bool {
+        items(&workload["spec"]["template"]["spec"]["volumes"])
+            .iter()
+            .any(|it| it["persistentVolumeClaim"]["claimName"] == self.plan.claim)
+    }
+
+    /// The user may have finished an interrupted move by hand, so that the copy is the database now.
+    fn ensure_new_claim_is_unused(&self) -> Result<(), ChangeFailure> {
+        if self.names_new_claim(&self.member.sources.workload) {
+            return Err(rejected(&format!(
+                "the pod template uses the PVC {} already",
+                self.plan.claim
+            )));
+        }
+        Ok(())
+    }
+
     fn variables(&self) -> [(&str, &str); 3] {
         [
             ("mount_path", self.plan.mount_path()),
@@ -220,6 +235,7 @@ impl Mover<'_> {
         let HeldMember {
             sources, ordinal, ..
         } = self.member;
+        self.ensure_new_claim_is_unused()?;
         let (set, workload) = moved_workload(
             self.plan,
             (sources.set, &sources.workload),
@@ -312,7 +328,7 @@ impl Mover<'_> {
                     room >> 10
                 )));
             }
-            Ok(results(MoveResult::Prepared(match switch {
+            Ok(results_with_move(MoveResult::Prepared(match switch {
                 VolumeSwitch::Edit(_) => None,
                 VolumeSwitch::Rebind { .. } => Some(self.binder().read_binding(claim).await?),
             })))
@@ -340,7 +356,7 @@ impl Mover<'_> {
                 witness.lock_session = Box::pin(self.copy_running_server(pod)).await?;
             }
             self.run_in(pod, "flush_copy").await?;
-            Ok(results(MoveResult::Copied(witness)))
+            Ok(results_with_move(MoveResult::Copied(witness)))
         })
         .await
     }
@@ -458,18 +474,19 @@ impl Mover<'_> {
     async fn are_new_servers_empty(&self) -> bool {
         let snapshot = self.member.snapshot;
         for (member, it) in &snapshot.members {
-            let Some(pod) = it.pod.as_ref().filter(|it| it.deletion_timestamp.is_none()) else {
+            if it
+                .pod
+                .as_ref()
+                .is_none_or(|it| it.deletion_timestamp.is_some())
+            {
                 continue;
-            };
+            }
             let is_empty =
                 match FrozenServer::connect(self.api(), &PodRef::for_member(snapshot, *member))
                     .await
                 {
                     Ok(mut server) => server.has_user_tables().await == Ok(false),
-                    Err(_) => {
-                        snapshot.taken_at.duration_since(pod.created_at).as_secs()
-                            < FIRST_START_SECONDS
-                    }
+                    Err(_) => false,
                 };
             if !is_empty {
                 return false;
@@ -496,11 +513,7 @@ impl Mover<'_> {
         match &self.plan.switch {
             VolumeSwitch::Edit(edit) => {
                 let before = self.read_workload().await?;
-                let volumes = items(&before["spec"]["template"]["spec"]["volumes"]);
-                if volumes
-                    .iter()
-                    .any(|it| it["persistentVolumeClaim"]["claimName"] == self.plan.claim)
-                {
+                if self.names_new_claim(&before) {
                     return self.mark_claim().await;
                 }
                 match self.ensure_copy_is_current(witness, &before).await {
@@ -582,6 +595,7 @@ impl Mover<'_> {
     }
 
     async fn discard(&self, has_files: bool) -> Result<(), ChangeFailure> {
+        self.ensure_new_claim_is_unused()?;
         if has_files && self.plan.running_source.is_some() {
             self.ensure_source_is_intact()?;
             responding_server(self.member.snapshot, self.member.ordinal)
