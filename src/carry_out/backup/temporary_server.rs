@@ -27,7 +27,10 @@ use super::{
     DATADIR_FILE_SHELL_FUNCTIONS, LOAD_SQL_SCRIPT, SEND_BACKUP_SCRIPT, read_server_contents,
 };
 
-pub const SERVER_SCRIPT: &str = concat!(include_str!("../launch.sh"), include_str!("drill.sh"));
+pub const SERVER_SCRIPT: &str = concat!(
+    include_str!("../../decide/helper/launch.sh"),
+    include_str!("drill.sh")
+);
 const UNPACK_SCRIPT: &str = include_str!("unpack.sh");
 
 /// The program that compresses SQL sent between pods. It is gzip, because every image has that.

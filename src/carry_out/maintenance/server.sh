@@ -27,10 +27,7 @@ locate() {
   is_on_volume "$data" || data=$default_datadir
   data=${data%/}
 
-  owner=$(id -u):$(id -g)
-  if [ "$(id -u)" = 0 ]; then
-    owner=$(stat -L -c %u:%g "$data/ibdata1" "$data" 2>/dev/null | grep -v -m 1 '^0:') || owner=$(id -u mysql):$(id -g mysql)
-  fi
+  find_owner "$data"
   give_to_owner -R "$run" 2>/dev/null
   place_aside
   cd "$data" 2>/dev/null || return 0

@@ -173,7 +173,7 @@ impl StepExecutor<'_> {
                 let script = build_plain_script(
                     &variables,
                     &[
-                        include_str!("../launch.sh"),
+                        include_str!("../../decide/helper/launch.sh"),
                         include_str!("server.sh"),
                         include_str!("aside.sh"),
                     ],

@@ -8,7 +8,11 @@ use crate::model::image_profile::with_image_lists;
 
 /// The script that runs `--wsrep-recover` with the server options of the StatefulSet. It first
 /// checks the data directory, which may have changed after the plugin read it.
-const WSREP_RECOVER_SCRIPT: &str = concat!(include_str!("folders.sh"), include_str!("recover.sh"));
+const WSREP_RECOVER_SCRIPT: &str = concat!(
+    include_str!("folders.sh"),
+    include_str!("launch.sh"),
+    include_str!("recover.sh")
+);
 
 /// Builds a container with small resource limits and the security context of the database
 /// container.

@@ -5,7 +5,7 @@ refuse() { echo "kubectl-mariadb: refused: $*"; exit 3; }
 for mark in sst_in_progress .sst; do
   [ ! -e "$datadir/$mark" ] || refuse "$mark shows that a state transfer was interrupted"
 done
-server=$(command -v mariadbd || command -v mysqld) || refuse "the image has no mariadbd"
+tool=$(command -v mariadbd || command -v mysqld) || refuse "the image has no mariadbd"
 option_file=$(print_defaults_file)
 # Without Galera in its options, the server would start instead of recovering the position. Some StatefulSets set them only in a start script.
 case "$(my_print_defaults ${option_file:+"--defaults-file=$option_file"} --mysqld 2>/dev/null) $*" in
@@ -20,8 +20,8 @@ case "$(my_print_defaults ${option_file:+"--defaults-file=$option_file"} --mysql
 esac
 # Recovery joins no cluster, but the server requires an address, which some StatefulSets set only in a start script. An empty one would
 # bootstrap a cluster; at this one there is no member.
-set -- "$@" "--datadir=$datadir" --wsrep-recover --wsrep-cluster-address=gcomm://127.0.0.1 --skip-log-error
+set -- "$@" "--datadir=$datadir" --wsrep-recover --wsrep-cluster-address=gcomm://127.0.0.1
 [ -z "$option_file" ] || set -- "--defaults-file=$option_file" "$@"
-[ "$(id -u)" != 0 ] || set -- "$@" --user=mysql
-"$server" "$@" 2>&1
+find_owner "$datadir"
+(exec_on_data "$@") 2>&1
 echo "kubectl-mariadb: exit $?"

@@ -1,5 +1,5 @@
 # Receives a copy of another server's data. `new`: to an empty volume. `copy`: beside the old data, on which a server may still run.
-# `place` replaces the old data by the copy, when no server runs on it. `discard` deletes the copy. After folders.sh and files.sh.
+# `place` replaces the old data by the copy, when no server runs on it. `discard` deletes the copy. After folders.sh, files.sh and launch.sh.
 datadir=$1 task=$2 mark=$3 donor=$4
 seed=$datadir/.kubectl-mariadb-seed moving=$datadir/.kubectl-mariadb-moving seeded=$datadir/.kubectl-mariadb-seeded
 # This file names the operation whose copy is complete.
@@ -22,14 +22,13 @@ begin_at_end() {
 }
 set_position() { # set_position GTIDS
   find_tool mariadbd
-  as=''
-  [ "$(id -u)" != 0 ] || { as=--user=mysql && chown -R mysql:mysql "$seed"; }
+  give_to_owner -R "$seed"
   {
     echo 'DELETE FROM mysql.gtid_slave_pos;'
     echo "$1" | tr ',' '\n' | while IFS=- read -r domain server sequence; do
       [ -z "$domain" ] || echo "INSERT INTO mysql.gtid_slave_pos VALUES ($domain, 1, $server, $sequence);"
     done
-  } | "$tool" --defaults-file="$seed/backup-my.cnf" --datadir="$seed" --bootstrap $as || refuse "no server starts on the copy"
+  } | (exec_on_data --defaults-file="$seed/backup-my.cnf" --datadir="$seed" --bootstrap) || refuse "no server starts on the copy"
 }
 # receive_seed.sh runs by exec, unpacks the copy, and reports by files in the folder $signals.
 await_copy() {
@@ -47,6 +46,7 @@ await_copy() {
 }
 take() {
   umask 077
+  find_owner "$datadir"
   rm -rf "$seed" && mkdir "$seed" || refuse "$seed cannot be created"
   find_tool mariadb-backup
   say listening
@@ -70,7 +70,7 @@ take() {
   unlogged) rm -f "$seed/master.info" && set_position '' ;;
   esac
   rm -f "$seed"/xtrabackup_* "$seed"/mariadb_backup_* "$seed/backup-my.cnf"
-  [ "$(id -u)" != 0 ] || chown -R mysql:mysql "$seed" || refuse "the owner of the copy cannot be changed"
+  give_to_owner -R "$seed" || refuse "the owner of the copy cannot be changed"
   sync
 }
 # Moves a file or a folder of the copy to the data directory, where a foreign folder may have the same name.
@@ -115,7 +115,7 @@ new)
     found=$(server_files | head -n 1)
     [ -z "$found" ] || refuse "$datadir is not empty: it holds ${found#./}"
     take
-    [ "$(id -u)" != 0 ] || chown mysql:mysql "$datadir" || refuse "the owner of $datadir cannot be changed"
+    give_to_owner "$datadir" || refuse "the owner of $datadir cannot be changed"
     : >"$moving" || refuse "$datadir cannot be written"
   fi
   place

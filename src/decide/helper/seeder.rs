@@ -16,6 +16,7 @@ use super::{Helper, HelperBuilder, HelperKind, PodTemplateError};
 const DATA_COPY_SCRIPT: &str = concat!(
     include_str!("folders.sh"),
     include_str!("files.sh"),
+    include_str!("launch.sh"),
     include_str!("seed.sh")
 );
 

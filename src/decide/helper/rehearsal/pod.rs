@@ -18,7 +18,11 @@ use super::programs::{ConfigMapData, ProgramCall, mounted_files, program_calls};
 
 pub const PREPARE_CONTAINER_NAME: &str = "kubectl-mariadb-prepare";
 const PREPARE_SCRIPT: &str = concat!(include_str!("../folders.sh"), include_str!("prepare.sh"));
-const SERVER_WRAPPER: &str = include_str!("server.sh");
+const SERVER_WRAPPER: &str = concat!(
+    "#!/bin/sh\n",
+    include_str!("../launch.sh"),
+    include_str!("server.sh")
+);
 /// Another container prints the result, because a start program may discard the server's output.
 const PRINT_RESULT_SCRIPT: &str =
     "until cat /kubectl-mariadb/result 2>/dev/null; do sleep 0.3 || sleep 1; done";

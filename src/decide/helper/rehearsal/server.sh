@@ -1,16 +1,16 @@
-#!/bin/sh
+# shellcheck shell=sh disable=SC2034
 # Takes the place of mariadbd in a rehearsal. It runs the server with the options that the start program has chosen, but only in modes
-# that open no port and connect to no other server.
+# that open no port and connect to no other server. After launch.sh. The start program has also chosen the user.
 work=/kubectl-mariadb
-server=$work/mariadbd
+tool=$work/mariadbd owner=''
 set -f
 # shellcheck disable=SC2046
 set -- "$@" $(cat "$work/plugins")
 
 for argument; do
   case $argument in
-  --version | -V) exec "$server" --no-defaults --version ;;
-  --help | '-?' | --print-defaults) "$server" "$@" && exit 0 ;;
+  --version | -V) exec "$tool" --no-defaults --version ;;
+  --help | '-?' | --print-defaults) "$tool" "$@" && exit 0 ;;
   --bootstrap) exec cat >/dev/null ;;
   esac
 done
@@ -21,12 +21,12 @@ finish() {
   mv "$work/log" "$work/result"
   exec sleep 60
 }
-run_server() { "$server" "$@" </dev/null >"$work/output" 2>"$work/log"; }
+run_server() { (exec_isolated "$@") </dev/null >"$work/output" 2>"$work/log"; }
 reject() { echo "[ERROR] $*" >"$work/log"; finish start; }
 print_option() { sed -n "s/^$1  *//p" "$work/output"; }
 
 umask 022
-set -- "$@" --skip-log-error --skip-networking --skip-slave-start --loose-wsrep-recover=0
+set -- "$@" --loose-wsrep-recover=0
 run_server "$@" --verbose --help || finish options
 has_galera=$(sed -n 's/^wsrep-on  *TRUE$/yes/p' "$work/output")
 provider_options=$(print_option wsrep-provider-options)
@@ -65,6 +65,6 @@ unknown=$(mariadb --version 2>&1 | sed -n "s/.*unknown [a-z]* '\([^=']*\).*/\1/p
 # In a run of its own, whose failure says nothing about the start. The plugin inserts the names.
 echo "SELECT CONCAT('kubectl-mariadb: variable: ', LOWER(VARIABLE_NAME), '=', GLOBAL_VALUE) INTO OUTFILE '$work/variables'" \
   "FROM information_schema.SYSTEM_VARIABLES WHERE FIND_IN_SET(LOWER(VARIABLE_NAME), '{variables}');" |
-  "$server" "$@" --bootstrap --loose-wsrep-on=0 "--secure-file-priv=$work" >/dev/null 2>&1
+  (exec_isolated "$@" --bootstrap --loose-wsrep-on=0 "--secure-file-priv=$work") >/dev/null 2>&1
 cat "$work/variables" >"$work/log"
 finish passed
