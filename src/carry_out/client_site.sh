@@ -9,12 +9,6 @@ print_login() {
   echo "kubectl-mariadb: login $user $host_name $(ask 'SHOW GRANTS' | sed -n 's/ TO .*//p' | grep -v '^GRANT PROXY' | sort | tr '\n' ' ')"
 }
 
-sum_first_words() {
-  sum=0
-  while read -r number _; do sum=$((sum + number)); done
-  echo "$sum"
-}
-
 # The numbers of the line "memory" are the port, and then KiB. With the argument "rows", their possible size is estimated.
 measure_memory() {
   print_login
@@ -26,8 +20,7 @@ measure_memory() {
         AND TABLE_SCHEMA NOT IN ('information_schema', 'mysql', 'performance_schema', 'sys')))"
   of_server=$(ask "SELECT @@port, LEAST(@@max_allowed_packet, $largest_table) DIV 1024, VARIABLE_VALUE * @@innodb_page_size DIV 1024
     FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'INNODB_BUFFER_POOL_PAGES_FREE'")
-  used=$(grep -shE '^Rss(Anon|Shmem):' /proc/[0-9]*/status | cut -d : -f 2 | sum_first_words)
-  echo "kubectl-mariadb: memory $of_server $used $(du -sk "$home"/*/ "$home"/ibdata* 2>/dev/null | sum_first_words)"
+  echo "kubectl-mariadb: memory $of_server $(print_used_memory) $(du -sk "$home"/*/ "$home"/ibdata* 2>/dev/null | sum_first_words)"
   echo "$done"
 }
 

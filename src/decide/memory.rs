@@ -9,7 +9,7 @@ const SMALL_CLIENT_BYTES: u64 = 16 * MIB;
 /// Servers that accept larger rows rarely have them.
 const LARGEST_EXPECTED_ROW_BYTES: u64 = 64 * MIB;
 /// Up to this size, a statement costs a server no more than its daily work.
-const ORDINARY_STATEMENT_BYTES: u64 = 4 * MIB;
+pub const ORDINARY_STATEMENT_BYTES: u64 = 4 * MIB;
 /// `mariadb-backup` and its compressor, for a small database.
 const SMALL_COPY_BYTES: u64 = 40 * MIB;
 

@@ -48,6 +48,8 @@ pub struct SqlLogin {
     /// Whether the session keeps the server's defaults, as the statements of a user expect.
     /// Otherwise it begins with [`crate::model::sql::session::SESSION_SETUP_SQL`].
     pub keeps_server_defaults: bool,
+    /// That of the container in bytes, if rows may be large enough for it to matter.
+    pub memory_limit: Option<u64>,
 }
 
 impl SqlLogin {
@@ -355,6 +357,9 @@ impl ClientSession {
         self.stderr.drain(..excess);
 
         let stderr = String::from_utf8_lossy(&self.stderr);
+        if stderr.lines().any(|it| it.starts_with("ERROR 2020 ")) {
+            return Err(SqlSessionError::ServerDisconnected { client_error: "a row is too large for the free memory of the server's container: select less of it, or raise the memory limit".to_owned() });
+        }
         // Server has gone away, connection lost, killed by an administrator or for idleness, server
         // shutdown.
         let disconnect_codes = ["2006", "2013", "2055", "1927", "4031", "1053"];
@@ -484,7 +489,9 @@ fn client_script(login: &SqlLogin, on_error: OnError) -> String {
         OnError::Continue => "--force",
         OnError::Exit => "--skip-force --loose-skip-print-query-on-error",
     };
+    let memory_limit = login.memory_limit.map(|it| (it >> 10).to_string());
     let settings = [
+        ("memory_limit", memory_limit.as_deref().unwrap_or_default()),
         ("given_user", login.user.as_deref().unwrap_or_default()),
         ("given", login.password.as_deref().unwrap_or_default()),
         ("database", login.database.as_deref().unwrap_or_default()),

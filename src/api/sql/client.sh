@@ -282,3 +282,12 @@ query() { # query OPTIONS…
 }
 
 ask() { echo "$1" | query; }
+
+sum_first_words() {
+  sum=0
+  while read -r number _; do sum=$((sum + number)); done
+  echo "$sum"
+}
+
+# The KiB of this container that the kernel cannot reclaim.
+print_used_memory() { grep -shE '^Rss(Anon|Shmem):' /proc/[0-9]*/status | cut -d : -f 2 | sum_first_words; }

@@ -305,3 +305,17 @@ pub(super) fn without_statement(error: ChangeFailure) -> ChangeFailure {
         other => other,
     }
 }
+
+/// Turns `max_password_errors` off, and returns its value if it was on.
+pub(super) async fn lift_error_limit(
+    connection: &mut SqlConnection,
+) -> Result<Option<String>, ChangeFailure> {
+    let query = format!("SELECT NULLIF(@@max_password_errors, {})", u32::MAX);
+    let limit = connection.execute(&query).await?.concat().pop().flatten();
+    if limit.is_some() {
+        connection
+            .execute("SET GLOBAL max_password_errors = DEFAULT")
+            .await?;
+    }
+    Ok(limit)
+}

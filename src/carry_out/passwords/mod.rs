@@ -1,6 +1,7 @@
 //! Changes passwords on running servers and in Secrets.
 
 mod accounts;
+mod operator_users;
 mod secrets;
 
 use std::collections::BTreeMap;
@@ -85,6 +86,14 @@ impl StepExecutor<'_> {
                     snapshot.pod_name(member)
                 )));
             }
+            if new_password.is_some() {
+                // The next step repeats this, and reports a failure.
+                operator_users::pause(self.api, snapshot, &change.users)
+                    .await
+                    .ok();
+            } else {
+                operator_users::resume(self.api, snapshot, &change.users).await?;
+            }
             // The password of an interrupted attempt is known to no one, and is removed.
             let change = AccountChange {
                 users_keeping_old: [].into(),
@@ -140,7 +149,19 @@ impl StepExecutor<'_> {
         change: &AccountChange,
     ) -> Result<ActionResults, ChangeFailure> {
         let declared = DeclaredPasswords::read(self.api, snapshot, change).await?;
+        let mut results = ActionResults::default();
+        if let Err(why) = operator_users::pause(self.api, snapshot, &change.users_keeping_old).await
+        {
+            results.remarks.push(format!("Restart the clients now: mariadb-operator ends the old password when it restarts or checks its users, which could not be prevented: {why}."));
+        }
         let mut connections = self.set_on_members(snapshot, &declared).await?;
+        for (member, connection) in connections.iter_mut().filter(|_| change.lifts_error_limit) {
+            if let Some(limit) = accounts::lift_error_limit(connection).await? {
+                let (pod, namespace) = (snapshot.pod_name(*member), &snapshot.target.namespace);
+                results.remarks.push(format!("When no client has the old password, run `kubectl mariadb sql -n {namespace} --on {pod} --write -e 'SET GLOBAL max_password_errors = {limit}'`."));
+            }
+        }
+
         let mut binary_logs = BTreeMap::new();
         for (member, connection) in &mut connections {
             if snapshot
@@ -176,7 +197,6 @@ impl StepExecutor<'_> {
             connection.close();
         }
 
-        let mut results = ActionResults::default();
         results.remarks.extend(
             self.record_event(snapshot, change)
                 .await

@@ -139,6 +139,9 @@ pub(super) async fn inform_operator(
         copy.update(api, password).await?;
     }
 
+    super::operator_users::resume(api, snapshot, &(&change.users - &change.users_keeping_old))
+        .await?;
+
     let mut is_rotating = BTreeMap::<_, bool>::new();
     for checked in credentials {
         if let (ValueOrigin::Secret(key), Fact::Known(_)) =

@@ -3,8 +3,11 @@
 use crate::api::connect::connect;
 use crate::api::sql::client::SqlLogin;
 use crate::api::{Api, PodRef, secret};
+use crate::carry_out::client_site::ClientTarget;
 use crate::cli::{self, CommandLine};
 use crate::commands::missing_password;
+use crate::decide::memory::ClientProgram;
+use crate::decide::memory::ORDINARY_STATEMENT_BYTES;
 use crate::decide::sql::{ChosenServerRole, ServerSelector, SqlEffect, choose_server};
 use crate::decide::unsupported::ensure_is_mariadb;
 use crate::failure::Failure;
@@ -13,6 +16,7 @@ use crate::model::kubernetes::WorkloadKind;
 use crate::model::target_name::TargetName;
 use crate::observe::{self, ObserveOptions};
 use crate::output::prompt;
+use crate::process::Clock;
 use crate::process::Process;
 
 use super::super::cluster;
@@ -106,6 +110,37 @@ impl SqlContext {
         })
     }
 
+    /// Refuses statements that are so large that they could get the server OOMKilled.
+    pub async fn ensure_statements_fit(
+        &self,
+        server: &ChosenServer,
+        program: ClientProgram,
+        clock: Clock,
+    ) -> Result<(), Failure> {
+        let Self { api, snapshot, .. } = self;
+        let (
+            ClientProgram::Load {
+                largest_statement_bytes: ORDINARY_STATEMENT_BYTES..,
+                ..
+            },
+            Some(member),
+        ) = (program, snapshot.ordinal_of_pod(&server.pod.name))
+        else {
+            return Ok(());
+        };
+        let measured = ClientTarget {
+            api,
+            snapshot,
+            member,
+            clock,
+        }
+        .measure(program)
+        .await;
+        match measured.map_err(|it| Failure::unobserved(it.to_string()))? {
+Some(it) => it.memory.ensure_server_survives(program, true).map_err(|why| Failure::refused(format!("a statement is so large that {why}; nothing was run")).with_hint("`restore --from FILE` requires less memory, because it loads from a helper pod")),
+None => Ok(()) }
+    }
+
     /// Chooses the server that runs the statements.
     ///
     /// # Errors
@@ -154,6 +189,7 @@ async fn resolve_login(
             api_with_password,
             SqlLogin {
                 keeps_server_defaults: true,
+                memory_limit: None,
                 user: None,
                 password,
                 database,
@@ -180,6 +216,7 @@ async fn resolve_login(
         api,
         SqlLogin {
             keeps_server_defaults: true,
+            memory_limit: None,
             user: Some(user.clone()),
             password: Some(password),
             database,

@@ -92,6 +92,9 @@ impl SqlFile {
         for statement in reader.by_ref() {
             let statement = statement.map_err(|error| dump_error_failure(&self.name, error))?;
             summary.statement_count += 1;
+            summary.largest_statement_bytes = summary
+                .largest_statement_bytes
+                .max(statement.text.len() as u64);
             summary.byte_count += statement.text.len() as u64;
             validate_statement(statement, allow_write)?;
         }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::cli;
+use crate::decide::memory::ClientProgram;
 use crate::decide::sql::{SqlEffect, split_and_check_statements};
 use crate::failure::Failure;
 use crate::model::dump::DumpLocation;
@@ -71,6 +72,7 @@ impl Iterator for InputStatements {
 pub struct InputSummary {
     pub statement_count: u64,
     pub byte_count: u64,
+    pub largest_statement_bytes: u64,
     /// Whether the input contains output of mariadb-dump that was cut off before its end.
     pub is_truncated_dump: bool,
     pub skipped_notices_note: Option<String>,
@@ -172,6 +174,13 @@ impl ValidatedSqlInput {
         matches!(self.input, SqlInput::File(_))
             && (self.summary.statement_count > LARGE_INPUT_STATEMENT_THRESHOLD
                 || self.summary.byte_count > LARGE_INPUT_BYTE_THRESHOLD)
+    }
+
+    pub const fn load_program(&self) -> ClientProgram {
+        ClientProgram::Load {
+            largest_statement_bytes: self.summary.largest_statement_bytes,
+            total_bytes: self.summary.byte_count,
+        }
     }
 
     pub const fn is_truncated_dump(&self) -> bool {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::context::{ChosenServer, SqlContext};
 use super::input::{InputStatement, InputStatements, ValidatedSqlInput};
 use crate::api::permission::MayBeForbidden;
+use crate::api::sql::client::SqlLogin;
 use crate::api::sql::client::{
     ClientSession, SessionStatus, SqlSessionError, StatementOutcome, StatementOutput,
     kill_connection, kill_query,
@@ -46,6 +47,8 @@ pub fn run_on_one_server(
         let context = load_context(request, args, process, &mut interrupts).await?;
         let server = context.choose_server(args, input.effect())?;
         print_chosen_server(&server, task_printer);
+        Box::pin(context.ensure_statements_fit(&server, input.load_program(), process.clock))
+            .await?;
         if let Some(note) = input.skipped_notices_note() {
             task_printer.print_remark(note);
         }
@@ -215,7 +218,13 @@ impl<'a> StatementRunner<'a> {
         timeout: Duration,
     ) -> Result<Self, Failure> {
         let api = &context.api;
-        let login = &context.login;
+        let snapshot = &context.snapshot;
+        let login = &SqlLogin {
+            memory_limit: snapshot
+                .ordinal_of_pod(&server.pod.name)
+                .and_then(|it| snapshot.memory_limit_of(it)),
+            ..context.login.clone()
+        };
         let opened = if is_pipelined {
             ClientSession::open_pipelined(api, &server.pod, login, !args.write, timeout).await
         } else {

@@ -186,6 +186,10 @@ pub(super) fn check_lost_settings(context: &AuditContext) -> Result<CheckOutcome
         for change in &changes {
             finding = finding.with_evidence(change.name.clone(), &change.description);
         }
+        let settings = context.facts.settings[&servers[0]].known();
+        for why in settings.iter().flat_map(|it| &it.unread_config_maps) {
+            finding = finding.with_evidence("unknown", why);
+        }
         let options = changes.into_iter().filter_map(|it| it.option).collect();
         let set = context.snapshot.workload_of(servers[0]);
         fix_by_options(

@@ -21,6 +21,8 @@ pub struct ServerSettings {
     pub options: BTreeMap<String, String>,
     /// The variables that `init_file` mentions.
     pub names_in_init_file: Vec<String>,
+    /// Why `options` may lack the latest edit of a ConfigMap.
+    pub unread_config_maps: Vec<String>,
 }
 
 impl std::fmt::Debug for ServerSettings {

@@ -28,7 +28,13 @@ pub async fn read_server_settings(
     let pod = &PodRef::for_member(snapshot, member);
     let reading = async {
         let mut settings = query_variables(api, pod).await?;
-        let declared = read_declared_options(api, &pod.namespace, snapshot.layout_of(member)).await;
+        let declared = read_declared_options(
+            api,
+            &pod.namespace,
+            snapshot.layout_of(member),
+            &mut settings.unread_config_maps,
+        )
+        .await;
         add_start_options(api, pod, &mut settings, &declared, limit).await?;
         Ok(settings)
     };
@@ -95,12 +101,26 @@ async fn add_start_options(
 }
 
 /// The options in the ConfigMaps that can be read, as `my_print_defaults` writes them.
-async fn read_declared_options(api: &Api, namespace: &str, layout: &PodLayout) -> Vec<String> {
+async fn read_declared_options(
+    api: &Api,
+    namespace: &str,
+    layout: &PodLayout,
+    unread: &mut Vec<String>,
+) -> Vec<String> {
     let mut options = Vec::new();
     for files in &layout.option_files {
-        let object = read_object(api, ResourceKind::ConfigMaps, namespace, &files.config_map)
-            .await
-            .unwrap_or_default();
+        let object = read_object(api, ResourceKind::ConfigMaps, namespace, &files.config_map).await;
+        let object = match object {
+            Ok(object) => object,
+            Err(ChangeFailure::NotFound) => continue,
+            Err(why) => {
+                unread.push(format!(
+                    "configmap/{} was not read, and may have newer options than the pod: {why}",
+                    files.config_map
+                ));
+                continue;
+            }
+        };
         let is_read = |key: &String| {
             files
                 .key

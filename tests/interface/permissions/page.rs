@@ -35,6 +35,7 @@ async fn the_page_has_the_measured_permissions() {
         ("", "events", "create"),
         ("networking.k8s.io", "networkpolicies", "list"),
         ("k8s.mariadb.com", "users", "list"),
+        ("k8s.mariadb.com", "users", "patch"),
     ] {
         all.insert(Permission {
             group: group.to_owned(),

@@ -29,6 +29,15 @@ impl RestartedServers {
         for (member, settings) in &self.0 {
             match settings {
                 Fact::Known(settings) => {
+                    for note in settings
+                        .unread_config_maps
+                        .iter()
+                        .map(|it| format!("{it}."))
+                    {
+                        if !notes.contains(&note) {
+                            notes.push(note);
+                        }
+                    }
                     for changes in predict_changes(prepared, *member, settings) {
                         members_by_changes.entry(changes).or_default().push(*member);
                     }

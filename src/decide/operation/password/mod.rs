@@ -5,6 +5,7 @@
 pub mod begin;
 mod clients;
 pub mod cluster;
+mod rotation;
 pub mod secrets;
 pub mod statements;
 #[cfg(test)]

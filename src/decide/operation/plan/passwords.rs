@@ -14,6 +14,9 @@ pub struct AccountChange {
     pub users_keeping_old: BTreeSet<String>,
     /// Whether accounts that have another password than the declared one are changed too.
     pub is_reset: bool,
+    /// Whether `max_password_errors` is turned off, because clients keep trying an ended password.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lifts_error_limit: bool,
     /// The replicas that were stopped on purpose.
     pub stopped_replicas: BTreeSet<Ordinal>,
 }
