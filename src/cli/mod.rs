@@ -40,6 +40,7 @@ pub use self::sql::SqlArgs;
 pub use self::status::StatusArgs;
 pub use self::wait::WaitArgs;
 use crate::decide::progress::STALL_TIMEOUT;
+use crate::model::backup::encryption::KeySource;
 use crate::model::kubernetes::secret_key::SecretKey;
 use crate::model::target_name::TargetName;
 
@@ -235,6 +236,23 @@ impl CommandLine {
                 matches!(&args.verb, password::PasswordVerb::Reset(args) if args.skip_rehearsal)
             }
             _ => false,
+        }
+    }
+
+    /// The key that the user has named for an existing backup.
+    #[must_use]
+    pub const fn backup_key(&self) -> Option<&KeySource> {
+        use backup::BackupVerb::{Extract, Logs, Show, Verify};
+        match &self.verb {
+            TopLevelCommand::Restore(args) => args.decrypt_with.as_ref(),
+            TopLevelCommand::Backup(args) => match &args.verb {
+                Extract(args) => args.decrypt_with.as_ref(),
+                Logs(args) => args.encrypt_with.as_ref(),
+                Show(args) => args.decrypt_with.as_ref(),
+                Verify(args) => args.decrypt_with.as_ref(),
+                _ => None,
+            },
+            _ => None,
         }
     }
 

@@ -12,6 +12,7 @@ use super::duration;
 use super::pod_name::PodName;
 use super::write::ChangeFlags;
 use crate::decide::restore::scope::RestoreSelection;
+use crate::model::backup::encryption::KeySource;
 use crate::model::backup::place::BackupLocation;
 use crate::model::target_name::TargetName;
 
@@ -205,6 +206,9 @@ pub struct RestoreArgs {
     /// volumesnapshot/NAME, cronjob/NAME, backup/NAME or physicalbackup/NAME; -: stdin
     #[arg(id = "file", long = "from", value_name = "FILE", value_hint = ValueHint::FilePath, value_parser = location_parser(), help_heading = "Changes")]
     pub from: BackupLocation,
+    /// Key of an encrypted backup: a file, or secret/NAME:KEY [default: the Secret that it was made with]
+    #[arg(long, value_name = "KEY", value_hint = ValueHint::FilePath, help_heading = "Changes")]
+    pub decrypt_with: Option<KeySource>,
     /// How the backup is restored
     #[arg(long, value_enum, default_value_t, help_heading = "Changes")]
     pub method: RestoreMethod,

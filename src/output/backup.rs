@@ -64,6 +64,9 @@ pub struct StoredBackup {
     /// The size of the backup. `null` if the storage does not report the size of this snapshot.
     pub size_bytes: Option<u64>,
     pub sha256: Option<String>,
+    /// `age` or `rclone`, if the backup is encrypted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<&'static str>,
     /// How long `backup verify --level prepare` took.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "preparedSeconds")]
@@ -151,6 +154,7 @@ impl StoredBackup {
             method: backup.method.name(),
             data_as_of: backup.as_of().to_string(),
             test_restore: None,
+            encryption: backup.encryption.as_ref().map(|it| it.format.name()),
             prepare_duration_seconds: None,
             galera_position: backup.galera_position.map(|position| position.to_string()),
             accounts: backup.accounts.clone(),
@@ -441,7 +445,9 @@ impl CommandOutput for BackupList {
                         .qualified_cluster_name()
                         .unwrap_or_else(|| "?".to_owned()),
                 ),
-                Span::plain(backup.method),
+                Span::plain(backup.encryption.map_or(backup.method.to_owned(), |_| {
+                    format!("{}, encrypted", backup.method)
+                })),
                 Span::plain(format_duration(
                     u64::try_from(listed.age_seconds).unwrap_or_default(),
                 )),
@@ -466,7 +472,7 @@ impl CommandOutput for BackupList {
                 .filter(|it| !it.is_of_earlier_data)
                 .count();
             let text = format!(
-                "* Of earlier data, so retention keeps it. `kubectl mariadb backup prune {} --keep {count} --include-earlier-data` deletes these, except the last backup of each database.",
+                "* Of earlier data or an earlier key, so retention keeps it. `kubectl mariadb backup prune {} --keep {count} --include-earlier-data` deletes these, except the last backup of each database.",
                 shell_quote_if_needed(&self.folder)
             );
             out.push_wrapped(Vec::new(), TextStyle::Warning, &text);
@@ -559,6 +565,11 @@ impl CommandOutput for StoredBackup {
             ),
             ("databases", TextStyle::Plain, join_if_any(&databases, ", ")),
             ("size", TextStyle::Plain, Some(self.format_size())),
+            (
+                "encrypted",
+                TextStyle::Plain,
+                self.encryption.map(|it| format!("with {it}")),
+            ),
             ("server", TextStyle::Plain, server),
             (
                 "GTID",

@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use encoding_rs_io::DecodeReaderBytesBuilder;
 use zip::ZipArchive;
 
+use crate::model::backup::encryption::EncryptionFormat;
 use crate::model::dump::{DumpChunks, DumpError, DumpReader};
 
 pub(super) use archive::{dump_size_and_sha256, is_tar_of_dumps};
@@ -79,6 +80,11 @@ pub fn decompress(mut stream: ByteStream) -> io::Result<DecompressedFile> {
             }
             [b'B', b'Z', b'h', b'1'..=b'9', ..] => {
                 Box::new(bzip2::read::MultiBzDecoder::new(bytes))
+            }
+            _ if EncryptionFormat::detect(&head).is_some() => {
+                return Err(io::Error::other(
+                    "it is encrypted; `restore --decrypt-with FILE` takes its key",
+                ));
             }
             _ if is_zip(&head) => {
                 let mut copy = tempfile::tempfile()?;

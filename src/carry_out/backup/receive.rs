@@ -76,6 +76,7 @@ impl BackupTask<'_> {
         let format = FileFormat::from_file_name(path)?;
 
         if let Some(pvc_storage) = storage.as_pvc()
+            && self.key.is_none()
             && (format != ZSTD_FORMAT || self.has_zstd().await?)
         {
             let sent = self
@@ -144,11 +145,16 @@ impl BackupTask<'_> {
     async fn send_through_exec(
         &self,
         site: &ClientSite,
-        mut writer: Box<dyn FileWriter + '_>,
+        writer: Box<dyn FileWriter + '_>,
         format: FileFormat,
         mut report_bytes: impl FnMut(u64),
     ) -> Result<TransferredBackup, BackupCreationError> {
         let script = self.build_script(site, compressor_for(format)).await?;
+        let mut encrypted = ChecksumHasher::default();
+        let mut writer = match &self.key {
+            Some(key) => key.encrypt(writer, &mut encrypted)?,
+            None => writer,
+        };
         let mut size = 0;
         let mut converter = None;
         let mut converted_hasher = ChecksumHasher::default();
@@ -194,6 +200,11 @@ impl BackupTask<'_> {
         }
 
         writer.finish().await?;
+        if self.key.is_some() {
+            let checksum = encrypted.finish();
+            sent.file_info.size_bytes = checksum.size;
+            sent.file_info.sha256 = Some(checksum.sha256);
+        }
         Ok(sent)
     }
 

@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use crate::api::transfer::find_reported_value;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
+use crate::carry_out::backup::storage::encryption::BackupKey;
 use crate::carry_out::client_site::{ClientSite, ClientTarget};
 use crate::carry_out::executor::server::SqlConnection;
 use crate::carry_out::replication::seed::PHYSICAL_COPY_SCRIPT;
@@ -131,6 +132,7 @@ pub struct BackupTask<'a> {
     pub has_binlog: bool,
     pub contents: BackupContents,
     pub options: DumpOptions,
+    pub key: Option<BackupKey>,
     pub origin: Option<BackupOrigin>,
     pub galera_position: Option<GaleraPosition>,
     /// The point in time that the backed-up data represents, and the GTID position of that data. It
@@ -196,6 +198,7 @@ impl<'a> BackupTask<'a> {
             contents: BackupContents::default(),
             options: DumpOptions::for_member(snapshot, ordinal),
             origin: Some(origin),
+            key: None,
             galera_position: server.galera_position(),
             data_time_and_gtid: None,
             clock,
@@ -226,7 +229,9 @@ impl<'a> BackupTask<'a> {
             omissions: transferred.omissions,
             is_incomplete: transferred.is_incomplete || self.options.is_original_backup_incomplete,
             accounts: transferred.accounts,
+            encryption: None,
         }
+        .with_encryption(self.key.as_ref().map(BackupKey::description))
     }
 
     fn database_names(&self) -> Vec<String> {

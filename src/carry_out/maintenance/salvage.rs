@@ -71,6 +71,7 @@ impl HeldMember<'_> {
             .map_err(|it| to_rejection(it.message))?;
         contents.has_all_databases = Some(true);
         let task = BackupTask {
+            key: None,
             api: pod.server.api(),
             pod: pod.server.pod.clone(),
             member: None,

@@ -8,6 +8,7 @@ use clap::{Args, ValueEnum, ValueHint};
 
 use crate::cli::duration;
 use crate::cli::pod_name::PodName;
+use crate::model::backup::encryption::KeySource;
 use crate::model::backup::place::NewBackupDestination;
 use crate::model::target_name::TargetName;
 
@@ -55,6 +56,9 @@ pub struct BackupCreateArgs {
     /// Leave accounts and grants out of a logical backup
     #[arg(long)]
     pub no_accounts: bool,
+    /// Encrypt with age: a file or secret/NAME:KEY with keys of age or a passphrase, or a public key
+    #[arg(long, value_name = "KEY", value_hint = ValueHint::FilePath)]
+    pub encrypt_with: Option<KeySource>,
     /// Time limit for the whole command; 0: no limit
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "0")]
     pub timeout: Duration,

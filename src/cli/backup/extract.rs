@@ -6,6 +6,7 @@ use clap::{Args, ValueHint};
 use jiff::Timestamp;
 
 use super::{HelperPodArgs, location_parser};
+use crate::model::backup::encryption::KeySource;
 use crate::model::backup::place::BackupLocation;
 
 /// Make a dump from a backup: of some databases, or as of a later time
@@ -31,6 +32,9 @@ pub struct BackupExtractArgs {
     /// Only this database; may be repeated [default: all]
     #[arg(short = 'D', long, value_name = "NAME")]
     pub database: Vec<String>,
+    /// Key of an encrypted backup: a file, or secret/NAME:KEY [default: the Secret that it was made with]
+    #[arg(long, value_name = "KEY", value_hint = ValueHint::FilePath)]
+    pub decrypt_with: Option<KeySource>,
     #[command(flatten)]
     pub helper_pod: HelperPodArgs,
 }

@@ -6,6 +6,7 @@ use clap::{Args, ValueHint};
 
 use super::location_parser;
 use crate::cli::duration;
+use crate::model::backup::encryption::KeySource;
 use crate::model::backup::place::BackupLocation;
 
 /// Copy the binary logs that continue a backup, so that --to-time works without the cluster
@@ -18,6 +19,9 @@ pub struct BackupLogsArgs {
     /// The backup: a local file, pvc/NAME/FILE or an object in a bucket
     #[arg(value_hint = ValueHint::FilePath, value_parser = location_parser())]
     pub file: BackupLocation,
+    /// Key of an encrypted backup: a file, or secret/NAME:KEY [default: the Secret that it was made with]
+    #[arg(long, alias = "decrypt-with", value_name = "KEY", value_hint = ValueHint::FilePath)]
+    pub encrypt_with: Option<KeySource>,
     /// Time limit for the whole command; 0: no limit
     #[arg(long, value_name = "DURATION", value_parser = duration::parse, default_value = "0")]
     pub timeout: Duration,

@@ -4,6 +4,7 @@ use clap::{Args, ValueEnum};
 
 use crate::cli::write::ChangeFlags;
 use crate::decide::schedules::{BinlogCopySchedule, ScheduleName, StorageAddress};
+use crate::model::backup::encryption::KeySource;
 use crate::model::kubernetes::secret_key::SecretKey;
 use crate::model::schedule::cron::Cron;
 use crate::model::schedule::retention::Retention;
@@ -71,9 +72,15 @@ pub struct ScheduleSettings {
     /// How backups are made; physical requires mariadb-operator [default: logical]
     #[arg(long, value_enum)]
     pub method: Option<ScheduledMethod>,
-    /// What makes the backups [default: operator if it manages the cluster, else cronjob]
+    /// What makes the backups [default: operator if it manages the cluster and nothing is encrypted, else cronjob]
     #[arg(long, value_enum, value_name = "WHAT")]
     pub by: Option<Scheduler>,
+    /// Encrypt dumps and binary logs with the key in secret/NAME:KEY [default: as the schedule does now]
+    #[arg(long, value_name = "SECRET", value_hint = clap::ValueHint::FilePath)]
+    pub encrypt_with: Option<KeySource>,
+    /// End the encryption of an existing schedule
+    #[arg(long, conflicts_with = "encrypt_with")]
+    pub no_encryption: bool,
     /// Make a backup now, and wait for it [default: true for a new schedule or place]
     #[arg(
         long,

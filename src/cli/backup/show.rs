@@ -3,6 +3,7 @@
 use clap::{Args, ValueHint};
 
 use super::location_parser;
+use crate::model::backup::encryption::KeySource;
 use crate::model::backup::place::BackupLocation;
 use crate::model::target_name::TargetName;
 
@@ -19,6 +20,9 @@ pub struct BackupShowArgs {
     /// without a cluster [default: the last one of `backup create`]
     #[arg(id = "file", long = "from", value_name = "FILE", value_hint = ValueHint::FilePath, value_parser = location_parser())]
     pub from: Option<BackupLocation>,
+    /// Key of an encrypted backup: a file, or secret/NAME:KEY [default: the Secret that it was made with]
+    #[arg(long, value_name = "KEY", value_hint = ValueHint::FilePath, requires = "file")]
+    pub decrypt_with: Option<KeySource>,
     /// Image of the helper pod that reads a PVC, if the namespace has no cluster
     #[arg(long, value_name = "IMAGE", requires = "file")]
     pub image: Option<String>,

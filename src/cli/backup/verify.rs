@@ -3,6 +3,7 @@
 use clap::{Args, ValueEnum, ValueHint};
 
 use super::{HelperPodArgs, location_parser};
+use crate::model::backup::encryption::KeySource;
 use crate::model::backup::place::BackupLocation;
 
 /// Check that a backup is complete, or that a server starts on it
@@ -22,6 +23,9 @@ pub struct BackupVerifyArgs {
     /// How much is checked
     #[arg(long, value_enum, default_value_t)]
     pub level: VerifyLevel,
+    /// Key of an encrypted backup: a file, or secret/NAME:KEY [default: the Secret that it was made with]
+    #[arg(long, value_name = "KEY", value_hint = ValueHint::FilePath)]
+    pub decrypt_with: Option<KeySource>,
     #[command(flatten)]
     pub helper_pod: HelperPodArgs,
 }

@@ -1,9 +1,12 @@
-//! Makes a backup readable for a temporary server. A backup in a bucket is copied to this machine
-//! first.
+//! Makes a backup readable for a temporary server. One that is encrypted or in a bucket is copied to
+//! this machine first.
 
 use std::path::Path;
 
+use crate::carry_out::backup::storage::StorageError;
 use crate::failure::Failure;
+use crate::model::backup::BackupDescription;
+use crate::model::backup::encryption::EncryptionFormat;
 use crate::model::backup::place::BackupLocation;
 use crate::output::Printer;
 
@@ -26,6 +29,20 @@ impl AccessibleBackup {
         Some(&backup.origin.as_ref()?.name)
     }
 
+    /// Describes the file that the server reads.
+    pub(in crate::commands) async fn describe(
+        &self,
+        cluster: &super::ClusterHandle<'_>,
+    ) -> Result<BackupDescription, Failure> {
+        let backup = cluster
+            .read_backup_description(&self.readable_location)
+            .await?;
+        match backup.encryption {
+            Some(_) => Err(StorageError::KeyRequired(self.original_location.to_string()).into()),
+            None => Ok(backup),
+        }
+    }
+
     /// Leaves a local copy on this machine.
     pub(in crate::commands) fn keep_on_disk(self) {
         if let Some(mut file) = self.local_file {
@@ -41,7 +58,11 @@ impl AccessibleBackup {
         printer: &mut Printer,
     ) -> Result<Self, Failure> {
         let place = &storages.resolve_backup(place).await?;
-        if matches!(place, BackupLocation::Pvc(_) | BackupLocation::Snapshot(_)) {
+        let may_be_encrypted = storages.named_key().is_some()
+            || EncryptionFormat::from_file_name(&place.path()).is_some();
+        if matches!(place, BackupLocation::Snapshot(_))
+            || matches!(place, BackupLocation::Pvc(_)) && !may_be_encrypted
+        {
             return Ok(Self {
                 readable_location: place.clone(),
                 original_location: place.clone(),

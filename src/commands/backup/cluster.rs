@@ -20,6 +20,7 @@ use crate::decide::helper::{
     requested_claim_size,
 };
 use crate::failure::{Failure, FailureKind};
+use crate::model::backup::encryption::KeySource;
 use crate::model::backup::place::BackupLocation;
 use crate::model::backup::{BackupDescription, LastBackup};
 use crate::model::cluster::snapshot::Snapshot;
@@ -54,6 +55,7 @@ pub(in crate::commands) struct ClusterHandle<'a> {
     pub api: Api,
     pub target: Target,
     pub process: &'a Process,
+    pub(super) backup_key: Option<KeySource>,
     stateful_set: Workload,
     /// The complete StatefulSet, as the API server returned it.
     workload_json: Value,
@@ -83,7 +85,10 @@ impl<'a> ClusterHandle<'a> {
             }
         };
 
-        Self::new(api, target, process).await
+        Ok(Self {
+            backup_key: request.backup_key().cloned(),
+            ..Self::new(api, target, process).await?
+        })
     }
 
     pub(super) async fn new(
@@ -97,6 +102,7 @@ impl<'a> ClusterHandle<'a> {
             api,
             target,
             process,
+            backup_key: None,
             stateful_set,
             workload_json,
         })

@@ -21,6 +21,7 @@ use crate::decide::goal::Goal;
 use crate::decide::limited_account::{ADMINISTRATOR_HINT, limited_account};
 use crate::decide::unsupported::ensure_is_supported;
 use crate::failure::{Exit, Failure, FailureKind};
+use crate::model::backup::encryption::KEEP_KEY_NOTE;
 use crate::model::backup::format::FileFormat;
 use crate::model::backup::place::{BackupLocation, NewBackupDestination};
 use crate::model::backup::{
@@ -76,6 +77,7 @@ fn backup_request(args: &BackupCreateArgs) -> BackupRequest<'_> {
         has_database_flag: !args.database.is_empty(),
         has_snapshot_class_flag: args.snapshot_class.is_some(),
         has_no_accounts_flag: args.no_accounts,
+        is_encrypted: args.encrypt_with.is_some(),
     }
 }
 
@@ -101,15 +103,17 @@ async fn create_and_record_backup(
     let place = choose_backup_location(
         requested_place,
         method,
+        args.encrypt_with.is_some(),
         &cluster.target.name,
         process.clock.now(),
     );
     ensure_can_create_backup(&place)?;
     if place.is_stdin_or_stdout()
-        && method == BackupCreationMethod::Physical
+        && (method == BackupCreationMethod::Physical || args.encrypt_with.is_some())
         && process.terminal.stdout_is
     {
-        let failure = Failure::usage("a physical backup is not written to a terminal");
+        let failure =
+            Failure::usage("an encrypted or physical backup is not written to a terminal");
         return Err(failure.with_hint("redirect the output, or name a file"));
     }
 
@@ -325,8 +329,20 @@ async fn create_backup_at(
     let process = cluster.process;
     let choice = choose_backup_source(snapshot, args.source_pod())?;
 
+    let mut key = None;
+    if let Some(source) = &args.encrypt_with {
+        key.insert(
+            cluster
+                .storage_opener(&HelperPodArgs::default())
+                .read_key(source, "--encrypt-with")
+                .await?,
+        )
+        .ensure_strong()?;
+        printer.print_progress(KEEP_KEY_NOTE);
+    }
     let task = BackupTask {
         method,
+        key,
         ..await_or_cancel(
             process,
             args.timeout,

@@ -17,6 +17,7 @@ use crate::decide::backup::logs::scope::BackupScope;
 use crate::decide::backup::route::MemberTrafficEncryption;
 use crate::decide::backup::saved_accounts::AccountScope;
 use crate::failure::{Exit, Failure};
+use crate::model::backup::encryption::EncryptionFormat;
 use crate::model::backup::place::BackupLocation;
 use crate::model::backup::{BackupCreationMethod, BackupDescription, join_database_names};
 use crate::output::Printer;
@@ -50,6 +51,9 @@ pub fn run_backup_extract(
             process,
         )
         .await?;
+        if args.decrypt_with.is_some() || EncryptionFormat::from_file_name(&file.path()).is_some() {
+            printer.print_progress(&format!("{} will not be encrypted", args.to.display()));
+        }
         let extraction = DumpExtraction {
             backup: &source,
             output_path: &args.to,
@@ -145,6 +149,7 @@ impl DumpExtraction<'_> {
                     .transfer_progress_reporter(ExpectedSize::Uncompressed(contents.data_bytes()));
                 let loaded = server.loaded_dump.get();
                 let task = BackupTask {
+                    key: None,
                     api: server.api(),
                     pod: server.pod.clone(),
                     member: None,

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::carry_out::backup::reader::read_dump;
+use crate::carry_out::backup::storage::encryption::BackupKey;
 use crate::carry_out::backup::storage::local::download_backup;
 use crate::carry_out::backup::storage::{Storage, StorageError};
 use crate::model::backup::StoredBackupFile;
@@ -16,9 +17,12 @@ pub(super) async fn check_dump_is_complete(
     storage: &dyn Storage,
     place: &BackupLocation,
     file: &StoredBackupFile,
+    key: Option<&BackupKey>,
     report_bytes: impl FnMut(u64),
 ) -> Result<bool, StorageError> {
-    if let BackupLocation::Local(path) = place {
+    if let BackupLocation::Local(path) = place
+        && key.is_none()
+    {
         return check_local_dump_is_complete(place, path.clone()).await;
     }
 
@@ -26,7 +30,7 @@ pub(super) async fn check_dump_is_complete(
     let folder = tempfile::tempdir_in(".").or_else(|_| tempfile::tempdir());
     let folder = folder.map_err(StorageError::DestinationWriteFailed)?;
     let copy = folder.path().join("dump");
-    download_backup(storage, file, &copy, report_bytes).await?;
+    download_backup(storage, file, key, &copy, report_bytes).await?;
     check_local_dump_is_complete(place, copy).await
 }
 

@@ -91,17 +91,41 @@ async fn verify_checksum(
         let file = storage.require_file(&path).await?;
         let mut report_bytes =
             printer.transfer_progress_reporter(ExpectedSize::Approximate(file.size_bytes));
-        let backup = storage.verify_backup(&path, &mut report_bytes).await?;
+        let (backup, key) = if args.decrypt_with.is_some() {
+            storages.describe_with_key(storage, place).await?
+        } else {
+            (storage.describe_backup(&path).await?, None)
+        };
+        if backup.file.sha256.is_some() {
+            let checksum = match &key {
+                Some(key) => {
+                    key.read_file(storage, &path, std::io::sink(), &mut report_bytes)
+                        .await?
+                        .stored
+                }
+                None => storage.compute_checksum(&path, &mut report_bytes).await?,
+            };
+            checksum.ensure_matches(&storage.display_name(&path), &backup)?;
+        }
         let is_complete = backup.file.sha256.is_some()
             || backup.method == BackupCreationMethod::Logical
-                && foreign_dump::check_dump_is_complete(storage, place, &file, report_bytes)
-                    .await?;
+                && foreign_dump::check_dump_is_complete(
+                    storage,
+                    place,
+                    &file,
+                    key.as_ref(),
+                    report_bytes,
+                )
+                .await?;
         Ok(is_complete.then(|| StoredBackup::new(place, &backup)))
     };
 
     let checked = storages
         .with_storage(place, StorageAccess::Read, checking)
         .await?;
+    if checked.as_ref().is_some_and(|it| it.encryption.is_some()) && args.decrypt_with.is_none() {
+        printer.print_progress("to test your copy of the key too, add --decrypt-with FILE");
+    }
     checked.ok_or_else(no_checksum_error)
 }
 
@@ -218,7 +242,7 @@ impl TemporaryServerRestore<'_> {
         work: impl AsyncFnOnce(&TemporaryServer, &BackupDescription, &mut Printer) -> Result<T, Failure>,
     ) -> Result<(BackupDescription, u64, T), Failure> {
         let place = &self.backup.readable_location;
-        let backup = cluster.read_backup_description(place).await?;
+        let backup = self.backup.describe(cluster).await?;
         (self.validate_description)(&backup)?;
 
         printer.print_progress(&format!(

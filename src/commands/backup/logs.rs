@@ -14,6 +14,7 @@ use crate::cli::backup::{BackupLogsArgs, HelperPodArgs};
 use crate::decide::backup::logs::ReplayStartPoint;
 use crate::decide::evidence::exit::ensure_exec_is_permitted;
 use crate::failure::{Exit, Failure};
+use crate::model::backup::encryption::EncryptionFormat;
 use crate::model::backup::place::BackupLocation;
 use crate::model::backup::{BackupCreationMethod, BackupDescription};
 use crate::model::target_name::TargetName;
@@ -44,8 +45,10 @@ pub fn run_backup_logs(
             return Err(failure.with_hint("make a backup in a file, on a PVC or in a bucket"));
         }
 
+        let storages = StorageOpener::new(request, &helper_args, process);
         let copying = async |storage: &dyn Storage| {
-            let backup = storage.describe_backup(&path).await?;
+            let (backup, key) = storages.describe_with_key(storage, place).await?;
+            ensure_logs_can_match(args, &backup)?;
             ReplayStartPoint::from_backup(&backup)?;
             let origin_name = backup
                 .origin
@@ -57,7 +60,7 @@ pub fn run_backup_logs(
                 .await?;
             ensure_exec_is_permitted(&snapshot)?;
 
-            let stored_logs = StoredBinlogs::for_backup(storage, &path);
+            let stored_logs = StoredBinlogs::for_backup(storage, &path).with_key(key);
             let copied = copy_logs(&cluster.api, &snapshot, &backup, &stored_logs, |text| {
                 printer.print_progress(text);
             })
@@ -77,7 +80,7 @@ pub fn run_backup_logs(
                 copied,
             ))
         };
-        StorageOpener::new(request, &helper_args, process)
+        storages
             .with_storage(place, StorageAccess::Write, copying)
             .await
     };
@@ -85,6 +88,28 @@ pub fn run_backup_logs(
     match run_async(false, work) {
         Ok(copied) => printer.print_result(&copied),
         Err(failure) => printer.print_failure(&failure),
+    }
+}
+
+/// The logs of a backup are encrypted as the backup is.
+fn ensure_logs_can_match(args: &BackupLogsArgs, backup: &BackupDescription) -> Result<(), Failure> {
+    let place = &args.file;
+    match backup.encryption.as_ref().map(|it| it.format) {
+        None if args.encrypt_with.is_some() => Err(Failure::usage(format!(
+            "{place} is not encrypted, so its logs cannot be"
+        ))
+        .with_hint("make a new backup with --encrypt-with")),
+        Some(EncryptionFormat::Rclone) => {
+            let file = place.local_file_name();
+            let schedule = file.rsplit_once('-').unwrap_or_default().0;
+            Err(Failure::usage(format!(
+                "only the Jobs of its schedule can encrypt logs for {place}"
+            ))
+            .with_hint(format!(
+                "run `kubectl create job {schedule}-logs-now --from cronjob/{schedule}-logs`"
+            )))
+        }
+        _ => Ok(()),
     }
 }
 
@@ -99,14 +124,17 @@ pub(super) async fn read_description_and_binlogs(
     let place = &storages.resolve_backup(place).await?;
     let path = single_backup_path(place)?;
     let reading = async |storage: &dyn Storage| {
-        let backup = storage.describe_backup(&path).await?;
+        let (backup, key) = storages.describe_with_key(storage, place).await?;
         validate(&backup)?;
         let logs = match backup.method {
             BackupCreationMethod::Snapshot => BinlogCollection::empty()?,
             _ => {
-                BinlogCollection::from_stored(&StoredBinlogs::for_backup(storage, &path), |text| {
-                    printer.print_progress(text);
-                })
+                BinlogCollection::from_stored(
+                    &StoredBinlogs::for_backup(storage, &path).with_key(key),
+                    |text| {
+                        printer.print_progress(text);
+                    },
+                )
                 .await?
             }
         };
@@ -170,9 +198,13 @@ impl AccessibleBackup {
         }
 
         let copying = async |storage: &dyn Storage| {
+            let (_, key) = storages
+                .describe_with_key(storage, &self.original_location)
+                .await?;
             let copy = StoredBinlogs::for_backup(&LocalStorage, &self.readable_location.path());
             Ok(
                 StoredBinlogs::for_backup(storage, &self.original_location.path())
+                    .with_key(key)
                     .copy_to(&copy)
                     .await?,
             )
@@ -192,7 +224,7 @@ impl StorageOpener<'_> {
         let place = &self.resolve_backup(place).await?;
         let path = single_backup_path(place)?;
         let reading = async |storage: &dyn Storage| {
-            let backup = storage.describe_backup(&path).await?;
+            let (backup, _) = self.describe_with_key(storage, place).await?;
             if backup.gtid.is_none() || backup.method == BackupCreationMethod::Snapshot {
                 return Ok((backup, None));
             }

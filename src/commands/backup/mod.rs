@@ -7,6 +7,7 @@ mod errant;
 mod extract;
 mod foreign_dump;
 mod helper_pod;
+mod keys;
 mod list_and_verify;
 mod logs;
 mod operator_restore;

@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use crate::api::Api;
 use crate::api::connect::connect;
+use crate::api::secret::read_secret_key;
 use crate::api::secret::with_password_from_secret;
 use crate::api::writes::{ResourceKind, read_all_objects, read_object};
 use crate::carry_out::backup::job::{JobClient, JobError};
@@ -14,6 +15,7 @@ use crate::carry_out::backup::schedule::ScheduleObjects;
 use crate::carry_out::backup::schedule_account::{
     create_account, drop_account, read_server_access,
 };
+use crate::carry_out::backup::storage::encryption::BackupKey;
 use crate::carry_out::client_site::{ClientTarget, NoClientSite};
 use crate::carry_out::operation::prepare::read_workload_json;
 use crate::cli::CommandLine;
@@ -22,15 +24,19 @@ use crate::cli::write::DryRun;
 use crate::commands::cluster::select_target_to_change;
 use crate::commands::confirm::ensure_confirmed;
 use crate::decide::helper::HelperBuilder;
+use crate::decide::schedules::ScheduleEncryption;
 use crate::decide::schedules::{
     NewPvcSpec, S3BucketAccess, ScheduleError, ScheduleManifests, ScheduleName,
     ScheduleObjectChange, SchedulePlan, ScheduleRequest, ScheduleStorage, cron_job_manifests,
     object_reference, operator_manifests, plan_changes, plan_pvc, plan_refresh, uses_own_account,
 };
 use crate::decide::unsupported::ensure_can_run_schedule;
+use crate::failure::FailureKind;
 use crate::failure::{Exit, Failure};
+use crate::model::backup::encryption::KeySource;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::operator::BackupKind;
+use crate::model::quote::shell_quote_if_needed;
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
 use crate::output::backup_schedule::{ScheduleChange, format_manifests};
@@ -76,7 +82,14 @@ async fn change_schedule(
         name: &name,
         operator_group: snapshot.operator().map(|it| it.api_group),
     };
-    let wanted = storage.and_then(|storage| schedule_request(request, args, &name, storage));
+    let mut wanted = storage.and_then(|storage| schedule_request(request, args, &name, storage));
+    if let Some(wanted) = &mut wanted {
+        wanted.encryption = choose_encryption(&objects, &args.settings).await?;
+    }
+    let scheduler = args.settings.by.or(wanted
+        .as_ref()
+        .and_then(|it| it.encryption.as_ref())
+        .map(|_| Scheduler::Cronjob));
     let plan = if args.refresh {
         plan_refresh(&name, &snapshot, &objects.read_existing().await?)?
     } else {
@@ -84,7 +97,7 @@ async fn change_schedule(
             &objects,
             &snapshot,
             wanted,
-            args.settings.by,
+            scheduler,
             request.pod_timeout,
         ))
         .await?
@@ -161,6 +174,58 @@ async fn change_schedule(
     Ok(printer.print_result(&report))
 }
 
+/// A schedule keeps its key unless the user says otherwise.
+async fn choose_encryption(
+    objects: &ScheduleObjects<'_>,
+    settings: &ScheduleSettings,
+) -> Result<Option<ScheduleEncryption>, Failure> {
+    let JobClient { api, namespace, .. } = objects.job_client;
+    let key = match &settings.encrypt_with {
+        None if settings.no_encryption => None,
+        None => {
+            let found = objects
+                .job_client
+                .find_object(ResourceKind::CronJobs, objects.name.as_str())
+                .await;
+            found
+                .map_err(JobError::from)?
+                .as_ref()
+                .and_then(ScheduleEncryption::key_of)
+        }
+        Some(source @ KeySource::Secret(secret)) => {
+            match read_secret_key(api, secret, "--encrypt-with").await {
+                // The Job checks it, too.
+                Err(failure) if failure.kind == FailureKind::Forbidden => {}
+                bytes => {
+                    let key = BackupKey::parse(source.clone(), &bytes?)?;
+                    key.ensure_private()?;
+                    key.ensure_strong()?;
+                }
+            }
+            Some(secret.clone())
+        }
+        Some(other) => {
+            let file = match other {
+                KeySource::File(path) if path.is_file() => {
+                    shell_quote_if_needed(&other.to_string()).to_string()
+                }
+                _ => "FILE".to_owned(),
+            };
+            return Err(Failure::usage("the Jobs read a private key or a passphrase from a Secret").with_hint(format!("run `kubectl create secret generic backup-key -n {namespace} --from-file=key={file}`, and use --encrypt-with secret/backup-key:key")));
+        }
+    };
+    if key.is_some()
+        && (settings.by == Some(Scheduler::Operator)
+            || settings.method == Some(ScheduledMethod::Physical))
+    {
+        return Err(Failure::usage("mariadb-operator cannot encrypt backups, and only it schedules physical ones").with_hint("leave out --by and --method, or use `backup create --method physical --encrypt-with KEY`"));
+    }
+    Ok(key.map(|key| ScheduleEncryption {
+        key,
+        rclone_image: settings.rclone_image.clone(),
+    }))
+}
+
 /// A Job cannot see the server's memory, so the check of `backup create` is made for it. Members have
 /// the same rows, and a server that cannot be measured now still needs its schedule.
 async fn ensure_jobs_spare_server(
@@ -218,7 +283,10 @@ fn requested_storage(
         credentials_secret: settings.s3_secret.clone(),
         ca_secret: settings.s3_ca_from.clone(),
         service_account: settings.s3_service_account.clone(),
-        rclone_image: settings.rclone_image.clone(),
+        rclone_image: settings
+            .rclone_image
+            .clone()
+            .filter(|_| settings.to.as_ref().is_some_and(|it| it.is_bucket)),
     };
     let address = settings.to.clone();
     address
@@ -236,6 +304,7 @@ fn schedule_request(
     Some(ScheduleRequest {
         name: name.clone(),
         cron: settings.cron?,
+        encryption: None,
         time_zone: settings.time_zone,
         storage,
         retention: settings.keep?,
@@ -383,8 +452,8 @@ async fn build_schedule_manifests(
                 return Err(ScheduleError::AccessUnknown.into());
             }
             let server_pod = match request.storage {
-                ScheduleStorage::Bucket { .. } => read_server_pod(api, snapshot).await?,
-                ScheduleStorage::Pvc { .. } => None,
+                ScheduleStorage::Pvc { .. } if request.encryption.is_none() => None,
+                _ => read_server_pod(api, snapshot).await?,
             };
             Ok(cron_job_manifests(
                 request,

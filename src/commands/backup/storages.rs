@@ -25,6 +25,8 @@ use crate::decide::helper::{Helper, standalone_storage_helpers};
 use crate::decide::schedules::source::ScheduledBackups;
 use crate::failure::Failure;
 use crate::model::backup::BackupDescription;
+use crate::model::backup::earlier_data::EarlierData;
+use crate::model::backup::encryption::KeySource;
 use crate::model::backup::place::{BackupLocation, OperatorBackupName};
 use crate::model::names::Target;
 use crate::output::Printer;
@@ -62,7 +64,7 @@ pub(in crate::commands) struct LocalBackup {
     /// The description of the backup, if it has one. The file's checksum has been verified against
     /// this description.
     pub description: Option<BackupDescription>,
-    is_temporary: bool,
+    pub is_temporary: bool,
 }
 
 impl LocalBackup {
@@ -232,7 +234,9 @@ impl<'a> StorageOpener<'a> {
         api.log_notice(&format!(
             "the newest backup of cronjob/{name}{period} is {location}"
         ));
-        if let Some((earlier, why)) = newest.earlier_data {
+        if let Some((earlier, why)) = newest.earlier_data
+            && why != EarlierData::OtherKey
+        {
             api.log_notice(&format!(
                 "warning: the earlier backup {earlier} {}: if the cluster was created again or emptied, name that file to get the former data",
                 why.describe()
@@ -254,7 +258,7 @@ impl<'a> StorageOpener<'a> {
     }
 
     /// Returns the backup as a local file, and verifies its checksum if it has a description. A
-    /// backup that is stored elsewhere is copied into `folder` first.
+    /// backup that is encrypted or stored elsewhere is copied into `folder` first.
     pub(in crate::commands) async fn fetch_local_backup(
         &self,
         place: &BackupLocation,
@@ -263,35 +267,16 @@ impl<'a> StorageOpener<'a> {
     ) -> Result<LocalBackup, Failure> {
         let place = &self.resolve_backup(place).await?;
         let path = single_backup_path(place)?;
-        let copy = match place {
-            BackupLocation::Local(_) => None,
-            BackupLocation::Snapshot(_) => {
-                return Err(StorageError::NotAFile(place.to_string()).into());
-            }
-            _ => {
-                let time = self.process.clock.now().strftime("%Y%m%dT%H%M%SZ");
-                Some(folder.join(format!("{}.copy-{time}", place.local_file_name())))
-            }
-        };
-        if let Some(copy_path) = &copy {
-            ensure_can_create_file(copy_path)?;
+        if matches!(place, BackupLocation::Snapshot(_)) {
+            return Err(StorageError::NotAFile(place.to_string()).into());
         }
 
         let reading = async |storage: &dyn Storage| {
             let stored = storage.require_file(&path).await?;
             let expected_size = ExpectedSize::Approximate(stored.size_bytes);
-            match &copy {
-                Some(copy) => {
-                    printer.print_progress(&format!("copying {place} to {}", copy.display()));
-                    local::download_backup(
-                        storage,
-                        &stored,
-                        copy,
-                        printer.transfer_progress_reporter(expected_size),
-                    )
-                    .await?;
-                }
-                None if stored.description.is_some() => {
+            let key = self.key_for(place, stored.description.as_ref()).await?;
+            if storage.is_local() && key.is_none() {
+                if stored.description.is_some() {
                     storage
                         .verify_backup(
                             &path,
@@ -299,12 +284,35 @@ impl<'a> StorageOpener<'a> {
                         )
                         .await?;
                 }
-                None => {}
+                return Ok(LocalBackup {
+                    path: PathBuf::from(&path),
+                    description: stored.description,
+                    is_temporary: false,
+                });
             }
+
+            let time = self.process.clock.now().strftime("%Y%m%dT%H%M%SZ");
+            let copy = folder.join(format!("{}.copy-{time}", place.local_file_name()));
+            ensure_can_create_file(&copy)?;
+            printer.print_progress(&match key {
+                Some(_) => format!(
+                    "decrypting {place} to the temporary file {}",
+                    copy.display()
+                ),
+                None => format!("copying {place} to {}", copy.display()),
+            });
+            let description = local::download_backup(
+                storage,
+                &stored,
+                key.as_ref(),
+                &copy,
+                printer.transfer_progress_reporter(expected_size),
+            )
+            .await?;
             Ok(LocalBackup {
-                path: copy.clone().unwrap_or_else(|| PathBuf::from(&path)),
-                description: stored.description,
-                is_temporary: copy.is_some(),
+                path: copy,
+                description,
+                is_temporary: true,
             })
         };
         self.with_storage(place, StorageAccess::Read, reading).await
@@ -396,7 +404,14 @@ impl<'a> StorageOpener<'a> {
             }))
     }
 
-    async fn api(&self) -> Result<&Api, Failure> {
+    pub(super) const fn named_key(&self) -> Option<&KeySource> {
+        match &self.cluster {
+            ClusterAccess::Connected(handle) => handle.backup_key.as_ref(),
+            ClusterAccess::OnDemand(request, _) => request.backup_key(),
+        }
+    }
+
+    pub(super) async fn api(&self) -> Result<&Api, Failure> {
         match &self.cluster {
             ClusterAccess::Connected(handle) => Ok(&handle.api),
             ClusterAccess::OnDemand(request, api) => {

@@ -4,6 +4,7 @@ use anyhow::bail;
 use jiff::Timestamp;
 
 use crate::model::backup::BackupCreationMethod;
+use crate::model::backup::encryption::EncryptionFormat;
 use crate::model::backup::format::FileFormat;
 use crate::model::backup::place::{BackupLocation, NewBackupDestination};
 
@@ -14,6 +15,7 @@ pub struct BackupRequest<'a> {
     pub has_database_flag: bool,
     pub has_snapshot_class_flag: bool,
     pub has_no_accounts_flag: bool,
+    pub is_encrypted: bool,
 }
 
 impl BackupRequest<'_> {
@@ -66,6 +68,20 @@ impl BackupRequest<'_> {
             bail!(
                 "--no-accounts requires a logical backup to a file: all other backups contain the accounts"
             )
+        } else if self.is_encrypted
+            && (method == BackupCreationMethod::Snapshot
+                || matches!(
+                    self.destination,
+                    Some(NewBackupDestination::OperatorObject(..))
+                ))
+        {
+            bail!(
+                "snapshots and the backups of mariadb-operator cannot be encrypted: name a file, a PVC or a bucket"
+            )
+        } else if !self.is_encrypted
+            && matches!(self.destination, Some(NewBackupDestination::BackupLocation(it)) if EncryptionFormat::from_file_name(&it.path()).is_some())
+        {
+            bail!("that is the name of an encrypted file: add --encrypt-with KEY")
         } else {
             Ok(method)
         }
@@ -78,11 +94,16 @@ impl BackupRequest<'_> {
 pub fn choose_backup_location(
     requested: Option<BackupLocation>,
     method: BackupCreationMethod,
+    is_encrypted: bool,
     cluster: &str,
     now: Timestamp,
 ) -> BackupLocation {
     let extension = FileFormat::default_extension(method);
-    let name = format!("{cluster}-{}{extension}", now.strftime("%Y%m%dT%H%M%SZ"));
+    let suffix = if is_encrypted { ".age" } else { "" };
+    let name = format!(
+        "{cluster}-{}{extension}{suffix}",
+        now.strftime("%Y%m%dT%H%M%SZ")
+    );
     match requested {
         Some(place) if !place.is_folder() => place,
         _ if method == BackupCreationMethod::Snapshot => {

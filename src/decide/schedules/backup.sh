@@ -84,6 +84,19 @@ stored_size() { stat -c %s "$1"; }
 read_stored() { cat "$1"; }
 delete_stored() { rm -rf "$1.binlogs" && rm -f "$1" "$1.json"; }
 
+# The content of dumps and logs, if it is not encrypted. encryption.sh replaces these.
+description_format=1 suffix='' key_id=''
+write_content() { cat >"$1"; }
+read_content() { read_stored "$1"; }
+print_encryption() { :; }
+
+rclone_with_input() {
+  SSL_CERT_FILE=$RCLONE_FOLDER/ca-certificates.crt "$RCLONE_FOLDER/rclone" --config=/dev/null \
+    --quiet --contimeout=15s --low-level-retries=5 --s3-no-check-bucket --use-server-modtime "$@"
+}
+
+rclone() { rclone_with_input "$@" </dev/null; }
+
 # Prints "POD HOST" for every pod, also for those that were added after the schedule.
 list_pods() {
   echo "$STATEFUL_SETS" | tr ' ' '\n' | while IFS=: read -r name service ordinal replicas; do
@@ -415,9 +428,17 @@ print_dump() {
     --add-drop-database "$@" && print_accounts && : >"$work/dumped"
 }
 
+# Compresses stdin with the command "$2"… into the file $1.
+store_packed() {
+  stored_file=$1
+  shift
+  rm -f "$work/packed"
+  { "$@" -c -1 && : >"$work/packed"; } | write_content "$stored_file" && [ -f "$work/packed" ]
+}
+
 # Reads the stored file back, and sets gtid to its position as a JSON value.
 read_back() {
-  gtid=$({ "$packer" -dc <"$file.part" && : >"$work/read"; } |
+  gtid=$({ read_content "$file.part" | "$packer" -dc && : >"$work/read"; } |
     grep -a '^-- SET GLOBAL gtid_slave_pos=' | tail -n 1 | cut -d "'" -f 2)
   gtid=${gtid:+\"$gtid\"}
   [ -f "$work/read" ]
@@ -446,7 +467,7 @@ print_description() {
   settings=\"$(print_settings)\" || settings=null
   cat <<DESCRIPTION
 {
-  "format": 1,
+  "format": $description_format,$(print_encryption)
   "namespace": "$NAMESPACE",
   "name": "$CLUSTER",
   "pod": "$pod",
@@ -498,11 +519,11 @@ make_backup() {
   packer=gzip extension=gz
   command -v zstd >/dev/null && packer=zstd extension=zst
   began=$(server_time 0) || fail "$pod does not respond"
-  file=$SCHEDULE-$(echo "$began" | tr -d :-).sql.$extension
+  file=$SCHEDULE-$(echo "$began" | tr -d :-).sql.$extension$suffix
   [ ! -e "$file" ] || fail "$file exists already"
 
   echo "backing up $pod ($role) to $file"
-  print_dump | "$packer" -q -c -1 >"$file.part" || fail "$file cannot be written"
+  print_dump | store_packed "$file.part" "$packer" -q || fail "$file cannot be written"
   [ -f "$work/dumped" ] || fail "the dump of $pod is incomplete"
   ensure_no_restore
   # A restore begins with that, and the mounted operation may be a minute old.
@@ -533,6 +554,8 @@ may_replace() {
   [ "$1" != "$2" ] || return 0
   if ! is_of_same_directory "$1" "$2"; then
     difference='may be of another data directory'
+  elif [ -n "$key_id" ] && described "$2" keyId | grep -qvxF -e "$key_id"; then
+    difference='was encrypted with another key'
   elif [ "$(stored_size "$2")" -gt "$((2 * $(stored_size "$1")))" ]; then
     difference='is more than twice as large as the new backup'
   else
@@ -616,7 +639,7 @@ creation_time() {
 ensure_same_history() {
   created=$(creation_time <"$work/$log")
   if [ -f "$copy" ]; then
-    [ "$created" = "$(read_stored "$copy" | gzip -dc 2>/dev/null | creation_time)" ]
+    [ "$created" = "$(read_content "$copy" | gzip -dc 2>/dev/null | creation_time)" ]
   else
     [ "$created" -le "$(unix_time "$(described "$backup" ended)")" ]
   fi || fail "the binary logs of $pod began after $backup: only a new backup can be continued"
@@ -627,7 +650,7 @@ copy_log() {
   connect "$log_reader" --read-from-remote-server --raw --result-file="$work/" "$log" ||
     fail "$log of $pod cannot be read"
   [ "$log" != "$first_log" ] || ensure_same_history
-  { mkdir -p "$backup.binlogs" && gzip -n -c -1 <"$work/$log" >"$copy.part" && sync "$copy.part" &&
+  { mkdir -p "$backup.binlogs" && store_packed "$copy.part" gzip -n <"$work/$log" && sync "$copy.part" &&
     mv "$copy.part" "$copy"; } || fail "$copy cannot be written"
   rm -f "$work/$log"
   publish_log "$copy"
@@ -642,7 +665,7 @@ ensure_no_gap() {
     for copy in "$backup.binlogs/$(echo "$replicated" | cut -d - -f 2)".*.gz; do :; done
     # What the server replicated before it was backed up is in the backup.
     [ -f "$copy" ] || [ "$pod" != "$backup_pod" ] || continue
-    read_stored "$copy" | gzip -dc | "$log_reader" --no-defaults --loose-skip-gtid-strict-mode - |
+    read_content "$copy" | gzip -dc | "$log_reader" --no-defaults --loose-skip-gtid-strict-mode - |
       grep -aqwF -e "$replicated" ||
       fail "the stored logs lack $replicated, which $pod has not logged: only a new backup can be continued"
   done
@@ -655,6 +678,7 @@ copy_logs() (
   position=$(described "$backup" gtid)
   backup_pod=$(described "$backup" pod)
   [ -n "$position" ] || fail "$backup has no GTID position, so no binary log continues it"
+  [ "$(described "$backup" keyId)" = "$key_id" ] || fail "the key has changed since $backup: only a new backup can be continued"
   log_reader=$(find_program mariadb-binlog mysqlbinlog) || exit 1
   lock logs
   fetch_logs "$backup"
@@ -721,6 +745,8 @@ client=$(find_program mariadb mysql) && work=$(mktemp -d) || exit 1
 { mkdir -p "$FOLDER" && cd "$FOLDER" && [ -w . ]; } || fail "user $(id -u) cannot write to the volume"
 # shellcheck source=/dev/null
 [ -z "${STAGING_FOLDER:-}" ] || . "${0%/*}/bucket.sh"
+# shellcheck source=/dev/null
+[ -z "${KEY_SECRET:-}" ] || . "${0%/*}/encryption.sh"
 read_login
 await_network
 fetch_backups

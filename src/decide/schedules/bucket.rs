@@ -32,18 +32,13 @@ const PROVIDERS: [(&str, &str); 4] = [
     (".aliyuncs.com", "Alibaba"),
 ];
 
-/// Adds rclone and its settings to the spec of a Job's pod. `folder` is `BUCKET/PREFIX/`.
+/// Adds rclone to the spec of a Job's pod.
 /// `server_pod` is the spec of a server's pod after admission, where OpenShift chooses the user.
-pub(super) fn add_uploader(
-    pod: &mut Value,
-    folder: &str,
-    access: &S3BucketAccess,
-    server_pod: Option<&Value>,
-) {
+pub(super) fn add_rclone(pod: &mut Value, image: Option<&str>, server_pod: Option<&Value>) {
     let mount = json!({"name": "rclone", "mountPath": RCLONE_FOLDER});
     let mut installer = json!({
         "name": "rclone",
-        "image": access.rclone_image.as_deref().unwrap_or(DEFAULT_RCLONE_IMAGE),
+        "image": image.unwrap_or(DEFAULT_RCLONE_IMAGE),
         // The image of a server may have no certificate authorities.
         "command": ["cp", "/usr/local/bin/rclone", "/etc/ssl/certs/ca-certificates.crt", RCLONE_FOLDER],
         "volumeMounts": [mount],
@@ -58,17 +53,22 @@ pub(super) fn add_uploader(
     }
     pod["initContainers"] = json!([installer]);
 
-    let mut mounts = vec![mount];
-    let mut volumes = vec![json!({"name": "rclone", "emptyDir": {}})];
-    if let Some(authority) = &access.ca_secret {
-        let items = json!([{"key": authority.key, "path": "ca.crt"}]);
-        mounts.push(json!({"name": CA_VOLUME, "mountPath": CA_FOLDER, "readOnly": true}));
-        volumes.push(
-            json!({"name": CA_VOLUME, "secret": {"secretName": authority.name, "items": items}}),
-        );
-    }
+    extend_pod(
+        pod,
+        vec![literal_env_variable("RCLONE_FOLDER", RCLONE_FOLDER)],
+        vec![mount],
+        vec![json!({"name": "rclone", "emptyDir": {}})],
+    );
+}
+
+pub(super) fn extend_pod(
+    pod: &mut Value,
+    env: Vec<Value>,
+    mounts: Vec<Value>,
+    volumes: Vec<Value>,
+) {
     for (path, added) in [
-        ("/containers/0/env", uploader_variables(folder, access)),
+        ("/containers/0/env", env),
         ("/containers/0/volumeMounts", mounts),
         ("/volumes", volumes),
     ] {
@@ -76,6 +76,25 @@ pub(super) fn add_uploader(
             list.extend(added);
         }
     }
+}
+
+/// Adds rclone and its settings for `folder`, which is `BUCKET/PREFIX/`.
+pub(super) fn add_uploader(
+    pod: &mut Value,
+    folder: &str,
+    access: &S3BucketAccess,
+    server_pod: Option<&Value>,
+) {
+    add_rclone(pod, access.rclone_image.as_deref(), server_pod);
+    let (mut mounts, mut volumes) = (Vec::new(), Vec::new());
+    if let Some(authority) = &access.ca_secret {
+        let items = json!([{"key": authority.key, "path": "ca.crt"}]);
+        mounts.push(json!({"name": CA_VOLUME, "mountPath": CA_FOLDER, "readOnly": true}));
+        volumes.push(
+            json!({"name": CA_VOLUME, "secret": {"secretName": authority.name, "items": items}}),
+        );
+    }
+    extend_pod(pod, uploader_variables(folder, access), mounts, volumes);
 
     if let Some(account) = &access.service_account {
         pod["serviceAccountName"] = json!(account);
@@ -102,7 +121,6 @@ fn uploader_variables(folder: &str, access: &S3BucketAccess) -> Vec<Value> {
     let uses_pod_identity = access.credentials_secret.is_none();
     let literals = [
         ("BUCKET", Some(folder)),
-        ("RCLONE_FOLDER", Some(RCLONE_FOLDER)),
         ("RCLONE_S3_PROVIDER", Some(provider)),
         (ENDPOINT_VARIABLE, endpoint.as_deref()),
         (REGION_VARIABLE, access.region.as_deref()),

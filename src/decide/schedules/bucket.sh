@@ -6,11 +6,6 @@
 : "${BUCKET:?}" "${RCLONE_FOLDER:?}" "${work:?}"
 remote=:s3:$BUCKET
 
-rclone() {
-  SSL_CERT_FILE=$RCLONE_FOLDER/ca-certificates.crt "$RCLONE_FOLDER/rclone" --config=/dev/null \
-    --quiet --contimeout=15s --low-level-retries=5 --s3-no-check-bucket --use-server-modtime "$@" </dev/null
-}
-
 # Makes the objects of the folder $1 that match $2 appear in the local one.
 fetch_names() {
   mkdir -p "./$1" && rclone lsf "$remote$1" --files-only --include="$2" --format=sp --separator=' ' \
@@ -21,7 +16,7 @@ fetch_names() {
 }
 
 fetch_backups() {
-  pattern="/$SCHEDULE-????????T??????Z.sql.{gz,zst}"
+  pattern="/$SCHEDULE-????????T??????Z.sql.{gz,zst,gz.rclone,zst.rclone}"
   { fetch_names '' "$pattern" && rclone copy "$remote" . --max-depth=1 --include="$pattern.json"; } ||
     fail "s3://$BUCKET cannot be read"
 }

@@ -119,6 +119,10 @@ pub fn cron_job_manifests(
         notes.extend(bucket_notes(access, staging_pvc.is_some()));
     }
 
+    if let Some(encryption) = &request.encryption {
+        encryption.add_to(&mut base_pod_spec, server_pod);
+        notes.push(encryption.note());
+    }
     let builder = CronJobBuilder {
         request,
         snapshot,
@@ -413,4 +417,18 @@ pub fn job_from_cron_job(cron_job: &Value, name: &str) -> Value {
         "controller": true,
     }]);
     json!({"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": template["spec"]})
+}
+
+/// The same for an additional backup, which must not displace one that the user may still want to restore.
+#[must_use]
+pub fn job_without_retention(cron_job: &Value, name: &str) -> Value {
+    let mut job = job_from_cron_job(cron_job, name);
+    let env = &mut job["spec"]["template"]["spec"]["containers"][0]["env"];
+    let others = array_items(env)
+        .filter(|it| it["name"] != "KEEP_COUNT")
+        .cloned();
+    *env = others
+        .chain([literal_env_variable("KEEP_COUNT", &i32::MAX.to_string())])
+        .collect();
+    job
 }

@@ -3,6 +3,7 @@
 pub mod address;
 mod bucket;
 mod cron_job;
+mod encryption;
 mod health;
 mod login;
 pub mod on_demand;
@@ -14,7 +15,7 @@ pub mod source;
 #[cfg(test)]
 mod tests;
 
-pub use cron_job::{cron_job_manifests, job_from_cron_job};
+pub use cron_job::{cron_job_manifests, job_from_cron_job, job_without_retention};
 pub use health::{BackupSchedule, ScheduleState, failed_job_finding, schedule_findings};
 pub use login::{RootAccess, ScheduleAccount, ServerAccess, uses_own_account};
 pub use on_demand::manual_job_name;
@@ -28,3 +29,5 @@ pub use request::{
     BinlogCopySchedule, NewPvcSpec, S3BucketAccess, ScheduleError, ScheduleName, ScheduleRequest,
     ScheduleStorage, StorageAddress,
 };
+
+pub use encryption::ScheduleEncryption;

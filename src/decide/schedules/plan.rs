@@ -62,7 +62,7 @@ impl SchedulePlan {
     }
 
     /// Returns the CronJob or backup object to run immediately, if any. `run_now` is the user's
-    /// choice; by default, it runs if it or its place is new.
+    /// choice; by default, it runs if it, its place or its key is new.
     #[must_use]
     pub fn object_to_run(&self, run_now: Option<bool>) -> Option<&Value> {
         let makes_backups = |change: &&ScheduleObjectChange| {
@@ -71,7 +71,9 @@ impl SchedulePlan {
                 && matches!(kind, Some("CronJob" | "Backup" | "PhysicalBackup"))
         };
         let change = self.changes.iter().find(makes_backups)?;
+        let key_of = super::ScheduleEncryption::key_of;
         let is_new = matches!(change, ScheduleObjectChange::Create(_))
+            || matches!(change, ScheduleObjectChange::Update { existing, wanted } if key_of(existing) != key_of(wanted))
             || self
                 .changes
                 .iter()

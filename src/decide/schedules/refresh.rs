@@ -24,7 +24,8 @@ use crate::model::quote::to_hex;
 use crate::model::schedule::{BackupCronJob, SCRIPT_DIGEST_ANNOTATION};
 use crate::model::sql::session::SESSION_SETUP_SQL;
 
-const SCRIPTS: [(&str, &str); 4] = [
+pub(super) const SCRIPTS: [(&str, &str); 5] = [
+    ("encryption.sh", include_str!("encryption.sh")),
     ("backup.sh", include_str!("backup.sh")),
     ("bucket.sh", include_str!("bucket.sh")),
     ("inexact.sql", INEXACT_PARTS_SCRIPT),

@@ -1,5 +1,6 @@
 //! The schedule that a user asks for, and why it may be impossible.
 
+use super::ScheduleEncryption;
 use std::fmt;
 use std::str::FromStr;
 
@@ -24,6 +25,7 @@ pub struct ScheduleRequest {
     pub storage: ScheduleStorage,
     pub retention: Retention,
     pub kind: BackupKind,
+    pub encryption: Option<ScheduleEncryption>,
     /// When binary logs are copied. `None` selects the default, which depends on the cluster.
     pub binlog_copy_schedule: Option<BinlogCopySchedule>,
     /// The SQL account to use instead of root.
@@ -90,7 +92,7 @@ impl ScheduleStorage {
 /// Where a schedule stores its backups: `pvc/NAME[/FOLDER]` or `s3://BUCKET[/PREFIX]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StorageAddress {
-    is_bucket: bool,
+    pub is_bucket: bool,
     name: String,
     path: Option<String>,
 }

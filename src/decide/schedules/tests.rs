@@ -10,6 +10,7 @@ use crate::model::testing::single_server_snapshot;
 
 fn login(env: &Value, root: RootAccess) -> BackupJobCredentials {
     let request = ScheduleRequest {
+        encryption: None,
         name: ScheduleName::default_for("db"),
         cron: "@daily".parse().unwrap(),
         time_zone: None,

@@ -9,6 +9,8 @@ use crate::model::backup::BackupCreationMethod;
 pub enum EarlierData {
     OtherDataDirectory,
     MuchLarger,
+    /// The owner may have only the key of the older one.
+    OtherKey,
 }
 
 impl EarlierData {
@@ -32,6 +34,13 @@ impl EarlierData {
             return Some(Self::OtherDataDirectory);
         }
 
+        let key_id = |it: &BackupDescription| it.encryption.as_ref()?.key_id.clone();
+        if key_id(older)
+            .zip(key_id(newer))
+            .is_some_and(|(old, new)| old != new)
+        {
+            return Some(Self::OtherKey);
+        }
         let format = |it: &BackupDescription| (it.method, it.file.compression);
         let compares_files =
             format(older) == format(newer) && older.method == BackupCreationMethod::Logical;
@@ -49,6 +58,7 @@ impl EarlierData {
     pub const fn describe(self) -> &'static str {
         match self {
             Self::OtherDataDirectory => "may be of another data directory",
+            Self::OtherKey => "was encrypted with another key",
             Self::MuchLarger => "is more than twice as large",
         }
     }

@@ -21,6 +21,7 @@ impl FileFormat {
     /// # Errors
     /// The extension names a format that this program can read but not write.
     pub fn from_file_name(path: &str) -> Result<Self, UnsupportedFormat> {
+        let path = path.strip_suffix(".age").unwrap_or(path);
         let extension = path.rsplit_once('.').map_or("", |(_, extension)| extension);
         Ok(match extension.to_lowercase().as_str() {
             "sql" | "xb" | "xbstream" | "mbstream" => Self::Plain,

@@ -2,10 +2,12 @@
 
 pub mod catalog;
 pub mod earlier_data;
+pub mod encryption;
 pub mod format;
 pub mod place;
 pub mod settings;
 
+use self::encryption::Encryption;
 use std::fmt::Display;
 
 use anyhow::{anyhow, bail};
@@ -19,7 +21,9 @@ use super::galera::position::GaleraPosition;
 
 /// The highest format version of a backup's description file (`FILE.json`) that this program can
 /// read.
-const NEWEST_DESCRIPTION_FORMAT: u32 = 3;
+const NEWEST_DESCRIPTION_FORMAT: u32 = ENCRYPTED_DESCRIPTION_FORMAT;
+/// An older release refuses this format instead of loading the encrypted bytes.
+const ENCRYPTED_DESCRIPTION_FORMAT: u32 = 4;
 
 pub const INEXACT_PARTS_SCRIPT: &str = include_str!("inexact.sql");
 
@@ -88,6 +92,8 @@ pub struct BackupDescription {
     pub contents: BackupContents,
     #[serde(flatten)]
     pub file: BackupFileInfo,
+    #[serde(flatten)]
+    pub encryption: Option<Encryption>,
     /// What was left out of the backup and why, for example `the view shop.orders, which cannot be
     /// read`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -354,6 +360,7 @@ impl BackupDescription {
             format_version,
             method,
             origin: None,
+            encryption: None,
             started_at: made_at,
             ended_at: made_at,
             gtid: None,
@@ -379,6 +386,19 @@ impl BackupDescription {
             sha256: None,
         };
         Self::new(method, modified, file)
+    }
+
+    #[must_use]
+    pub fn with_encryption(self, encryption: Option<Encryption>) -> Self {
+        let format_version = match encryption {
+            Some(_) => ENCRYPTED_DESCRIPTION_FORMAT,
+            None => self.method.description_format_version(),
+        };
+        Self {
+            format_version,
+            encryption,
+            ..self
+        }
     }
 
     /// A copy of this description without its lists of databases and accounts. A server may have

@@ -1,6 +1,7 @@
 //! Copies the new binary logs of a cluster beside a backup.
 
 use crate::api::{Api, PodRef};
+use crate::carry_out::backup::storage::StorageError;
 use crate::decide::backup::logs::{BinlogSource, LastStoredBinlog, StoredBinlogIndex};
 use crate::model::backup::BackupDescription;
 use crate::model::cluster::snapshot::Snapshot;
@@ -69,9 +70,11 @@ async fn index_stored_logs(
     for names_of_server in names.chunk_by(|one, other| one.server_id == other.server_id) {
         // A damaged log counts as missing, so that it is copied again.
         for (index, name) in names_of_server.iter().enumerate().rev() {
-            if let Ok((summary, uncompressed_size)) =
-                summarize_log(stored.local_file(name, temp_dir).await?).await
-            {
+            let file = match stored.local_file(name, temp_dir).await {
+                Err(BinlogError::Storage(StorageError::UnusableBackup(_))) => continue,
+                file => file?,
+            };
+            if let Ok((summary, uncompressed_size)) = summarize_log(file).await {
                 found.names.extend_from_slice(&names_of_server[..=index]);
                 found.last_logs.push(LastStoredBinlog {
                     name: name.clone(),

@@ -6,7 +6,11 @@ use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
 
+use crate::carry_out::backup::storage::ChecksumHasher;
 use crate::carry_out::backup::storage::Storage;
+use crate::carry_out::backup::storage::encryption::BackupKey;
+use crate::carry_out::backup::storage::local::download_backup;
+use crate::model::backup::StoredBackupFile;
 use crate::model::backup::settings::{SETTINGS_FILE_PREFIX, ServerSettings};
 use crate::model::replication::log_summary::{
     BINLOG_FOLDER_EXTENSION, LAST_COPY_TIME_FILE_NAME, StoredLogName,
@@ -19,6 +23,7 @@ const UPLOAD_BUFFER_SIZE: usize = 1 << 20;
 pub struct StoredBinlogs<'a> {
     storage: &'a dyn Storage,
     folder: String,
+    key: Option<BackupKey>,
 }
 
 impl<'a> StoredBinlogs<'a> {
@@ -27,8 +32,15 @@ impl<'a> StoredBinlogs<'a> {
     pub fn for_backup(storage: &'a dyn Storage, path: &str) -> Self {
         Self {
             storage,
+            key: None,
             folder: format!("{path}{BINLOG_FOLDER_EXTENSION}"),
         }
+    }
+
+    /// The logs of an encrypted backup are encrypted with its key.
+    #[must_use]
+    pub fn with_key(self, key: Option<BackupKey>) -> Self {
+        Self { key, ..self }
     }
 
     /// Returns the name of the folder for messages.
@@ -103,14 +115,13 @@ impl<'a> StoredBinlogs<'a> {
         temp_dir: &Path,
     ) -> Result<PathBuf, BinlogError> {
         let path = self.path_of(&name.file_name());
-        if self.storage.is_local() {
+        if self.storage.is_local() && self.key.is_none() {
             return Ok(path.into());
         }
 
         let copy = temp_dir.join(name.file_name());
-        self.storage
-            .read_file(&path, &mut File::create(&copy)?)
-            .await?;
+        let file = StoredBackupFile::new(path, 0, Timestamp::UNIX_EPOCH);
+        download_backup(self.storage, &file, self.key.as_ref(), &copy, |_| {}).await?;
         Ok(copy)
     }
 
@@ -122,10 +133,14 @@ impl<'a> StoredBinlogs<'a> {
     ) -> Result<u64, BinlogError> {
         let mut file = File::open(file)?;
         let size = file.metadata()?.len();
+        let mut hasher = ChecksumHasher::default();
         let mut writer = self
             .storage
             .create_file(&self.path_of(&name.file_name()), size)
             .await?;
+        if let Some(key) = &self.key {
+            writer = key.encrypt(writer, &mut hasher)?;
+        }
 
         let mut buffer = vec![0; UPLOAD_BUFFER_SIZE];
         while let length @ 1.. = file.read(&mut buffer)? {

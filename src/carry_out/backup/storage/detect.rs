@@ -5,6 +5,7 @@ use std::io::{self, Cursor, Write};
 use crate::carry_out::backup::foreign::backup_method_for;
 use crate::carry_out::backup::reader::decompress;
 use crate::model::backup::BackupCreationMethod;
+use crate::model::backup::encryption::EncryptionFormat;
 
 use super::{Storage, StorageError};
 
@@ -29,23 +30,31 @@ impl Write for FileHeadWriter {
     }
 }
 
-pub(super) async fn detect_method_in_storage<S: Storage + ?Sized>(
+pub(super) async fn read_head<S: Storage + ?Sized>(
     storage: &S,
     path: &str,
-) -> Result<Option<BackupCreationMethod>, StorageError> {
+) -> Result<Vec<u8>, StorageError> {
     let mut head = FileHeadWriter(Vec::new());
     match storage.read_file(path, &mut head).await {
-        Ok(_) | Err(StorageError::DestinationWriteFailed(_)) => {}
-        Err(error) => return Err(error),
+        Ok(_) | Err(StorageError::DestinationWriteFailed(_)) => Ok(head.0),
+        Err(error) => Err(error),
+    }
+}
+
+pub(super) fn detect_method(
+    name: &str,
+    head: Vec<u8>,
+) -> Result<Option<BackupCreationMethod>, StorageError> {
+    if EncryptionFormat::detect(&head).is_some() {
+        return Err(StorageError::KeyRequired(name.to_owned()));
     }
 
     // The index of a zip archive is at its end. Only dumps are accepted in one.
-    if head.0.starts_with(b"PK\x03\x04") {
+    if head.starts_with(b"PK\x03\x04") {
         return Ok(Some(BackupCreationMethod::Logical));
     }
 
-    let name = storage.display_name(path);
-    let file = decompress(Box::new(Cursor::new(head.0)))
+    let file = decompress(Box::new(Cursor::new(head)))
         .map_err(|error| StorageError::UnusableBackup(format!("{name} is damaged: {error}")))?;
     Ok(backup_method_for(file))
 }

@@ -21,6 +21,10 @@ pub enum StorageError {
     /// The backup itself is damaged, incomplete, or not a backup at all.
     #[error("{0}")]
     UnusableBackup(String),
+    #[error("{0} is encrypted")]
+    KeyRequired(String),
+    #[error("{key} is not the key of {name}")]
+    WrongKey { name: String, key: String },
     #[error("{name} cannot be read: {source}")]
     Read { name: String, source: io::Error },
     #[error("{name} cannot be written: {source}")]
@@ -70,6 +74,9 @@ impl StorageError {
     fn hint(&self) -> Option<&str> {
         match self {
             Self::InvalidSettings { hint, .. } => Some(hint),
+            Self::KeyRequired(_) | Self::WrongKey { .. } => {
+                Some("name the key of this backup with --decrypt-with FILE")
+            }
             Self::NotFound(_) => Some("`backup list` shows the backups in a folder"),
             Self::AlreadyExists(_) => Some("name a file that does not exist"),
             Self::UnusableBackup(_) => {
@@ -108,9 +115,12 @@ impl From<StorageError> for Failure {
     fn from(error: StorageError) -> Self {
         let kind = match &error {
             StorageError::NotFound(_) => FailureKind::NotFound,
+            StorageError::WrongKey { .. } => FailureKind::Refused,
             StorageError::Unreachable(_) => FailureKind::Unreachable,
             _ if error.missing_permission().is_some() => FailureKind::Forbidden,
-            StorageError::InvalidSettings { .. } | StorageError::NotAFile(_) => FailureKind::Usage,
+            StorageError::InvalidSettings { .. }
+            | StorageError::KeyRequired(_)
+            | StorageError::NotAFile(_) => FailureKind::Usage,
             _ => FailureKind::Other,
         };
         Self {

@@ -9,10 +9,12 @@ use async_trait::async_trait;
 use jiff::Timestamp;
 
 use crate::carry_out::backup::foreign::{detect_backup_method, folder_size, is_backup_folder};
+use crate::model::backup::BackupDescription;
 use crate::model::backup::{
     BackupCreationMethod, StoredBackupFile, guess_method_from_name, parse_description_json,
 };
 
+use super::encryption::{BackupKey, Checksums};
 use super::{
     ChecksumHasher, CountingWriter, FileChecksum, FileWriter, Storage, StorageError,
     description_path, parse_description,
@@ -209,34 +211,51 @@ impl FileWriter for PartialFile {
     }
 }
 
-/// Downloads a backup file to this machine. If the backup has a description file, the checksum is
-/// verified and the description is downloaded too.
+/// Downloads a backup file to this machine, and decrypts it with `key`. If the backup has a description,
+/// the checksum is verified, and the description of the copy is written and returned.
 ///
 /// # Errors
 /// If the file did not arrive unchanged, or cannot be written.
 pub async fn download_backup(
     storage: &dyn Storage,
     file: &StoredBackupFile,
+    key: Option<&BackupKey>,
     destination: &Path,
     report_bytes: impl FnMut(u64),
-) -> Result<(), StorageError> {
-    let mut part = PartialFile::create(destination).map_err(write_error(destination))?;
-    let mut sink = CountingWriter::new(&mut part.file, report_bytes);
-    let checksum = match storage.read_file(&file.name, &mut sink).await {
+) -> Result<Option<BackupDescription>, StorageError> {
+    let part = PartialFile::create(destination).map_err(write_error(destination))?;
+    let sink = part.file.try_clone().map_err(write_error(destination))?;
+    let read = match key {
+        Some(key) => key.read_file(storage, &file.name, sink, report_bytes).await,
+        None => storage
+            .read_file(&file.name, &mut CountingWriter::new(sink, report_bytes))
+            .await
+            .map(|it| Checksums {
+                stored: it.clone(),
+                clear: it,
+            }),
+    };
+    let Checksums { stored, clear } = match read {
         Err(StorageError::DestinationWriteFailed(error)) => {
             return Err(write_error(destination)(error));
         }
         read => read?,
     };
-
     let Some(backup) = &file.description else {
-        return part.commit().map_err(write_error(destination));
+        return part
+            .commit()
+            .map(|()| None)
+            .map_err(write_error(destination));
     };
-    checksum.ensure_matches(&storage.display_name(&file.name), backup)?;
+    stored.ensure_matches(&storage.display_name(&file.name), backup)?;
     part.commit().map_err(write_error(destination))?;
+
+    let mut backup = backup.clone().with_encryption(None);
+    (backup.file.size_bytes, backup.file.sha256) = (clear.size, Some(clear.sha256));
     LocalStorage
-        .write_description(&destination.to_string_lossy(), backup)
-        .await
+        .write_description(&destination.to_string_lossy(), &backup)
+        .await?;
+    Ok(Some(backup))
 }
 
 /// Deletes a local backup with its description and its stored binary logs, and ignores errors.

@@ -5,6 +5,7 @@
 
 pub mod configured;
 mod detect;
+pub mod encryption;
 mod error;
 pub mod local;
 pub mod object;
@@ -131,7 +132,10 @@ pub trait Storage {
         &self,
         path: &str,
     ) -> Result<Option<BackupCreationMethod>, StorageError> {
-        detect::detect_method_in_storage(self, path).await
+        detect::detect_method(
+            &self.display_name(path),
+            detect::read_head(self, path).await?,
+        )
     }
 
     /// Like [`Self::find_file`], but a missing file is an error.

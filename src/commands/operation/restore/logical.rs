@@ -94,10 +94,12 @@ pub(super) fn run_logical_restore(
         Err(failure) => (printer.print_failure(&failure), false),
     };
 
-    if !may_be_resumed {
-        temporary_files
-            .iter()
-            .for_each(|file| remove_local_backup(file));
+    for file in &temporary_files {
+        if may_be_resumed {
+            super::announce_kept_file(&file.display(), printer);
+        } else {
+            remove_local_backup(file);
+        }
     }
     exit
 }
@@ -261,7 +263,7 @@ impl LogicalRestorePreparation<'_> {
         Ok(RestoreRequest {
             backup_selection_flags: format!(
                 " --from {}{}",
-                self.args.from,
+                super::backup_argument(self.args),
                 self.args.selection().to_flags()
             ),
             backup_source_name,
@@ -290,6 +292,12 @@ impl LogicalRestorePreparation<'_> {
         ) {
             (_, Ok((backup, note))) => {
                 self.later_time_note = note.filter(|_| self.args.to_time.is_none());
+                if backup.encryption.is_some() {
+                    printer.print_progress(&format!(
+                        "what is replaced is saved without encryption, in {}",
+                        self.files.pre_restore_backup_path.display()
+                    ));
+                }
                 if backup.is_incomplete {
                     let parts = backup.omissions.join("; ");
                     printer.print_progress(&format!(
@@ -299,7 +307,12 @@ impl LogicalRestorePreparation<'_> {
                 backup.method == BackupCreationMethod::Logical
             }
             // Reading the file gives a more precise error, unless it is a directory.
-            (BackupLocation::Local(file), Err(_)) if !file.is_dir() => true,
+            (BackupLocation::Local(file), Err(failure))
+                if !file.is_dir()
+                    && ![FailureKind::Usage, FailureKind::Refused].contains(&failure.kind) =>
+            {
+                true
+            }
             (_, Err(failure)) => return Err(failure),
         };
 
@@ -309,10 +322,10 @@ impl LogicalRestorePreparation<'_> {
                 .fetch_local_backup(&self.backup_location, &folder, printer)
                 .await;
             let mut local = local.map_err(|failure| self.refuse_unusable_backup(failure))?;
-            local.keep_on_disk();
-            if !matches!(self.backup_location, BackupLocation::Local(_)) {
+            if local.is_temporary {
                 self.temporary_files.push(local.path.clone());
             }
+            local.keep_on_disk();
             return Ok(RestoreSource::Dump(
                 local.path.clone(),
                 local.description.take(),

@@ -32,6 +32,12 @@ pub fn run_restore(
     printer: &mut Printer,
 ) -> Exit {
     if args.method == RestoreMethod::Operator {
+        if args.decrypt_with.is_some() {
+            return printer.print_failure(
+                &Failure::usage("mariadb-operator cannot decrypt a backup")
+                    .with_hint("leave out --method operator"),
+            );
+        }
         return restore_by_operator(request, args, process, printer);
     }
 
@@ -50,6 +56,9 @@ pub fn run_restore(
                     printer,
                 );
                 if let Some(copy) = local_copy.filter(|_| may_be_unfinished(exit)) {
+                    if copy.readable_location != copy.original_location {
+                        announce_kept_file(&copy.readable_location, printer);
+                    }
                     copy.keep_on_disk();
                 }
                 exit
@@ -131,6 +140,12 @@ async fn prepare_physical_restore(
             .await?;
     }
 
+    let backup = match &local_copy {
+        Some(copy) if backup.encryption.is_some() => {
+            copy.describe(&site).await?.without_databases()
+        }
+        _ => backup,
+    };
     let backup_location = match local_copy
         .as_ref()
         .map_or(&args.from, |local_copy| &local_copy.readable_location)
@@ -150,7 +165,7 @@ async fn prepare_physical_restore(
                 backup,
                 replay_binlogs_until: args.to_time,
             },
-            backup_argument: args.from.to_string(),
+            backup_argument: backup_argument(args),
             member_count: args.replicas,
             new_state_uuid,
             peer_stateful_set,
@@ -187,4 +202,18 @@ async fn ensure_binlogs_cover_time(
         .await?;
     }
     Ok(())
+}
+
+fn announce_kept_file(file: &dyn std::fmt::Display, printer: &mut Printer) {
+    printer.print_progress(&format!(
+        "{file} stays for `operation resume`, and is not encrypted; delete {file}* afterwards"
+    ));
+}
+
+/// The value of `--from`, with the flag for its key.
+fn backup_argument(args: &RestoreArgs) -> String {
+    match &args.decrypt_with {
+        Some(key) => format!("{} --decrypt-with {key}", args.from),
+        None => args.from.to_string(),
+    }
 }
