@@ -160,6 +160,9 @@ fn dispatch_command(request: &CommandLine, process: &mut Process, printer: &mut 
         TopLevelCommand::Binlog(BinlogArgs {
             verb: BinlogVerb::Purge(args),
         }) => commands::binlog_purge::run_binlog_purge(request, args, process, printer),
+        TopLevelCommand::Copy(args) => {
+            commands::operation::copy::run_copy(request, args, process, printer)
+        }
         TopLevelCommand::Restore(args) => {
             match commands::backup::resolve_restore_source(request, args, process) {
                 Ok(args) => commands::operation::run_restore(request, &args, process, printer),

@@ -10,6 +10,7 @@ use crate::place::{Place, Program};
 use crate::report::{Bar, Report};
 
 const NAMESPACE: &str = "speed-backup";
+const TARGET_NAMESPACE: &str = "speed-copy";
 /// The size of a dump, unless `SPEED_BACKUP_MB` gives another.
 const MEGABYTES: u64 = 1000;
 const ROWS_PER_MEGABYTE: u64 = 4000;
@@ -76,6 +77,40 @@ const DUMP_BY_HAND: &str =
 const LOAD_BY_HAND: &str = "inside 'zstd -dc | mariadb -uroot' <shop.sql.zst";
 const PRINT_CHECKSUMS: &str = "inside 'mariadb -uroot -N' <checksums.sql";
 const RESTORE: &str = "plugin restore db --from shop.sql.zst --save-to out.zst --yes";
+
+/// It saves the time for rebinding the PVC: the server starts on the old one.
+const MOVE_BY_HAND: &str = r#"
+image=$(kubectl -n "$ns" get pod db-0 -o 'jsonpath={.spec.containers[0].image}')
+kubectl -n "$ns" scale statefulset/db --replicas=0
+kubectl -n "$ns" wait --for=delete pod/db-0 --timeout=5m
+kubectl -n "$ns" apply -f - <<YAML
+apiVersion: v1
+kind: Pod
+metadata: {name: copy}
+spec:
+  restartPolicy: Never
+  containers:
+  - name: copy
+    image: $image
+    command: [sh, -c, 'cp -a /old/. /new && sync -f /new']
+    volumeMounts: [{name: old, mountPath: /old}, {name: new, mountPath: /new}]
+  volumes:
+  - {name: old, persistentVolumeClaim: {claimName: data-db-0}}
+  - {name: new, ephemeral: {volumeClaimTemplate: {spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 50Gi}}}}}}
+YAML
+kubectl -n "$ns" wait --for='jsonpath={.status.phase}=Succeeded' pod/copy --timeout=5m
+kubectl -n "$ns" scale statefulset/db --replicas=1
+kubectl -n "$ns" rollout status statefulset/db
+kubectl -n "$ns" delete pod copy
+"#;
+/// Appends the time of each acknowledged write to `writes`, until that file is renamed.
+const START_WRITER: &str = r#"
+sql 'CREATE TABLE IF NOT EXISTS shop.visits (id SERIAL)'
+: >writes
+while [ -e writes ]; do ! sql 'INSERT INTO shop.visits VALUES ()' || date +%s.%N; sleep 0.2; done >>writes 2>/dev/null &
+trap 'sleep 2; mv writes out.writes; wait' EXIT
+sleep 2
+"#;
 
 /// A name, a script, and the bar for the plugin's time divided by that of the script.
 type Rival<'a> = (&'a str, &'a str, Option<f64>);
@@ -144,6 +179,27 @@ pub fn measure_large_tables(report: &mut Report, program: &Program, place: &Plac
     )
 }
 
+/// The times of `copy`, of encryption, and of the pause of `pvc move`.
+pub fn measure_moves(report: &mut Report, program: &Program, place: &Place) -> Result<()> {
+let bench = Bench::start(program, place)?;
+bench.create_shop(LARGE_TABLES, MEGABYTES * ROWS_PER_MEGABYTE / LARGE_TABLES)?;
+bench.run("echo 'the passphrase of the benchmark' >key")?;
+let plain = "plugin backup create db --to out.zst";
+bench.compare(report, "encrypted backup", "", &format!("{plain}.age --encrypt-with key"), &[("one in the clear", plain, Some(1.1))])?;
+
+let target = format!("ns={TARGET_NAMESPACE}");
+bench.run(&format!("{target}{CREATE_SERVER}"))?;
+let pipe = format!("inside 'mariadb-dump -uroot --single-transaction --routines --events -B shop' | ({target}; inside 'mariadb -uroot')");
+bench.compare(report, "copy", &format!("({target}; {DROP_SHOP})"), &format!("{target}; plugin copy db db --source-namespace {NAMESPACE} --yes"), &[("the pipe", &pipe, Some(1.2))])?;
+
+let mut pauses = Vec::new();
+for turn in 1..=TURNS {
+let own = format!("(plugin pvc move db --size {}Gi --yes)", 50 + turn);
+pauses.push((bench.measure_pause(&own)?, bench.measure_pause(MOVE_BY_HAND)?)); }
+bench.run(&format!("{PRINT_CHECKSUMS} | cmp - checksums"))?;
+report.line(format!("pause of pvc move against stop, cp -a, start: {pauses:.1?} s"), median(pauses.iter().map(|it| it.0 / it.1)), 2, " ×", Bar::AtMost(1.3));
+Ok(()) }
+
 pub fn measure_many_tables(report: &mut Report, program: &Program, place: &Place) -> Result<()> {
     let bench = Bench::start(program, place)?;
     for tables in SMALL_TABLE_COUNTS {
@@ -180,6 +236,13 @@ impl<'a> Bench<'a> {
             .current_dir(&self.folder);
         cost(&mut command, &[0])
     }
+
+/// The longest time in seconds for which a client cannot write while `script` runs.
+fn measure_pause(&self, script: &str) -> Result<f64> {
+self.run(&format!("{SETTLE}{START_WRITER}{script}"))?;
+let text = std::fs::read_to_string(self.folder.path().join("out.writes"))?;
+let times: Vec<f64> = text.lines().map(str::parse).collect::<Result<_, _>>()?;
+times.windows(2).map(|it| it[1] - it[0]).reduce(f64::max).context("the client has not written") }
 
     /// Creates the database `shop`, its dump, and the checksums of its tables.
     fn create_shop(&self, tables: u64, rows: u64) -> Result<()> {
@@ -254,6 +317,6 @@ impl<'a> Bench<'a> {
 
 impl Drop for Bench<'_> {
     fn drop(&mut self) {
-        let _ = self.run(r#"kubectl delete namespace "$ns" --wait=false"#);
+        let _ = self.run(&format!(r#"kubectl delete namespace "$ns" {TARGET_NAMESPACE} --ignore-not-found --wait=false"#)));
     }
 }

@@ -9,6 +9,7 @@ pub mod executor;
 pub mod galera;
 pub mod helper;
 mod in_pod;
+pub mod lease;
 pub mod maintenance;
 pub mod operation;
 pub mod passwords;

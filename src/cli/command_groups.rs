@@ -45,7 +45,7 @@ pub const COMMAND_GROUPS: [(&str, &[&str]); 4] = [
             "unsuspend",
         ],
     ),
-    ("Data Commands", &["sql", "backup", "restore"]),
+    ("Data Commands", &["sql", "backup", "restore", "copy"]),
 ];
 
 /// Makes the help of `root`, which is wrapped at `width`, list its commands in groups.

@@ -451,6 +451,20 @@ pub const MANUAL_PAGES: &[ManualPage] = &[
         exit_codes: WRITE_COMMAND_EXITS,
     },
     ManualPage {
+        command: "copy",
+        examples: &[
+            (
+                "Fill a staging server; db stays in service",
+                "copy db staging",
+            ),
+            (
+                "Only show the plan for a move to it",
+                "copy db staging --final --dry-run",
+            ),
+        ],
+        exit_codes: BACKUP_COMMAND_EXITS,
+    },
+    ManualPage {
         command: "verify-data",
         examples: &[
             ("Compare all rows of all servers", "verify-data db"),

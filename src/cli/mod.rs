@@ -6,6 +6,7 @@ pub mod can_stop;
 pub mod command_groups;
 pub mod complete;
 mod completion;
+pub mod copy;
 pub mod doctor;
 pub mod duration;
 pub mod galera;
@@ -89,6 +90,7 @@ pub enum TopLevelCommand {
     Change(operation::ChangeVerb),
     Backup(backup::BackupArgs),
     Restore(operation::RestoreArgs),
+    Copy(copy::CopyArgs),
     VerifyData(VerifyDataArgs),
     Password(password::PasswordArgs),
     Pvc(pvc::PvcArgs),
@@ -267,8 +269,20 @@ impl CommandLine {
     }
 }
 
+/// What other tools call our commands.
+const OTHER_WORDS: [(&str, &str); 7] = [
+    ("clone", "copy SOURCE TARGET"),
+    ("cp", "copy SOURCE TARGET"),
+    ("migrate", "copy SOURCE TARGET --final"),
+    ("move", "copy SOURCE TARGET --final"),
+    ("import", "restore --from FILE"),
+    ("dump", "backup create"),
+    ("export", "backup create"),
+];
+
 fn unknown_command_message(verb: &str, suggestion: Option<&str>) -> String {
-    let hint = match suggestion {
+    let known = OTHER_WORDS.iter().find(|it| it.0 == verb).map(|it| it.1);
+    let hint = match known.or(suggestion) {
         Some(suggestion) => format!("did you mean 'kubectl mariadb {suggestion}'?"),
         None => format!("if '{verb}' is the name of a cluster: kubectl mariadb status {verb}"),
     };

@@ -8,6 +8,7 @@ pub mod can_stop;
 pub mod chart;
 pub mod check;
 pub mod client_access;
+pub mod copy;
 pub mod damaged_tables;
 pub mod data_volume;
 pub mod doctor;

@@ -392,9 +392,7 @@ pub fn unmovable_refusal(snapshot: &Snapshot) -> Option<Refusal> {
     let member = snapshot.ordinal_range().first;
     let (set, name) = (snapshot.workload_of(member), &snapshot.target.name);
     let folder = snapshot.server_folders(member).swap_remove(0);
-    let has_unknown_probe = set.pod_layout.liveness_probe.as_ref().is_some_and(
-        |it| matches!(&it.handler, ProbeHandler::Exec(command) if !only_reads(command)),
-    );
+
     let obstacle = if has_operator(snapshot) {
         "mariadb-operator defines its volumes"
     } else if snapshot.desired_member_count() > 1 || snapshot.member_pods().count() > 1 {
@@ -416,7 +414,7 @@ pub fn unmovable_refusal(snapshot: &Snapshot) -> Option<Refusal> {
             )
             .suggest_plugin_command(&format!("start {name}")),
         );
-    } else if folder.medium == StorageMedium::ContainerLayer && has_unknown_probe {
+    } else if may_lose_data_to_probe(snapshot, member) {
         "its liveness probe may write, and a restart would delete the data"
     } else if folder.medium.is_deleted_with_pod() && !copies_running_server(snapshot, member) {
         return ephemeral_data_refusal(snapshot, member);
@@ -432,9 +430,9 @@ pub fn by_backup_refusal(name: &str, obstacle: &str) -> Refusal {
         &NOT_MOVABLE,
         format!("the data of {name} cannot be moved in place: {obstacle}"),
     )
-    .with_evidence([
-        "stop the writers, and restore a backup with --accounts into a new installation".to_owned(),
-    ])
+    .with_evidence([format!(
+        "install a new server on the new storage, and move there with `copy {name} NEW --final`"
+    )])
     .suggest(Verb::CreateBackup, name)
 }
 
@@ -454,4 +452,17 @@ pub fn rescuing_move(snapshot: &Snapshot) -> Option<NextCommand> {
     (copies_running_server(snapshot, snapshot.ordinal_range().first)
         && unmovable_refusal(snapshot).is_none())
     .then(|| NextCommand::plugin(&format!("pvc move {}", snapshot.target.name)))
+}
+
+/// Whether a stop of writes could make the liveness probe restart a container that has the only data.
+#[must_use]
+pub fn may_lose_data_to_probe(snapshot: &Snapshot, member: Ordinal) -> bool {
+    snapshot.server_folders(member)[0].medium == StorageMedium::ContainerLayer
+        && snapshot
+            .layout_of(member)
+            .liveness_probe
+            .as_ref()
+            .is_some_and(
+                |it| matches!(&it.handler, ProbeHandler::Exec(command) if !only_reads(command)),
+            )
 }

@@ -2,6 +2,7 @@
 //! them.
 
 mod catalog;
+pub mod comparison;
 mod dump_script;
 pub mod errant;
 mod error;

@@ -12,6 +12,7 @@ use crate::carry_out::executor::server::SqlConnection;
 use crate::carry_out::replication::seed::PHYSICAL_COPY_SCRIPT;
 use crate::decide::backup::route::MemberTrafficEncryption;
 use crate::decide::backup::source::CatchUpTarget;
+use crate::model::backup::catalog::QualifiedName;
 use crate::model::backup::{
     BackupContents, BackupCreationMethod, BackupDescription, BackupFileInfo, BackupOrigin,
     Compression,
@@ -232,6 +233,41 @@ impl<'a> BackupTask<'a> {
             encryption: None,
         }
         .with_encryption(self.key.as_ref().map(BackupKey::description))
+    }
+
+    /// Describes the dump that this task would make, and names the views that it would leave out.
+    pub async fn predict(&self) -> Result<(BackupDescription, Vec<QualifiedName>), ChangeFailure> {
+        let is_whole_server = self.contents.has_all_databases == Some(true);
+        let PreparedDump {
+            mut plan,
+            account_names,
+            ..
+        } = Box::pin(PreparedDump::prepare(
+            self.api,
+            &self.pod,
+            &self.database_names(),
+            is_whole_server,
+            &self.options,
+        ))
+        .await?;
+        plan.missing_parts
+            .extend(self.notes_on_unreplicated_rows().await);
+        let dump = TransferredBackup {
+            file_info: BackupFileInfo {
+                compression: None,
+                size_bytes: 0,
+                sha256: None,
+            },
+            is_incomplete: !plan.missing_parts.is_empty(),
+            omissions: [plan.missing_parts, plan.omission_notes].concat(),
+            accounts: account_names,
+            gtid: None,
+            ended_at: None,
+        };
+        Ok((
+            self.build_description(now_in_whole_seconds(self.clock), dump),
+            plan.ignored_views,
+        ))
     }
 
     fn database_names(&self) -> Vec<String> {

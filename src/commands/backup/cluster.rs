@@ -19,6 +19,7 @@ use crate::decide::helper::{
     Helper, HelperBuilder, HelperKind, PodTemplateError, TemporaryServerVolume, clone_claim_spec,
     requested_claim_size,
 };
+use crate::decide::lock::{Conflict, ensure_unlocked};
 use crate::failure::{Failure, FailureKind};
 use crate::model::backup::encryption::KeySource;
 use crate::model::backup::place::BackupLocation;
@@ -91,7 +92,7 @@ impl<'a> ClusterHandle<'a> {
         })
     }
 
-    pub(super) async fn new(
+    pub(in crate::commands) async fn new(
         api: Api,
         target: Target,
         process: &'a Process,
@@ -219,7 +220,10 @@ impl<'a> ClusterHandle<'a> {
     }
 
     /// Observes the cluster as `status` does, including the record of its last backup.
-    pub(super) async fn observe(&self, pod_timeout: Duration) -> Result<Snapshot, Failure> {
+    pub(in crate::commands) async fn observe(
+        &self,
+        pod_timeout: Duration,
+    ) -> Result<Snapshot, Failure> {
         let observe_options = ObserveOptions::new(pod_timeout, self.process.clock);
         Box::pin(observe::observe_with_journal(
             &self.api,
@@ -227,6 +231,13 @@ impl<'a> ClusterHandle<'a> {
             observe_options,
         ))
         .await
+    }
+
+    /// Whether the cluster is seen to have no unfinished operation.
+    pub(in crate::commands) async fn is_known_to_be_idle(&self, pod_timeout: Duration) -> bool {
+        self.observe(pod_timeout)
+            .await
+            .is_ok_and(|it| ensure_unlocked(&it, Conflict::Unfinished).is_ok())
     }
 
     /// Observes the cluster, including the start positions of its binary logs.

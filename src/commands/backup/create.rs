@@ -248,11 +248,12 @@ fn run_operator_backup(
 
 /// Builds the backup task for a member. It first waits until the member has applied all
 /// transactions committed so far.
-async fn prepare_backup_task<'a>(
+pub(in crate::commands) async fn prepare_backup_task<'a>(
     cluster: &'a ClusterHandle<'_>,
     snapshot: &'a Snapshot,
     ordinal: Ordinal,
-    args: &BackupCreateArgs,
+    databases: &[String],
+    includes_accounts: bool,
 ) -> Result<BackupTask<'a>, Failure> {
     let unobserved_error = |why: Why| {
         Failure::unobserved(format!(
@@ -261,10 +262,9 @@ async fn prepare_backup_task<'a>(
         ))
     };
 
-    let databases = &args.database;
     let mut task = BackupTask::for_member(&cluster.api, snapshot, ordinal, cluster.process.clock)
         .map_err(unobserved_error)?;
-    if !args.no_accounts {
+    if includes_accounts {
         task.options.accounts_to_include = AccountScope::for_databases(databases);
     }
 
@@ -346,7 +346,13 @@ async fn create_backup_at(
         ..await_or_cancel(
             process,
             args.timeout,
-            prepare_backup_task(cluster, snapshot, choice.ordinal, args),
+            prepare_backup_task(
+                cluster,
+                snapshot,
+                choice.ordinal,
+                &args.database,
+                !args.no_accounts,
+            ),
         )
         .await?
     };

@@ -19,8 +19,8 @@ mod storages;
 
 pub(super) use accessible::AccessibleBackup;
 pub(super) use cluster::ClusterHandle;
-pub(super) use create::ensure_can_create_file;
 pub use create::run_backup_create;
+pub(super) use create::{ensure_can_create_file, prepare_backup_task};
 pub use errant::run_backup_errant;
 pub(super) use errant::save_errant_to_file;
 pub(super) use extract::DumpExtraction;

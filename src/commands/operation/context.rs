@@ -58,6 +58,8 @@ pub struct OperationContext<'a> {
     pub stall_timeout: Duration,
     /// The number of the latest step that this command has begun. A further plan continues from it.
     pub last_step_number: usize,
+    /// The ids of the steps of a confirmed plan of which this operation is only a part.
+    pub enclosing_steps: Vec<String>,
     pub interrupt_count: &'a Cell<u32>,
 }
 
@@ -100,6 +102,7 @@ pub fn run_with_context(
         observe_options: ObserveOptions::new(request.pod_timeout, process.clock),
         paused_by: PausedBy::Plugin,
         last_step_number: 0,
+        enclosing_steps: Vec::new(),
         own_lock_identity: LockHolder {
             user_at_host: process.who.clone(),
             session_id: process.session(),
@@ -198,6 +201,13 @@ pub async fn confirm_plan(
     question: &str,
 ) -> Result<Option<OperationOutput>, Failure> {
     let planned = messages.plan_output(plan, None);
+    if planned
+        .steps
+        .first()
+        .is_some_and(|it| context.enclosing_steps.contains(&it.id))
+    {
+        return Ok(None);
+    }
     let first_number = context.last_step_number + 1;
     context
         .printer
@@ -327,7 +337,9 @@ async fn run_steps(
         let mut report_progress = |event: &OperationEvent<'_>| {
             wait_indicator.hide();
             let mut event = ProgressEvent::new(event);
-            event.step_count = event.step_count.map(|it| it + resume_step_count);
+            event.step_count = event
+                .step_count
+                .map(|it| (it + resume_step_count).max(context.enclosing_steps.len()));
             printer.print_operation_progress(&event);
             wait_indicator.unhide();
         };

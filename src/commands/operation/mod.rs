@@ -3,6 +3,7 @@
 
 mod begin;
 mod context;
+pub mod copy;
 mod gitops;
 mod give_up;
 mod manifest;

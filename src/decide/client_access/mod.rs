@@ -6,6 +6,7 @@ mod policies;
 pub mod route;
 mod services;
 pub mod set_password;
+pub mod switch;
 #[cfg(test)]
 mod tests;
 mod variables;
@@ -50,12 +51,20 @@ impl<'a> ClientContext<'a> {
 /// pod is last, because the server has to accept the new values first.
 #[must_use]
 pub fn check_client(snapshot: &Snapshot, facts: &ClientFacts) -> Vec<Check> {
+    check_on_route(snapshot, facts, route::find_route)
+}
+
+fn check_on_route(
+    snapshot: &Snapshot,
+    facts: &ClientFacts,
+    find_route: fn(&ClientContext) -> route::ClientRoute,
+) -> Vec<Check> {
     let check = |(name, result)| Check { name, result };
     let context = match ClientContext::new(snapshot, facts) {
         Ok(context) => context,
         Err(why) => return vec![check(("settings", Err(why)))],
     };
-    let route = route::find_route(&context);
+    let route = find_route(&context);
     let attempts = LoginAttempt::all(&context, &route);
     let on_all = |step: fn(&LoginAttempt) -> StepResult| {
         combine_results(

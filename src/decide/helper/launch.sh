@@ -13,7 +13,7 @@ give_to_owner() { [ "$(id -u)" != 0 ] || chown "$owner" "$@"; }
 exec_isolated() { # exec_isolated OPTIONS…
   set -- "$tool" "$@" --skip-networking --extra-port=0 --skip-slave-start --skip-log-error --skip-core-file
   [ -n "$owner" ] && [ "$(id -u)" = 0 ] || exec "$@"
-  ! entry=$(grep -m 1 "^[^:]*:[^:]*:${owner%:*}:" /etc/passwd) || exec "$@" "--user=${entry%%:*}"
+  ! entry=$(grep -m 1 -E "^([^:]*:[^:]*:)?${owner%:*}:" /etc/passwd) || exec "$@" "--user=${entry%%:*}"
   for switch in gosu su-exec s6-setuidgid; do ! command -v "$switch" >/dev/null || exec "$switch" "$owner" "$@"; done
   exec setpriv "--reuid=${owner%:*}" "--regid=${owner#*:}" --clear-groups "$@"
 }

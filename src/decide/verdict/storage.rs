@@ -1,12 +1,15 @@
 //! Volumes and PVCs.
 
 use crate::decide::advice::SpecChange;
+use crate::decide::finding::NextCommand;
 use crate::decide::finding::{Finding, Rule, Verb};
 use crate::decide::pod_loss::rescuing_move;
 use crate::decide::pod_loss::{VolumeFate, commands_to_keep_volumes, commands_to_renew_claims};
 use crate::decide::rules::storage as rule;
+use crate::model::cluster::member_lookup::responding_server;
 use crate::model::kubernetes::{Claim, ContainerState, Pod, VolumeSource};
 use crate::model::names::Ordinal;
+use crate::model::sql::session::end_sessions_sql;
 use serde_json::json;
 
 use super::kubernetes::events;
@@ -264,8 +267,15 @@ fn check_undone_move(context: &VerdictContext) -> Option<Finding> {
         "the data of {} was moved to the PVC {claim}, which it no longer mounts",
         set.name
     );
+    // What clients write after the backup would be left behind.
+    let read_only = format!("SET GLOBAL tx_read_only = 1; {}", end_sessions_sql("TRUE"));
+    let stop_writes = responding_server(snapshot, member)
+        .filter(|it| it.limited_account.is_none() && !it.client_access.tx_read_only)
+        .map(|_| NextCommand::sql_write(&set.name, &pod.name, &read_only));
+    let mut finding = Finding::new(&rule::MOVE_UNDONE, summary);
+    finding.next_commands.extend(stop_writes);
     Some(
-        Finding::new(&rule::MOVE_UNDONE, summary)
+        finding
             .with_evidence(format!("{} is on", folder.path), &folder.medium)
             .suggest(Verb::CreateBackup, &set.name)
             .with_command(SpecChange::MergeByKeys(spec).of(set.path()))

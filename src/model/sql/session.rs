@@ -1,7 +1,7 @@
 //! The settings of the plugin's own sessions, whose results must not depend on a default of the
 //! server.
 //!
-//! The statements contain no quotes, because the server's `sql_mode` decides how those are read.
+//! Their statements contain no quotes, because the server's `sql_mode` decides how those are read.
 
 /// Lifts the defaults that cut a result or a statement short, or leave a change uncommitted.
 macro_rules! unlimited_session_sql {
@@ -27,3 +27,19 @@ pub(crate) use {dialect_assignments, unlimited_session_sql};
 
 /// The first statement of each session of the plugin. `quote_string` relies on it.
 pub const SESSION_SETUP_SQL: &str = concat!(unlimited_session_sql!(), dialect_assignments!());
+
+/// One statement that ends the sessions of other clients for which `condition` holds. A session keeps the
+/// `tx_read_only` with which it began.
+#[must_use]
+pub fn end_sessions_sql(condition: &str) -> String {
+    let block = format!(
+        "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1094 DO 0; \
+ FOR s IN (SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() \
+ AND USER <> 'system user' AND COMMAND NOT IN ('Daemon', 'Binlog Dump') AND {condition}) \
+ DO KILL s.ID; END FOR; END"
+    );
+    format!(
+        "EXECUTE IMMEDIATE {}",
+        crate::model::quote::quote_string(&block)
+    )
+}

@@ -113,10 +113,50 @@ pub async fn observe_client(
         })
     });
 
+    let facts = ClientFacts {
+        name: name.clone(),
+        namespace: namespace.clone(),
+        template,
+        instances: client_objects
+            .pods
+            .as_result()
+            .map(|_| instances)
+            .map_err(Why::clone)
+            .into(),
+        settings: settings.into(),
+        client_objects,
+        server_objects,
+        servers: BTreeMap::new(),
+        cluster_credentials: Vec::new(),
+        users_of_password: Vec::new(),
+        operator_users: Vec::new(),
+    };
+    Ok(add_server_facts(api, snapshot, facts, limit).await)
+}
+
+/// The facts of a client as if it connected to this cluster instead of its own.
+pub async fn redirect_client(
+    api: &Api,
+    snapshot: &Snapshot,
+    mut facts: ClientFacts,
+    limit: Duration,
+) -> ClientFacts {
+    facts.name.namespace =
+        Some(facts.namespace.clone()).filter(|it| *it != snapshot.target.namespace);
+    facts.server_objects = read_namespace(api, &snapshot.target.namespace).await;
+    add_server_facts(api, snapshot, facts, limit).await
+}
+
+async fn add_server_facts(
+    api: &Api,
+    snapshot: &Snapshot,
+    facts: ClientFacts,
+    limit: Duration,
+) -> ClientFacts {
     let mut servers = BTreeMap::new();
     let mut cluster_credentials = Vec::new();
     let mut users_of_password = Vec::new();
-    if let Ok(settings) = &settings {
+    if let Fact::Known(settings) = &facts.settings {
         let reads = snapshot.members.keys().map(async |member| {
             (
                 *member,
@@ -144,24 +184,13 @@ pub async fn observe_client(
                 .is_ok_and(|user| settings.text(SettingField::User) == Ok(user))
         });
     }
-    Ok(ClientFacts {
-        name: name.clone(),
-        namespace: namespace.clone(),
-        template,
-        instances: client_objects
-            .pods
-            .as_result()
-            .map(|_| instances)
-            .map_err(Why::clone)
-            .into(),
-        settings: settings.into(),
-        client_objects,
-        server_objects,
+    ClientFacts {
         servers,
         cluster_credentials,
         users_of_password,
         operator_users: read_operator_users(api, snapshot).await,
-    })
+        ..facts
+    }
 }
 
 async fn read_operator_users(api: &Api, snapshot: &Snapshot) -> Vec<Value> {

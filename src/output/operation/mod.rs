@@ -1,5 +1,6 @@
 //! The output of operations: the plan, the result, a refusal and the journal.
 
+pub mod copy;
 mod journal;
 mod messages;
 mod refusal;
@@ -39,6 +40,9 @@ pub struct PlanOutput {
     pub command_name: String,
     /// The pod, if the command is about one pod.
     pub pod: Option<String>,
+    /// What the heading names in place of the pod or the cluster.
+    #[serde(skip)]
+    pub subject: Option<String>,
     /// The results of the safety checks on each server. Only a switchover or a failover has them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "servers")]
@@ -144,6 +148,7 @@ impl PlanOutput {
                 .map(|loss| loss.0.clone())
                 .collect(),
             notes: plan.notes.clone(),
+            subject: None,
             is_validated_by_api_server: responses.is_some(),
             exit: Exit::Ok,
         }
@@ -188,7 +193,10 @@ impl PlanOutput {
             format!(
                 "{} {}",
                 self.command_name,
-                self.pod.as_ref().unwrap_or(&self.name)
+                self.subject
+                    .as_ref()
+                    .or(self.pod.as_ref())
+                    .unwrap_or(&self.name)
             ),
         );
 
@@ -408,7 +416,7 @@ impl ProgressEvent {
 
     /// The start of a step that surrounds those of the procedure.
     #[must_use]
-    pub fn step(id: &StepId, description: &str, number: usize, total: usize) -> Self {
+    pub fn step(id: &impl ToString, description: &str, number: usize, total: usize) -> Self {
         Self {
             event_kind: "begins".to_owned(),
             step: Some(id.to_string()),

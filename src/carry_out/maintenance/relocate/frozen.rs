@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::SCRIPT;
 use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::carry_out::backup::provenance::read_values;
-use crate::carry_out::in_pod::{build_sql_script, run_long_script};
+use crate::carry_out::lease::run_detached;
 use crate::decide::operation::pvc::relocate::LOCK_NAME;
 use crate::model::quote::quote_name;
+use crate::model::sql::session::end_sessions_sql;
 
 /// Writers wait for as long as the lock does.
 const LOCK_SECONDS: u64 = 5;
@@ -47,16 +47,7 @@ impl FrozenServer {
                  FLUSH LOCAL TABLES WITH READ LOCK; SET GLOBAL tx_read_only = 1; \
                  DO GET_LOCK('{LOCK_NAME}-held', 0); DO SLEEP(31536000)"
             );
-            let script = build_sql_script(
-                api,
-                pod,
-                &[("statements", &statements)],
-                &[SCRIPT],
-                "run_detached",
-            );
-            run_long_script(api, pod, &script)
-                .await
-                .map_err(|it| it.into_change_failure("the read lock"))?;
+            run_detached(api, pod, &statements, "").await?;
         }
         let deadline = Instant::now() + Duration::from_secs(3 * LOCK_SECONDS);
         while Instant::now() < deadline {
@@ -85,22 +76,7 @@ impl FrozenServer {
     }
 
     async fn end_sessions(&mut self, condition: &str) -> Result<(), ChangeFailure> {
-        const ER_NO_SUCH_THREAD: u32 = 1094;
-        let query = format!(
-            "SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() \
-             AND USER <> 'system user' AND COMMAND NOT IN ('Daemon', 'Binlog Dump') AND {condition}"
-        );
-        for id in read_values(&mut self.0, &query).await? {
-            match self.0.execute(&format!("KILL {id}")).await {
-                Ok(_)
-                | Err(ChangeFailure::SqlError {
-                    code: ER_NO_SUCH_THREAD,
-                    ..
-                }) => {}
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(())
+        self.0.execute(&end_sessions_sql(condition)).await.map(drop)
     }
 
     /// If these are the same before and after a copy, it shows InnoDB's files at one moment.

@@ -66,12 +66,3 @@ send_files() {
   rest
   echo "$done"
 }
-
-# After client.sh. The session outlives this command, so that the lock lasts until the pod is gone.
-run_detached() {
-  find_server
-  find_socket
-  find_client && log_in || fail "the server lets no administrator in"
-  (trap '' HUP; query --skip-reconnect -e "$statements") </dev/null >/dev/null 2>&1 &
-  echo "$done"
-}

@@ -63,7 +63,7 @@ pub(super) fn run_logical_restore(
                     .await?;
             let api = site.api.clone();
             Ok((
-                Box::pin(preparation.prepare_request(site, process, printer)).await?,
+                Box::pin(preparation.prepare_request(&site, None, printer)).await?,
                 api,
             ))
         })
@@ -89,7 +89,10 @@ pub(super) fn run_logical_restore(
                     .await
                 },
             );
-            (exit, may_be_unfinished(exit))
+            (
+                exit,
+                !temporary_files.is_empty() && may_be_unfinished(exit, request, args, process),
+            )
         }
         Err(failure) => (printer.print_failure(&failure), false),
     };
@@ -105,14 +108,15 @@ pub(super) fn run_logical_restore(
 }
 
 /// The local files that a restore writes.
-struct LocalRestoreFiles {
+#[derive(Clone)]
+pub(in crate::commands::operation) struct LocalRestoreFiles {
     pre_restore_backup_path: PathBuf,
     /// The path for a local dump file, if the backup must first be converted or downloaded.
-    dump_path: PathBuf,
+    pub dump_path: PathBuf,
 }
 
 impl LocalRestoreFiles {
-    fn from_args(args: &RestoreArgs, process: &Process) -> Result<Self, Failure> {
+    pub fn from_args(args: &RestoreArgs, process: &Process) -> Result<Self, Failure> {
         if args.replicas.is_some() {
             return Err(Failure::usage("--replicas requires --method physical"));
         }
@@ -196,7 +200,7 @@ fn spool_stdin(
 }
 
 /// The input of a logical restore: a dump file, or only the description of a backup.
-enum RestoreSource {
+pub(in crate::commands::operation) enum RestoreSource {
     Dump(PathBuf, Option<BackupDescription>),
     /// Only the description of the backup, without a dump. This is used in a dry run, which neither
     /// converts a physical backup nor applies binary logs.
@@ -204,6 +208,26 @@ enum RestoreSource {
 }
 
 impl RestoreSource {
+    /// Prepares the restore of a dump that the caller has made, or is about to make.
+    pub async fn into_request(
+        self,
+        request: &CommandLine,
+        args: &RestoreArgs,
+        files: &LocalRestoreFiles,
+        site: &ClusterHandle<'_>,
+        printer: &mut Printer,
+    ) -> Result<RestoreRequest, Failure> {
+        let mut preparation = LogicalRestorePreparation {
+            request,
+            args,
+            backup_location: args.from.clone(),
+            files: files.clone(),
+            temporary_files: &mut Vec::new(),
+            later_time_note: None,
+        };
+        Box::pin(preparation.prepare_request(site, Some(self), printer)).await
+    }
+
     const fn description(&self) -> Option<&BackupDescription> {
         match self {
             Self::Dump(_, backup) => backup.as_ref(),
@@ -226,10 +250,11 @@ struct LogicalRestorePreparation<'a> {
 impl LogicalRestorePreparation<'_> {
     async fn prepare_request(
         &mut self,
-        site: ClusterHandle<'_>,
-        process: &Process,
+        site: &ClusterHandle<'_>,
+        source: Option<RestoreSource>,
         printer: &mut Printer,
     ) -> Result<RestoreRequest, Failure> {
+        let process = site.process;
         let observe_options = ObserveOptions::new(self.request.pod_timeout, process.clock);
         let snapshot = Box::pin(observe::observe_cluster(
             &site.api,
@@ -242,9 +267,12 @@ impl LogicalRestorePreparation<'_> {
         let dump_and_cluster_contents = match choose_restore_server(&snapshot) {
             Err(refusal) => Err(refusal),
             Ok(server) => {
-                let source = Box::pin(self.fetch_restore_source(&site, printer)).await?;
+                let source = match source {
+                    Some(source) => source,
+                    None => Box::pin(self.fetch_restore_source(site, printer)).await?,
+                };
                 backup_description = source.description().cloned();
-                let reading = self.inspect_dump_and_server(&site, &snapshot, server, source);
+                let reading = self.inspect_dump_and_server(site, &snapshot, server, source);
                 Ok(run_until_interrupted(process.signals, Box::pin(reading)).await?)
             }
         };

@@ -1,7 +1,7 @@
 //! Turns the arguments of `restore` into an operation that either loads a dump from a local file or
 //! replaces the data directories.
 
-mod logical;
+pub(super) mod logical;
 
 use std::path::Path;
 
@@ -55,7 +55,9 @@ pub fn run_restore(
                     process,
                     printer,
                 );
-                if let Some(copy) = local_copy.filter(|_| may_be_unfinished(exit)) {
+                if let Some(copy) =
+                    local_copy.filter(|_| may_be_unfinished(exit, request, args, process))
+                {
                     if copy.readable_location != copy.original_location {
                         announce_kept_file(&copy.readable_location, printer);
                     }
@@ -71,10 +73,24 @@ pub fn run_restore(
 }
 
 /// Whether `operation resume` may still need the local copy of a backup after this exit.
-const fn may_be_unfinished(exit: Exit) -> bool {
+fn may_be_unfinished(
+    exit: Exit,
+    request: &CommandLine,
+    args: &RestoreArgs,
+    process: &Process,
+) -> bool {
+    if exit == Exit::Failed {
+        let checking = async {
+            let cluster =
+                ClusterHandle::find(request, args.cluster_change.target.as_ref(), None, process)
+                    .await?;
+            Ok(cluster.is_known_to_be_idle(request.pod_timeout).await)
+        };
+        return !run_async(process.signals, Box::pin(checking)).unwrap_or(false);
+    }
     matches!(
         exit,
-        Exit::Failed | Exit::TimedOut | Exit::Interrupted | Exit::Forbidden | Exit::Unobserved
+        Exit::TimedOut | Exit::Interrupted | Exit::Forbidden | Exit::Unobserved
     )
 }
 
@@ -204,7 +220,7 @@ async fn ensure_binlogs_cover_time(
     Ok(())
 }
 
-fn announce_kept_file(file: &dyn std::fmt::Display, printer: &mut Printer) {
+pub(super) fn announce_kept_file(file: &dyn std::fmt::Display, printer: &mut Printer) {
     printer.print_progress(&format!(
         "{file} stays for `operation resume`, and is not encrypted; delete {file}* afterwards"
     ));

@@ -183,7 +183,8 @@ struct Author {
 
 impl Author {
     fn add_episode(&mut self) {
-        let episodes: [(u32, Episode); 11] = [
+        let episodes: [(u32, Episode); 12] = [
+            (3, Self::add_copy),
             (if self.has_backup { 2 } else { 8 }, Self::add_backup),
             (if self.has_schedule { 1 } else { 5 }, Self::add_schedule),
             (only_if(self.has_schedule, 4), Self::add_jobs),
@@ -268,6 +269,26 @@ impl Author {
         }
     }
 
+    fn add_copy(&mut self) {
+        let cause = pick(
+            &mut self.rng,
+            &[
+                (6, ""),
+                (2, "hangup"),
+                (2, "ctrl-c"),
+                (2, "kill"),
+                (1, "sleep"),
+            ],
+        );
+        let flag = pick(&mut self.rng, &[(1, ""), (2, " --final")]);
+        // The later steps are those of `stop`.
+        let moment = match cause {
+            "" => String::new(),
+            _ => format!("at {} {cause}: ", self.rng.u8(1..=6)),
+        };
+        self.add(&format!("{moment}mariadb copy DB spare{flag}"));
+    }
+
     fn add_backup(&mut self) {
         let number = self.lines.len();
         let folder = pick(
@@ -284,6 +305,11 @@ impl Author {
                 (1, "sql.gz"),
                 (1, "sql"),
                 (2, "xb --method physical"),
+                (1, "sql.zst.age --encrypt-with secret/backup-key:key"),
+                (
+                    1,
+                    "xb.age --method physical --encrypt-with secret/backup-key:key",
+                ),
             ],
         );
         self.add_operation(&format!("backup create DB --to {folder}/{number}.{file}"));

@@ -60,6 +60,7 @@ impl Site {
             "apiVersion": "v1", "kind": "Namespace", "metadata": {"name": site.cluster.namespace, "labels": labels},
         })];
         objects.extend(site.manifest());
+        objects.push(json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "backup-key"}, "stringData": {"key": "the key of the backups of a life"}}));
         site.cluster.apply(&objects)?;
         Ok(site)
     }

@@ -114,17 +114,27 @@ impl OffSite<'_> {
     }
 }
 
-pub fn survives_its_namespace(stage: &TestStage) -> Result<()> {
+/// Starts the store and the cluster, and returns them with the labels of the namespace.
+fn start(stage: &TestStage) -> Result<(OffSite<'_>, Value)> {
     let cluster = &stage.cluster;
     let image = ensure_rclone_image(&Cache::open()?, &ProgressReporter::new())?;
     for node in cluster.bed.nodes() {
         node.import_image(&image)?;
     }
-    let namespace = format!("namespace/{}", cluster.namespace);
-    let labels = cluster.get_object(&namespace)?["metadata"]["labels"].take();
-    let store = ObjectStore::start(&stage.artifacts_folder, 2999)?;
-    let mut site = OffSite { stage, store };
+    let labels =
+        cluster.get_object(&format!("namespace/{}", cluster.namespace))?["metadata"]["labels"]
+            .take();
+    let site = OffSite {
+        stage,
+        store: ObjectStore::start(&stage.artifacts_folder, 2999)?,
+    };
     site.deploy(&labels)?;
+    Ok((site, labels))
+}
+
+pub fn survives_its_namespace(stage: &TestStage) -> Result<()> {
+    let cluster = &stage.cluster;
+    let (mut site, labels) = start(stage)?;
 
     let (writers, _) = start_writers(stage)?;
     site.run(&format!("backup create db --to {FOLDER}by-hand.sql.gz"), "")?;
@@ -151,20 +161,7 @@ pub fn survives_its_namespace(stage: &TestStage) -> Result<()> {
     run_expecting_exit(stage, &["backup", "verify", "cronjob/db-backup"], 0)?;
 
     let written = writers.stop()?.acknowledged;
-    let second = cluster.sql(0, "SELECT DATE_FORMAT(UTC_TIMESTAMP(), '%Y-%m-%dT%TZ')")?;
-    thread::sleep(Duration::from_secs(1));
-    cluster.sql(0, &format!("TRUNCATE {WRITER_DATABASE}.w0"))?;
-    site.run_job("db-backup-logs", "succeeded", "copied the binary logs")?;
-
-    cluster.delete()?;
-    wait_until("the namespace is gone", 3 * DEFAULT_WAIT_TIMEOUT, || {
-        ensure!(
-            cluster
-                .kubectl(&["get", &namespace, "--ignore-not-found"])?
-                .is_empty()
-        );
-        Ok(())
-    })?;
+    let second = lose_table_and_namespace(&site)?;
     site.run(&format!("backup show db --from {}", kept[1]), "second")?;
 
     // Git brings the schedule back, and the application fills new tables, before anything is restored.
@@ -204,6 +201,80 @@ pub fn survives_its_namespace(stage: &TestStage) -> Result<()> {
         plugin_actions: "kept the earlier backups, and restored a point in time from the bucket"
             .to_owned(),
         duration: Some(began.elapsed()),
+        acknowledged_rows: Some(written.row_count()),
+    })
+}
+
+/// Returns the last second before the loss of the table.
+fn lose_table_and_namespace(site: &OffSite<'_>) -> Result<String> {
+    let cluster = &site.stage.cluster;
+    let namespace = format!("namespace/{}", cluster.namespace);
+    let second = cluster.sql(0, "SELECT DATE_FORMAT(UTC_TIMESTAMP(), '%Y-%m-%dT%TZ')")?;
+    thread::sleep(Duration::from_secs(1));
+    cluster.sql(0, &format!("TRUNCATE {WRITER_DATABASE}.w0"))?;
+    site.run_job("db-backup-logs", "succeeded", "copied the binary logs")?;
+
+    cluster.delete()?;
+    wait_until("the namespace is gone", 3 * DEFAULT_WAIT_TIMEOUT, || {
+        ensure!(
+            cluster
+                .kubectl(&["get", &namespace, "--ignore-not-found"])?
+                .is_empty()
+        );
+        Ok(())
+    })?;
+    Ok(second)
+}
+
+pub fn needs_only_bucket_and_key(stage: &TestStage) -> Result<()> {
+    let cluster = &stage.cluster;
+    let (site, labels) = start(stage)?;
+    let use_key = |name: &str| {
+        let key = format!("\u{feff}# saved on Windows\r\n the {name} key of this trial\r\n");
+        fs::write(stage.artifacts_folder.join(name), &key)?;
+        cluster.apply(&[json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "key"}, "stringData": {"key": key}})])
+    };
+    let (writers, _) = start_writers(stage)?;
+    use_key("first")?;
+    site.schedule("--keep 2 --encrypt-with secret/key:key")?;
+    site.schedule("--keep 1")?;
+    use_key("second")?;
+    site.run_job("db-backup-logs", "failed", "the key has changed")?;
+    site.run_job("db-backup", "succeeded", "another key")?;
+    site.run_job("db-backup", "succeeded", "deleting")?;
+    site.run_job("db-backup-logs", "succeeded", "copied the binary logs")?;
+    let written = writers.stop()?.acknowledged;
+    let second = lose_table_and_namespace(&site)?;
+
+    site.run(&format!("backup prune {FOLDER} --keep 1 -y"), "another key")?;
+    let kept = site.list()?;
+    ensure!(kept.len() == 2, "{kept:?}");
+    site.run(
+        &format!("backup verify {} --decrypt-with first", kept[0]),
+        "rclone",
+    )?;
+    site.deploy(&labels)?;
+    let restore = format!("restore db --yes --from {} --to-time {second}", kept[1]);
+    ends(site.store.command(stage, &restore, KEY), 2, "is encrypted")?;
+    ends(
+        site.store
+            .command(stage, &format!("{restore} --decrypt-with first"), KEY),
+        5,
+        "is not the key",
+    )?;
+    let restored = site.run(&format!("{restore} --decrypt-with second"), "")?;
+    oracle::check_final_state(cluster, &written)?;
+    for entry in fs::read_dir(&stage.artifacts_folder)? {
+        let name = entry?.file_name().display().to_string();
+        ensure!(
+            !name.contains(".copy-") && !name.contains(".dump-"),
+            "{name} is left"
+        );
+    }
+    stage.record_result(TrialRecord {
+        fault: "the key of a schedule changes, and later the namespace is deleted".to_owned(),
+        plugin_actions: "restored a point in time from the bucket and the key".to_owned(),
+        duration: Some(restored.duration),
         acknowledged_rows: Some(written.row_count()),
     })
 }

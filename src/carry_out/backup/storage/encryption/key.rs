@@ -1,5 +1,4 @@
 //! The key of encrypted backups, as a file or a Secret holds it.
-#![expect(deprecated, reason = "`age-keygen` makes X25519 keys")]
 
 use age::{pq, x25519};
 

@@ -33,6 +33,7 @@ use crate::model::cluster::member_lookup::{member_pod, responding_server};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
+use crate::model::sql::session::end_sessions_sql;
 
 /// The name of the `GET_LOCK` by which the session with the global read lock is found.
 pub const LOCK_NAME: &str = "kubectl-mariadb-move";
@@ -323,7 +324,7 @@ impl MoveProcedure {
             return (!may_lack_claim)
                 .then(|| SpecChange::Scale(1).of(snapshot.workload_of(self.member).path()));
         }
-        let statements = format!("SET GLOBAL tx_read_only = 0; KILL IS_USED_LOCK('{LOCK_NAME}')");
+        let statements = format!("SET GLOBAL tx_read_only = 0; {}", end_sessions_sql("TRUE"));
         self.may_block_writes(snapshot).then(|| {
             NextCommand::sql_write(
                 &snapshot.target.name,
@@ -382,6 +383,30 @@ impl Procedure for MoveProcedure {
             )
         });
         OperationSummary::new(message).suggest_plugin_command(&format!("status {name}"))
+    }
+
+    fn abort_summary(
+        &self,
+        snapshot: &Snapshot,
+        _: &Memo,
+        reverted: OperationSummary,
+    ) -> OperationSummary {
+        let (name, claim) = (&snapshot.target.name, &self.plan.claim);
+        let summary = if self.stage == Stage::Switched {
+            self.completion_summary(snapshot, None)
+        } else if snapshot
+            .layout_of(self.member)
+            .shared_pvcs_by_volume
+            .values()
+            .any(|it| it == claim)
+        {
+            OperationSummary::new(format!(
+                "The move has ended, but was not reverted: the pod template of {name} has been given the PVC {claim}."
+            ))
+        } else {
+            reverted
+        };
+        summary.with_remarks(&self.final_remarks(snapshot))
     }
 
     fn has_missed_goal(&self, snapshot: &Snapshot) -> bool {

@@ -31,6 +31,9 @@ impl Player<'_> {
             return Ok(self.as_before());
         };
 
+        if args[0] == "copy" {
+            return self.play_copy(&args, interruption);
+        }
         let setup = self.is_sound().then(|| self.read_setup()).transpose()?;
         let result = self.run_command(&args, interruption)?;
         self.report.refusals += usize::from(result.is_refusal());

@@ -1,4 +1,4 @@
-//! The proof of a backup: a restore to a new server.
+//! The proof of a backup: a restore to a new server. Copies go to such a server, too.
 
 use anyhow::{Context, Result};
 use bed::testing::run::wait_until;
@@ -11,8 +11,9 @@ use crate::life::backups::BACKUP_FOLDER;
 use crate::life::contents::Contents;
 use crate::life::installation::Installation;
 use crate::life::report::Rule;
+use crate::life::script::Interruption;
 use crate::life::site::{START_TIMEOUT, connect, execute_all};
-use crate::life::{command, text};
+use crate::life::{command, items, text};
 
 /// The new server. It is in the same namespace, to reach the PVCs with backups.
 const SPARE: &str = "spare";
@@ -40,17 +41,7 @@ impl Player<'_> {
             )
         })?;
 
-        let cluster = &self.site.cluster;
-        let spare: Installation = format!(
-            "install --series {} --root literal --probes none",
-            backup.series
-        )
-        .parse()?;
-        cluster.apply(&spare.stock_objects(SPARE, &cluster.namespace, &cluster.secrets))?;
-        wait_until("the new server runs", START_TIMEOUT, || {
-            self.connect_spare().map(drop)
-        })?;
-
+        self.create_spare(&backup.series)?;
         // A dump of another program would keep the character set of an existing database.
         execute_all(
             &mut self.connect_spare()?,
@@ -78,8 +69,68 @@ impl Player<'_> {
             self.note_harm(Rule::Data, &format!("from {}: {problem}", backup.place));
         }
 
-        let objects = [format!("deploy/{SPARE}"), format!("pvc/{SPARE}-data")];
-        cluster.kubectl(&["delete", &objects[0], &objects[1]])?;
+        self.delete_spare()?;
+        Ok(self.as_before())
+    }
+
+    fn create_spare(&self, series: &str) -> Result<()> {
+        let cluster = &self.site.cluster;
+        let spare: Installation =
+            format!("install --series {} --root literal --probes none", series).parse()?;
+        cluster.apply(&spare.stock_objects(SPARE, &cluster.namespace, &cluster.secrets))?;
+        wait_until("the new server runs", START_TIMEOUT, || {
+            self.connect_spare().map(drop)
+        })?;
+
+        Ok(())
+    }
+
+    fn delete_spare(&self) -> Result<()> {
+        let objects = format!(
+            "delete --ignore-not-found deploy/{SPARE} pvc/{SPARE}-data service/{SPARE} configmap/kubectl-mariadb.{SPARE}"
+        );
+        self.site
+            .cluster
+            .kubectl(&Vec::from_iter(objects.split(' ')))
+            .map(drop)
+    }
+
+    /// Plays `copy NAME spare`. After a move, the owner takes the printed way back. After anything else,
+    /// even `kill -9`, the application has to work without help.
+    pub(super) fn play_copy(
+        &mut self,
+        args: &[String],
+        interruption: Option<&Interruption>,
+    ) -> Result<Service> {
+        self.create_spare("11.8")?;
+        let result = self.run_command(args, interruption)?;
+        self.report.refusals += usize::from(result.is_refusal());
+        if result.is_success() {
+            if args.iter().any(|it| it == "--final") {
+                self.expect_acknowledged_visits();
+            }
+            if let Some(problem) =
+                differences(&self.expected, &Contents::read(&mut self.connect_spare()?)?)
+            {
+                self.note_harm(Rule::Data, &format!("in the copy: {problem}"));
+            }
+            let way_back = items(&result.document["notes"])
+                .map(text)
+                .filter(|it| it.contains("To go back"));
+            for line in way_back.flat_map(|it| it.lines().skip(1)) {
+                if self.application.probe().is_ok() && !self.site.installation.idle {
+                    self.note_harm(Rule::Data, "the source still accepts writes");
+                }
+                self.run_command(&shell_words::split(line)?[2..], None)?;
+            }
+        } else if self.is_sound()
+            && !result.is_refusal()
+            && !result.was_interrupted
+            && !self.admits_partial_backup(&result.output)
+        {
+            self.note_harm(Rule::Command, &result.summary());
+        }
+        self.delete_spare()?;
         Ok(self.as_before())
     }
 

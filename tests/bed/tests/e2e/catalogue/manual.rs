@@ -27,7 +27,8 @@ pub(super) fn manual_groups() -> Vec<TestGroup> {
         trial("typed::galera", &galera, documents::typed),
         trial("typed::replication", &replication, documents::typed),
         trial("move::interrupted", &deployment, moving::interrupted),
-        trial("move::back", &bitnami, moving::there_and_back),
+        trial("move::onward", &bitnami, moving::through_official_image),
+        trial("move::back::galera", &galera, moving::there_and_back),
         trial(
             "move::back::replication",
             &replication,

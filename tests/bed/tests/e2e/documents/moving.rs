@@ -27,7 +27,7 @@ const APPLICATION: &str = r#"while sleep 0.5; do id=$(date +%s%N)
     -e "INSERT INTO orders VALUES ($id)" && echo "$id"
 done"#;
 
-/// The first restore is killed, and a forgotten client writes after the backup.
+/// The first move is killed, and a client of the target spoils the second.
 pub fn interrupted(stage: &TestStage) -> Result<()> {
     let shape = &stage.cluster.shape;
     let page = Page::read(PAGE)?
@@ -35,47 +35,104 @@ pub fn interrupted(stage: &TestStage) -> Result<()> {
         .replace("db-data", &shape.pvc_name(0));
     prepare(stage)?;
     let mut logs = vec![follow_application(stage)?];
-
-    page.follow(stage, &["2."])?;
-    kill_restore(stage)?;
-    run_in_shell(stage, "kubectl mariadb operation resume new", &[0])?;
-    page.follow(stage, &["4."])?;
-
-    // As after a restart of the old server.
-    run_sql(stage, "db", "SET GLOBAL read_only = 0")?;
-    run_sql(
-        stage,
-        "db",
-        "UPDATE `old orders` SET note = NULL WHERE id = 7",
+    kill_move(stage)?;
+    let write = || run_sql(stage, "db", "DELETE FROM `old orders` LIMIT 1").map(drop);
+    wait_until(
+        "the source is writable by itself",
+        DEFAULT_WAIT_TIMEOUT,
+        write,
     )?;
-    let compare = page.section("4.")?.commands()?.join("\n");
-    let difference = run_in_shell(stage, &compare, &[1])?.stdout;
-    ensure!(difference.contains("old orders"), "{difference}");
-    run_in_shell(stage, "rm db.backup*", &[0])?;
+    run_in_shell(stage, "kubectl mariadb operation abort new", &[0])?;
 
-    page.follow(stage, &["2.", "3.", "4.", "5."])?;
-    logs.push(follow_application(stage)?);
-    page.follow(stage, &["6."])?;
-    check_rows(stage, "new", logs, "a move to mariadb-operator is killed")
+    let mut target = stage.cluster.connect(&stage.cluster.pod_named("new-0")?)?;
+    let failed = thread::scope(|scope| {
+        let moving =
+            scope.spawn(|| run_in_shell(stage, "kubectl mariadb copy db new --final", &[1]));
+        while !moving.is_finished() {
+            target
+                .query_drop(format!(
+                    "UPDATE {WRITER_DATABASE}.`old orders` SET weight = 1234568 WHERE id = 7"
+                ))
+                .ok();
+            thread::sleep(Duration::from_millis(20));
+        }
+        moving.join().map_err(|_| anyhow!("the move was lost"))?
+    })?;
+    ensure!(
+        failed.stderr.contains("differs in the rows of"),
+        "{}",
+        failed.stderr
+    );
+    write()?;
+
+    page.follow(stage, &["Try it"])?;
+    logs.push(move_application(stage, &page.section("Move")?)?);
+    page.follow(stage, &["Delete the old data"])?;
+    check_rows(
+        stage,
+        "new",
+        logs,
+        "a move to mariadb-operator is killed, and another one spoiled",
+    )
+}
+
+/// Runs the commands of `section`, and then those that the last one prints.
+fn move_application(stage: &TestStage, section: &Page) -> Result<JoinHandle<Result<String>>> {
+    let result = run_in_shell(stage, &section.commands()?.join(" >&2 && "), &[0])?.stdout;
+    let scope = format!(" -n {}", stage.cluster.namespace);
+    for line in result.lines().filter_map(|it| it.strip_prefix("  → ")) {
+        run_in_shell(stage, &line.replace(&scope, ""), &[0])?;
+    }
+    wait_until("the old pod is gone", DEFAULT_WAIT_TIMEOUT, || {
+        ensure!(
+            stage
+                .cluster
+                .kubectl(&["get", "pods", "-l", "app=web", "-o", "name"])?
+                .lines()
+                .count()
+                == 1
+        );
+        Ok(())
+    })?;
+    follow_application(stage)
+}
+
+/// From the cluster to the official image, and from there to mariadb-operator.
+pub fn through_official_image(stage: &TestStage) -> Result<()> {
+    let section = Page::read(PAGE)?.section("Move")?;
+    prepare(stage)?;
+    create_plain_server(stage, "plain")?;
+    let mut logs = vec![follow_application(stage)?];
+    for names in ["db plain", "plain new"] {
+        logs.push(move_application(stage, &section.replace("db new", names))?);
+    }
+    check_rows(
+        stage,
+        "new",
+        logs,
+        "none: a move to the official image, and on to mariadb-operator",
+    )
+}
+
+/// An empty server with the official image, and its data on no volume.
+pub fn create_plain_server(stage: &TestStage, name: &str) -> Result<()> {
+    let script = format!(
+        "kubectl create deployment {name} --image=bed.local/mariadb:11.8 --port=3306 --replicas=0 && \
+ kubectl set env deploy/{name} MARIADB_ROOT_PASSWORD=of-{name} MARIADB_INITDB_SKIP_TZINFO=1 && kubectl expose deploy/{name} && \
+ kubectl scale deploy/{name} --replicas=1 && kubectl mariadb wait {name} --for=healthy --timeout=5m"
+    );
+    run_in_shell(stage, &script, &[0]).map(drop)
 }
 
 pub fn there_and_back(stage: &TestStage) -> Result<()> {
     let page = Page::read(PAGE)?;
-    let swapped = page
-        .replace("mariadb", "\0")
-        .replace("db", "\x01")
-        .replace("=new", &format!("={}", old_service(stage)))
-        .replace("new", "db")
-        .replace("\x01", "new")
-        .replace("\0", "mariadb");
+
     prepare(stage)?;
     let mut logs = vec![follow_application(stage)?];
 
-    page.follow(stage, &["2.", "3.", "4.", "5."])?;
-    logs.push(follow_application(stage)?);
-    page.follow(stage, &["Go back"])?;
-    swapped.follow(stage, &["2.", "3.", "4.", "5."])?;
-    logs.push(follow_application(stage)?);
+    for heading in ["Move", "Go back"] {
+        logs.push(move_application(stage, &page.section(heading)?)?);
+    }
     check_rows(
         stage,
         "db",
@@ -98,8 +155,8 @@ fn prepare(stage: &TestStage) -> Result<()> {
         stage,
         "db",
         "CREATE TABLE orders (id BIGINT PRIMARY KEY); CREATE VIEW latest AS SELECT MAX(id) FROM orders; \
-         CREATE TABLE `old orders` (id INT PRIMARY KEY, note TEXT); \
-         INSERT INTO `old orders` SELECT seq, MD5(seq) FROM seq_1_to_100000",
+         CREATE TABLE `old orders` (id INT PRIMARY KEY, note TEXT, weight FLOAT); \
+         INSERT INTO `old orders` SELECT seq, MD5(seq), 1234567 FROM seq_1_to_100000",
     )?;
 
     let shape = ClusterShape::operator(ClusterKind::Single, MariadbSeries::V11_8);
@@ -148,31 +205,23 @@ fn follow_application(stage: &TestStage) -> Result<JoinHandle<Result<String>>> {
     }))
 }
 
-fn kill_restore(stage: &TestStage) -> Result<()> {
-    run_in_shell(
-        stage,
-        "kubectl mariadb backup create db --to db.backup",
-        &[0],
-    )?;
+fn kill_move(stage: &TestStage) -> Result<()> {
     let mut server = stage.cluster.connect(&stage.cluster.pod_named("new-0")?)?;
-    let restore = [
-        "restore",
+    let line = [
+        "copy",
+        "db",
         "new",
-        "--from=db.backup",
-        "--accounts",
+        "--final",
         "--yes",
         LONG_POD_TIMEOUT_FLAG,
     ];
-    let mut plugin = spawn_plugin(stage, &restore)?;
+    let mut plugin = spawn_plugin(stage, &line)?;
     let staged = wait_until("the backup is being staged", DEFAULT_WAIT_TIMEOUT, || {
         let name: Option<String> = server.query_first("SHOW DATABASES LIKE 'kubectl_mariadb%'")?;
         name.map(drop).context("no staging database")
     });
     plugin.kill()?;
-    ensure!(
-        plugin.wait()?.code().is_none(),
-        "the restore ended by itself"
-    );
+    ensure!(plugin.wait()?.code().is_none(), "the move ended by itself");
     staged.map(drop)
 }
 

@@ -35,6 +35,9 @@ pub fn repairs(stage: &TestStage) -> Result<()> {
         damage(stage, BREAK_ARIA_LOG)?;
         recorder.record("repair db -y", 0)?;
         recorder.record("pvc move db --size 20Gi -y", 0)?;
+        crate::documents::moving::create_plain_server(stage, "staging")?;
+        recorder.record("copy db staging -y", 0)?;
+        recorder.record("copy db staging --final --dry-run", 0)?;
 
         cluster.sql(0, LOSE_ROOT_PASSWORD)?;
         recorder.record("password check db", 3)?;

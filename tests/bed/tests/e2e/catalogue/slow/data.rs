@@ -70,6 +70,14 @@ pub(super) fn backups(version: MariadbSeries) -> Vec<TestGroup> {
             )],
         )])
         .chain([group(
+            ClusterShape::new(ClusterKind::Single, version),
+            &[(
+                "backup_off_site::encrypted",
+                SPOILS,
+                backup_off_site::needs_only_bucket_and_key,
+            )],
+        )])
+        .chain([group(
             ClusterShape::operator(ClusterKind::Replication, version),
             &[(
                 "backup_schedule::by_the_operator",

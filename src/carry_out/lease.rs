@@ -1,0 +1,178 @@
+//! A pause of a server's writes or events that ends by itself if the plugin is killed or cut off.
+//!
+//! A session in the server's pod makes the change, and then waits for a lock of the plugin's own
+//! session. When that session ends, for whatever reason, its shell reverts the change.
+
+use std::time::Duration;
+
+use tokio::sync::Mutex;
+use tokio::time::{Instant, sleep};
+
+use crate::api::sql::connection::SqlConnection;
+use crate::api::writes::ChangeFailure;
+use crate::api::{Api, PodRef};
+use crate::carry_out::backup::provenance::read_values;
+use crate::carry_out::in_pod::build_sql_script;
+use crate::carry_out::in_pod::run_long_script;
+use crate::decide::copy::pause::{LEASE_SECONDS, LOCK_NAME, Pause, RELEASE_SQL};
+
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Starts a session that outlives this command. `afterwards` runs in another one when it has ended.
+pub async fn run_detached(
+    api: &Api,
+    pod: &PodRef,
+    statements: &str,
+    afterwards: &str,
+) -> Result<(), ChangeFailure> {
+    let variables = [("statements", statements), ("afterwards", afterwards)];
+    let script = build_sql_script(
+        api,
+        pod,
+        &variables,
+        &[include_str!("lease.sh")],
+        "run_detached",
+    );
+    run_long_script(api, pod, &script)
+        .await
+        .map(drop)
+        .map_err(|it| it.into_change_failure("the read lock"))
+}
+
+pub struct Lease<'a> {
+    api: &'a Api,
+    pub pod: PodRef,
+    pause: Pause,
+    owner: Mutex<SqlConnection>,
+}
+
+impl<'a> Lease<'a> {
+    /// Reserves the server, and changes nothing yet.
+    pub async fn reserve(
+        api: &'a Api,
+        pod: PodRef,
+        stops_writes: bool,
+    ) -> Result<Self, ChangeFailure> {
+        let mut owner = SqlConnection::open(api, &pod).await?;
+        owner
+            .execute(&format!("SET SESSION wait_timeout = {LEASE_SECONDS}"))
+            .await?;
+        let query = format!(
+            "SELECT GET_LOCK('{LOCK_NAME}', 0), @@event_scheduler = 'ON', @@global.wsrep_on + 0, @@global.tx_read_only + 0"
+        );
+        let values = Vec::from_iter(
+            read_values(&mut owner, &query)
+                .await?
+                .iter()
+                .map(|it| it == "1"),
+        );
+        let [true, has_events, is_galera, was_read_only] = values[..] else {
+            return Err(ChangeFailure::Rejected(format!(
+                "another `copy --final` holds {}",
+                pod.name
+            )));
+        };
+        Ok(Self {
+            api,
+            pod,
+            pause: Pause {
+                stops_writes,
+                has_events,
+                is_galera,
+                was_read_only,
+            },
+            owner: Mutex::new(owner),
+        })
+    }
+
+    pub async fn begin(&self) -> Result<(), ChangeFailure> {
+        run_detached(
+            self.api,
+            &self.pod,
+            &self.pause.begin_sql(),
+            &self.pause.end_sql(),
+        )
+        .await?;
+        let why = format!(
+            "{} could not be paused; `top` shows a long statement or a table lock",
+            self.pod.name
+        );
+        await_condition(
+            &mut *self.owner.lock().await,
+            &format!("IS_USED_LOCK('{LOCK_NAME}-held')"),
+            &why,
+        )
+        .await
+    }
+
+    /// Runs until the connection is lost. The future must not be dropped before the last other call but `end`.
+    pub async fn keep_alive(&self) {
+        loop {
+            sleep(HEARTBEAT_INTERVAL).await;
+            if self.owner.lock().await.execute("DO 0").await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Proves that the pause has lasted, and makes it last until the server restarts.
+    pub async fn make_permanent(&self) -> Result<(), ChangeFailure> {
+        let why = format!(
+            "the pause of {} has ended early, so the copy may lack new rows",
+            self.pod.name
+        );
+        let mut owner = self.owner.lock().await;
+        let handover = format!("DO GET_LOCK('{LOCK_NAME}-keep', 0), RELEASE_LOCK('{LOCK_NAME}')");
+        owner
+            .execute(&handover)
+            .await
+            .map_err(|_| ChangeFailure::Rejected(why.clone()))?;
+        await_condition(
+            &mut owner,
+            &format!("IS_USED_LOCK('{LOCK_NAME}-kept') AND @@global.tx_read_only"),
+            &why,
+        )
+        .await
+    }
+
+    /// Ends the pause, and reads that back.
+    pub async fn end(self) -> Result<(), ChangeFailure> {
+        self.owner.into_inner().close();
+        let check = async || {
+            let mut connection = SqlConnection::open(self.api, &self.pod).await?;
+            // It fails if that session has ended already.
+            connection.execute(RELEASE_SQL).await.ok();
+            await_condition(
+                &mut connection,
+                &self.pause.has_ended_sql(),
+                "it is still paused",
+            )
+            .await
+        };
+        // The end of the pause disconnects all sessions once.
+        match check().await {
+            Ok(()) => Ok(()),
+            Err(_) => check().await,
+        }
+    }
+}
+
+async fn await_condition(
+    connection: &mut SqlConnection,
+    condition: &str,
+    otherwise: &str,
+) -> Result<(), ChangeFailure> {
+    let deadline = Instant::now() + CHANGE_TIMEOUT;
+    while connection
+        .execute(&format!("SELECT 1 FROM DUAL WHERE {condition}"))
+        .await?
+        .is_empty()
+    {
+        if Instant::now() > deadline {
+            return Err(ChangeFailure::Rejected(otherwise.to_owned()));
+        }
+        sleep(Duration::from_millis(50)).await;
+    }
+    Ok(())
+}

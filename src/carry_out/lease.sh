@@ -1,0 +1,14 @@
+# shellcheck shell=sh disable=SC2154,SC2015
+# After client.sh and common.sh. Set by the caller: statements, and afterwards (statements, or empty).
+
+run_detached() {
+  find_server
+  find_socket
+  find_client && log_in || fail "the server lets no administrator in"
+  (
+    trap '' HUP
+    query --skip-reconnect -e "$statements"
+    [ -z "$afterwards" ] || query -e "$afterwards"
+  ) </dev/null >/dev/null 2>&1 &
+  echo "$done"
+}

@@ -1,0 +1,67 @@
+//! The statements with which `copy --final` pauses a server.
+
+use crate::model::sql::session::end_sessions_sql;
+
+pub const LOCK_NAME: &str = "kubectl-mariadb-copy";
+pub const RELEASE_SQL: &str = "KILL IS_USED_LOCK('kubectl-mariadb-copy-session')";
+/// For how long the pause outlasts a plugin that sends nothing.
+pub const LEASE_SECONDS: u32 = 60;
+const YEAR_SECONDS: u32 = 365 * 86_400;
+
+#[derive(Clone, Copy, Debug)]
+pub struct Pause {
+    /// Otherwise only scheduled events pause.
+    pub stops_writes: bool,
+    pub has_events: bool,
+    /// A global read lock would make the member Desynced, and its probes fail.
+    pub is_galera: bool,
+    pub was_read_only: bool,
+}
+
+impl Pause {
+    #[must_use]
+    pub fn begin_sql(self) -> String {
+        let mut statements = vec![format!(
+            "SET SESSION lock_wait_timeout = 5; DO GET_LOCK('{LOCK_NAME}-session', 0)"
+        )];
+        statements.extend(
+            self.has_events
+                .then(|| "SET GLOBAL event_scheduler = OFF".to_owned()),
+        );
+        if self.stops_writes {
+            statements
+                .extend((!self.is_galera).then(|| "FLUSH LOCAL TABLES WITH READ LOCK".to_owned()));
+            statements.push("SET GLOBAL tx_read_only = 1".to_owned());
+            statements.push(end_sessions_sql(&format!(
+                "ID <> IS_USED_LOCK('{LOCK_NAME}')"
+            )));
+        }
+        statements.push(format!("DO GET_LOCK('{LOCK_NAME}-held', 0); DO GET_LOCK('{LOCK_NAME}', {YEAR_SECONDS}); \
+ DO IF(IS_USED_LOCK('{LOCK_NAME}-keep'), GET_LOCK('{LOCK_NAME}-kept', 0) + SLEEP({YEAR_SECONDS}), 0)"));
+        statements.join("; ")
+    }
+
+    #[must_use]
+    pub fn end_sql(self) -> String {
+        let writes = (self.stops_writes && !self.was_read_only).then(|| {
+            format!(
+                "SET @was_paused = @@global.tx_read_only; SET GLOBAL tx_read_only = 0; {};",
+                end_sessions_sql("@was_paused")
+            )
+        });
+        writes.unwrap_or_default()
+            + if self.has_events {
+                "SET GLOBAL event_scheduler = ON"
+            } else {
+                ""
+            }
+    }
+
+    #[must_use]
+    pub fn has_ended_sql(self) -> String {
+        format!(
+            "IS_FREE_LOCK('{LOCK_NAME}-session') AND @@global.tx_read_only <= {} AND (@@event_scheduler = 'ON') >= {}",
+            self.was_read_only, self.has_events
+        )
+    }
+}
