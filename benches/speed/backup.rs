@@ -181,24 +181,49 @@ pub fn measure_large_tables(report: &mut Report, program: &Program, place: &Plac
 
 /// The times of `copy`, of encryption, and of the pause of `pvc move`.
 pub fn measure_moves(report: &mut Report, program: &Program, place: &Place) -> Result<()> {
-let bench = Bench::start(program, place)?;
-bench.create_shop(LARGE_TABLES, MEGABYTES * ROWS_PER_MEGABYTE / LARGE_TABLES)?;
-bench.run("echo 'the passphrase of the benchmark' >key")?;
-let plain = "plugin backup create db --to out.zst";
-bench.compare(report, "encrypted backup", "", &format!("{plain}.age --encrypt-with key"), &[("one in the clear", plain, Some(1.1))])?;
+    let bench = Bench::start(program, place)?;
+    bench.create_shop(LARGE_TABLES, MEGABYTES * ROWS_PER_MEGABYTE / LARGE_TABLES)?;
+    bench.run("echo 'the passphrase of the benchmark' >key")?;
+    let plain = "plugin backup create db --to out.zst";
+    bench.compare(
+        report,
+        "encrypted backup",
+        "",
+        &format!("{plain}.age --encrypt-with key"),
+        &[("one in the clear", plain, Some(1.1))],
+    )?;
 
-let target = format!("ns={TARGET_NAMESPACE}");
-bench.run(&format!("{target}{CREATE_SERVER}"))?;
-let pipe = format!("inside 'mariadb-dump -uroot --single-transaction --routines --events -B shop' | ({target}; inside 'mariadb -uroot')");
-bench.compare(report, "copy", &format!("({target}; {DROP_SHOP})"), &format!("{target}; plugin copy db db --source-namespace {NAMESPACE} --yes"), &[("the pipe", &pipe, Some(1.2))])?;
+    let target = format!("ns={TARGET_NAMESPACE}");
+    bench.run(&format!("{target}{CREATE_SERVER}"))?;
+    let pipe = format!(
+        "inside 'mariadb-dump -uroot --single-transaction --routines --events -B shop' | ({target}; inside 'mariadb -uroot')"
+    );
+    bench.compare(
+        report,
+        "copy",
+        &format!("({target}; {DROP_SHOP})"),
+        &format!("{target}; plugin copy db db --source-namespace {NAMESPACE} --yes"),
+        &[("the pipe", &pipe, Some(1.2))],
+    )?;
 
-let mut pauses = Vec::new();
-for turn in 1..=TURNS {
-let own = format!("(plugin pvc move db --size {}Gi --yes)", 50 + turn);
-pauses.push((bench.measure_pause(&own)?, bench.measure_pause(MOVE_BY_HAND)?)); }
-bench.run(&format!("{PRINT_CHECKSUMS} | cmp - checksums"))?;
-report.line(format!("pause of pvc move against stop, cp -a, start: {pauses:.1?} s"), median(pauses.iter().map(|it| it.0 / it.1)), 2, " ×", Bar::AtMost(1.3));
-Ok(()) }
+    let mut pauses = Vec::new();
+    for turn in 1..=TURNS {
+        let own = format!("(plugin pvc move db --size {}Gi --yes)", 50 + turn);
+        pauses.push((
+            bench.measure_pause(&own)?,
+            bench.measure_pause(MOVE_BY_HAND)?,
+        ));
+    }
+    bench.run(&format!("{PRINT_CHECKSUMS} | cmp - checksums"))?;
+    report.line(
+        format!("pause of pvc move against stop, cp -a, start: {pauses:.1?} s"),
+        median(pauses.iter().map(|it| it.0 / it.1)),
+        2,
+        " ×",
+        Bar::AtMost(1.3),
+    );
+    Ok(())
+}
 
 pub fn measure_many_tables(report: &mut Report, program: &Program, place: &Place) -> Result<()> {
     let bench = Bench::start(program, place)?;
@@ -237,12 +262,17 @@ impl<'a> Bench<'a> {
         cost(&mut command, &[0])
     }
 
-/// The longest time in seconds for which a client cannot write while `script` runs.
-fn measure_pause(&self, script: &str) -> Result<f64> {
-self.run(&format!("{SETTLE}{START_WRITER}{script}"))?;
-let text = std::fs::read_to_string(self.folder.path().join("out.writes"))?;
-let times: Vec<f64> = text.lines().map(str::parse).collect::<Result<_, _>>()?;
-times.windows(2).map(|it| it[1] - it[0]).reduce(f64::max).context("the client has not written") }
+    /// The longest time in seconds for which a client cannot write while `script` runs.
+    fn measure_pause(&self, script: &str) -> Result<f64> {
+        self.run(&format!("{SETTLE}{START_WRITER}{script}"))?;
+        let text = std::fs::read_to_string(self.folder.path().join("out.writes"))?;
+        let times: Vec<f64> = text.lines().map(str::parse).collect::<Result<_, _>>()?;
+        times
+            .windows(2)
+            .map(|it| it[1] - it[0])
+            .reduce(f64::max)
+            .context("the client has not written")
+    }
 
     /// Creates the database `shop`, its dump, and the checksums of its tables.
     fn create_shop(&self, tables: u64, rows: u64) -> Result<()> {
@@ -317,6 +347,8 @@ times.windows(2).map(|it| it[1] - it[0]).reduce(f64::max).context("the client ha
 
 impl Drop for Bench<'_> {
     fn drop(&mut self) {
-        let _ = self.run(&format!(r#"kubectl delete namespace "$ns" {TARGET_NAMESPACE} --ignore-not-found --wait=false"#)));
+        let _ = self.run(&format!(
+            r#"kubectl delete namespace "$ns" {TARGET_NAMESPACE} --ignore-not-found --wait=false"#
+        ));
     }
 }

@@ -109,7 +109,10 @@ fn all(words: &[String]) -> Result<()> {
             report.section("Backup and restore of large tables");
             backup::measure_large_tables(&mut report, &program, place)?;
         }
-if wanted("moves") { report.section("Copies, moves and encryption of 1 GB"); backup::measure_moves(&mut report, &program, place)?; }
+        if wanted("moves") {
+            report.section("Copies, moves and encryption of 1 GB");
+            backup::measure_moves(&mut report, &program, place)?;
+        }
         if wanted("tables") {
             report.section("Restore of many tables");
             backup::measure_many_tables(&mut report, &program, place)?;

@@ -68,6 +68,26 @@ pub fn build(platform: Platform, folder: &Path) -> Result<Built> {
     ))
 }
 
+/// Builds as `cargo install` would, and returns the path of the program.
+///
+/// # Errors
+/// If cargo fails, which has said why.
+pub fn build_native(platform: Platform, folder: &Path) -> Result<PathBuf> {
+    let ended = cargo("build")
+        .args([
+            "--release",
+            "--locked",
+            "--package",
+            PROGRAM,
+            "--target-dir",
+        ])
+        .arg(folder)
+        .current_dir(workspace())
+        .status()?;
+    ensure!(ended.success(), "it does not build");
+    Ok(folder.join("release").join(platform.program()))
+}
+
 /// `cargo-zigbuild check` compiles the C parts with zig, too.
 fn cargo(verb: &str) -> Command {
     match verb {

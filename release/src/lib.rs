@@ -3,6 +3,7 @@
 
 pub mod archive;
 pub mod build;
+pub mod install;
 pub mod manifest;
 pub mod materials;
 pub mod platform;

@@ -30,6 +30,9 @@ struct Args {
     /// Make the release of this Git tag: it must name the version, and all six archives are required
     #[arg(long, requires_all = ["url", "homepage"], conflicts_with = "platforms")]
     tag: Option<String>,
+    /// Build for this machine with its own compiler, and install that archive with krew
+    #[arg(long, conflicts_with_all = ["platforms", "tag"])]
+    install: bool,
 }
 
 fn main() -> ExitCode {
@@ -52,11 +55,24 @@ fn run(args: &Args) -> Result<bool> {
             "the tag is {tag}, but Cargo.toml has the version {VERSION}"
         );
     }
-    tools()?;
 
     let folder = std::env::var_os("CARGO_TARGET_DIR")
         .map_or_else(|| release::workspace().join("target"), PathBuf::from);
     let into = folder.join("archives");
+    if args.install {
+        let kubectl = || std::process::Command::new("kubectl");
+        let prepare = |platform| {
+            pack(
+                platform,
+                &release::build::build_native(platform, &folder)?,
+                &materials::of(platform)?,
+                &folder.join("own-archive"),
+                Compression::fast(),
+            )
+        };
+        return release::install::install(kubectl, prepare).map(|()| true);
+    }
+    tools()?;
     let mut archives = Vec::new();
     let mut told = Vec::new();
     let mut whole = true;

@@ -85,8 +85,9 @@ impl Platform {
             "aarch64" => "arm64",
             _ => return None,
         };
+        let os = std::env::consts::OS.replace("macos", "darwin");
         ALL.into_iter()
-            .find(|platform| platform.os == Os::Linux && platform.arch == arch)
+            .find(|platform| platform.os.to_string() == os && platform.arch == arch)
     }
 }
 

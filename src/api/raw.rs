@@ -48,6 +48,10 @@ struct RelevantAnnotations {
     selected_node: Option<String>,
     #[serde(rename = "kubectl-mariadb/moved-from")]
     moved_from: Option<String>,
+    #[serde(rename = "kubectl-mariadb/helper-labels")]
+    helper_labels: String,
+    #[serde(rename = "kubectl-mariadb/helper-annotations")]
+    helper_annotations: String,
     #[serde(rename = "volume.kubernetes.io/storage-provisioner")]
     provisioner: Option<String>,
     #[serde(rename = "argocd.argoproj.io/tracking-id")]
@@ -217,6 +221,8 @@ impl RawWorkload {
             name: metadata.name,
             overlapping_strategy: None,
             is_paused: false,
+            helper_labels: metadata.annotations.helper_labels,
+            helper_annotations: metadata.annotations.helper_annotations,
             namespace: metadata.namespace,
             uid: metadata.uid,
             resource_version: metadata.resource_version,

@@ -15,6 +15,7 @@ use crate::carry_out::backup::provenance::read_values;
 use crate::carry_out::in_pod::build_sql_script;
 use crate::carry_out::in_pod::run_long_script;
 use crate::decide::copy::pause::{LEASE_SECONDS, LOCK_NAME, Pause, RELEASE_SQL};
+use crate::model::quote::quote_qualified_name;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -69,7 +70,7 @@ impl<'a> Lease<'a> {
         );
         let [true, has_events, is_galera, was_read_only] = values[..] else {
             return Err(ChangeFailure::Rejected(format!(
-                "another `copy --final` holds {}",
+                "another `copy --final` is running on {}, or has moved its data and left it read-only; the statement {RELEASE_SQL} makes it writable",
                 pod.name
             )));
         };
@@ -87,10 +88,21 @@ impl<'a> Lease<'a> {
     }
 
     pub async fn begin(&self) -> Result<(), ChangeFailure> {
+        let mut tables = Vec::new();
+        if self.pause.stops_writes && self.pause.is_galera {
+            let query = "SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES WHERE TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') \
+ AND TABLE_SCHEMA NOT IN ('mysql', 'performance_schema', 'sys')";
+            let names = read_values(&mut *self.owner.lock().await, query).await?;
+            tables.extend(
+                names
+                    .chunks_exact(2)
+                    .map(|it| quote_qualified_name(&it[0], &it[1])),
+            );
+        }
         run_detached(
             self.api,
             &self.pod,
-            &self.pause.begin_sql(),
+            &self.pause.begin_sql(&tables),
             &self.pause.end_sql(),
         )
         .await?;

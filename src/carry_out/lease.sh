@@ -7,7 +7,7 @@ run_detached() {
   find_client && log_in || fail "the server lets no administrator in"
   (
     trap '' HUP
-    query --skip-reconnect -e "$statements"
+    printf '%s\n' "$statements" | query --skip-reconnect --skip-force --binary-mode
     [ -z "$afterwards" ] || query -e "$afterwards"
   ) </dev/null >/dev/null 2>&1 &
   echo "$done"

@@ -18,7 +18,7 @@ use super::write::ChangeFlags;
 ///
 /// SOURCE stays in service, unless you add --final. That stops all writes, copies, compares rows,
 /// definitions and grants, checks the clients against TARGET, stops SOURCE, and prints how to switch
-/// the clients. If anything fails before that stop, SOURCE is writable again.
+/// the clients. If the copy or a check fails, SOURCE is writable again.
 ///
 /// -n and --context apply to both, unless a --source flag names another.
 #[derive(Args, Clone, Debug)]
@@ -48,7 +48,7 @@ pub struct CopyArgs {
     /// Local file for what is replaced; the dump is kept beside it meanwhile [default: in the current folder]
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub save_to: Option<PathBuf>,
-    /// Move even if a client could not work with TARGET
+    /// Move even if a client could not work with TARGET, or uses it already
     #[arg(long, requires = "is_final")]
     pub ignore_clients: bool,
     /// Do not pause Argo CD or Flux, because you have done so

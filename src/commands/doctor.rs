@@ -3,16 +3,26 @@
 use futures::future::FutureExt as _;
 use futures::stream::{self, StreamExt as _};
 
+use crate::api::Api;
 use crate::api::Password;
 use crate::api::connect::connect;
 use crate::api::secret::with_password_from_secret;
 use crate::api::volumes::list_provisioning_classes;
+use crate::api::writes::ChangeFailure;
+use crate::api::writes::ResourceKind;
+use crate::api::writes::read_object;
 use crate::carry_out::backup::schemas::read_hidden_databases;
+use crate::carry_out::helper::HelperRunner;
 use crate::cli::CommandLine;
 use crate::cli::doctor::DoctorArgs;
 use crate::decide::doctor::{audit_cluster, audit_without_stateful_set};
+use crate::decide::helper::HelperBuilder;
+use crate::decide::helper::HelperKind;
 use crate::failure::{Exit, Failure};
 use crate::model::cluster::audit::AuditFacts;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::fact::Why;
+use crate::model::kubernetes::secret_key::SecretKey;
 use crate::model::schedule::BackupCronJob;
 use crate::observe::checks::audit::read_audit_facts;
 use crate::observe::{self, Fleet, ObserveOptions};
@@ -126,10 +136,76 @@ async fn read_clusters(
                     .map_err(Into::into)
                     .into();
             }
+            facts.missing_backup_keys = find_missing_keys(&api, snapshot, &facts).await;
+            facts.helper_rejection = observe::unknown_on_timeout(limit, async {
+                Box::pin(try_helper(&api, snapshot, &facts, process))
+                    .await
+                    .into()
+            })
+            .await;
             facts
         })
         .buffered(MAX_PARALLEL_CLUSTERS)
         .collect()
         .await;
     Ok((fleet, facts))
+}
+
+async fn find_missing_keys(api: &Api, snapshot: &Snapshot, facts: &AuditFacts) -> Vec<SecretKey> {
+    let jobs = facts
+        .backup_cron_jobs
+        .known_items()
+        .filter(|it| !it.copies_binlogs && !it.is_suspended);
+    let mut missing = Vec::new();
+    for key in jobs.filter_map(|it| {
+        it.installed
+            .as_ref()?
+            .variables
+            .get("KEY_SECRET")?
+            .parse::<SecretKey>()
+            .ok()
+    }) {
+        let secret = read_object(
+            api,
+            ResourceKind::Secrets,
+            &snapshot.target.namespace,
+            &key.name,
+        )
+        .await;
+        if secret.map_or_else(
+            |why| why == ChangeFailure::NotFound,
+            |it| it["data"][&key.key].is_null(),
+        ) {
+            missing.push(key);
+        }
+    }
+    missing
+}
+
+/// Asks the API server whether it would admit a helper pod, and returns its objection.
+async fn try_helper(
+    api: &Api,
+    snapshot: &Snapshot,
+    facts: &AuditFacts,
+    process: &Process,
+) -> Result<Option<String>, Why> {
+    let set = snapshot.target_workload();
+    let pod_template = &facts
+        .definitions
+        .required()?
+        .get(&set.name)
+        .ok_or(Why::NotRequested)?
+        .pod_template;
+    let builder = HelperBuilder { set, pod_template };
+    // The second one needs no PVC.
+    let helper = builder
+        .volume_helper(set.first_ordinal(), HelperKind::Inspect, None, None)
+        .or_else(|_| builder.image_test_helper(&set.pod_layout.image, None))
+        .map_err(|it| Why::Failed(it.to_string()))?;
+    let runner = HelperRunner::new(api, &set.namespace, process.clock, process.pace.check);
+    match runner.find_rejected_helpers(&[helper]).await.pop_first() {
+        None => Ok(None),
+        Some((_, ChangeFailure::Rejected(why))) => Ok(Some(why)),
+        Some((_, other)) => Err(other.into()),
+    }
 }

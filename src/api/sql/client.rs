@@ -357,12 +357,10 @@ impl ClientSession {
         self.stderr.drain(..excess);
 
         let stderr = String::from_utf8_lossy(&self.stderr);
-        if stderr.lines().any(|it| it.starts_with("ERROR 2020 ")) {
-            return Err(SqlSessionError::ServerDisconnected { client_error: "a row is too large for the free memory of the server's container: select less of it, or raise the memory limit".to_owned() });
-        }
-        // Server has gone away, connection lost, killed by an administrator or for idleness, server
-        // shutdown.
-        let disconnect_codes = ["2006", "2013", "2055", "1927", "4031", "1053"];
+
+        // Server has gone away, connection lost, row too large, killed by an administrator or for
+        // idleness, server shutdown.
+        let disconnect_codes = ["2006", "2013", "2020", "2055", "1927", "4031", "1053"];
         let line = stderr.lines().find(|line| {
             disconnect_codes
                 .iter()

@@ -10,6 +10,8 @@ use crate::decide::copy::contents::{Contents, DEFINITION_SOURCES, GRANT_QUERIES,
 use crate::model::backup::Database;
 use crate::model::backup::catalog::Grantee;
 use crate::model::comparison::table::{ComparableTable, KeyRange, TableColumn, is_large_data_type};
+use crate::model::quote::quote_name;
+use crate::model::quote::quote_qualified_name;
 use crate::model::quote::quote_string;
 
 pub struct ComparedServer(SqlConnection);
@@ -43,7 +45,7 @@ impl ComparedServer {
         &mut self,
         databases: &[Database],
     ) -> Result<Contents, ChangeFailure> {
-        let list = Vec::from_iter(databases.iter().map(|it| quote_string(&it.name))).join(", ");
+        let list = sql_list(databases);
         let mut contents = Contents::new();
         for source in &DEFINITION_SOURCES {
             for [name, properties, wording] in self.select(&source.query(&list)).await? {
@@ -106,6 +108,43 @@ impl ComparedServer {
             .collect())
     }
 
+    /// A server prints a character of four bytes in a definition as `?`, and so does a dump. This gives
+    /// `target` the true defaults, and returns the columns for which that is not possible.
+    pub async fn copy_unprintable_defaults(
+        &mut self,
+        target: &mut Self,
+        databases: &[Database],
+    ) -> Result<Vec<String>, ChangeFailure> {
+        let query = format!(
+            "SELECT TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME, COLUMN_TYPE NOT LIKE '%?%' AND LEFT(COLUMN_DEFAULT, 1) = '\\'' FROM information_schema.COLUMNS \
+ WHERE BINARY TABLE_SCHEMA IN ({}) AND CHARACTER_SET_NAME = 'utf8mb4' AND CONCAT_WS('', COLUMN_TYPE, COLUMN_DEFAULT) LIKE '%?%' \
+ AND (TABLE_SCHEMA, TABLE_NAME) NOT IN (SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.VIEWS)",
+            sql_list(databases)
+        );
+        let mut uncertain = Vec::new();
+        for [database, table, name, is_literal] in self.select(&query).await? {
+            let (quoted, column) = (quote_qualified_name(&database, &table), quote_name(&name));
+            // It is NULL for a NOT NULL column of an empty table.
+            let query = format!(
+                "SELECT HEX(DEFAULT(t.{column})) FROM (SELECT 1) AS one LEFT JOIN {quoted} AS t ON TRUE LIMIT 1"
+            );
+            let original = if is_literal == "1" {
+                read_values(&mut self.0, &query).await?
+            } else {
+                Vec::new()
+            };
+            match &original[..] {
+                [hex] => {
+                    if read_values(&mut target.0, &query).await? != original {
+                        target.0.execute(&format!("SET STATEMENT system_versioning_alter_history = KEEP FOR ALTER TABLE {quoted} ALTER {column} SET DEFAULT _utf8mb4 X'{hex}'")).await?;
+                    }
+                }
+                _ => uncertain.push(format!("{database}.{table}.{name}")),
+            }
+        }
+        Ok(uncertain)
+    }
+
     /// All users and roles, each with a digest of how it logs in.
     pub async fn read_accounts(&mut self) -> Result<BTreeMap<Grantee, String>, ChangeFailure> {
         let rows = self.select("SELECT User, Host, MD5(JSON_VALUE(Priv, '$.authentication_string')) FROM mysql.global_priv").await?;
@@ -165,6 +204,27 @@ impl ComparedServer {
             .collect())
     }
 
+    /// The plugins with which accounts log in, each with its library.
+    pub async fn read_login_plugins(
+        &mut self,
+        only_used: bool,
+    ) -> Result<BTreeMap<String, String>, ChangeFailure> {
+        let query = format!(
+            "SELECT PLUGIN_NAME, PLUGIN_LIBRARY FROM information_schema.PLUGINS WHERE PLUGIN_TYPE = 'AUTHENTICATION' AND PLUGIN_STATUS = 'ACTIVE' \
+ AND (NOT {only_used} OR PLUGIN_LIBRARY IS NOT NULL AND EXISTS (SELECT 1 FROM mysql.global_priv WHERE User <> 'root' AND LOCATE(JSON_QUOTE(PLUGIN_NAME), BINARY Priv)))"
+        );
+        Ok(self
+            .select(&query)
+            .await?
+            .into_iter()
+            .map(Into::into)
+            .collect())
+    }
+
+    pub async fn has_prepared_transactions(&mut self) -> Result<bool, ChangeFailure> {
+        Ok(!self.0.execute("XA RECOVER FORMAT='SQL'").await?.is_empty())
+    }
+
     pub async fn read_connected_users(&mut self) -> Result<Vec<String>, ChangeFailure> {
         read_values(
             &mut self.0,
@@ -177,4 +237,8 @@ impl ComparedServer {
     pub async fn read_galera_position(&mut self) -> Result<Vec<String>, ChangeFailure> {
         read_values(&mut self.0, "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'WSREP_LAST_COMMITTED'").await
     }
+}
+
+fn sql_list(databases: &[Database]) -> String {
+    Vec::from_iter(databases.iter().map(|it| quote_string(&it.name))).join(", ")
 }

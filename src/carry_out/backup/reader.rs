@@ -83,7 +83,7 @@ pub fn decompress(mut stream: ByteStream) -> io::Result<DecompressedFile> {
             }
             _ if EncryptionFormat::detect(&head).is_some() => {
                 return Err(io::Error::other(
-                    "it is encrypted; `restore --decrypt-with FILE` takes its key",
+                    "it is encrypted; `restore` and `backup` take its key with --decrypt-with FILE",
                 ));
             }
             _ if is_zip(&head) => {

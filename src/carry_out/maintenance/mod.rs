@@ -7,6 +7,7 @@ mod relocate;
 mod salvage;
 mod tables;
 
+use crate::api::objects::get_nodes;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::executor::StepExecutor;
 use crate::carry_out::passwords::{DeclaredPasswords, read_accounts_of_pods};
@@ -18,7 +19,10 @@ use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::maintenance::{Diagnosis, Maintenance, Remedy, Treatment};
 use crate::decide::operation::repair::diagnosis::Diagnoser;
 use crate::decide::operation::repair::sources::PodSources;
+use crate::model::cluster::member_lookup::member_pod;
 use crate::model::cluster::snapshot::Snapshot;
+use crate::model::kubernetes::Node;
+use crate::model::kubernetes::VolumeSource;
 use crate::model::names::Ordinal;
 use crate::model::quote::shell_quote;
 use crate::model::start_failure::parse_start_failure;
@@ -49,6 +53,26 @@ impl StepExecutor<'_> {
             Some(Task::RepairStart(repair)) => Some(repair),
             _ => None,
         };
+        // An autoscaler removes the node of a stopped server. Its PVC can follow the helper to another one.
+        let has_host_path = snapshot
+            .layout_of(ordinal)
+            .mounts
+            .iter()
+            .any(|it| matches!(it.source, VolumeSource::HostPath { .. }));
+        let may_move = !has_host_path && member_pod(snapshot, ordinal).is_none();
+        let is_leaving = |it: &Node| {
+            it.is_cordoned
+                || it.taints.iter().any(|it| {
+                    it.contains("karpenter.sh/disrupt")
+                        || it.contains("ToBeDeletedByClusterAutoscaler")
+                })
+        };
+        let has_left = may_move
+            && get_nodes(self.api, node)
+                .await
+                .known()
+                .is_some_and(|it| it.iter().all(is_leaving));
+        let node = node.filter(|_| !has_left);
         let member = HeldMember {
             executor: self,
             snapshot,

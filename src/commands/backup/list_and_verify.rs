@@ -94,7 +94,15 @@ async fn verify_checksum(
         let (backup, key) = if args.decrypt_with.is_some() {
             storages.describe_with_key(storage, place).await?
         } else {
-            (storage.describe_backup(&path).await?, None)
+            // Without its Secret, the checksum still shows that the file is whole.
+            (
+                storage.describe_backup(&path).await?,
+                storages
+                    .key_for(place, file.description.as_ref())
+                    .await
+                    .ok()
+                    .flatten(),
+            )
         };
         if backup.file.sha256.is_some() {
             let checksum = match &key {

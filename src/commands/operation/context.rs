@@ -16,6 +16,7 @@ use crate::carry_out::executor::server::MAX_READ_ONLY_DELAY;
 use crate::carry_out::operation::journal::JournalHandle;
 use crate::carry_out::operation::{OperationRunner, take_cluster_snapshot};
 use crate::cli::CommandLine;
+use crate::cli::TopLevelCommand;
 use crate::cli::global::OutputFormat;
 use crate::cli::write::ChangeFlags;
 use crate::commands::backup::save_errant_to_file;
@@ -50,6 +51,8 @@ pub struct OperationContext<'a> {
     pub flags: InheritedFlags,
     pub change_flags: ChangeFlags,
     pub skips_rehearsal: bool,
+    /// Whether another command has begun the operation.
+    pub is_resuming: bool,
     /// Who pauses Argo CD or Flux.
     pub paused_by: PausedBy,
     pub observe_options: ObserveOptions,
@@ -101,6 +104,7 @@ pub fn run_with_context(
         skips_rehearsal: request.skips_rehearsal(),
         observe_options: ObserveOptions::new(request.pod_timeout, process.clock),
         paused_by: PausedBy::Plugin,
+        is_resuming: matches!(request.verb, TopLevelCommand::Operation(_)),
         last_step_number: 0,
         enclosing_steps: Vec::new(),
         own_lock_identity: LockHolder {
@@ -416,6 +420,9 @@ async fn run_steps(
         return Ok(OperationMessages::nothing_to_resume_output(messages.target));
     };
 
+    if context.is_resuming && handle.journal.current_operation.is_none() {
+        super::restore::announce_leftover_file(&operation.task, context.printer);
+    }
     if let OperationEnd::Done { snapshot, remarks } = &mut end {
         remarks.extend(
             Box::pin(super::schedules::refresh(

@@ -110,6 +110,11 @@ impl SqlContext {
         })
     }
 
+    pub fn memory_limit_of(&self, pod: &PodRef) -> Option<u64> {
+        self.snapshot
+            .memory_limit_of(self.snapshot.ordinal_of_pod(&pod.name)?)
+    }
+
     /// Refuses statements that are so large that they could get the server OOMKilled.
     pub async fn ensure_statements_fit(
         &self,

@@ -218,11 +218,8 @@ impl<'a> StatementRunner<'a> {
         timeout: Duration,
     ) -> Result<Self, Failure> {
         let api = &context.api;
-        let snapshot = &context.snapshot;
         let login = &SqlLogin {
-            memory_limit: snapshot
-                .ordinal_of_pod(&server.pod.name)
-                .and_then(|it| snapshot.memory_limit_of(it)),
+            memory_limit: context.memory_limit_of(&server.pod),
             ..context.login.clone()
         };
         let opened = if is_pipelined {
@@ -521,8 +518,11 @@ impl<'a> StatementRunner<'a> {
         let message = format!(
             "the connection to {pod} was lost, the statement may or may not have run to its end: {error}"
         );
-        Failure::other(message).with_hint(format!(
-            "check its effect before you run it again; it was connection {connection_id} of {pod}"
+        let cause = self.context.memory_limit_of(&self.server.pod).map_or(
+            "",
+            |_| "; a row of many megabytes also ends it, if the container has little free memory",
+        );
+        Failure::other(message).with_hint(format!("check its effect before you run it again; it was connection {connection_id} of {pod}{cause}"
         ))
     }
 }

@@ -156,6 +156,8 @@ pub struct Differences {
     pub faults: Vec<String>,
     /// The objects whose expressions it prints differently.
     pub reworded: Vec<String>,
+    /// The columns with a `?` in their definition, which may stand for a character that no dump keeps.
+    pub unprintable: Vec<String>,
 }
 
 impl Differences {

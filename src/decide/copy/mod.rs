@@ -8,6 +8,7 @@ mod tests;
 use crate::decide::backup::source::choose_backup_source;
 use crate::decide::limited_account::limited_account;
 use crate::decide::lock::{Conflict, ensure_unlocked};
+use crate::decide::pod_loss::loss_with_pod;
 use crate::decide::pod_loss::may_lose_data_to_probe;
 use crate::decide::sql::ServerSelector;
 use crate::decide::sql::SqlEffect;
@@ -47,6 +48,17 @@ impl CopyRequest<'_> {
         }
 
         ensure_unlocked(source, Conflict::Unfinished)?;
+        if let Some(refusal) = target
+            .desired_ordinals()
+            .find_map(|it| loss_with_pod(target, it))
+        {
+            let name = &target.target.name;
+            return Err(Failure::refused(format!(
+                "{name} is no safe place for the only live data: {}",
+                refusal.summary
+            ))
+            .with_hint(format!("`kubectl mariadb status {name}` prints the fix")));
+        }
         let without_final = "stop the clients yourself, and leave out --final";
         if let Some((cluster, user)) = [source, target]
             .into_iter()

@@ -19,8 +19,9 @@ pub struct Pause {
 }
 
 impl Pause {
+    /// `tables` are locked once the pause is permanent. Before that, a write on another member would end the session.
     #[must_use]
-    pub fn begin_sql(self) -> String {
+    pub fn begin_sql(self, tables: &[String]) -> String {
         let mut statements = vec![format!(
             "SET SESSION lock_wait_timeout = 5; DO GET_LOCK('{LOCK_NAME}-session', 0)"
         )];
@@ -36,8 +37,16 @@ impl Pause {
                 "ID <> IS_USED_LOCK('{LOCK_NAME}')"
             )));
         }
-        statements.push(format!("DO GET_LOCK('{LOCK_NAME}-held', 0); DO GET_LOCK('{LOCK_NAME}', {YEAR_SECONDS}); \
- DO IF(IS_USED_LOCK('{LOCK_NAME}-keep'), GET_LOCK('{LOCK_NAME}-kept', 0) + SLEEP({YEAR_SECONDS}), 0)"));
+        statements.push(format!(
+            "DO GET_LOCK('{LOCK_NAME}-held', 0); DO GET_LOCK('{LOCK_NAME}', {YEAR_SECONDS}); \
+ EXECUTE IMMEDIATE IF(IS_USED_LOCK('{LOCK_NAME}-keep'), 'DO 0', 'KILL CONNECTION_ID()')"
+        ));
+        statements.extend(
+            (!tables.is_empty()).then(|| format!("LOCK TABLES {} READ", tables.join(" READ, "))),
+        );
+        statements.push(format!(
+            "DO GET_LOCK('{LOCK_NAME}-kept', 0); DO SLEEP({YEAR_SECONDS})"
+        ));
         statements.join("; ")
     }
 

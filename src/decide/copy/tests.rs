@@ -2,7 +2,7 @@ use super::CopyRequest;
 use super::contents::{Contents, Differences, Grant};
 use crate::model::backup::Database;
 use crate::model::backup::catalog::Grantee;
-use crate::model::testing::{healthy_replication, make_unresponsive, single_server_snapshot};
+use crate::model::testing::single_server_snapshot;
 
 #[test]
 fn a_copy_that_would_do_harm_is_refused() {

@@ -3,6 +3,7 @@
 use crate::decide::check::{AuditFinding, CheckOutcome};
 use crate::decide::finding::{Finding, NextCommand, Verb};
 use crate::decide::limited_account::limited_account;
+use crate::decide::rules::audit::SCHEDULE_FAILS;
 use crate::decide::schedules::{OutdatedSchedule, ScheduleError, ScheduleName, failed_job_finding};
 use crate::decide::unsupported::ensure_can_run_schedule;
 use crate::model::cluster::topology::Topology;
@@ -40,6 +41,16 @@ pub(super) fn check_backups(context: &AuditContext) -> Result<CheckOutcome, Why>
             .clone()
             .filter_map(|job| check_partial_schedule(context, job)),
     );
+    of_schedules.extend(context.facts.missing_backup_keys.iter().map(|key| {
+        let finding = Finding::new(
+            &SCHEDULE_FAILS,
+            format!("the key of a backup schedule, {key}, does not exist"),
+        );
+        AuditFinding::new(
+            finding,
+            "Create that Secret again from your copy of the key.",
+        )
+    }));
     let failures = cron_jobs.filter_map(|job| failed_job_finding(job, context.snapshot.taken_at));
     of_schedules.extend(failures.map(|it| with_fix(it, "Find the cause, and correct it.")));
 

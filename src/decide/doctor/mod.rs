@@ -74,7 +74,7 @@ pub fn audit_cluster(snapshot: &Snapshot, facts: &AuditFacts) -> Audit {
     let is_replication = matches!(context.topology, Topology::Replication { .. });
     let has_several = snapshot.desired_member_count() > 1;
     let kind = snapshot.target_workload().kind;
-    let all_checks: [(&str, bool, RunCheck); 18] = [
+    let all_checks: [(&str, bool, RunCheck); 19] = [
         ("status", true, |context| {
             Ok(status_findings::check_status(context))
         }),
@@ -95,6 +95,7 @@ pub fn audit_cluster(snapshot: &Snapshot, facts: &AuditFacts) -> Audit {
             strategy::check_strategy,
         ),
         ("passwords", true, passwords::check_passwords),
+        ("helpers", true, pods::check_helpers),
         ("memory", true, pods::check_memory),
         ("shutdown", true, pods::check_shutdown),
         ("probes", is_galera && has_several, pods::check_probes),

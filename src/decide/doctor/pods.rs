@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use crate::decide::chart::KnownChart;
 use crate::decide::check::{AuditFinding, CheckOutcome};
 use crate::decide::finding::Finding;
+use crate::decide::finding::Verb;
 use crate::decide::manager::mariadb_object;
 use crate::decide::operation::scale::probes::{
     SUGGESTED_SST_TIME_LIMIT_SECONDS, probe_that_limits_sst,
@@ -285,4 +286,15 @@ fn extend_startup<'a>(context: &AuditContext<'a>, set: &'a Workload, probe: &Pro
         operator_spec: Some(json!({"startupProbe": threshold})),
         chart_values,
     }
+}
+
+pub(super) fn check_helpers(context: &AuditContext) -> Result<CheckOutcome, Why> {
+    let finding = context.facts.helper_rejection.required()?.as_ref().map(|why| {
+let finding = Finding::new(&rules::HELPERS_REJECTED, "the API server rejects the helper pods that repairs and backups need").with_evidence("dry run", why);
+let fix = format!("If a policy requires labels, annotate {} with kubectl-mariadb/helper-labels=KEY=VALUE. Otherwise raise the quota, or exempt pods with the label kubectl-mariadb/helper.", context.snapshot.target_workload().path());
+AuditFinding::new(finding, fix).with_commands([Verb::Explain.command(rules::HELPERS_REJECTED.code)]) });
+    Ok(CheckOutcome::from_findings(
+        finding,
+        "a helper pod would be admitted",
+    ))
 }

@@ -90,6 +90,7 @@ pub fn build_bootstrap_pod_with_host_name(
             .flatten()
             .for_each(|container| set_pod_name_variables(container, &host_name));
     }
+    super::admission::keep_node(&mut annotations);
     inject_server_option(set, &mut annotations, &mut spec, server_option)?;
 
     // The StatefulSet must not be the controller, or the pod would be a member. As a plain owner,

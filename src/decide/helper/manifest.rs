@@ -51,7 +51,12 @@ const CHECK_IMAGE_SCRIPT: &str = "[ -z \"$1\" ] || [ -e \"$1\" ] || echo \"kubec
                    command -v \"$server\" >/dev/null 2>&1 && exec \"$server\" --no-defaults --version; done; echo 'no server program is in the usual places'";
 
 /// Builds the Job manifest of a helper from the `spec` of its pod.
-pub(super) fn helper_job(name: &str, kind: HelperKind, spec: &Value) -> Value {
+pub(super) fn helper_job(
+    name: &str,
+    kind: HelperKind,
+    spec: &Value,
+    set: Option<&Workload>,
+) -> Value {
     let labels =
         json!({HELPER_LABEL: kind.name(), "app.kubernetes.io/managed-by": "kubectl-mariadb"});
     let metadata = metadata_without_sidecars(labels, json!({}));
@@ -73,6 +78,7 @@ pub(super) fn helper_job(name: &str, kind: HelperKind, spec: &Value) -> Value {
     job["spec"]["template"] = json!({"metadata": metadata, "spec": spec});
     job["metadata"] = metadata;
     job["metadata"]["name"] = json!(name);
+    super::admission::adapt_job(&mut job, set);
     job
 }
 
@@ -437,7 +443,7 @@ impl HelperBuilder<'_> {
             add_temporary_folder(&mut spec);
         }
 
-        let mut job = helper_job(name, kind, &spec);
+        let mut job = helper_job(name, kind, &spec, Some(self.set));
         for metadata in ["/metadata", "/spec/template/metadata"] {
             if let Some(metadata) = job.pointer_mut(metadata) {
                 metadata["labels"][STATEFUL_SET_LABEL] =

@@ -1,6 +1,7 @@
 //! Helper pods, for example to read a volume or to recover a position. No selector mistakes them
 //! for members, and they always terminate (safety C1, C2, C4).
 
+pub mod admission;
 mod backups;
 pub mod bootstrap_pod;
 mod containers;

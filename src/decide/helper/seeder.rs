@@ -5,6 +5,8 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde_json::json;
 
+use crate::decide::helper::variables::array_items;
+use crate::decide::helper::variables::push_item;
 use crate::model::image_profile::with_image_lists;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
@@ -76,9 +78,22 @@ impl HelperBuilder<'_> {
         // The new volume is created where this pod runs, and the member must be able to run there,
         // too: usually on another node than the others.
         let members = json!({"matchLabels": self.pod_template["metadata"]["labels"]});
-        let anti_affinity_term =
-            json!({"topologyKey": "kubernetes.io/hostname", "labelSelector": members});
-        helper.job_manifest["spec"]["template"]["spec"]["affinity"]["podAntiAffinity"] = json!({"preferredDuringSchedulingIgnoredDuringExecution": [{"weight": 100, "podAffinityTerm": anti_affinity_term}]});
+        let spec = &self.pod_template["spec"];
+        // A spread constraint would not count the helper itself, so it becomes a preference.
+        let spread = array_items(&spec["topologySpreadConstraints"])
+            .filter_map(|it| it["topologyKey"].as_str());
+        let affinity = &mut helper.job_manifest["spec"]["template"]["spec"]["affinity"];
+        for kind in ["podAffinity", "podAntiAffinity"] {
+            if let Some(rules) = spec["affinity"].get(kind) {
+                affinity[kind] = rules.clone();
+            }
+        }
+        for key in ["kubernetes.io/hostname"].into_iter().chain(spread) {
+            push_item(
+                &mut affinity["podAntiAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"],
+                json!({"weight": 100, "podAffinityTerm": {"topologyKey": key, "labelSelector": members}}),
+            );
+        }
         Ok(helper)
     }
 

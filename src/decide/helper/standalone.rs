@@ -44,7 +44,7 @@ pub fn standalone_storage_helpers(
         });
 
         let mut helper = Helper {
-            job_manifest: helper_job(&name, kind, &spec),
+            job_manifest: helper_job(&name, kind, &spec, None),
             ordinal: Ordinal::of(&name, 0),
             name,
             kind,

@@ -60,7 +60,7 @@ pub fn setup_wait<'a>(pod: &Pod, events: Option<&'a [Event]>) -> Option<SetupWai
             Some(event) if is_unfinished(event) => Some(wait(SETUP_TIMEOUT, provisioning)),
             Some(_) => Some(wait(FAILING_SETUP_TIMEOUT, provisioning)),
             None => of_pod()
-                .find(|it| it.reason == "TriggeredScaleUp")
+                .find(|it| ["TriggeredScaleUp", "Nominated"].contains(&it.reason.as_str()))
                 .map(|it| wait(STALL_TIMEOUT, Some(it))),
         };
     }

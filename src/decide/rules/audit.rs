@@ -147,6 +147,14 @@ into the plugin; a vendor may support a series for longer.
 
 Plan the upgrade to the next long-term series.";
 
+    HELPERS_REJECTED = "MDB563", Warning, "Helper pods would not be admitted",
+    "An admission policy or a quota rejects a helper pod in a dry run. `repair`, `galera recover` and backups on a PVC would then be refused \
+when you need them.
+
+If the policy requires labels or annotations, annotate the StatefulSet or Deployment with `kubectl-mariadb/helper-labels` or \
+`kubectl-mariadb/helper-annotations`. The value is a list such as `team=shop,tier=db`. Refresh your backup schedules afterwards. \
+Otherwise leave room for one small pod in the quota, or exempt the pods with the label `kubectl-mariadb/helper`.";
+
     NO_BACKUP_KNOWN = "MDB610", Warning, "No backup of the cluster is known",
     "No backup of `kubectl mariadb`, of mariadb-operator or of a CronJob in the namespace has succeeded. Backups by other means, such as \
 Velero or a program outside of Kubernetes, cannot be seen. In `doctor`, this finding takes the place of MDB601.

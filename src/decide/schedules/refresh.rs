@@ -12,6 +12,7 @@ use super::login::{job_variable, literal_env_variable};
 use super::plan::{SchedulePlan, is_object_of_schedule, object_metadata, plan_changes};
 use super::request::{ScheduleError, ScheduleName};
 use crate::decide::finding::Finding;
+use crate::decide::helper::admission::{adapt_job, add_metadata};
 use crate::decide::helper::variables::array_items;
 use crate::decide::helper::{place_with_other_pvc_users, remove_disk_limit};
 use crate::decide::rules::audit::SCHEDULE_OUTDATED;
@@ -182,6 +183,9 @@ pub(super) fn refresh_cron_job(
 ) {
     cron_job["metadata"]["annotations"][SCRIPT_DIGEST_ANNOTATION] = json!(script_digest());
 
+    let set = Some(snapshot.target_workload());
+    add_metadata(&mut cron_job["metadata"], set);
+    adapt_job(&mut cron_job["spec"]["jobTemplate"], set);
     let job = &mut cron_job["spec"]["jobTemplate"]["spec"];
     if job.get("podFailurePolicy").is_none() && job["template"]["spec"]["restartPolicy"] == "Never"
     {

@@ -10,6 +10,7 @@ use crate::model::fact::Fact;
 use crate::model::kubernetes::Node;
 use crate::model::kubernetes::disruption::DisruptionBudget;
 use crate::model::kubernetes::other_controllers::OtherControllers;
+use crate::model::kubernetes::secret_key::SecretKey;
 use crate::model::names::Ordinal;
 use crate::model::schedule::BackupCronJob;
 
@@ -30,6 +31,10 @@ pub struct AuditFacts {
     /// The databases that the plugin's account does not see. They are listed only for a schedule that
     /// uses the account of the application.
     pub hidden_databases: Fact<Vec<String>>,
+    /// The keys of encrypted schedules that are known not to exist.
+    pub missing_backup_keys: Vec<SecretKey>,
+    /// Why the API server rejects a helper pod in a dry run, if it does.
+    pub helper_rejection: Fact<Option<String>>,
     /// The global variables of each server that responds.
     pub variables: BTreeMap<Ordinal, Fact<GlobalVariables>>,
     /// The same with their origins, and the options of the next start.

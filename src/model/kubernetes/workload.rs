@@ -100,6 +100,9 @@ pub struct Workload {
     pub overlapping_strategy: Option<Value>,
     /// `spec.paused` of a Deployment: a change of the template replaces no pod.
     pub is_paused: bool,
+    /// What the user wants on helper pods and Jobs, each as `KEY=VALUE,…`.
+    pub helper_labels: String,
+    pub helper_annotations: String,
     pub namespace: String,
     pub uid: String,
     pub resource_version: String,

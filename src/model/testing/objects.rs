@@ -58,6 +58,8 @@ pub(crate) fn test_stateful_set(replicas: u32) -> Workload {
         object_name: TEST_SET_NAME.to_owned(),
         overlapping_strategy: None,
         is_paused: false,
+        helper_labels: String::new(),
+        helper_annotations: String::new(),
         namespace: "shop".to_owned(),
         uid: Uuid::from_u128(1000).to_string(),
         resource_version: "4711".to_owned(),

@@ -102,6 +102,8 @@ pub async fn read_audit_facts(
                 .collect(),
         ),
         hidden_databases: Fact::Unknown(Why::NotRequested),
+        missing_backup_keys: Vec::new(),
+        helper_rejection: Fact::Unknown(Why::NotRequested),
         budgets,
         nodes,
         provisioning_classes,

@@ -26,6 +26,7 @@ use crate::model::fact::Fact;
 use crate::model::names::Target;
 use crate::output::age::format_duration;
 use crate::output::command_line::InheritedFlags;
+use crate::output::gitops::GitOpsReport;
 
 const MAX_LISTED: usize = 8;
 
@@ -35,6 +36,14 @@ pub enum CopyStep {
     Pause,
     Dump,
     Compare,
+}
+
+/// What has become of the source of a move.
+pub enum SourceEnd {
+    Stopped(Option<Box<GitOpsReport>>),
+    /// As planned, because it cannot be stopped.
+    ReadOnly,
+    StopUnfinished(String),
 }
 
 pub struct CopyMessages {
@@ -202,7 +211,7 @@ impl CopyMessages {
         plan.steps.push(self.step(CopyStep::Compare));
         plan.notes.retain(|it| !it.contains(PUBLIC_GRANTS));
         let [least, most] = estimate_pause(&dump.contents.databases).map(format_duration);
-        plan.notes.push(format!("Clients cannot write for about {least} to {most}, and then until you switch them. If anything fails, or this command is killed, {source} is writable again."));
+        plan.notes.push(format!("Clients cannot write for about {least} to {most}, and then until you switch them. If the copy or its checks fail, or this command is killed meanwhile, {source} is writable again."));
         plan.notes.push(match stop {
 Ok(steps) => { plan.steps.extend(steps.into_iter().map(|it| PlannedStep { description: format!("{source}: {}", it.description), ..it })); format!("At the end, {source} is stopped, so that no client writes there. It keeps its data.") }
 Err(why) => format!("{source} stays read-only until it restarts, and is not stopped: {why}.") });
@@ -280,7 +289,13 @@ Err(why) => format!("{source} stays read-only until it restarts, and is not stop
 
     /// Turns the result of the restore into that of the copy.
     #[must_use]
-    pub fn copied(&self, mut report: OperationReport, dump: &BackupDescription) -> OperationReport {
+    pub fn copied(
+        &self,
+        mut report: OperationReport,
+        dump: &BackupDescription,
+        into: Option<&str>,
+    ) -> OperationReport {
+        let renamed = into.map(|it| format!(" as {it}")).unwrap_or_default();
         "copy".clone_into(&mut report.command_name);
         let reservation = if dump.is_incomplete {
             ", but not completely"
@@ -290,7 +305,7 @@ Err(why) => format!("{source} stays read-only until it restarts, and is not stop
             ", with omissions"
         };
         report.message = format!(
-            "Copied {} from {} to {}{reservation}.",
+            "Copied {} from {} to {}{renamed}{reservation}.",
             dump.describe_databases(),
             self.source_name,
             self.target_name
@@ -336,6 +351,7 @@ Err(why) => format!("{source} stays read-only until it restarts, and is not stop
                 list(&differences.reworded, ", ")
             )
         }));
+        report.notes.extend((!differences.unprintable.is_empty()).then(|| format!("Check the definition of {}: where it has a ?, the source may have had an emoji, which the server does not show.", list(&differences.unprintable, ", "))));
         report.notes.extend(
             switches
                 .is_empty()
@@ -374,9 +390,8 @@ Err(why) => format!("{source} stays read-only until it restarts, and is not stop
     pub fn moved(
         &self,
         mut report: OperationReport,
-        stopped: Result<OperationReport, String>,
+        end: SourceEnd,
         pods: &[String],
-        was_stop_planned: bool,
     ) -> OperationReport {
         let (Target { namespace, name }, source) = (&self.source, &self.source_name);
         let line = |command: &NextCommand| self.source_flags.format_command(command, namespace);
@@ -386,29 +401,38 @@ Err(why) => format!("{source} stays read-only until it restarts, and is not stop
             "Change the clients' manifests too, and schedule backups of {}.",
             self.target_name
         ));
-        let (state, way_back) = match stopped {
-            Ok(stop) => {
-                report.gitops = stop.gitops.or(report.gitops);
+        let start = line(&NextCommand::plugin(&format!("start {name}")));
+        let release = Vec::from_iter(
+            pods.iter()
+                .map(|pod| line(&NextCommand::sql_write(name, pod, RELEASE_SQL))),
+        );
+        let (state, way_back) = match end {
+            SourceEnd::Stopped(gitops) => {
+                report.gitops = gitops.or(report.gitops);
                 (
                     format!(
                         "{source} is stopped and keeps its data; applying its manifest would start it"
                     ),
-                    vec![line(&NextCommand::plugin(&format!("start {name}")))],
+                    vec![start],
                 )
             }
-            Err(why) if was_stop_planned => {
+            SourceEnd::ReadOnly => (
+                format!("{source} is read-only until it restarts: delete it once the clients work"),
+                release,
+            ),
+            SourceEnd::StopUnfinished(why) => {
                 set_unhealthy(&mut report);
                 report.message +=
-                    &format!(" {source} accepts no writes, but was not stopped: {why}.");
-                return report
-                    .with_next_command(line(&NextCommand::plugin(&format!("stop {name}"))));
+                    &format!(" {source} accepts no writes, but its stop has not ended: {why}.");
+                let stop = line(&NextCommand::plugin(&format!("operation resume {name}")));
+                report.next_commands.push(stop.clone());
+                (
+                    format!(
+                        "A restart would make {source} writable, so the last command below stops it"
+                    ),
+                    vec![stop, start],
+                )
             }
-            Err(_) => (
-                format!("{source} is read-only until it restarts: delete it once the clients work"),
-                pods.iter()
-                    .map(|pod| line(&NextCommand::sql_write(name, pod, RELEASE_SQL)))
-                    .collect(),
-            ),
         };
         report.with_note(note_with_lines(
             &format!("{state}. To go back before a client has written:"),

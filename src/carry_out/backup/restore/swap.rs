@@ -349,12 +349,19 @@ impl Restorer<'_> {
                 }) => {}
                 Err(error @ ChangeFailure::SqlError { .. }) => {
                     errors.entry(account).or_insert(error);
+                    // A later GRANT would create the rejected account without a password.
+                    session
+                        .execute(
+                            "SET SESSION sql_mode = CONCAT(@@sql_mode, ',NO_AUTO_CREATE_USER')",
+                        )
+                        .await?;
                 }
                 other => other?,
             }
         }
 
-        let remark = |(account, error)| format!("The account {account} is incomplete: {error}.");
+        let remark =
+            |(account, error)| format!("The account {account} is missing or incomplete: {error}.");
         Ok(errors.into_iter().map(remark).collect())
     }
 }

@@ -23,7 +23,7 @@ pub enum StorageError {
     UnusableBackup(String),
     #[error("{0} is encrypted")]
     KeyRequired(String),
-    #[error("{key} is not the key of {name}")]
+    #[error("{key} is not the key of {name}, or the file is damaged at its start")]
     WrongKey { name: String, key: String },
     #[error("{name} cannot be read: {source}")]
     Read { name: String, source: io::Error },

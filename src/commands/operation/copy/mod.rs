@@ -1,5 +1,6 @@
 //! The `copy` command: a backup of the source and a restore into the target, under one plan.
 
+mod clients;
 mod relocation;
 
 use self::relocation::Relocation;
@@ -389,7 +390,9 @@ impl<'a> CopyRun<'a> {
         }
         match output? {
             OperationOutput::Ended(report) if is_done => {
-                let report = self.messages.copied(report, &dump);
+                let report = self
+                    .messages
+                    .copied(report, &dump, self.args.into.as_deref());
                 Ok((dump, report))
             }
             other => Err(EarlyEnd::Output(Box::new(other))),

@@ -4,49 +4,43 @@ use std::collections::BTreeSet;
 
 use futures::future::join_all;
 
+use super::clients::{FoundClients, find_clients};
 use super::{CopyRun, EarlyEnd, Limits, unread};
 use crate::api::workloads::get_workload;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::backup::comparison::ComparedServer;
 use crate::carry_out::lease::Lease;
 use crate::commands::operation::context::OperationContext;
-use crate::decide::check::Check;
-use crate::decide::client_access::check_client;
-use crate::decide::client_access::switch::{ClientSwitch, has_fault, plan_switch};
+use crate::decide::client_access::switch::{ClientSwitch, plan_switch};
 use crate::decide::copy::contents::Differences;
 use crate::decide::copy::servers_to_pause;
 use crate::decide::operation::lifecycle::intent::Intent;
+use crate::decide::operation::plan::StepId;
 use crate::decide::operation::restore::choose_restore_server;
 use crate::failure::Exit;
 use crate::failure::Failure;
 use crate::failure::FailureKind;
-use crate::model::applications::passwords::PasswordHolder;
 use crate::model::backup::BackupDescription;
 use crate::model::backup::catalog::{Grantee, QualifiedName};
-use crate::model::client_access::ClientFacts;
 use crate::model::names::Ordinal;
-use crate::observe::applications::client_access::observe_client;
+use crate::model::quote::quote_string;
+use crate::model::quote::shell_quote_if_needed;
 use crate::observe::applications::client_access::redirect_client;
-use crate::observe::applications::password_holders::find_password_holders;
 use crate::observe::checks::settings::read_server_settings;
 use crate::output::operation::OperationOutput;
 use crate::output::operation::OperationReport;
 use crate::output::operation::PlanOutput;
 use crate::output::operation::copy::CopyStep;
-
-/// The clients of further users are found only if they are connected.
-const MAX_IDLE_USERS: usize = 20;
+use crate::output::operation::copy::SourceEnd;
 
 pub(super) struct Relocation<'a> {
     run: &'a CopyRun<'a>,
     target_server: Ordinal,
     broken_views: Vec<QualifiedName>,
-    /// Each with its checks on the source.
-    clients: Vec<(ClientFacts, Vec<Check>)>,
+    found: FoundClients,
     /// For the plan and for the result.
     notes: Vec<String>,
-    /// Why `stop` is refused.
-    stop_obstacle: Option<String>,
+    can_stop: bool,
 }
 
 impl<'a> Relocation<'a> {
@@ -63,12 +57,14 @@ impl<'a> Relocation<'a> {
             run,
             target_server,
             broken_views,
-            clients: Vec::new(),
+            found: FoundClients::default(),
             notes: Vec::new(),
-            stop_obstacle: None,
+            can_stop: false,
         };
+        let saving = [StepId::SaveReplacedTables, StepId::SaveDatabases].map(|it| it.to_string());
+        let replaces_tables = plan.steps.iter().any(|it| saving.contains(&it.id));
         Limits::of(context)
-            .apply(relocation.survey(expected))
+            .apply(relocation.survey(expected, replaces_tables))
             .await?;
         let stop_steps = match run
             .preview(context, &run.source.cluster, &Intent::Stop)
@@ -78,8 +74,8 @@ impl<'a> Relocation<'a> {
             Err(failure) if failure.kind == FailureKind::Interrupted => return Err(failure),
             other => Err(reason_of(other)),
         };
-        relocation.stop_obstacle = stop_steps.as_ref().err().cloned();
-        let clients = Vec::from_iter(relocation.clients.iter().map(|it| it.0.name.to_string()));
+        relocation.can_stop = stop_steps.is_ok();
+        let clients = relocation.found.names();
         run.messages.add_move(plan, expected, &clients, stop_steps);
         plan.notes.extend_from_slice(&relocation.notes);
         Ok(relocation)
@@ -100,7 +96,11 @@ impl<'a> Relocation<'a> {
     }
 
     /// Finds the clients while they are still connected, and what they will find different.
-    async fn survey(&mut self, expected: &BackupDescription) -> Result<(), Failure> {
+    async fn survey(
+        &mut self,
+        expected: &BackupDescription,
+        replaces_tables: bool,
+    ) -> Result<(), Failure> {
         let CopyRun {
             source,
             target,
@@ -135,63 +135,33 @@ impl<'a> Relocation<'a> {
         self.notes
             .extend(messages.other_settings(&settings.0, &settings.1));
 
-        let connected = old.read_connected_users().await.map_err(unread)?;
-        let users = BTreeSet::from_iter(accounts.keys().map(|it| &it.user))
-            .into_iter()
-            .enumerate();
-        let mut seen = BTreeSet::new();
-        for (_, user) in
-            users.filter(|(index, user)| *index < MAX_IDLE_USERS || connected.contains(user))
-        {
-            match Box::pin(find_password_holders(
-                &source.cluster.api,
-                &source.snapshot,
-                user,
-                None,
-                &[],
+        let (used, loaded) =
+            tokio::try_join!(old.read_login_plugins(true), new.read_login_plugins(false))
+                .map_err(unread)?;
+        let name = &target.cluster.target.name;
+        if let Some((plugin, library)) = used.iter().find(|it| !loaded.contains_key(it.0)) {
+            let statement =
+                shell_quote_if_needed(&format!("INSTALL SONAME {}", quote_string(library)))
+                    .to_string();
+            return Err(Failure::refused(format!(
+                "{name} lacks the plugin {plugin}, with which accounts of the source log in"
             ))
-            .await
-            {
-                Ok(holders) => {
-                    for holder in holders.iter().filter(|it| seen.insert(it.name())) {
-                        self.add_client(holder).await;
-                    }
-                }
-                Err(why) => self
-                    .notes
-                    .push(format!("The clients of {user} are unknown: {why}.")),
-            }
+            .with_hint(format!(
+                "run `kubectl mariadb sql {name} --write -e {statement}`"
+            )));
         }
-        Ok(())
-    }
 
-    async fn add_client(&mut self, holder: &PasswordHolder) {
-        let CopyRun {
-            source, request, ..
-        } = self.run;
-        let facts = match &holder.client {
-            Ok(name) => Box::pin(observe_client(
-                &source.cluster.api,
-                &source.snapshot,
-                name,
-                request.pod_timeout,
-            ))
-            .await
-            .map_err(|it| it.message),
-            Err(_) => Err("it is no known pod".to_owned()),
-        };
-        match facts {
-            Ok(facts) => {
-                let checks = check_client(&source.snapshot, &facts);
-                if holder.is_connected || !has_fault(&checks, "service") {
-                    self.clients.push((facts, checks));
-                }
+        let users = BTreeSet::from_iter(accounts.into_keys().map(|it| it.user));
+        if replaces_tables && !self.run.args.ignore_clients {
+            let found = find_clients(target, &mut new, &users, request.pod_timeout).await?;
+            if !found.clients.is_empty() {
+                return Err(Failure::refused(format!("{name} is in use by {}, whose data the move would replace", found.names().join(", ")))
+.with_hint("check the direction, and whether you have moved already; then stop these clients, or add --ignore-clients"));
             }
-            Err(why) => self.notes.push(format!(
-                "Switch the client {} yourself: {why}.",
-                holder.name()
-            )),
         }
+        self.found = find_clients(source, &mut old, &users, request.pod_timeout).await?;
+        self.notes.append(&mut self.found.gaps);
+        Ok(())
     }
 
     pub async fn run(
@@ -232,25 +202,30 @@ impl<'a> Relocation<'a> {
         let mut report = match result {
             Ok(report) => report,
             Err(end) => {
-                let (mut problems, of_events) =
+                let (problems, of_events) =
                     tokio::join!(end_leases(of_source), end_leases(of_target));
-                problems.extend(of_events);
+                for problem in of_events {
+                    context.printer.print_progress(&problem);
+                }
                 return Err(with_state(end, &messages.not_moved(&problems)));
             }
         };
         report.notes.extend(end_leases(of_target).await);
 
-        // The stop may take long, or be cut off.
-        context.printer.print_progress(&format!(
-            "the copy is verified: clients can be switched to {} now",
-            messages.target_name
-        ));
-        let pods = Vec::from_iter(of_source.into_iter().map(|it| it.pod.name));
-        let stopped = match &self.stop_obstacle {
-            Some(why) => Err(why.clone()),
-            None => self.stop_source(context).await,
+        let pods = Vec::from_iter(of_source.iter().map(|it| it.pod.name.clone()));
+        let end = if self.can_stop {
+            match self.stop_source(context).await {
+                Ok(end) => end,
+                Err(failure) => {
+                    return Err(failure
+                        .with_detail(&messages.not_moved(&end_leases(of_source).await))
+                        .into());
+                }
+            }
+        } else {
+            SourceEnd::ReadOnly
         };
-        Ok(messages.moved(report, stopped, &pods, self.stop_obstacle.is_none()))
+        Ok(messages.moved(report, end, &pods))
     }
 
     async fn copy_paused(
@@ -260,16 +235,23 @@ impl<'a> Relocation<'a> {
         of_target: &[Lease<'_>],
     ) -> Result<OperationReport, EarlyEnd> {
         let CopyRun { source, server, .. } = self.run;
-        let read_position = async || {
+        let connect = async || {
             ComparedServer::connect(&source.cluster.api, &source.pod(*server))
-                .await?
-                .read_galera_position()
                 .await
+                .map_err(unread)
         };
         for lease in of_target.iter().chain(of_source) {
             lease.begin().await.map_err(unread)?;
         }
-        let position = read_position().await.map_err(unread)?;
+        let mut paused = connect().await?;
+        if paused.has_prepared_transactions().await.map_err(unread)? {
+            return Err(Failure::refused(
+                "the source has prepared XA transactions, which no copy contains",
+            )
+            .with_hint("commit or roll back those that XA RECOVER lists")
+            .into());
+        }
+        let position = paused.read_galera_position().await.map_err(unread)?;
         let (dump, mut report) = Box::pin(self.run.transfer(context)).await?;
 
         self.run.announce(context, CopyStep::Compare);
@@ -282,15 +264,22 @@ impl<'a> Relocation<'a> {
                 switches,
                 self.run.args.ignore_clients,
             )?;
-            if read_position().await.map_err(unread)? != position {
+            for lease in of_source {
+                lease.make_permanent().await.map_err(unread)?;
+            }
+            if connect()
+                .await?
+                .read_galera_position()
+                .await
+                .map_err(unread)?
+                != position
+            {
                 return Err(Failure::other(
                     "a client has overridden tx_read_only, and written during the copy",
                 )
                 .with_hint("stop that client, and repeat the command"));
             }
-            for lease in of_source {
-                lease.make_permanent().await.map_err(unread)?;
-            }
+
             Ok(())
         };
         if let Err(failure) = Limits::of(context).apply(checking).await {
@@ -330,6 +319,7 @@ impl<'a> Relocation<'a> {
                 .map(|it| format!("the account {it}: missing")),
         );
         if differences.faults.is_empty() {
+            differences.unprintable = old.copy_unprintable_defaults(&mut new, databases).await?;
             let mut wanted = old.read_grants(&grantees).await?;
             // Some images give everyone the databases `test…`.
             wanted.retain(|it| {
@@ -356,7 +346,7 @@ impl<'a> Relocation<'a> {
             .await;
             read.is_ok_and(|seen| target.snapshot.workloads().any(|it| it.uid == seen.uid))
         };
-        join_all(self.clients.iter().map(async |(facts, on_source)| {
+        join_all(self.found.clients.iter().map(async |(facts, on_source)| {
             let facts = Box::pin(redirect_client(
                 &target.cluster.api,
                 &target.snapshot,
@@ -369,20 +359,34 @@ impl<'a> Relocation<'a> {
         .await
     }
 
-    /// A restart would make the source writable for the clients that have not been switched.
-    async fn stop_source(
-        &self,
-        context: &mut OperationContext<'_>,
-    ) -> Result<OperationReport, String> {
+    /// A restart would make the source writable for the clients that have not been switched. Fails if the stop has not begun.
+    async fn stop_source(&self, context: &mut OperationContext<'_>) -> Result<SourceEnd, Failure> {
         context.change_flags.yes = true;
         context.flags = self.run.messages.source_flags.clone();
-        match self
-            .run
-            .operate(context, &self.run.source.cluster, &Intent::Stop)
-            .await
-        {
-            Ok(OperationOutput::Ended(report)) if report.exit == Exit::Ok => Ok(report),
-            other => Err(reason_of(other)),
+        let (source, step_before) = (&self.run.source.cluster, context.last_step_number);
+        match self.run.operate(context, source, &Intent::Stop).await {
+            Ok(OperationOutput::Ended(report)) if report.exit == Exit::Ok => {
+                Ok(SourceEnd::Stopped(report.gitops))
+            }
+            other
+                if context.last_step_number == step_before
+                    && source
+                        .is_known_to_be_idle(self.run.request.pod_timeout)
+                        .await =>
+            {
+                let kind = other
+                    .as_ref()
+                    .err()
+                    .map_or(FailureKind::Other, |it| it.kind);
+                Err(Failure::new(
+                    kind,
+                    format!(
+                        "the source was not stopped: {}",
+                        reason_of(other).trim_end_matches("; nothing was changed")
+                    ),
+                ))
+            }
+            other => Ok(SourceEnd::StopUnfinished(reason_of(other))),
         }
     }
 }
@@ -391,11 +395,7 @@ impl<'a> Relocation<'a> {
 async fn end_leases(leases: Vec<Lease<'_>>) -> Vec<String> {
     let endings = leases.into_iter().map(async |lease| {
         let pod = lease.pod.name.clone();
-        lease.end().await.err().map(|why| {
-            format!(
-                "{pod} should end its pause by itself within a minute, which was not seen ({why})"
-            )
-        })
+        lease.end().await.err().map(|_| format!("{pod} could not be checked; its pause ends by itself within a minute, or with its pod"))
     });
     join_all(endings).await.into_iter().flatten().collect()
 }

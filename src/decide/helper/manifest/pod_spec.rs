@@ -154,6 +154,7 @@ impl HelperBuilder<'_> {
 
         array_items(&self.pod_template["spec"]["initContainers"])
             .filter(|container| !(has_operator && container["name"] == "init"))
+            .filter(|container| !clones_another_server(container))
             .filter(|container| {
                 container["restartPolicy"] != "Always" && shares_empty_dir(container, database)
             })
@@ -184,4 +185,11 @@ impl HelperBuilder<'_> {
             })
             .collect()
     }
+}
+
+/// On an empty directory, such an init container would load the whole database, or wait for a dead primary.
+fn clones_another_server(container: &Value) -> bool {
+    let script = format!("{} {}", container["command"], container["args"]);
+    let mentions = |words: [&str; 2]| words.iter().any(|it| script.contains(it));
+    mentions(["mariadb-dump ", "mysqldump "]) && mentions(["mariadbd ", "mysqld "])
 }

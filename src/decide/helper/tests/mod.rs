@@ -65,11 +65,11 @@ fn an_inspect_helper_is_read_only_and_inherits_only_what_it_needs() {
     let helper = build_helper(HelperKind::Inspect, 1, &snapshot);
     let spec = &helper.job_manifest["spec"]["template"]["spec"];
 
-    // No init container or command of the pod template, no token, no probe, no sidecar (safety C1).
+    // No init container or command of the pod template, no token, no sidecar (safety C1).
     assert_eq!(spec["initContainers"], json!([]));
     assert_eq!(spec["containers"].as_array().unwrap().len(), 1);
     assert_eq!(spec["containers"][0]["command"][0], "sh");
-    for field in ["env", "livenessProbe", "ports", "args"] {
+    for field in ["env", "ports", "args"] {
         assert!(spec["containers"][0][field].is_null(), "{field}");
     }
     assert_eq!(spec["automountServiceAccountToken"], false);
@@ -591,4 +591,47 @@ fn the_init_container_of_the_operator_does_not_run_in_a_helper() {
 
     assert_eq!(count_init_containers(&healthy_galera()), 1);
     assert_eq!(count_init_containers(&operator_managed_replication()), 0);
+}
+
+#[test]
+fn a_helper_gets_the_labels_of_the_user_but_none_that_selects_the_servers() {
+    let mut snapshot = healthy_galera();
+    let set = snapshot.target_workload_mut();
+    set.selector = [("app".to_owned(), "db".to_owned())].into();
+    set.helper_labels = "team=shop, app=db,kubectl-mariadb/helper=x".to_owned();
+    let pod = build_helper(HelperKind::Inspect, 0, &snapshot).pod_manifest();
+    let labels = &pod["metadata"]["labels"];
+    assert_eq!(
+        json!([labels["team"], labels["app"], labels[HELPER_LABEL]]),
+        json!(["shop", null, HelperKind::Inspect.name()])
+    );
+    assert_eq!(
+        pod["spec"]["containers"][0]["livenessProbe"]["exec"]["command"][2],
+        ":"
+    );
+}
+
+#[test]
+fn an_init_container_that_clones_is_left_out() {
+    let snapshot = healthy_galera();
+    for (script, count) in [
+        ("cp /config/my.cnf /etc/mysql", 1),
+        (
+            "mariadbd --skip-networking & mariadb-dump -h db -A | mariadb",
+            0,
+        ),
+    ] {
+        let mut template = sample_pod_template();
+        template["spec"]["initContainers"][0]["command"] = json!(["sh", "-c", script]);
+        let builder = HelperBuilder {
+            set: snapshot.target_workload(),
+            pod_template: &template,
+        };
+        assert_eq!(
+            builder
+                .required_init_containers(builder.database_container().unwrap(), None)
+                .len(),
+            count
+        );
+    }
 }

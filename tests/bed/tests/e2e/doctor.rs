@@ -157,3 +157,32 @@ fn run_statements(stage: &TestStage, audit: &Value, code: &str, count: usize) ->
     }
     Ok(())
 }
+
+/// A policy requires probes and two labels of every new pod in the namespace.
+pub fn admission_policy(stage: &TestStage) -> Result<()> {
+    let cluster = &stage.cluster;
+    let name = &cluster.namespace;
+    let uid = cluster.get_object(&format!("namespace/{name}"))?["metadata"]["uid"].take();
+    let object = |kind: &str, spec: Value| {
+        serde_json::json!({"apiVersion": "admissionregistration.k8s.io/v1", "kind": kind, "spec": spec,
+    "metadata": {"name": name, "ownerReferences": [{"apiVersion": "v1", "kind": "Namespace", "name": name, "uid": uid}]}})
+    };
+    let rule = "['team', 'app.kubernetes.io/name'].all(it, it in object.metadata.labels) && \
+ object.spec.containers.all(it, has(it.livenessProbe) && has(it.readinessProbe))";
+    cluster.apply(&[
+object("ValidatingAdmissionPolicy", serde_json::json!({"validations": [{"expression": rule}], "matchConstraints": {
+    "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": name}},
+    "resourceRules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]}]}})),
+object("ValidatingAdmissionPolicyBinding", serde_json::json!({"policyName": name, "validationActions": ["Deny"]}))])?;
+    let run = |line: &str| crate::documents::page::run_in_shell(stage, line, &[0]).map(drop);
+    run(
+        "for _ in $(seq 20); do kubectl mariadb doctor db | grep MDB563 && exit; sleep 1; done; false",
+    )?;
+    run(&format!(
+        "kubectl annotate {} kubectl-mariadb/helper-labels=team=shop",
+        cluster.shape.target()
+    ))?;
+    run("kubectl mariadb doctor db | grep 'would be admitted'")?;
+    run("kubectl mariadb backup schedule db --cron @monthly --to pvc/backups --size 1Gi --keep 1")?;
+    run("kubectl mariadb backup verify cronjob/db-backup --level start")
+}

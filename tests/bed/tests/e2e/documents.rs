@@ -2,7 +2,7 @@
 
 pub mod drain;
 pub mod moving;
-mod page;
+pub mod page;
 
 use std::time::Instant;
 

@@ -45,7 +45,7 @@ pub fn installs_from_an_index(stage: &TestStage) -> Result<()> {
         bed.layout().bin_dir(),
         "/usr/bin".into(),
     ])?;
-    let kubectl = |args: &[&str]| {
+    let command = |args: &[&str]| {
         let mut kubectl = new_command(&[&["kubectl"], args].concat());
         kubectl
             .env_clear()
@@ -53,13 +53,30 @@ pub fn installs_from_an_index(stage: &TestStage) -> Result<()> {
             .env("HOME", home)
             .env("KUBECONFIG", bed.kubeconfig())
             .env("KREW_NO_UPGRADE_CHECK", "1");
-        checked_stdout(kubectl, "", COMMAND_TIMEOUT)
+        kubectl
     };
+    let kubectl = |args: &[&str]| checked_stdout(command(args), "", COMMAND_TIMEOUT);
 
     kubectl(&["krew", "index", "add", "mariadb", &index.to_string_lossy()])?;
     kubectl(&["krew", "install", "mariadb/mariadb"])?;
     let info = kubectl(&["krew", "info", "mariadb/mariadb"])?;
     ensure!(info.contains(&format!("HOMEPAGE: {HOMEPAGE}\n")), "{info}");
+
+    // `cargo archive --install` replaces that. Its release build would take too long here.
+    release::install::install(
+        || command(&[]),
+        |platform| {
+            archive::pack(
+                platform,
+                stage.plugin.binary(),
+                "{}",
+                home,
+                Compression::none(),
+            )
+        },
+    )?;
+    let listed = kubectl(&["krew", "list"])?;
+    ensure!(listed.contains("detached/mariadb"), "{listed}");
 
     let namespace = &stage.cluster.namespace;
     let status = kubectl(&["mariadb", "status", "-n", namespace, "--pod-timeout=15s"])?;

@@ -59,3 +59,28 @@ pub fn changed_secret(stage: &TestStage) -> Result<()> {
     cluster.wait_healthy(Duration::from_secs(180))?;
     expect(&["status"], 0, "Healthy")
 }
+
+/// mariadb-operator checks its users during a rotation, and a client keeps the revoked password.
+pub fn revocation_with_operator(stage: &TestStage) -> Result<()> {
+    let run =
+        |line: &str| crate::documents::page::run_in_shell(stage, line, &[0]).map(|it| it.stdout);
+    let (cluster, old) = (&stage.cluster, &stage.cluster.secrets.writer);
+    run(&format!(
+        "kubectl create deployment web --image=bed.local/busybox:1 -- sleep 999 && \
+ kubectl set env deploy/web DB_HOST=db DB_USER=writer DB_PASSWORD={old} && \
+ kubectl mariadb password rotate db --account writer && kubectl annotate users --all checked=again && sleep 10"
+    ))?;
+    ensure!(
+        cluster.sql(0, "SHOW CREATE USER writer")?.contains(" OR "),
+        "the old password has ended"
+    );
+
+    cluster.sql(0, "SET GLOBAL max_password_errors = 3")?;
+    let result = run("kubectl mariadb password rotate db --finish --ignore-clients")?;
+    ensure!(
+        result.contains("max_password_errors = 3")
+            && cluster.sql(0, "SELECT @@max_password_errors")? != "3",
+        "{result}"
+    );
+    run("kubectl get users -o yaml | grep passwordSecretKeyRef").map(drop)
+}

@@ -34,6 +34,9 @@ pub(super) fn decrypt(
     };
 
     let mut bytes = next_box()?;
+    if bytes.is_empty() {
+        return Err(DecryptionError::Damaged);
+    }
     let cipher = key
         .secrets()
         .map(derive_cipher)

@@ -26,6 +26,17 @@ pub(super) fn manual_groups() -> Vec<TestGroup> {
         trial("typed::single", &deployment, documents::typed),
         trial("typed::galera", &galera, documents::typed),
         trial("typed::replication", &replication, documents::typed),
+        trial(
+            "admission_policy",
+            &deployment,
+            crate::doctor::admission_policy,
+        ),
+        trial(
+            "revocation",
+            &ClusterShape::operator(ClusterKind::Single, V11_8),
+            crate::password_check::revocation_with_operator,
+        ),
+        trial("move::accounts", &deployment, moving::accounts_and_defaults),
         trial("move::interrupted", &deployment, moving::interrupted),
         trial("move::onward", &bitnami, moving::through_official_image),
         trial("move::back::galera", &galera, moving::there_and_back),

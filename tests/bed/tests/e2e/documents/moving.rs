@@ -67,6 +67,16 @@ pub fn interrupted(stage: &TestStage) -> Result<()> {
 
     page.follow(stage, &["Try it"])?;
     logs.push(move_application(stage, &page.section("Move")?)?);
+    let again = run_in_shell(
+        stage,
+        "kubectl mariadb start db && kubectl mariadb copy db new --final",
+        &[5],
+    )?;
+    ensure!(
+        again.stderr.contains("in use by deploy/web"),
+        "{}",
+        again.stderr
+    );
     page.follow(stage, &["Delete the old data"])?;
     check_rows(
         stage,
@@ -114,12 +124,14 @@ pub fn through_official_image(stage: &TestStage) -> Result<()> {
     )
 }
 
-/// An empty server with the official image, and its data on no volume.
+/// An empty server with the official image. It accepts no move until it has a PVC.
 pub fn create_plain_server(stage: &TestStage, name: &str) -> Result<()> {
     let script = format!(
         "kubectl create deployment {name} --image=bed.local/mariadb:11.8 --port=3306 --replicas=0 && \
  kubectl set env deploy/{name} MARIADB_ROOT_PASSWORD=of-{name} MARIADB_INITDB_SKIP_TZINFO=1 && kubectl expose deploy/{name} && \
- kubectl scale deploy/{name} --replicas=1 && kubectl mariadb wait {name} --for=healthy --timeout=5m"
+ kubectl scale deploy/{name} --replicas=1 && \
+         until kubectl exec deploy/{name} -- healthcheck.sh --connect; do sleep 2; done && \
+         ! kubectl mariadb copy db {name} --final && kubectl mariadb pvc move {name} --size 1Gi --skip-rehearsal"
     );
     run_in_shell(stage, &script, &[0]).map(drop)
 }
@@ -261,4 +273,29 @@ fn parse_ids(text: &str) -> BTreeSet<u64> {
     text.lines()
         .filter_map(|line| line.trim().parse().ok())
         .collect()
+}
+
+/// The target lacks the plugin of an account, and no dump keeps the default of a column.
+pub fn accounts_and_defaults(stage: &TestStage) -> Result<()> {
+    create_plain_server(stage, "new")?;
+    stage.cluster.sql(0, &format!("INSTALL SONAME 'auth_ed25519'; CREATE USER ed IDENTIFIED VIA ed25519 USING PASSWORD('x'); \
+ USE {WRITER_DATABASE}; GRANT ALL ON * TO ed; CREATE TABLE t (face CHAR(1) DEFAULT _utf8mb4 X'F09F9880') CHARSET utf8mb4"))?;
+    run_in_shell(stage, "kubectl mariadb copy db new", &[0])?;
+    let users = run_sql(stage, "new", "SELECT User FROM mysql.user")?;
+    ensure!(
+        users.lines().all(|it| it.trim() != "ed"),
+        "an account without a password: {users}"
+    );
+
+    let refusal = run_in_shell(stage, "kubectl mariadb copy db new --final", &[5])?.stderr;
+    let fix = refusal.split('`').nth(1).context("no command")?;
+    run_in_shell(
+        stage,
+        &fix.replace(&format!(" -n {}", stage.cluster.namespace), ""),
+        &[0],
+    )?;
+    run_in_shell(stage, "kubectl mariadb copy db new --final", &[0])?;
+    let face = run_sql(stage, "new", "INSERT INTO t VALUES () RETURNING HEX(face)")?;
+    ensure!(face.contains("F09F9880"), "{face}");
+    Ok(())
 }
