@@ -421,7 +421,7 @@ async fn run_steps(
     };
 
     if context.is_resuming && handle.journal.current_operation.is_none() {
-        super::restore::announce_leftover_file(&operation.task, context.printer);
+        announce_leftover_file(&operation.task, context.printer);
     }
     if let OperationEnd::Done { snapshot, remarks } = &mut end {
         remarks.extend(
@@ -539,5 +539,20 @@ async fn save_errant_transactions(
             "Run `kubectl mariadb backup errant {pod} --to {file}` before the rebuild: {}.",
             failure.message
         ),
+    }
+}
+
+/// Names the temporary file that the command which began a restore has left. Its name is no proof, so it is not deleted.
+fn announce_leftover_file(task: &Task, printer: &mut Printer) {
+    let file = match task {
+        Task::StagedRestore(it) => &it.job.dump_path,
+        Task::InPlaceRestore(it) => &it.dump_path,
+        Task::PhysicalRestore(it) => &it.restore_point.backup_location,
+        _ => return,
+    };
+    if [".copy-", ".dump-"].iter().any(|it| file.contains(it)) && Path::new(file).exists() {
+        printer.print_progress(&format!(
+            "the temporary files {file}* are not encrypted, and can be deleted now"
+        ));
     }
 }

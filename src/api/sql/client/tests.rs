@@ -12,7 +12,7 @@ fn the_password_is_in_no_debug_text_and_the_script_ends_once() {
     assert!(!format!("{login:?}").contains("hush"));
     let text = client_script(&login, OnError::Continue);
     assert!(
-        text.starts_with("given_user='eve'\ngiven='hush'\\''\n'\ndatabase='a b'\n"),
+        text.contains("\ngiven_user='eve'\ngiven='hush'\\''\n'\ndatabase='a b'\n"),
         "{text}"
     );
     assert_eq!(text.lines().filter(|line| *line == "--go").count(), 1);

@@ -11,7 +11,6 @@ use crate::cli::operation::{RestoreArgs, RestoreMethod};
 use crate::cli::write::DryRun;
 use crate::commands::backup::{AccessibleBackup, ClusterHandle, restore_by_operator};
 use crate::decide::operation::lifecycle::intent::Intent;
-use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::physical_restore::RestorePoint;
 use crate::decide::operation::restore::physical::PhysicalRestoreRequest;
 use crate::decide::restore::scope::RestoreSelection;
@@ -232,20 +231,5 @@ fn backup_argument(args: &RestoreArgs) -> String {
     match &args.decrypt_with {
         Some(key) => format!("{} --decrypt-with {key}", args.from),
         None => args.from.to_string(),
-    }
-}
-
-/// Names the temporary file that the command which began a restore has left. Its name is no proof, so it is not deleted.
-pub(super) fn announce_leftover_file(task: &Task, printer: &mut Printer) {
-    let file = match task {
-        Task::StagedRestore(it) => &it.job.dump_path,
-        Task::InPlaceRestore(it) => &it.dump_path,
-        Task::PhysicalRestore(it) => &it.restore_point.backup_location,
-        _ => return,
-    };
-    if [".copy-", ".dump-"].iter().any(|it| file.contains(it)) && Path::new(file).exists() {
-        printer.print_progress(&format!(
-            "the temporary files {file}* are not encrypted, and can be deleted now"
-        ));
     }
 }

@@ -142,7 +142,8 @@ fn a_recovery_helper_has_the_server_settings_but_not_its_start_command() {
         ),
         (&json!("A"), &json!("1Gi"))
     );
-    assert!(container["livenessProbe"].is_null() && container["ports"].is_null());
+    assert_eq!(container["livenessProbe"]["exec"]["command"][2], ":");
+    assert!(container["ports"].is_null());
 
     // The container that renders the configuration runs, with an empty directory instead of the
     // data. The one that changes only the data does not run.

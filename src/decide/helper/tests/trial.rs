@@ -41,7 +41,8 @@ fn a_trial_start_has_the_start_program_and_nothing_that_it_could_harm() {
         (&container["command"], &container["name"]),
         (&json!(["docker-entrypoint.sh"]), &json!("helper"))
     );
-    assert!(container["livenessProbe"].is_null() && container["ports"].is_null());
+    assert_eq!(container["livenessProbe"]["exec"]["command"][2], ":");
+    assert!(container["ports"].is_null());
 
     let volume = |name: &str| {
         spec["volumes"]
