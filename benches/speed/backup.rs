@@ -17,7 +17,8 @@ const ROWS_PER_MEGABYTE: u64 = 4000;
 const LARGE_TABLES: u64 = 16;
 const SMALL_TABLE_COUNTS: [u64; 2] = [500, 2000];
 const ROWS_PER_SMALL_TABLE: u64 = 20;
-const TURNS: usize = 3;
+/// Unless `SPEED_TURNS` gives another number.
+const TURNS: u64 = 3;
 
 /// Functions for all scripts. `$1`: the namespace; `$2`: the plugin. The shell becomes the plugin,
 /// so that its memory is measured. mydumper and myloader get as many threads as `restore` has
@@ -122,11 +123,15 @@ struct Bench<'a> {
     folder: TempDir,
 }
 
+fn setting(variable: &str, default: u64) -> Result<u64> {
+    std::env::var(variable).map_or(Ok(default), |it| {
+        it.parse()
+            .with_context(|| format!("{variable} is no number"))
+    })
+}
+
 pub fn measure_large_tables(report: &mut Report, program: &Program, place: &Place) -> Result<()> {
-    let megabytes = match std::env::var("SPEED_BACKUP_MB") {
-        Ok(number) => number.parse().context("SPEED_BACKUP_MB is no number")?,
-        Err(_) => MEGABYTES,
-    };
+    let megabytes = setting("SPEED_BACKUP_MB", MEGABYTES)?;
     let bench = Bench::start(program, place)?;
     bench.create_shop(LARGE_TABLES, megabytes * ROWS_PER_MEGABYTE / LARGE_TABLES)?;
     bench.run("direct mydumper -B shop --compress -o folder")?;
@@ -207,7 +212,7 @@ pub fn measure_moves(report: &mut Report, program: &Program, place: &Place) -> R
     )?;
 
     let mut pauses = Vec::new();
-    for turn in 1..=TURNS {
+    for turn in 1..=setting("SPEED_TURNS", TURNS)? {
         let own = format!("(plugin pvc move db --size {}Gi --yes)", 50 + turn);
         pauses.push((
             bench.measure_pause(&own)?,
@@ -301,7 +306,7 @@ impl<'a> Bench<'a> {
         rivals: &[Rival<'_>],
     ) -> Result<()> {
         let mut turns: Vec<Vec<Cost>> = Vec::new();
-        for turn in 0..TURNS {
+        for turn in 0..setting("SPEED_TURNS", TURNS)? {
             let mut costs = Vec::new();
             for script in [own].into_iter().chain(rivals.iter().map(|rival| rival.1)) {
                 self.run(&format!("{preparation}\n{SETTLE}"))?;

@@ -15,6 +15,7 @@ use crate::carry_out::backup::provenance::read_values;
 use crate::carry_out::in_pod::build_sql_script;
 use crate::carry_out::in_pod::run_long_script;
 use crate::decide::copy::pause::{LEASE_SECONDS, LOCK_NAME, Pause, RELEASE_SQL};
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::quote::quote_qualified_name;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
@@ -151,22 +152,52 @@ impl<'a> Lease<'a> {
     /// Ends the pause, and reads that back.
     pub async fn end(self) -> Result<(), ChangeFailure> {
         self.owner.into_inner().close();
-        let check = async || {
-            let mut connection = SqlConnection::open(self.api, &self.pod).await?;
-            // It fails if that session has ended already.
-            connection.execute(RELEASE_SQL).await.ok();
-            await_condition(
-                &mut connection,
-                &self.pause.has_ended_sql(),
-                "it is still paused",
-            )
-            .await
+        release(self.api, &self.pod, &self.pause.has_ended_sql()).await
+    }
+}
+
+/// Ends the permanent pauses of a move whose last step is undone. Returns a sentence for each.
+pub async fn end_permanent_pauses(api: &Api, snapshot: &Snapshot) -> Vec<String> {
+    let mut remarks = Vec::new();
+    for (member, _) in snapshot
+        .servers_by_member()
+        .filter(|it| it.1.client_access.tx_read_only)
+    {
+        let pod = PodRef::for_member(snapshot, member);
+        let ending = async {
+            let query = format!("SELECT 1 FROM DUAL WHERE IS_USED_LOCK('{LOCK_NAME}-kept')");
+            if SqlConnection::open(api, &pod)
+                .await?
+                .execute(&query)
+                .await?
+                .is_empty()
+            {
+                return Ok(false);
+            }
+            release(api, &pod, "NOT @@global.tx_read_only")
+                .await
+                .map(|()| true)
         };
-        // The end of the pause disconnects all sessions once.
-        match check().await {
-            Ok(()) => Ok(()),
-            Err(_) => check().await,
-        }
+        match ending.await {
+Ok(false) => {}
+Ok(true) => remarks.push(format!("{} accepts writes again, which the target of `copy --final` will lack. Repeat the move before you switch clients.", pod.name)),
+Err(why) => remarks.push(format!("{} may still reject writes: {why}.", pod.name)),
+}
+    }
+    remarks
+}
+
+async fn release(api: &Api, pod: &PodRef, has_ended: &str) -> Result<(), ChangeFailure> {
+    let check = async || {
+        let mut connection = SqlConnection::open(api, pod).await?;
+        // It fails if that session has ended already.
+        connection.execute(RELEASE_SQL).await.ok();
+        await_condition(&mut connection, has_ended, "it is still paused").await
+    };
+    // The end of the pause disconnects all sessions once.
+    match check().await {
+        Ok(()) => Ok(()),
+        Err(_) => check().await,
     }
 }
 

@@ -13,6 +13,7 @@ use crate::api::connect::connect;
 use crate::api::secret::with_password_from_secret;
 use crate::api::workloads::get_workload;
 use crate::carry_out::executor::server::MAX_READ_ONLY_DELAY;
+use crate::carry_out::lease::end_permanent_pauses;
 use crate::carry_out::operation::journal::JournalHandle;
 use crate::carry_out::operation::{OperationRunner, take_cluster_snapshot};
 use crate::cli::CommandLine;
@@ -21,6 +22,7 @@ use crate::cli::global::OutputFormat;
 use crate::cli::write::ChangeFlags;
 use crate::commands::backup::save_errant_to_file;
 use crate::commands::cluster::select_target_to_change;
+use crate::decide::goal::Goal;
 use crate::decide::operation::lifecycle::events::{OperationEnd, OperationEvent};
 use crate::decide::operation::lifecycle::journal::{LockHolder, Operation, Outcome};
 use crate::decide::operation::lifecycle::step_numbers::StepCounter;
@@ -424,6 +426,11 @@ async fn run_steps(
         announce_leftover_file(&operation.task, context.printer);
     }
     if let OperationEnd::Done { snapshot, remarks } = &mut end {
+        if operation.is_aborting && operation.goal == Goal::Stop {
+            for remark in Box::pin(end_permanent_pauses(api, snapshot)).await {
+                context.printer.print_progress(&remark);
+            }
+        }
         remarks.extend(
             Box::pin(super::schedules::refresh(
                 context,

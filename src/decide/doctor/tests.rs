@@ -352,7 +352,7 @@ fn server_cases() -> Vec<Case> {
             Cluster::galera,
             |it| it.facts.helper_rejection = Fact::Known(Some("no label".to_owned())),
             |it| {
-                it.facts.helper_rejection = Fact::Unknown(Why::Forbidden("create pods".to_owned()))
+                it.facts.helper_rejection = Fact::Unknown(Why::Forbidden("create pods".to_owned()));
             },
         ),
         (

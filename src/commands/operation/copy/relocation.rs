@@ -255,6 +255,8 @@ impl<'a> Relocation<'a> {
         let (dump, mut report) = Box::pin(self.run.transfer(context)).await?;
 
         self.run.announce(context, CopyStep::Compare);
+        // The checks add how to switch the clients, which is wrong after a failure.
+        let restore_notes = report.notes.clone();
         let checking = async {
             let differences = self.compare(&dump).await.map_err(unread)?;
             let switches = self.check_clients().await;
@@ -283,10 +285,9 @@ impl<'a> Relocation<'a> {
             Ok(())
         };
         if let Err(failure) = Limits::of(context).apply(checking).await {
-            report
-                .notes
-                .iter()
-                .for_each(|it| context.printer.print_progress(it));
+            for note in &restore_notes {
+                context.printer.print_progress(note);
+            }
             return Err(failure
                 .with_detail(&format!("{} keeps the copy", self.run.messages.target_name))
                 .into());

@@ -212,6 +212,23 @@ impl Site {
         }
     }
 
+    /// Waits until a pod of each backup Job has ended.
+    pub fn wait_for_jobs(&self) -> Result<()> {
+        wait_until("the Jobs have ended", START_TIMEOUT, || {
+            for job in self.list("jobs")? {
+                let status = &job["status"];
+                ensure!(
+                    !status["succeeded"].is_null()
+                        || !status["failed"].is_null()
+                        || !name_of(&job).contains("backup"),
+                    "{status}"
+                );
+            }
+            Ok(())
+        })
+        .map(drop)
+    }
+
     /// Runs the CronJobs whose names end with `suffix`, by name. Returns a line for each failure.
     pub fn run_cron_jobs(&self, suffix: &str) -> Result<Vec<String>> {
         let mut failures = Vec::new();

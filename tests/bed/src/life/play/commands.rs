@@ -115,6 +115,10 @@ impl Player<'_> {
             && ["manifest", "Helm", "helm "]
                 .iter()
                 .any(|word| result.output.contains(word));
+        // A physical restore starts a backup, which must not see the application's next work.
+        if result.is_success() && result.document["operation"] == "restore" {
+            self.site.wait_for_jobs()?;
+        }
         self.check_backups()?;
         self.last_result = result.clone();
         Ok(result)

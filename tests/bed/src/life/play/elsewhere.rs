@@ -76,7 +76,7 @@ impl Player<'_> {
     fn create_spare(&self, series: &str) -> Result<()> {
         let cluster = &self.site.cluster;
         let spare: Installation =
-            format!("install --series {} --root literal --probes none", series).parse()?;
+            format!("install --series {series} --root literal --probes none").parse()?;
         cluster.apply(&spare.stock_objects(SPARE, &cluster.namespace, &cluster.secrets))?;
         wait_until("the new server runs", START_TIMEOUT, || {
             self.connect_spare().map(drop)
