@@ -21,7 +21,11 @@ pub fn install(
         command.args(["krew", verb]);
         command
     };
-    let listed = krew("list").output().ok().filter(|it| it.status.success()).context("`kubectl krew list` fails: install krew first, or use `cargo install --locked --path .`")?;
+    let listed = krew("list")
+        .output()
+        .ok()
+        .filter(|it| it.status.success())
+        .context("`kubectl krew list` fails: install krew first, or use `cargo install --locked --path .`")?;
     let archive =
         prepare(Platform::here().context("there is no archive for this kind of machine")?)?;
     let file = archive.path.with_file_name("mariadb.yaml");

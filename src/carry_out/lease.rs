@@ -179,10 +179,13 @@ pub async fn end_permanent_pauses(api: &Api, snapshot: &Snapshot) -> Vec<String>
                 .map(|()| true)
         };
         match ending.await {
-Ok(false) => {}
-Ok(true) => remarks.push(format!("{} accepts writes again, which the target of `copy --final` will lack. Repeat the move before you switch clients.", pod.name)),
-Err(why) => remarks.push(format!("{} may still reject writes: {why}.", pod.name)),
-}
+            Ok(false) => {}
+            Ok(true) => remarks.push(format!(
+                "{} accepts writes again, which the target of `copy --final` will lack. Repeat the move before you switch clients.",
+                pod.name
+            )),
+            Err(why) => remarks.push(format!("{} may still reject writes: {why}.", pod.name)),
+        }
     }
     remarks
 }

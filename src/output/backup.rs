@@ -543,13 +543,22 @@ impl CommandOutput for StoredBackup {
             .as_ref()
             .zip(self.server_version.as_ref())
             .map(|(pod, version)| format!("{pod}, MariaDB {version}"));
-        let restored = self.test_restore.as_ref().map(|TestRestoreResult { duration_seconds, table_count, row_count, position }| {
-            let at = position.as_ref().map_or_else(String::new, |position| format!("; position in its files: {position}"));
-            format!(
-                "in {} on a temporary server, which read {table_count} tables without an error (rows: {row_count}{at})",
-                format_duration(*duration_seconds)
-            )
-        });
+        let restored = self.test_restore.as_ref().map(
+            |TestRestoreResult {
+                 duration_seconds,
+                 table_count,
+                 row_count,
+                 position,
+             }| {
+                let at = position.as_ref().map_or_else(String::new, |position| {
+                    format!("; position in its files: {position}")
+                });
+                format!(
+                    "in {} on a temporary server, which read {table_count} tables without an error (rows: {row_count}{at})",
+                    format_duration(*duration_seconds)
+                )
+            },
+        );
 
         let join_if_any =
             |items: &[String], separator| (!items.is_empty()).then(|| items.join(separator));

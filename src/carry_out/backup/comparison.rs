@@ -136,7 +136,10 @@ impl ComparedServer {
             match &original[..] {
                 [hex] => {
                     if read_values(&mut target.0, &query).await? != original {
-                        target.0.execute(&format!("SET STATEMENT system_versioning_alter_history = KEEP FOR ALTER TABLE {quoted} ALTER {column} SET DEFAULT _utf8mb4 X'{hex}'")).await?;
+                        target
+                            .0
+                            .execute(&format!("SET STATEMENT system_versioning_alter_history = KEEP FOR ALTER TABLE {quoted} ALTER {column} SET DEFAULT _utf8mb4 X'{hex}'"))
+                            .await?;
                     }
                 }
                 _ => uncertain.push(format!("{database}.{table}.{name}")),
@@ -147,7 +150,9 @@ impl ComparedServer {
 
     /// All users and roles, each with a digest of how it logs in.
     pub async fn read_accounts(&mut self) -> Result<BTreeMap<Grantee, String>, ChangeFailure> {
-        let rows = self.select("SELECT User, Host, MD5(JSON_VALUE(Priv, '$.authentication_string')) FROM mysql.global_priv").await?;
+        let rows = self
+            .select("SELECT User, Host, MD5(JSON_VALUE(Priv, '$.authentication_string')) FROM mysql.global_priv")
+            .await?;
         Ok(rows
             .into_iter()
             .map(|[user, host, login]| (Grantee { user, host }, login))
@@ -235,7 +240,11 @@ impl ComparedServer {
 
     /// The number of Galera's last write set. Empty for other servers.
     pub async fn read_galera_position(&mut self) -> Result<Vec<String>, ChangeFailure> {
-        read_values(&mut self.0, "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'WSREP_LAST_COMMITTED'").await
+        read_values(
+            &mut self.0,
+            "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'WSREP_LAST_COMMITTED'",
+        )
+        .await
     }
 }
 

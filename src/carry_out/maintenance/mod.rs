@@ -197,7 +197,9 @@ impl HeldMember<'_> {
 
         let mut results = Box::pin(self.in_pod(Purpose::ServerOfImage(&image), set)).await?;
         let name = self.ordinal.workload_name();
-        results.remarks.push(format!("Warning: the image is older than the data, which needs {image}. `kubectl mariadb status {name}` prints the upgrade."));
+        results
+            .remarks
+            .push(format!("Warning: the image is older than the data, which needs {image}. `kubectl mariadb status {name}` prints the upgrade."));
         Ok(results)
     }
 

@@ -48,7 +48,9 @@ impl ScriptOutput {
 
     pub fn remarks(&self) -> Vec<String> {
         let folders = self.values("aside");
-        folders.map(|it| format!("The original files are in {it}. Delete that folder when you have checked the data.")).collect()
+        folders
+            .map(|it| format!("The original files are in {it}. Delete that folder when you have checked the data."))
+            .collect()
     }
 }
 

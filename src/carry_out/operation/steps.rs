@@ -442,9 +442,10 @@ impl OperationRunner<'_> {
             .and_then(|operation| operation.task.failure_message());
         if let Some(message) = failure.filter(|_| !was_aborted) {
             return match handle.end_operation(Outcome::Refused).await {
-                Ok(()) => OperationEnd::Failed(Failure::other(message).with_hint(
-                    "correct the cause and run the command again, or restore other parts with -D or --table",
-                )),
+                Ok(()) => OperationEnd::Failed(
+                    Failure::other(message)
+                        .with_hint("correct the cause and run the command again, or restore other parts with -D or --table"),
+                ),
                 Err(why) => journal_error_to_operation_end(why),
             };
         }

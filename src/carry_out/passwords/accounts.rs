@@ -221,10 +221,11 @@ impl<'a> DeclaredPasswords<'a> {
         connection
             .execute("SET SESSION sql_log_off = 1, slow_query_log = 0, lock_wait_timeout = 10")
             .await?;
-        let settings = connection.execute(
-            "SELECT @@global.wsrep_on + 0, @@strict_password_validation AND EXISTS (SELECT 1 FROM information_schema.PLUGINS \
-             WHERE PLUGIN_TYPE = 'PASSWORD VALIDATION' AND PLUGIN_STATUS = 'ACTIVE')",
-        ).await?.concat();
+        let settings = connection
+            .execute("SELECT @@global.wsrep_on + 0, @@strict_password_validation AND EXISTS (SELECT 1 FROM information_schema.PLUGINS \
+             WHERE PLUGIN_TYPE = 'PASSWORD VALIDATION' AND PLUGIN_STATUS = 'ACTIVE')")
+            .await?
+            .concat();
         let [has_galera, needs_clear_text] = [0, 1].map(|index| {
             settings
                 .get(index)

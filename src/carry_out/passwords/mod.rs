@@ -152,13 +152,17 @@ impl StepExecutor<'_> {
         let mut results = ActionResults::default();
         if let Err(why) = operator_users::pause(self.api, snapshot, &change.users_keeping_old).await
         {
-            results.remarks.push(format!("Restart the clients now: mariadb-operator ends the old password when it restarts or checks its users, which could not be prevented: {why}."));
+            results
+                .remarks
+                .push(format!("Restart the clients now: mariadb-operator ends the old password when it restarts or checks its users, which could not be prevented: {why}."));
         }
         let mut connections = self.set_on_members(snapshot, &declared).await?;
         for (member, connection) in connections.iter_mut().filter(|_| change.lifts_error_limit) {
             if let Some(limit) = accounts::lift_error_limit(connection).await? {
                 let (pod, namespace) = (snapshot.pod_name(*member), &snapshot.target.namespace);
-                results.remarks.push(format!("When no client has the old password, run `kubectl mariadb sql -n {namespace} --on {pod} --write -e 'SET GLOBAL max_password_errors = {limit}'`."));
+                results
+                    .remarks
+                    .push(format!("When no client has the old password, run `kubectl mariadb sql -n {namespace} --on {pod} --write -e 'SET GLOBAL max_password_errors = {limit}'`."));
             }
         }
 

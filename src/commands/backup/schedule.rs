@@ -211,14 +211,20 @@ async fn choose_encryption(
                 }
                 _ => "FILE".to_owned(),
             };
-            return Err(Failure::usage("the Jobs read a private key or a passphrase from a Secret").with_hint(format!("run `kubectl create secret generic backup-key -n {namespace} --from-file=key={file}`, and use --encrypt-with secret/backup-key:key")));
+            return Err(
+                Failure::usage("the Jobs read a private key or a passphrase from a Secret")
+                    .with_hint(format!("run `kubectl create secret generic backup-key -n {namespace} --from-file=key={file}`, and use --encrypt-with secret/backup-key:key")),
+            );
         }
     };
     if key.is_some()
         && (settings.by == Some(Scheduler::Operator)
             || settings.method == Some(ScheduledMethod::Physical))
     {
-        return Err(Failure::usage("mariadb-operator cannot encrypt backups, and only it schedules physical ones").with_hint("leave out --by and --method, or use `backup create --method physical --encrypt-with KEY`"));
+        return Err(
+            Failure::usage("mariadb-operator cannot encrypt backups, and only it schedules physical ones")
+                .with_hint("leave out --by and --method, or use `backup create --method physical --encrypt-with KEY`"),
+        );
     }
     Ok(key.map(|key| ScheduleEncryption {
         key,

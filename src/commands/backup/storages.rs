@@ -225,9 +225,8 @@ impl<'a> StorageOpener<'a> {
         let period = until.map_or_else(String::new, |time| format!(" up to {time}"));
         let newest = backups.newest_backup(&files, until).ok_or_else(|| {
             let message = format!("cronjob/{name} has no backup{period} in {folder}");
-            Failure::not_found(message).with_hint(format!(
-                "`backup list cronjob/{name}` shows the folder, and `backup show` whether the schedule fails"
-            ))
+            Failure::not_found(message)
+                .with_hint(format!("`backup list cronjob/{name}` shows the folder, and `backup show` whether the schedule fails"))
         })?;
 
         let location = newest.location;

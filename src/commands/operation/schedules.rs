@@ -113,10 +113,12 @@ pub(super) async fn refresh(
         {
             let (name, time) = (&schedule.name, context.process.clock.now());
             let job = manual_job_name(name, &time.strftime("%Y%m%d%H%M%S").to_string());
-            remarks.push(match start_additional_backup(api, &snapshot.target.namespace, name, &job).await {
-Ok(()) => format!("The Job {job} is making a backup, which the new binary logs continue."),
-Err(why) => format!("No binary logs are copied until you run `kubectl create job {job} --from cronjob/{name}`: {why}."),
-});
+            remarks.push(
+                match start_additional_backup(api, &snapshot.target.namespace, name, &job).await {
+                    Ok(()) => format!("The Job {job} is making a backup, which the new binary logs continue."),
+                    Err(why) => format!("No binary logs are copied until you run `kubectl create job {job} --from cronjob/{name}`: {why}."),
+                },
+            );
         }
     }
     remarks

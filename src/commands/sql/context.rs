@@ -142,8 +142,15 @@ impl SqlContext {
         .measure(program)
         .await;
         match measured.map_err(|it| Failure::unobserved(it.to_string()))? {
-Some(it) => it.memory.ensure_server_survives(program, true).map_err(|why| Failure::refused(format!("a statement is so large that {why}; nothing was run")).with_hint("`restore --from FILE` requires less memory, because it loads from a helper pod")),
-None => Ok(()) }
+            Some(it) => it
+                .memory
+                .ensure_server_survives(program, true)
+                .map_err(|why| {
+                    Failure::refused(format!("a statement is so large that {why}; nothing was run"))
+                        .with_hint("`restore --from FILE` requires less memory, because it loads from a helper pod")
+                }),
+            None => Ok(()),
+        }
     }
 
     /// Chooses the server that runs the statements.

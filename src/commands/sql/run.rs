@@ -522,8 +522,7 @@ impl<'a> StatementRunner<'a> {
             "",
             |_| "; a row of many megabytes also ends it, if the container has little free memory",
         );
-        Failure::other(message).with_hint(format!("check its effect before you run it again; it was connection {connection_id} of {pod}{cause}"
-        ))
+        Failure::other(message).with_hint(format!("check its effect before you run it again; it was connection {connection_id} of {pod}{cause}"))
     }
 }
 

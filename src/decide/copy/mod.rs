@@ -64,7 +64,10 @@ impl CopyRequest<'_> {
             .into_iter()
             .find_map(|it| Some((&it.target.name, limited_account(it)?)))
         {
-            return Err(Failure::refused(format!("a move requires an administrator, and {cluster} lets in only {user}")).with_hint(format!("name root's password with --source-password-from or --password-from; or {without_final}")));
+            return Err(Failure::refused(format!(
+                "a move requires an administrator, and {cluster} lets in only {user}"
+            ))
+            .with_hint(format!("name root's password with --source-password-from or --password-from; or {without_final}")));
         }
         for (member, state) in source.expected_members() {
             let pod = source.pod_name(member);
@@ -96,7 +99,10 @@ impl CopyRequest<'_> {
                 .into
                 .is_none_or(|into| selected.iter().any(|it| it.name.eq_ignore_ascii_case(into)))
         {
-            return Err(Failure::usage(format!("{name} is both the source and the target")).with_hint("add --source-namespace or --source-context, or copy a database with -D NAME --into OTHER"));
+            return Err(
+                Failure::usage(format!("{name} is both the source and the target"))
+                    .with_hint("add --source-namespace or --source-context, or copy a database with -D NAME --into OTHER"),
+            );
         }
         if selected.iter().all(|it| it.table_count == 0) {
             return Err(Failure::refused(format!("{name} has no tables to copy"))

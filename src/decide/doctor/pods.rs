@@ -289,10 +289,24 @@ fn extend_startup<'a>(context: &AuditContext<'a>, set: &'a Workload, probe: &Pro
 }
 
 pub(super) fn check_helpers(context: &AuditContext) -> Result<CheckOutcome, Why> {
-    let finding = context.facts.helper_rejection.required()?.as_ref().map(|why| {
-let finding = Finding::new(&rules::HELPERS_REJECTED, "the API server rejects the helper pods that repairs and backups need").with_evidence("dry run", why);
-let fix = format!("If a policy requires labels, annotate {} with kubectl-mariadb/helper-labels=KEY=VALUE. Otherwise raise the quota, or exempt pods with the label kubectl-mariadb/helper.", context.snapshot.target_workload().path());
-AuditFinding::new(finding, fix).with_commands([Verb::Explain.command(rules::HELPERS_REJECTED.code)]) });
+    let finding = context
+        .facts
+        .helper_rejection
+        .required()?
+        .as_ref()
+        .map(|why| {
+            let finding = Finding::new(
+                &rules::HELPERS_REJECTED,
+                "the API server rejects the helper pods that repairs and backups need",
+            )
+            .with_evidence("dry run", why);
+            let fix = format!(
+                "If a policy requires labels, annotate {} with kubectl-mariadb/helper-labels=KEY=VALUE. Otherwise raise the quota, or exempt pods with the label kubectl-mariadb/helper.",
+                context.snapshot.target_workload().path()
+            );
+            AuditFinding::new(finding, fix)
+                .with_commands([Verb::Explain.command(rules::HELPERS_REJECTED.code)])
+        });
     Ok(CheckOutcome::from_findings(
         finding,
         "a helper pod would be admitted",

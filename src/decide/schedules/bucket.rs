@@ -151,12 +151,11 @@ pub(super) fn stage_on_pvc(cron_job: &mut Value, staging_pvc: &NewPvcSpec) {
 
 pub(super) fn bucket_notes(access: &S3BucketAccess, has_staging_pvc: bool) -> Vec<String> {
     let notes = [
-        (!has_staging_pvc).then_some(
-            "Each compressed dump is on the disk of a node until it is uploaded. For a large database, --size gives the Job a PVC instead.",
-        ),
-        access.credentials_secret.is_none().then_some(
-            "The Jobs use the cloud identity of their pod. For access keys, add --s3-secret.",
-        ),
+        (!has_staging_pvc).then_some("Each compressed dump is on the disk of a node until it is uploaded. For a large database, --size gives the Job a PVC instead."),
+        access
+            .credentials_secret
+            .is_none()
+            .then_some("The Jobs use the cloud identity of their pod. For access keys, add --s3-secret."),
     ];
     notes.into_iter().flatten().map(str::to_owned).collect()
 }

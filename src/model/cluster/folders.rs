@@ -93,10 +93,12 @@ impl fmt::Display for StorageMedium {
             Self::Claim(claim) => write!(f, "PersistentVolumeClaim {claim}"),
             Self::HostPath { path, .. } => write!(f, "folder {path} of its node (hostPath)"),
             Self::Remote(volume) => write!(f, "volume {volume}, outside of the pod"),
-            Self::EphemeralVolume(volume) => write!(
-                f,
-                "volume {volume} (emptyDir), which is deleted together with the pod"
-            ),
+            Self::EphemeralVolume(volume) => {
+                write!(
+                    f,
+                    "volume {volume} (emptyDir), which is deleted together with the pod"
+                )
+            }
             Self::ContainerLayer => {
                 f.write_str("no volume, but in the container, and deleted together with it")
             }

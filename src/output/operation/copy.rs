@@ -211,10 +211,18 @@ impl CopyMessages {
         plan.steps.push(self.step(CopyStep::Compare));
         plan.notes.retain(|it| !it.contains(PUBLIC_GRANTS));
         let [least, most] = estimate_pause(&dump.contents.databases).map(format_duration);
-        plan.notes.push(format!("Clients cannot write for about {least} to {most}, and then until you switch them. If the copy or its checks fail, or this command is killed meanwhile, {source} is writable again."));
+        plan.notes
+            .push(format!("Clients cannot write for about {least} to {most}, and then until you switch them. If the copy or its checks fail, or this command is killed meanwhile, {source} is writable again."));
         plan.notes.push(match stop {
-Ok(steps) => { plan.steps.extend(steps.into_iter().map(|it| PlannedStep { description: format!("{source}: {}", it.description), ..it })); format!("At the end, {source} is stopped, so that no client writes there. It keeps its data.") }
-Err(why) => format!("{source} stays read-only until it restarts, and is not stopped: {why}.") });
+            Ok(steps) => {
+                plan.steps.extend(steps.into_iter().map(|it| PlannedStep {
+                    description: format!("{source}: {}", it.description),
+                    ..it
+                }));
+                format!("At the end, {source} is stopped, so that no client writes there. It keeps its data.")
+            }
+            Err(why) => format!("{source} stays read-only until it restarts, and is not stopped: {why}."),
+        });
         plan.notes.push(if clients.is_empty() {
             "No client was found.".to_owned()
         } else {
@@ -327,8 +335,11 @@ Err(why) => format!("{source} stays read-only until it restarts, and is not stop
     ) -> Result<(), Failure> {
         let target = &self.target_name;
         if !differences.faults.is_empty() {
-            return Err(Failure::other(format!("the copy differs in {}", list(&differences.faults, "; ")))
-.with_hint("stop the target's own clients, correct its settings, and repeat; to accept this, stop the source's clients, and leave out --final"));
+            return Err(Failure::other(format!(
+                "the copy differs in {}",
+                list(&differences.faults, "; ")
+            ))
+            .with_hint("stop the target's own clients, correct its settings, and repeat; to accept this, stop the source's clients, and leave out --final"));
         }
         let obstacles = Vec::from_iter(switches.iter().flat_map(|it| it.obstacles.clone()));
         if !obstacles.is_empty() && !ignores_clients {
@@ -351,7 +362,14 @@ Err(why) => format!("{source} stays read-only until it restarts, and is not stop
                 list(&differences.reworded, ", ")
             )
         }));
-        report.notes.extend((!differences.unprintable.is_empty()).then(|| format!("Check the definition of {}: where it has a ?, the source may have had an emoji, which the server does not show.", list(&differences.unprintable, ", "))));
+        report
+            .notes
+            .extend((!differences.unprintable.is_empty()).then(|| {
+                format!(
+                    "Check the definition of {}: where it has a ?, the source may have had an emoji, which the server does not show.",
+                    list(&differences.unprintable, ", ")
+                )
+            }));
         report.notes.extend(
             switches
                 .is_empty()

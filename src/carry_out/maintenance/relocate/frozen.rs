@@ -81,8 +81,12 @@ impl FrozenServer {
 
     /// If these are the same before and after a copy, it shows InnoDB's files at one moment.
     pub async fn write_counters(&mut self) -> Result<Vec<String>, ChangeFailure> {
-        read_values(&mut self.0, "SHOW GLOBAL STATUS WHERE Variable_name IN ('Innodb_data_writes', 'Innodb_pages_written', \
-             'Innodb_lsn_current', 'Innodb_os_log_written')").await
+        read_values(
+            &mut self.0,
+            "SHOW GLOBAL STATUS WHERE Variable_name IN ('Innodb_data_writes', 'Innodb_pages_written', \
+             'Innodb_lsn_current', 'Innodb_os_log_written')",
+        )
+        .await
     }
 
     /// Waits until purge and flushing have ended, and returns the counters then.

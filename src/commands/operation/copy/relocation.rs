@@ -155,8 +155,11 @@ impl<'a> Relocation<'a> {
         if replaces_tables && !self.run.args.ignore_clients {
             let found = find_clients(target, &mut new, &users, request.pod_timeout).await?;
             if !found.clients.is_empty() {
-                return Err(Failure::refused(format!("{name} is in use by {}, whose data the move would replace", found.names().join(", ")))
-.with_hint("check the direction, and whether you have moved already; then stop these clients, or add --ignore-clients"));
+                return Err(Failure::refused(format!(
+                    "{name} is in use by {}, whose data the move would replace",
+                    found.names().join(", ")
+                ))
+                .with_hint("check the direction, and whether you have moved already; then stop these clients, or add --ignore-clients"));
             }
         }
         self.found = find_clients(source, &mut old, &users, request.pod_timeout).await?;
@@ -396,7 +399,11 @@ impl<'a> Relocation<'a> {
 async fn end_leases(leases: Vec<Lease<'_>>) -> Vec<String> {
     let endings = leases.into_iter().map(async |lease| {
         let pod = lease.pod.name.clone();
-        lease.end().await.err().map(|_| format!("{pod} could not be checked; its pause ends by itself within a minute, or with its pod"))
+        lease
+            .end()
+            .await
+            .err()
+            .map(|_| format!("{pod} could not be checked; its pause ends by itself within a minute, or with its pod"))
     });
     join_all(endings).await.into_iter().flatten().collect()
 }

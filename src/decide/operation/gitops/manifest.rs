@@ -140,21 +140,27 @@ impl CompletedChanges<'_> {
             ""
         };
         let description = match release {
-            Some(release) if field.role == FieldRole::Selector => format!(
-                "The next `helm upgrade` of release {release} may send writers to the old \
+            Some(release) if field.role == FieldRole::Selector => {
+                format!(
+                    "The next `helm upgrade` of release {release} may send writers to the old \
                  primary. Switch back before it, or make sure that {object} keeps:"
-            ),
-            Some(release) if values.is_some() => format!(
-                "Before the next `helm upgrade`, set in the values of release {release} (for a \
+                )
+            }
+            Some(release) if values.is_some() => {
+                format!(
+                    "Before the next `helm upgrade`, set in the values of release {release} (for a \
                  subchart, below its name):"
-            ),
+                )
+            }
             Some(release) => format!(
                 "Before the next `helm upgrade`, change the values of release \
                  {release}{condition}, so that {object} gets:"
             ),
-            None if field.role == FieldRole::Selector => format!(
-                "Before the next `kubectl apply`, replace the selector in your manifest of {object}:"
-            ),
+            None if field.role == FieldRole::Selector => {
+                format!(
+                    "Before the next `kubectl apply`, replace the selector in your manifest of {object}:"
+                )
+            }
             None => format!(
                 "Before the next `kubectl apply`, change your manifest of {object}{condition}:"
             ),

@@ -118,7 +118,15 @@ fn outage_note(snapshot: &Snapshot, locked_out: &[Ordinal]) -> Option<String> {
         can_administer(snapshot, it) && member_pod(snapshot, it).is_some_and(|pod| pod.is_ready)
     };
     let pods = Vec::from_iter(locked_out.iter().map(|it| snapshot.pod_name(*it)));
-    (!pods.is_empty() && snapshot.desired_member_count() > 1 && !snapshot.desired_ordinals().any(is_serving)).then(|| format!("The whole cluster can go down: {} may have to restart, and probes that are denied end servers meanwhile. A Galera cluster then needs a recovery.", pods.join(", ")))
+    (!pods.is_empty()
+        && snapshot.desired_member_count() > 1
+        && !snapshot.desired_ordinals().any(is_serving))
+    .then(|| {
+        format!(
+            "The whole cluster can go down: {} may have to restart, and probes that are denied end servers meanwhile. A Galera cluster then needs a recovery.",
+            pods.join(", ")
+        )
+    })
 }
 
 pub(super) fn edit_commands(snapshot: &Snapshot) -> Vec<NextCommand> {
@@ -306,7 +314,9 @@ impl PasswordFacts<'_> {
             can_finish && is_in_containers || !self.dependent_clients(it, &[]).is_empty()
         });
         change.accounts.is_reset = true;
-        change.notes.extend(root.map(|_| "If no root account has a password yet, root also gets the login from the network that the image would have created.".to_owned()));
+        change
+            .notes
+            .extend(root.map(|_| "If no root account has a password yet, root also gets the login from the network that the image would have created.".to_owned()));
         change.notes.extend(outage_note(snapshot, &locked_out));
         // The others get the change from the primary, and may then need no restart.
         let is_replica = |it: &Ordinal| {
@@ -322,7 +332,9 @@ impl PasswordFacts<'_> {
             .collect();
         change.needs_update = !none_serves;
         if change.accounts.users_keeping_old != change.accounts.users {
-            change.notes.push("Clients that have another password cannot connect afterwards. If a Secret was changed by mistake, put its old value back instead.".to_owned());
+            change
+                .notes
+                .push("Clients that have another password cannot connect afterwards. If a Secret was changed by mistake, put its old value back instead.".to_owned());
         }
         Ok(Some(change))
     }

@@ -162,12 +162,24 @@ impl Procedure for PasswordChange {
         let mut notes = self.notes.clone();
         let mut decision = if self.needs_update {
             let rotate = self.rotation.clone().map(|it| {
-                let description = format!("add a new random password for {} on all servers, then write it to secret/{}:{}", self.user_names(), it.secret, it.key);
-                self.step(StepId::RotatePassword, description, PasswordWork::Rotate(it))
+                let description = format!(
+                    "add a new random password for {} on all servers, then write it to secret/{}:{}",
+                    self.user_names(),
+                    it.secret,
+                    it.key
+                );
+                self.step(
+                    StepId::RotatePassword,
+                    description,
+                    PasswordWork::Rotate(it),
+                )
             });
             Decision::Done.with_steps_appended(rotate.into_iter().chain([self.update_step()]))
         } else if let Some(hold) = self.next_to_stop(snapshot) {
-            notes.push(format!("No administrator can log in to {}, so it has to restart. It serves no client meanwhile.", hold.server_name(snapshot)));
+            notes.push(format!(
+                "No administrator can log in to {}, so it has to restart. It serves no client meanwhile.",
+                hold.server_name(snapshot)
+            ));
             let description = format!(
                 "set the password of {} in a helper pod without network",
                 self.user_names()

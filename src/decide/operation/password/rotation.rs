@@ -252,7 +252,9 @@ impl PasswordFacts<'_> {
             change.next_commands.clear();
         } else {
             change.accounts.lifts_error_limit = true;
-            change.notes.push("If max_password_errors is set, it is turned off until the next restart: the retries of these clients would block the account for all.".to_owned());
+            change
+                .notes
+                .push("If max_password_errors is set, it is turned off until the next restart: the retries of these clients would block the account for all.".to_owned());
         }
         Ok((!unfinished.is_empty()).then_some(change))
     }

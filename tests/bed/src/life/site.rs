@@ -184,10 +184,8 @@ impl Site {
 
             let mut server = connect(address, "root", &self.initial_root_password(first)?)?;
             // A hand-written replication set starts read-only.
-            let statements = format!(
-                "SET GLOBAL read_only = 0; \
-                 GRANT ALL ON *.* TO {AUDITOR}@'%' IDENTIFIED BY '{AUDITOR_PASSWORD}' WITH GRANT OPTION"
-            );
+            let statements = format!("SET GLOBAL read_only = 0; \
+                 GRANT ALL ON *.* TO {AUDITOR}@'%' IDENTIFIED BY '{AUDITOR_PASSWORD}' WITH GRANT OPTION");
             execute_all(&mut server, &statements)
         })
         .map(drop)
@@ -279,10 +277,10 @@ impl Site {
     }
 
     fn running_statements(&self, pod: &str) -> Result<Vec<String>> {
-        Ok(self.connect_auditor(pod)?.query(
-            "SELECT CONCAT_WS(' | ', user, time, state, LEFT(info, 200)) \
-             FROM information_schema.processlist WHERE command <> 'Sleep' AND id <> CONNECTION_ID()",
-        )?)
+        Ok(self
+            .connect_auditor(pod)?
+            .query("SELECT CONCAT_WS(' | ', user, time, state, LEFT(info, 200)) \
+             FROM information_schema.processlist WHERE command <> 'Sleep' AND id <> CONNECTION_ID()")?)
     }
 
     /// Saves the objects, the events and the servers' logs.

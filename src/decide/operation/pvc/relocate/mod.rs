@@ -286,7 +286,8 @@ impl MoveProcedure {
                 fault.explain()
             ));
         }
-        (snapshot.server_folders(self.member)[0].medium != StorageMedium::Claim(claim.to_owned())).then(|| format!("The data is on the PVC {claim}, but another client has removed it from {name} again."))
+        (snapshot.server_folders(self.member)[0].medium != StorageMedium::Claim(claim.to_owned()))
+            .then(|| format!("The data is on the PVC {claim}, but another client has removed it from {name} again."))
     }
 
     fn may_block_writes(&self, snapshot: &Snapshot) -> bool {
@@ -437,12 +438,25 @@ impl Procedure for MoveProcedure {
                 new: Some(new),
                 former_claim,
             } => {
-                remarks.push(format!("The old volume stays. `kubectl mariadb pvc move {} --to pvc/{former_claim}` moves back, and `kubectl delete pvc {former_claim}` deletes it.", set.name));
+                remarks.push(format!(
+                    "The old volume stays. `kubectl mariadb pvc move {} --to pvc/{former_claim}` moves back, and `kubectl delete pvc {former_claim}` deletes it.",
+                    set.name
+                ));
                 remarks.push(if set.ordinal_of_claim(&old.name).is_some() {
                     "Leave your manifest or Helm values as they are: Kubernetes forbids changing a claim template.".to_owned()
                 } else {
-                    let lines = ["spec:".to_owned(), format!("  storageClassName: {}", new.spec["storageClassName"]), format!("  resources: {{requests: {{storage: {}}}}}", size_of(&new.spec))];
-                    note_with_lines(&format!("In your manifest of the PVC {}, remove any volumeName and selector, and set:", old.name), &lines)
+                    let lines = [
+                        "spec:".to_owned(),
+                        format!("  storageClassName: {}", new.spec["storageClassName"]),
+                        format!(
+                            "  resources: {{requests: {{storage: {}}}}}",
+                            size_of(&new.spec)
+                        ),
+                    ];
+                    note_with_lines(
+                        &format!("In your manifest of the PVC {}, remove any volumeName and selector, and set:", old.name),
+                        &lines,
+                    )
                 });
             }
             _ => remarks.push(format!(

@@ -277,8 +277,11 @@ fn parse_ids(text: &str) -> BTreeSet<u64> {
 
 /// The target lacks the plugin of an account, and no dump keeps the default of a column.
 pub fn accounts_and_defaults(stage: &TestStage) -> Result<()> {
-    stage.cluster.sql(0, &format!("INSTALL SONAME 'auth_ed25519'; CREATE USER ed IDENTIFIED VIA ed25519 USING PASSWORD('x'); \
- USE {WRITER_DATABASE}; GRANT ALL ON * TO ed; CREATE TABLE t (face CHAR(1) DEFAULT _utf8mb4 X'F09F9880') CHARSET utf8mb4"))?;
+    stage.cluster.sql(
+        0,
+        &format!("INSTALL SONAME 'auth_ed25519'; CREATE USER ed IDENTIFIED VIA ed25519 USING PASSWORD('x'); \
+ USE {WRITER_DATABASE}; GRANT ALL ON * TO ed; CREATE TABLE t (face CHAR(1) DEFAULT _utf8mb4 X'F09F9880') CHARSET utf8mb4"),
+    )?;
     create_plain_server(stage, "new")?;
     run_in_shell(stage, "kubectl mariadb copy db new", &[0])?;
     let users = run_sql(stage, "new", "SELECT User FROM mysql.user")?;
