@@ -448,7 +448,7 @@ impl PasswordFacts<'_> {
                 .iter()
                 .any(|it| it.credential.role != CredentialRole::Root)
         {
-            notes.push("Until --finish, the User object of the account loses its passwordSecretKeyRef, with which mariadb-operator would end the old password.".to_owned());
+            notes.push("Until --finish, the User object of the account loses its passwordSecretKeyRef, with which mariadb-operator would end the old password. If it has `require`, or is applied again, it keeps that field: then restart the clients at once.".to_owned());
         }
         next_commands.extend(
             keeping
