@@ -17,6 +17,7 @@ impl From<AppliedKind> for ResourceKind {
             AppliedKind::StatefulSet => Self::StatefulSets,
             AppliedKind::Deployment => Self::Deployments,
             AppliedKind::MariaDb(group) => Self::MariaDbs(group),
+            AppliedKind::User(group) => Self::Users(group),
             AppliedKind::Service => Self::Services,
             AppliedKind::PersistentVolumeClaim => Self::Claims,
             AppliedKind::ConfigMap => Self::ConfigMaps,

@@ -16,7 +16,9 @@ use crate::decide::operation::gitops::fields::WrittenField;
 use crate::decide::operation::gitops::pause::{
     PauseObstacle, PausePlan, PendingPause, inactive_owner_note,
 };
-use crate::decide::operation::gitops::resume::{CommitEvidence, Drift, PausedOwner, ending_verb};
+use crate::decide::operation::gitops::resume::{
+    CommitEvidence, Drift, PausedOwner, ending_command,
+};
 use crate::decide::operation::lifecycle::journal::Journal;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::json::set_at;
@@ -389,8 +391,8 @@ impl GitOpsControl<'_> {
         drifts: &[Drift],
     ) -> Result<Option<String>, ChangeFailure> {
         let name = &self.target.name;
-        if let Some(verb) = ending_verb(journal.stop_record.is_some(), drifts) {
-            return Ok(Some(format!("{verb} {name}")));
+        if let Some(command) = ending_command(name, journal.stop_record.is_some(), drifts) {
+            return Ok(Some(command));
         }
 
         // A chart has one image for all its StatefulSets.

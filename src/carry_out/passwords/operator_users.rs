@@ -1,34 +1,23 @@
-//! Keeps mariadb-operator from ending the second password of an account. It sets the password of a
-//! `User` object at each of its starts and about every ten hours, unless the object names none.
+//! Pauses and resumes the `User` objects of mariadb-operator around a rotation.
 
 use std::collections::BTreeSet;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::api::Api;
 use crate::api::writes::ChangeFailure;
 use crate::api::writes::ResourceKind;
 use crate::api::writes::patch_if_unchanged;
 use crate::api::writes::read_all_objects;
+use crate::decide::operation::password::user_objects::{account_name, pause_patch, resume_patch};
 use crate::model::cluster::snapshot::Snapshot;
-
-const FIELD: &str = "passwordSecretKeyRef";
-/// Holds [`FIELD`] meanwhile.
-const PAUSED_ANNOTATION: &str = "kubectl-mariadb/paused-password";
 
 pub(super) async fn pause(
     api: &Api,
     snapshot: &Snapshot,
     users: &BTreeSet<String>,
 ) -> Result<(), ChangeFailure> {
-    patch_users(api, snapshot, users, |user| {
-        // Without a password, the operator creates a missing account locked, except with `require`.
-        let reference = user["spec"]
-            .get(FIELD)
-            .filter(|_| user["spec"]["require"].is_null())?;
-        Some(merge_patch(&Value::Null, Some(&reference.to_string())))
-    })
-    .await
+    patch_users(api, snapshot, users, pause_patch).await
 }
 
 pub(super) async fn resume(
@@ -36,21 +25,11 @@ pub(super) async fn resume(
     snapshot: &Snapshot,
     users: &BTreeSet<String>,
 ) -> Result<(), ChangeFailure> {
-    let resumed = patch_users(api, snapshot, users, |user| {
-        let saved =
-            serde_json::from_str(user["metadata"]["annotations"][PAUSED_ANNOTATION].as_str()?)
-                .ok()?;
-        Some(merge_patch(user["spec"].get(FIELD).unwrap_or(&saved), None))
-    });
-    match resumed.await {
+    match patch_users(api, snapshot, users, resume_patch).await {
         // Such a role could not have paused any.
         Err(ChangeFailure::Forbidden(permission)) if permission.starts_with("list") => Ok(()),
         result => result,
     }
-}
-
-fn merge_patch(reference: &Value, saved: Option<&str>) -> Value {
-    json!({"metadata": {"annotations": {PAUSED_ANNOTATION: saved}}, "spec": {FIELD: reference}})
 }
 
 async fn patch_users(
@@ -67,11 +46,8 @@ async fn patch_users(
     };
     let kind = ResourceKind::Users(operator.api_group);
     for user in read_all_objects(api, kind, &snapshot.target.namespace).await? {
-        let name = user["spec"]["name"]
-            .as_str()
-            .or(user["metadata"]["name"].as_str());
         if user["spec"]["mariaDbRef"]["name"] == operator.name
-            && name.is_some_and(|it| users.contains(it))
+            && users.contains(account_name(&user))
             && let Some(patch) = patch_for(&user)
         {
             let mut changed = user.clone();

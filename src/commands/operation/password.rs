@@ -28,6 +28,7 @@ use crate::model::credentials::{CheckedCredential, ValueOrigin};
 use crate::model::fact::Why;
 use crate::model::kubernetes::secret_key::SecretKey;
 use crate::model::names::Target;
+use crate::observe::applications::client_access::read_operator_users;
 use crate::observe::applications::password_holders::find_password_holders;
 use crate::observe::observe_cluster;
 use crate::output::Printer;
@@ -304,6 +305,7 @@ async fn plan_change(
             credentials: &credentials,
             secrets,
             holders,
+            user_objects: read_operator_users(api, &snapshot).await,
             readers: find_readers(api, &snapshot, &keys).await.into(),
             configuration: serde_json::json!([sources.template(), sources.config_maps]).to_string(),
         }

@@ -6,6 +6,7 @@ use super::route::ClientRoute;
 use super::{ClientContext, Remedy, StepResult};
 use crate::decide::check::CheckOutcome;
 use crate::decide::finding::{Finding, NextCommand};
+use crate::decide::operation::password::user_objects::account_name;
 use crate::decide::rules::on_request::{CLIENT_DATABASE, CLIENT_FAILS, CLIENT_LOGIN};
 use crate::model::applications::pods::name_of;
 use crate::model::client_access::accounts::{ClientAccount, ServerAccess};
@@ -47,7 +48,7 @@ impl ClientContext<'_> {
     /// `None` unless mariadb-operator manages the account, and would revert an `ALTER USER`.
     fn patch_user_object(&self, account: &ServerAccount, spec: &Value) -> Option<NextCommand> {
         let object = self.facts.operator_users.iter().find(|it| {
-            it["spec"]["name"].as_str().unwrap_or(name_of(it)) == account.user
+            account_name(it) == account.user
                 && it["spec"]["host"].as_str().unwrap_or("%") == account.host
         })?;
         let group = self.snapshot.operator()?.api_group.name();

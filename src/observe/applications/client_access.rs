@@ -193,7 +193,8 @@ async fn add_server_facts(
     }
 }
 
-async fn read_operator_users(api: &Api, snapshot: &Snapshot) -> Vec<Value> {
+/// The `User` objects of the cluster, as far as they may be read.
+pub async fn read_operator_users(api: &Api, snapshot: &Snapshot) -> Vec<Value> {
     let Some(operator) = snapshot.operator() else {
         return Vec::new();
     };

@@ -1,11 +1,14 @@
 //! The fields that a plan writes, and which of them a repository sets.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use crate::decide::chart::InstalledChart;
 use crate::decide::goal::Goal;
 use crate::decide::helper::variables::array_items;
 use crate::decide::manager::mariadb_object;
+use crate::decide::operation::password::user_objects::PASSWORD_POINTER;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::maintenance::{EditedObject, Maintenance, Remedy};
 use crate::decide::operation::plan::volume_move::{MoveStep, VolumeMove, VolumeSwitch};
@@ -182,6 +185,9 @@ impl FieldCollector<'_> {
                     }
                 }
             }
+            Action::ChangePasswords { accounts, .. } => {
+                self.add_user_objects(&accounts.paused_objects);
+            }
             Action::SetOperatorStorageSize { size } => self.add_operator_size(&size.to_string()),
             Action::ExpandPvc { name, to, .. } => {
                 let size = format!("/spec/{REQUESTED_SIZE}");
@@ -211,6 +217,19 @@ impl FieldCollector<'_> {
                 _ => {}
             },
             _ => {}
+        }
+    }
+
+    fn add_user_objects(&mut self, names: &BTreeSet<String>) {
+        if let Some(object) = mariadb_object(self.snapshot) {
+            for name in names {
+                self.add(
+                    AppliedKind::User(object.api_group),
+                    name,
+                    PASSWORD_POINTER,
+                    FieldRole::Setting,
+                );
+            }
         }
     }
 

@@ -205,18 +205,25 @@ impl Drift {
     }
 }
 
-/// The command that ends a state which is not meant to last: a stop, or a suspended operator.
+/// The command that ends a state which is not meant to last: a stop, a suspended operator, or a second password.
 #[must_use]
-pub fn ending_verb(has_stop_record: bool, drifts: &[Drift]) -> Option<&'static str> {
+pub fn ending_command(name: &str, has_stop_record: bool, drifts: &[Drift]) -> Option<String> {
     let is_stopped = |it: &Drift| {
         (it.field.role == FieldRole::Replicas && *it.value() == 0)
             || (has_stop_record && it.live["spec"]["suspend"] == true)
     };
     let is_suspended =
         |it: &Drift| it.field.role == FieldRole::OperatorSuspension && *it.value() == true;
+    let is_rotating =
+        |it: &Drift| matches!(it.field.object.kind, AppliedKind::User(_)) && it.value().is_null();
     if drifts.iter().any(is_stopped) {
-        Some("start")
+        Some(format!("start {name}"))
+    } else if drifts.iter().any(is_suspended) {
+        Some(format!("unsuspend {name}"))
     } else {
-        drifts.iter().any(is_suspended).then_some("unsuspend")
+        drifts
+            .iter()
+            .any(is_rotating)
+            .then(|| format!("password rotate {name} --finish"))
     }
 }

@@ -7,10 +7,10 @@ use serde_json::Value;
 use super::PasswordChange;
 use super::clients::{DependentClient, restart_commands};
 use super::secrets::SecretReader;
+use super::user_objects::{account_name, pause_patch};
 use crate::decide::advice::SpecChange;
 use crate::decide::evidence::start_fault::StartFault;
 use crate::decide::finding::NextCommand;
-use crate::decide::manager;
 use crate::decide::operation::hold::ServerHold;
 use crate::decide::operation::password::cluster::{ResetRoute, choose_reset_route};
 use crate::decide::operation::plan::begin_decision::BeginDecision;
@@ -20,6 +20,7 @@ use crate::decide::operation::repair::running::can_administer;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations::PASSWORD_UNCHANGEABLE;
 use crate::model::applications::passwords::PasswordHolder;
+use crate::model::applications::pods::name_of;
 use crate::model::cluster::member_lookup::{member_datadir_state, member_pod, responding_server};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::credentials::PasswordHash;
@@ -52,6 +53,8 @@ pub struct PasswordFacts<'a> {
     pub holders: BTreeMap<String, Vec<PasswordHolder>>,
     /// The pod template and its ConfigMaps, as text.
     pub configuration: String,
+    /// The `User` objects of mariadb-operator.
+    pub user_objects: Vec<Value>,
 }
 
 #[derive(Clone, Debug)]
@@ -219,6 +222,15 @@ impl PasswordFacts<'_> {
         .suggest_plugin_command(&format!(
             "password reset {name} --password-from secret/{name}-root:password"
         ))
+    }
+
+    pub(super) fn user_objects_of(
+        &self,
+        checked: &CheckedCredential,
+    ) -> impl Iterator<Item = &Value> {
+        self.user_objects
+            .iter()
+            .filter(|it| user_of(checked) == Some(account_name(it)))
     }
 
     pub(super) fn readers_of<'a>(
@@ -443,13 +455,12 @@ impl PasswordFacts<'_> {
                 next_commands.push(command);
             }
         }
-        if manager::has_operator(snapshot)
-            && keeping
-                .iter()
-                .any(|it| it.credential.role != CredentialRole::Root)
-        {
-            notes.push("Until --finish, the User object of the account loses its passwordSecretKeyRef, with which mariadb-operator would end the old password. If it has `require`, or is applied again, it keeps that field: then restart the clients at once.".to_owned());
-        }
+        let objects = keeping
+            .iter()
+            .flat_map(|it| self.user_objects_of(it))
+            .filter(|it| pause_patch(it).is_some());
+        let paused_objects = BTreeSet::from_iter(objects.map(|it| name_of(it).to_owned()));
+        notes.extend(paused_objects.iter().map(|it| format!("Until --finish, the User {it} names no password, because mariadb-operator would end the old one. Do not apply its manifest meanwhile.")));
         next_commands.extend(
             keeping
                 .iter()
@@ -466,6 +477,7 @@ impl PasswordFacts<'_> {
             accounts: AccountChange {
                 users: users(credentials),
                 users_keeping_old: users(&keeping),
+                paused_objects,
                 is_reset: false,
                 lifts_error_limit: false,
                 stopped_replicas: snapshot.desired_ordinals().filter(is_stopped).collect(),

@@ -10,6 +10,7 @@ pub mod secrets;
 pub mod statements;
 #[cfg(test)]
 mod tests;
+pub mod user_objects;
 
 use std::collections::BTreeMap;
 

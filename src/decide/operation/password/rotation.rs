@@ -4,6 +4,7 @@ use super::PasswordChange;
 use super::begin::{PasswordFacts, PasswordMode, edit_commands, is_rejected, refuse, user_of};
 use super::secrets::{WATCH_LABEL, WATCH_PAUSED_ANNOTATION, rewrite_connection_strings};
 use super::secrets::{helm_release, source_of_secret};
+use super::user_objects::resume_patch;
 use crate::decide::manager;
 use crate::decide::operation::plan::passwords::Rotation;
 use crate::decide::operation::repair::running::can_administer;
@@ -207,6 +208,9 @@ impl PasswordFacts<'_> {
         let may_have_two = |it: &&CheckedCredential| {
             let is_watch_paused = matches!(&it.credential.origin, ValueOrigin::Secret(key) if self.secrets.get(&key.name).is_some_and(|it| it["metadata"]["annotations"][WATCH_PAUSED_ANNOTATION] == key.key));
             is_watch_paused
+                || self
+                    .user_objects_of(it)
+                    .any(|it| resume_patch(it).is_some())
                 || it.has_second_password()
                 || it
                     .members

@@ -12,6 +12,9 @@ pub struct AccountChange {
     pub users: BTreeSet<String>,
     /// The users whose present password stays valid beside the declared one.
     pub users_keeping_old: BTreeSet<String>,
+    /// The `User` objects of mariadb-operator that are paused for these.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub paused_objects: BTreeSet<String>,
     /// Whether accounts that have another password than the declared one are changed too.
     pub is_reset: bool,
     /// Whether `max_password_errors` is turned off, because clients keep trying an ended password.

@@ -77,6 +77,7 @@ pub enum AppliedKind {
     StatefulSet,
     Deployment,
     MariaDb(OperatorApiGroup),
+    User(OperatorApiGroup),
     Service,
     PersistentVolumeClaim,
     ConfigMap,
@@ -87,7 +88,7 @@ impl AppliedKind {
     pub const fn api_group(self) -> &'static str {
         match self {
             Self::StatefulSet | Self::Deployment => "apps",
-            Self::MariaDb(group) => group.name(),
+            Self::MariaDb(group) | Self::User(group) => group.name(),
             Self::Service | Self::PersistentVolumeClaim | Self::ConfigMap => "",
         }
     }
@@ -97,6 +98,7 @@ impl fmt::Display for AppliedKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::MariaDb(_) => f.write_str("MariaDB"),
+            Self::User(_) => f.write_str("User"),
             other => write!(f, "{other:?}"),
         }
     }
