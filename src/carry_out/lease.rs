@@ -14,7 +14,9 @@ use crate::api::{Api, PodRef};
 use crate::carry_out::backup::provenance::read_values;
 use crate::carry_out::in_pod::build_sql_script;
 use crate::carry_out::in_pod::run_long_script;
-use crate::decide::copy::pause::{LEASE_SECONDS, LOCK_NAME, Pause, RELEASE_SQL};
+use crate::decide::copy::pause::{
+    LEASE_SECONDS, LOCK_NAME, PERMANENT, Pause, PauseStage, RELEASE_SQL, SEALED,
+};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::quote::quote_qualified_name;
 
@@ -129,21 +131,30 @@ impl<'a> Lease<'a> {
         }
     }
 
-    /// Proves that the pause has lasted, and makes it last until the server restarts.
+    /// Proves that the pause has lasted. From now on, no client can override it.
+    pub async fn seal(&self) -> Result<(), ChangeFailure> {
+        self.advance_to(&SEALED).await
+    }
+
+    /// Makes a sealed pause last until the server restarts.
     pub async fn make_permanent(&self) -> Result<(), ChangeFailure> {
+        self.advance_to(&PERMANENT).await
+    }
+
+    async fn advance_to(&self, stage: &PauseStage) -> Result<(), ChangeFailure> {
         let why = format!(
             "the pause of {} has ended early, so the copy may lack new rows",
             self.pod.name
         );
         let mut owner = self.owner.lock().await;
-        let handover = format!("DO GET_LOCK('{LOCK_NAME}-keep', 0), RELEASE_LOCK('{LOCK_NAME}')");
+
         owner
-            .execute(&handover)
+            .execute(&stage.request_sql())
             .await
             .map_err(|_| ChangeFailure::Rejected(why.clone()))?;
         await_condition(
             &mut owner,
-            &format!("IS_USED_LOCK('{LOCK_NAME}-kept') AND @@global.tx_read_only"),
+            &format!("{} AND @@global.tx_read_only", stage.is_reached_sql()),
             &why,
         )
         .await
@@ -165,7 +176,7 @@ pub async fn end_permanent_pauses(api: &Api, snapshot: &Snapshot) -> Vec<String>
     {
         let pod = PodRef::for_member(snapshot, member);
         let ending = async {
-            let query = format!("SELECT 1 FROM DUAL WHERE IS_USED_LOCK('{LOCK_NAME}-kept')");
+            let query = format!("SELECT 1 FROM DUAL WHERE {}", PERMANENT.is_reached_sql());
             if SqlConnection::open(api, &pod)
                 .await?
                 .execute(&query)

@@ -75,7 +75,7 @@ impl CatalogReader {
     }
 
     pub(super) async fn read_catalog(&mut self) -> Result<DumpCatalog, ChangeFailure> {
-        let tables = self.read_tables().await?;
+        let (tables, has_question_marks) = self.read_tables().await?;
         let events = self
             .select("db, name, status, @@event_scheduler FROM mysql.event WHERE db IN DATABASES")
             .await;
@@ -107,6 +107,7 @@ impl CatalogReader {
             is_replicated: status == "SLAVESIDE_DISABLED",
         };
         Ok(DumpCatalog {
+            has_question_marks,
             tables,
             events: events.iter().map(parse_event).collect(),
             non_database_folders: folders.into_iter().map(|[name]| name).collect(),
@@ -154,24 +155,28 @@ impl CatalogReader {
         Ok(parts)
     }
 
-    async fn read_tables(&mut self) -> Result<Vec<CatalogTable>, ChangeFailure> {
+    /// Also returns [`DumpCatalog::has_question_marks`].
+    async fn read_tables(&mut self) -> Result<(Vec<CatalogTable>, bool), ChangeFailure> {
         let table_rows = self
             .select(
                 "TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE, ENGINE FROM information_schema.TABLES \
                  WHERE BINARY TABLE_SCHEMA IN DATABASES ORDER BY 1, 2",
             )
             .await?;
+        let mut has_question_marks = false;
         // A view that cannot be read has no columns.
         let column_flags: BTreeMap<QualifiedName, (bool, bool)> = self
             .select(&format!(
                 "TABLE_SCHEMA, TABLE_NAME, MAX({FLOAT_COLUMN_CONDITION_SQL}), \
-                 MAX(GENERATION_EXPRESSION = 'ROW START' AND DATA_TYPE = 'bigint') \
+                 MAX(GENERATION_EXPRESSION = 'ROW START' AND DATA_TYPE = 'bigint'), \
+                 MAX(COLUMN_TYPE LIKE '%?%' OR COLUMN_DEFAULT LIKE '%?%') \
                  FROM information_schema.COLUMNS WHERE BINARY TABLE_SCHEMA IN DATABASES \
                  GROUP BY BINARY TABLE_SCHEMA, BINARY TABLE_NAME"
             ))
             .await?
             .into_iter()
-            .map(|[database, name, has_float, by_transaction]| {
+            .map(|[database, name, has_float, by_transaction, has_mark]| {
+                has_question_marks |= has_mark == "1";
                 (
                     QualifiedName { database, name },
                     (has_float == "1", by_transaction == "1"),
@@ -208,7 +213,10 @@ impl CatalogReader {
             }
         };
 
-        Ok(table_rows.into_iter().map(parse_table).collect())
+        Ok((
+            table_rows.into_iter().map(parse_table).collect(),
+            has_question_marks,
+        ))
     }
 
     /// Reads the columns of the given tables. `table_literals` are the table names as SQL string

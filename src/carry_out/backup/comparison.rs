@@ -10,8 +10,6 @@ use crate::decide::copy::contents::{Contents, DEFINITION_SOURCES, GRANT_QUERIES,
 use crate::model::backup::Database;
 use crate::model::backup::catalog::Grantee;
 use crate::model::comparison::table::{ComparableTable, KeyRange, TableColumn, is_large_data_type};
-use crate::model::quote::quote_name;
-use crate::model::quote::quote_qualified_name;
 use crate::model::quote::quote_string;
 
 pub struct ComparedServer(SqlConnection);
@@ -106,46 +104,6 @@ impl ComparedServer {
                 primary_key: Vec::new(),
             })
             .collect())
-    }
-
-    /// A server prints a character of four bytes in a definition as `?`, and so does a dump. This gives
-    /// `target` the true defaults, and returns the columns for which that is not possible.
-    pub async fn copy_unprintable_defaults(
-        &mut self,
-        target: &mut Self,
-        databases: &[Database],
-    ) -> Result<Vec<String>, ChangeFailure> {
-        let query = format!(
-            "SELECT TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME, COLUMN_TYPE NOT LIKE '%?%' AND LEFT(COLUMN_DEFAULT, 1) = '\\'' FROM information_schema.COLUMNS \
- WHERE BINARY TABLE_SCHEMA IN ({}) AND CHARACTER_SET_NAME = 'utf8mb4' AND CONCAT_WS('', COLUMN_TYPE, COLUMN_DEFAULT) LIKE '%?%' \
- AND (TABLE_SCHEMA, TABLE_NAME) NOT IN (SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.VIEWS)",
-            sql_list(databases)
-        );
-        let mut uncertain = Vec::new();
-        for [database, table, name, is_literal] in self.select(&query).await? {
-            let (quoted, column) = (quote_qualified_name(&database, &table), quote_name(&name));
-            // It is NULL for a NOT NULL column of an empty table.
-            let query = format!(
-                "SELECT HEX(DEFAULT(t.{column})) FROM (SELECT 1) AS one LEFT JOIN {quoted} AS t ON TRUE LIMIT 1"
-            );
-            let original = if is_literal == "1" {
-                read_values(&mut self.0, &query).await?
-            } else {
-                Vec::new()
-            };
-            match &original[..] {
-                [hex] => {
-                    if read_values(&mut target.0, &query).await? != original {
-                        target
-                            .0
-                            .execute(&format!("SET STATEMENT system_versioning_alter_history = KEEP FOR ALTER TABLE {quoted} ALTER {column} SET DEFAULT _utf8mb4 X'{hex}'"))
-                            .await?;
-                    }
-                }
-                _ => uncertain.push(format!("{database}.{table}.{name}")),
-            }
-        }
-        Ok(uncertain)
     }
 
     /// All users and roles, each with a digest of how it logs in.

@@ -1,10 +1,10 @@
 # shellcheck shell=sh disable=SC2154,SC2086
 # Dumps databases. POSIX sh, after client.sh, common.sh and send.sh. Set by the caller: position (the options that add the GTID position,
-# or empty), and the function print_passes, which gets the databases and calls the print_ functions here. It starts no filter for rows.
+# or empty), and the function print_passes, which gets the databases and calls the print_ functions here. Rows pass a filter only if they must.
 
 dump() {
   find_dumper
-  began=$(date +%s)
+  began=$(date +%s) corrections=
   send print_dump "$@"
 }
 
@@ -13,11 +13,15 @@ print_dump() {
   echo "made:$?" >&3
 }
 
-# The options replace those of the configuration files: with another character set, characters would be lost.
-# At dump_allowance, in KiB, the program fails instead of getting the server OOMKilled.
-run_dumper() (
+# At dump_allowance, in KiB, the programs fail instead of getting the server OOMKilled. sed gets half of it.
+limit_memory() {
   # shellcheck disable=SC3045
-  [ -z "$dump_allowance" ] || ulimit -d "$dump_allowance"
+  [ -z "$dump_allowance" ] || ulimit -d $((dump_allowance / (${#corrections} ? 2 : 1)))
+}
+
+# The options replace those of the configuration files: with another character set, characters would be lost.
+run_dumper() (
+  limit_memory
   $as "$tool" $plain --user="$user" ${socket:+--socket="$socket"} $tcp $tls ${dump_host:+"$dump_host"} \
     --default-character-set=utf8mb4 --max-allowed-packet=1G \
     --single-transaction --quick --hex-blob --skip-add-locks --skip-lock-tables --skip-routines --skip-events --skip-triggers "$@" </dev/null
@@ -33,8 +37,19 @@ filter_through() {
 
 print_tables() {
   set -- run_dumper --routines --comments $position "$@"
+  [ -z "$corrections" ] || set -- filter_through correct_definitions "$@"
   if [ -n "$position" ]; then filter_through report_position "$@"; else "$@"; fi
 }
+
+# Runs definitions.sql, which is on stdin.
+read_corrections() {
+  query --raw || echo 'kubectl-mariadb: missing any emojis in ENUM and SET columns, and in defaults' >&5
+}
+
+correct_definitions() (
+  limit_memory
+  LC_ALL=C sed -e "$corrections"
+)
 
 print_rows() { run_dumper --skip-comments --no-create-info "$@"; }
 

@@ -14,8 +14,8 @@ use crate::decide::backup::saved_accounts::{
 };
 use crate::decide::backup::trial_load::DumpedView;
 use crate::decide::sql::synced_members;
-use crate::model::backup::INEXACT_PARTS_SCRIPT;
 use crate::model::backup::catalog::{DumpCatalog, TableKind};
+use crate::model::backup::{DEFINITIONS_SCRIPT, INEXACT_PARTS_SCRIPT};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
 use crate::model::quote::{quote_name, quote_string, shell_quote};
@@ -71,6 +71,7 @@ pub(super) struct PreparedDump {
     /// The statements that create the accounts. They contain password hashes.
     accounts_sql: String,
     skips_routines: bool,
+    checks_definitions: bool,
     pub account_names: Vec<String>,
 }
 
@@ -86,6 +87,7 @@ impl PreparedDump {
         let catalog = reader.read_catalog().await?;
         let mut dump = Self {
             plan: plan_dump(&catalog, options.has_no_concurrent_writes),
+            checks_definitions: catalog.has_question_marks,
             ..Self::default()
         };
 
@@ -226,12 +228,22 @@ impl PreparedDump {
             )));
         }
 
+        let names = quote_string(&serde_json::json!(databases).to_string());
+        let print_script = |script| printf_command(&format!("SET @databases = {names};\n{script}"));
+        if self.checks_definitions {
+            passes.insert(
+                0,
+                format!(
+                    "corrections=$({} | read_corrections)",
+                    print_script(DEFINITIONS_SCRIPT)
+                ),
+            );
+        }
         if plan.may_be_inexact {
-            let names = quote_string(&serde_json::json!(databases).to_string());
-            let script = printf_command(&format!(
-                "SET @databases = {names};\n{INEXACT_PARTS_SCRIPT}"
+            passes.push(format!(
+                "{} | report_inexact_parts",
+                print_script(INEXACT_PARTS_SCRIPT)
             ));
-            passes.push(format!("{script} | report_inexact_parts"));
         }
         format!(
             "print_passes() {{\n{}\n}}\ndump {}",

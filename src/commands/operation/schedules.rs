@@ -116,7 +116,7 @@ pub(super) async fn refresh(
             remarks.push(
                 match start_additional_backup(api, &snapshot.target.namespace, name, &job).await {
                     Ok(()) => format!("The Job {job} is making a backup, which the new binary logs continue."),
-                    Err(why) => format!("No binary logs are copied until you run `kubectl create job {job} --from cronjob/{name}`: {why}."),
+                    Err(why) => format!("No binary logs are copied until the schedule {name} has made its next backup, which could not be started now: {why}."),
                 },
             );
         }

@@ -156,8 +156,6 @@ pub struct Differences {
     pub faults: Vec<String>,
     /// The objects whose expressions it prints differently.
     pub reworded: Vec<String>,
-    /// The columns with a `?` in their definition, which may stand for a character that no dump keeps.
-    pub unprintable: Vec<String>,
 }
 
 impl Differences {

@@ -8,6 +8,58 @@ pub const RELEASE_SQL: &str = "KILL IS_USED_LOCK('kubectl-mariadb-copy-session')
 pub const LEASE_SECONDS: u32 = 60;
 const YEAR_SECONDS: u32 = 365 * 86_400;
 
+/// A later stage of a pause, by the suffixes of its locks. The pausing session waits for the plugin's
+/// lock `awaited`. If the plugin then holds `request`, it continues and takes `proof`; otherwise it ends.
+pub struct PauseStage {
+    awaited: &'static str,
+    request: &'static str,
+    proof: &'static str,
+}
+
+pub const SEALED: PauseStage = PauseStage {
+    awaited: "",
+    request: "-seal",
+    proof: "-sealed",
+};
+pub const PERMANENT: PauseStage = PauseStage {
+    awaited: SEALED.request,
+    request: "-keep",
+    proof: "-kept",
+};
+
+impl PauseStage {
+    #[must_use]
+    pub fn request_sql(&self) -> String {
+        format!(
+            "DO GET_LOCK('{LOCK_NAME}{}', 0), RELEASE_LOCK('{LOCK_NAME}{}')",
+            self.request, self.awaited
+        )
+    }
+
+    #[must_use]
+    pub fn is_reached_sql(&self) -> String {
+        format!("IS_USED_LOCK('{LOCK_NAME}{}')", self.proof)
+    }
+
+    fn entry_statements(&self, work: Option<String>) -> impl Iterator<Item = String> {
+        let Self {
+            awaited,
+            request,
+            proof,
+        } = self;
+        let waiting = [
+            format!("DO GET_LOCK('{LOCK_NAME}{awaited}', {YEAR_SECONDS})"),
+            format!(
+                "EXECUTE IMMEDIATE IF(IS_USED_LOCK('{LOCK_NAME}{request}'), 'DO 0', 'KILL CONNECTION_ID()')"
+            ),
+        ];
+        waiting
+            .into_iter()
+            .chain(work)
+            .chain([format!("DO GET_LOCK('{LOCK_NAME}{proof}', 0)")])
+    }
+}
+
 #[derive(Clone, Copy, Debug)]
 pub struct Pause {
     /// Otherwise only scheduled events pause.
@@ -19,7 +71,7 @@ pub struct Pause {
 }
 
 impl Pause {
-    /// `tables` are locked once the pause is permanent. Before that, a write on another member would end the session.
+    /// `tables` are locked once the pause is sealed. Before that, a write on another member would end the session.
     #[must_use]
     pub fn begin_sql(self, tables: &[String]) -> String {
         let mut statements = vec![format!(
@@ -37,16 +89,12 @@ impl Pause {
                 "ID <> IS_USED_LOCK('{LOCK_NAME}')"
             )));
         }
-        statements.push(format!(
-            "DO GET_LOCK('{LOCK_NAME}-held', 0); DO GET_LOCK('{LOCK_NAME}', {YEAR_SECONDS}); \
- EXECUTE IMMEDIATE IF(IS_USED_LOCK('{LOCK_NAME}-keep'), 'DO 0', 'KILL CONNECTION_ID()')"
-        ));
-        statements.extend(
+        statements.push(format!("DO GET_LOCK('{LOCK_NAME}-held', 0)"));
+        statements.extend(SEALED.entry_statements(
             (!tables.is_empty()).then(|| format!("LOCK TABLES {} READ", tables.join(" READ, "))),
-        );
-        statements.push(format!(
-            "DO GET_LOCK('{LOCK_NAME}-kept', 0); DO SLEEP({YEAR_SECONDS})"
         ));
+        statements.extend(PERMANENT.entry_statements(None));
+        statements.push(format!("DO SLEEP({YEAR_SECONDS})"));
         statements.join("; ")
     }
 

@@ -77,6 +77,7 @@ impl RestoreInputs {
                  restore commits them; the mariadb client would roll them back."
             )
         }));
+        notes.extend(self.lost_emojis_note());
         notes.extend(self.account_notes(job));
         notes.extend(self.skipped_statements_note());
         notes.extend(
@@ -233,6 +234,24 @@ impl RestoreInputs {
         .into_iter()
         .flatten()
         .collect()
+    }
+
+    fn lost_emojis_note(&self) -> Option<String> {
+        let tables = self.scope.databases.iter().flat_map(|database| {
+            database
+                .objects_to_create(&self.inventory)
+                .into_iter()
+                .filter(|key| {
+                    self.inventory
+                        .object(&database.name_in_dump, key)
+                        .is_some_and(|it| it.table_details.masked_members.loses_values)
+                })
+        });
+        Some(format!(
+            "In {}, values with emojis will be empty, because the file has ? for them in an ENUM or SET. To keep them, \
+             make a new backup with this plugin, or first write them into CREATE TABLE in hex, such as X'F09F918D'.",
+            format_list(tables.map(|it| it.name))?
+        ))
     }
 
     fn account_notes(&self, job: &RestoreJob) -> Vec<String> {

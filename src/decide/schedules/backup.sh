@@ -34,6 +34,9 @@ find_program() {
   command -v "$1" || command -v "$2" || fail "the image has no $1"
 }
 
+# Some images have only zstd, which also handles this format.
+command -v gzip >/dev/null 2>&1 || gzip() { zstd -q --format=gzip "$@"; }
+
 is_privileged() {
   [ -z "${APPLICATION_ACCOUNT:-}" ]
 }
@@ -491,10 +494,25 @@ print_description() {
 DESCRIPTION
 }
 
-print_inexact_parts() {
+# Runs the SQL file $1 for the databases of the dump.
+run_sql_file() {
   { echo "SET @began = $(unix_time "$began"), group_concat_max_len = 16777216;
     SET @databases = (SELECT CONCAT('[', GROUP_CONCAT(JSON_QUOTE(SCHEMA_NAME)), ']') FROM $schemas AS dumped);"
-    cat "${0%/*}/inexact.sql"; } | query --skip-column-names ||
+    cat "${0%/*}/$1"; } | query --skip-column-names
+}
+
+print_corrected_dump() {
+  run_sql_file definitions.sql >"$work/corrections" ||
+    echo '"any emojis in ENUM and SET columns, and in defaults"' >>"$work/missing"
+  if [ -s "$work/corrections" ]; then
+    print_dump | sed -f "$work/corrections" || rm -f "$work/dumped"
+  else
+    print_dump
+  fi
+}
+
+print_inexact_parts() {
+  run_sql_file inexact.sql ||
     echo 'any FLOAT digits after the sixth, and the consistency of non-InnoDB tables'
   ask "SELECT 'any rows that MyISAM and Aria tables have only on other members' FROM information_schema.TABLES
     WHERE @@wsrep_on AND TABLE_SCHEMA IN $schemas AND ENGINE IN ('MyISAM', 'Aria') LIMIT 1"
@@ -523,7 +541,7 @@ make_backup() {
   [ ! -e "$file" ] || fail "$file exists already"
 
   echo "backing up $pod ($role) to $file"
-  print_dump | store_packed "$file.part" "$packer" -q || fail "$file cannot be written"
+  print_corrected_dump | store_packed "$file.part" "$packer" -q || fail "$file cannot be written"
   [ -f "$work/dumped" ] || fail "the dump of $pod is incomplete"
   ensure_no_restore
   # A restore begins with that, and the mounted operation may be a minute old.

@@ -16,8 +16,8 @@ use crate::decide::helper::admission::{adapt_job, add_metadata};
 use crate::decide::helper::variables::array_items;
 use crate::decide::helper::{place_with_other_pvc_users, remove_disk_limit};
 use crate::decide::rules::audit::SCHEDULE_OUTDATED;
-use crate::model::backup::INEXACT_PARTS_SCRIPT;
 use crate::model::backup::settings::SETTINGS_QUERY;
+use crate::model::backup::{DEFINITIONS_SCRIPT, INEXACT_PARTS_SCRIPT};
 use crate::model::cluster::journal_summary::journal_name;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::Workload;
@@ -25,10 +25,11 @@ use crate::model::quote::to_hex;
 use crate::model::schedule::{BackupCronJob, SCRIPT_DIGEST_ANNOTATION};
 use crate::model::sql::session::SESSION_SETUP_SQL;
 
-pub(super) const SCRIPTS: [(&str, &str); 5] = [
+pub(super) const SCRIPTS: [(&str, &str); 6] = [
     ("encryption.sh", include_str!("encryption.sh")),
     ("backup.sh", include_str!("backup.sh")),
     ("bucket.sh", include_str!("bucket.sh")),
+    ("definitions.sql", DEFINITIONS_SCRIPT),
     ("inexact.sql", INEXACT_PARTS_SCRIPT),
     ("settings.sql", SETTINGS_QUERY),
 ];

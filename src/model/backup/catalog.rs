@@ -34,6 +34,8 @@ impl fmt::Display for QualifiedName {
 /// The tables and events of the databases that are dumped.
 #[derive(Clone, Debug, Default)]
 pub struct DumpCatalog {
+    /// Whether the type or default of a column has a `?`, which may stand for an emoji.
+    pub has_question_marks: bool,
     pub tables: Vec<CatalogTable>,
     pub events: Vec<CatalogEvent>,
     /// Folders in the data directory whose names no database can have, such as a manual copy named

@@ -26,6 +26,7 @@ const NEWEST_DESCRIPTION_FORMAT: u32 = ENCRYPTED_DESCRIPTION_FORMAT;
 const ENCRYPTED_DESCRIPTION_FORMAT: u32 = 4;
 
 pub const INEXACT_PARTS_SCRIPT: &str = include_str!("inexact.sql");
+pub const DEFINITIONS_SCRIPT: &str = include_str!("definitions.sql");
 
 /// How a backup is made.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

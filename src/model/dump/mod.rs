@@ -6,6 +6,7 @@ pub mod archive;
 pub mod foreign_text;
 pub mod inventory;
 pub mod large_values;
+mod masked_members;
 pub mod meaning;
 pub mod qualified_names;
 mod reader;

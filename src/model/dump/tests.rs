@@ -298,3 +298,22 @@ proptest! {
         prop_assert_eq!(read_in_chunks(file.as_bytes(), chunk_size), read_in_chunks(file.as_bytes(), 4096));
     }
 }
+
+#[test]
+fn an_emoji_is_lost_only_if_its_member_is_masked() {
+    for (column, value, is_lost) in [
+        ("enum('?','b')", "👍", true),
+        ("set('a','ok ?')", "a,ok 👍", true),
+        ("enum('a, ?')", "a, 👍", true),
+        ("enum('été?')", "été?", false),
+        ("enum('👍','why?')", "👍", false),
+        ("text CHARACTER SET utf8mb4 DEFAULT '?'", "👍", false),
+    ] {
+        let file = format!("CREATE TABLE t (c {column}); INSERT INTO t VALUES ('{value}');");
+        let statements = read_statements(&file);
+        let mut members = super::masked_members::MaskedMembers::default();
+        members.add_definition(&statements[0]);
+        members.add_rows(&statements[1]);
+        assert_eq!(members.loses_values, is_lost, "{file}");
+    }
+}

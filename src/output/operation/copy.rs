@@ -212,7 +212,7 @@ impl CopyMessages {
         plan.notes.retain(|it| !it.contains(PUBLIC_GRANTS));
         let [least, most] = estimate_pause(&dump.contents.databases).map(format_duration);
         plan.notes
-            .push(format!("Clients cannot write for about {least} to {most}, and then until you switch them. If the copy or its checks fail, or this command is killed meanwhile, {source} is writable again."));
+            .push(format!("Clients cannot write for about {least} to {most}, and then until you switch them. If this command fails or is killed before it says that the copy is complete, {source} is writable again."));
         plan.notes.push(match stop {
             Ok(steps) => {
                 plan.steps.extend(steps.into_iter().map(|it| PlannedStep {
@@ -362,14 +362,7 @@ impl CopyMessages {
                 list(&differences.reworded, ", ")
             )
         }));
-        report
-            .notes
-            .extend((!differences.unprintable.is_empty()).then(|| {
-                format!(
-                    "Check the definition of {}: where it has a ?, the source may have had an emoji, which the server does not show.",
-                    list(&differences.unprintable, ", ")
-                )
-            }));
+
         report.notes.extend(
             switches
                 .is_empty()
@@ -401,6 +394,27 @@ impl CopyMessages {
         } else {
             format!("nothing was moved; {}", problems.join("; "))
         }
+    }
+
+    /// What the user has to know if the command is killed while it stops the source.
+    #[must_use]
+    pub fn complete_copy(&self, report: &OperationReport) -> String {
+        let Target { namespace, name } = &self.source;
+        let status = self
+            .source_flags
+            .format_command(&NextCommand::plugin(&format!("status {name}")), namespace);
+        let colon = if report.next_commands.is_empty() {
+            '.'
+        } else {
+            ':'
+        };
+        let (source, target) = (&self.source_name, &self.target_name);
+        note_with_lines(
+            &format!(
+                "The copy is complete. If this command is killed now, {source} stays closed: go back as `{status}` says, or switch the clients to {target}{colon}"
+            ),
+            &report.next_commands,
+        )
     }
 
     /// `pods` are the paused servers of the source.

@@ -32,6 +32,7 @@ use crate::output::operation::OperationReport;
 use crate::output::operation::PlanOutput;
 use crate::output::operation::copy::CopyStep;
 use crate::output::operation::copy::SourceEnd;
+use crate::output::style::TextStyle;
 
 pub(super) struct Relocation<'a> {
     run: &'a CopyRun<'a>,
@@ -270,7 +271,7 @@ impl<'a> Relocation<'a> {
                 self.run.args.ignore_clients,
             )?;
             for lease in of_source {
-                lease.make_permanent().await.map_err(unread)?;
+                lease.seal().await.map_err(unread)?;
             }
             if connect()
                 .await?
@@ -284,7 +285,9 @@ impl<'a> Relocation<'a> {
                 )
                 .with_hint("stop that client, and repeat the command"));
             }
-
+            for lease in of_source {
+                lease.make_permanent().await.map_err(unread)?;
+            }
             Ok(())
         };
         if let Err(failure) = Limits::of(context).apply(checking).await {
@@ -294,6 +297,12 @@ impl<'a> Relocation<'a> {
             return Err(failure
                 .with_detail(&format!("{} keeps the copy", self.run.messages.target_name))
                 .into());
+        }
+        if self.can_stop {
+            let note = self.run.messages.complete_copy(&report);
+            context
+                .printer
+                .print_to_stderr(|out| out.push_note(Vec::new(), TextStyle::Plain, &note));
         }
         report.notes.extend_from_slice(&self.notes);
         Ok(report)
@@ -323,7 +332,6 @@ impl<'a> Relocation<'a> {
                 .map(|it| format!("the account {it}: missing")),
         );
         if differences.faults.is_empty() {
-            differences.unprintable = old.copy_unprintable_defaults(&mut new, databases).await?;
             let mut wanted = old.read_grants(&grantees).await?;
             // Some images give everyone the databases `test…`.
             wanted.retain(|it| {

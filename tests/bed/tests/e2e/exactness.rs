@@ -115,3 +115,36 @@ pub fn limits_and_replayed_restore(stage: &TestStage) -> Result<()> {
     ensure!(rows == "501 501", "{rows}");
     cluster.sql(0, "DROP DATABASE b; DROP DATABASE a").map(drop)
 }
+
+/// The server shows each of these emojis as `?` in the definition of the table.
+pub fn emojis_in_definitions(stage: &TestStage) -> Result<()> {
+    let cluster = &stage.cluster;
+    cluster.sql(
+        0,
+        "SET NAMES utf8mb4; CREATE DATABASE chat CHARSET utf8mb4 COLLATE utf8mb4_bin; USE chat; \
+        CREATE TABLE used (vote ENUM('👍', '👎', 'it''s, why?') NOT NULL DEFAULT '👎', \
+        `tags/*` SET('a', '🎉') DEFAULT 'a,🎉', mood VARCHAR(9) NOT NULL DEFAULT '[🙂]?'); \
+        CREATE TABLE unused LIKE used; INSERT INTO used (vote) VALUES (1), (2), (3)",
+    )?;
+    let read_values = |database: &str| {
+        cluster.sql(0, &format!("USE {database}; BEGIN; INSERT INTO unused VALUES (); \
+        SELECT HEX(CONCAT(vote, `tags/*`, mood)) FROM (SELECT * FROM used UNION ALL SELECT * FROM unused) AS t; ROLLBACK"))
+    };
+    let before = read_values("chat")?;
+    ensure!(before.matches("F09F").count() == 11, "{before}");
+
+    run_command_line(stage, "backup create db -D chat --to chat.sql")?;
+    run_command_line(
+        stage,
+        "backup schedule db --name chat --cron @yearly --to pvc/chat --size 1Gi --yes",
+    )?;
+    for (backup, copy) in [("chat.sql", "of_file"), ("cronjob/chat", "of_job")] {
+        run_command_line(
+            stage,
+            &format!("restore db --from {backup} -D chat --into {copy} --yes"),
+        )?;
+        let after = read_values(copy)?;
+        ensure!(after == before, "in {backup}, {before} became {after}");
+    }
+    Ok(())
+}

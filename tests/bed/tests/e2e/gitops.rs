@@ -5,11 +5,16 @@ use std::sync::Mutex;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
+use bed::testing::run::wait_until;
+use bed::testing::shape::WRITER_USER;
 use serde_json::{Value, json};
 
+use crate::documents::page::run_in_shell;
+use crate::operations::describe_output;
+use crate::permissions::{grant, grant_gitops_role};
 use crate::repair::{run, wait_for_status, with_writers};
-use crate::stage::TestStage;
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
 
 const GROUP: &str = "kustomize.toolkit.fluxcd.io";
 const IMAGE: &str = "/spec/template/spec/containers/0/image";
@@ -149,4 +154,55 @@ pub fn upgrade_and_commit(stage: &TestStage) -> Result<()> {
         flux.join()
             .map_err(|_| anyhow!("the imitation has panicked"))?
     })
+}
+
+/// A user with only the documented roles rotates a password whose `User` object is applied from Git, and requires TLS.
+pub fn rotation_of_applied_user(stage: &TestStage) -> Result<()> {
+    let cluster = &stage.cluster;
+    let mut users = cluster.get_object("users")?;
+    let generated = users["items"]
+        .as_array_mut()
+        .into_iter()
+        .flatten()
+        .find(|it| it["spec"]["name"] == WRITER_USER)
+        .context("no User")?;
+    let mut spec = generated["spec"].take();
+    spec["require"] = json!({"ssl": true});
+    let labels =
+        json!({format!("{GROUP}/name"): "apps", format!("{GROUP}/namespace"): cluster.namespace});
+    let manifest = json!({"apiVersion": generated["apiVersion"], "kind": "User", "metadata": {"name": "shop", "labels": labels}, "spec": spec});
+    create_kustomization(stage)?;
+    sync(stage, &manifest)?;
+    let show_account = || cluster.sql(0, &format!("SHOW CREATE USER {WRITER_USER}"));
+    wait_until("the account requires TLS", DEFAULT_WAIT_TIMEOUT, || {
+        ensure!(show_account()?.contains("REQUIRE SSL"));
+        Ok(())
+    })?;
+
+    let run = |line: &str, exit| run_in_shell(stage, line, &[exit]);
+    let rotate = format!(
+        "kubectl mariadb password rotate db --account {WRITER_USER} --as ann --as-group mariadb-on-call"
+    );
+    grant(stage)?;
+    run(
+        "kubectl create role secrets --verb get,patch --resource secrets && kubectl create rolebinding secrets --role secrets --user ann",
+        0,
+    )?;
+    let refusal = describe_output(&run(&rotate, 5)?);
+    ensure!(refusal.contains("MDB703"), "{refusal}");
+    grant_gitops_role(stage)?;
+    run(&rotate, 0)?;
+    sync(stage, &manifest)?;
+    run("kubectl annotate users --all checked=again && sleep 10", 0)?;
+    let account = show_account()?;
+    ensure!(
+        account.contains(" OR ") && account.contains("REQUIRE SSL"),
+        "{account}"
+    );
+
+    run(&format!("{rotate} --finish"), 0)?;
+    ensure!(!show_account()?.contains(" OR "));
+    ensure!(cluster.get_object("user/shop")?["spec"] == manifest["spec"]);
+    ensure!(cluster.get_object("kustomization/apps")?["spec"] == json!({"prune": true}));
+    Ok(())
 }

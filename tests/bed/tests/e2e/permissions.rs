@@ -196,7 +196,23 @@ fn rows() -> impl Iterator<Item = &'static str> {
         .map(|(row, _)| row)
 }
 
-fn grant(stage: &TestStage) -> Result<()> {
+/// Applies and binds the role for Argo CD and Flux as the page says.
+pub fn grant_gitops_role(stage: &TestStage) -> Result<()> {
+    let (_, section) = PAGE
+        .split_once("### Argo CD and Flux")
+        .context("no such section")?;
+    let [_, role, _, binding, ..] = Vec::from_iter(section.split("```"))[..] else {
+        bail!("the section lacks the role or its binding");
+    };
+    let script = format!(
+        "kubectl apply -f - <<'YAML'{}YAML{}",
+        role.trim_start_matches("yaml"),
+        binding.replace("NAMESPACE", &stage.cluster.namespace)
+    );
+    crate::documents::page::run_in_shell(stage, &script, &[0]).map(drop)
+}
+
+pub fn grant(stage: &TestStage) -> Result<()> {
     let yaml = PAGE
         .split_once("```yaml\n")
         .and_then(|(_, rest)| rest.split_once("```"))

@@ -36,6 +36,16 @@ pub(super) fn manual_groups() -> Vec<TestGroup> {
             &ClusterShape::operator(ClusterKind::Single, V11_8),
             crate::password_check::revocation_with_operator,
         ),
+        trial(
+            "rotation_under_gitops",
+            &ClusterShape::operator(ClusterKind::Single, V11_8),
+            crate::gitops::rotation_of_applied_user,
+        ),
+        trial(
+            "move::killed_late",
+            &deployment,
+            moving::killed_after_comparison,
+        ),
         trial("move::accounts", &deployment, moving::accounts_and_defaults),
         trial("move::interrupted", &deployment, moving::interrupted),
         trial("move::onward", &bitnami, moving::through_official_image),

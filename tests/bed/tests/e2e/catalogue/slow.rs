@@ -68,6 +68,11 @@ pub(super) fn slow_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestG
                 exactness::floats_and_accounts,
             ),
             ("formats::by_name", KEEPS, formats::by_name),
+            (
+                "exactness::emojis_in_definitions",
+                SPOILS,
+                exactness::emojis_in_definitions,
+            ),
         ],
     ));
     groups.extend([

@@ -93,6 +93,10 @@ fn move_application(stage: &TestStage, section: &Page) -> Result<JoinHandle<Resu
     for line in result.lines().filter_map(|it| it.strip_prefix("  → ")) {
         run_in_shell(stage, &line.replace(&scope, ""), &[0])?;
     }
+    follow_switched_application(stage)
+}
+
+fn follow_switched_application(stage: &TestStage) -> Result<JoinHandle<Result<String>>> {
     wait_until("the old pod is gone", DEFAULT_WAIT_TIMEOUT, || {
         ensure!(
             stage
@@ -301,4 +305,46 @@ pub fn accounts_and_defaults(stage: &TestStage) -> Result<()> {
     let face = run_sql(stage, "new", "INSERT INTO t VALUES () RETURNING HEX(face)")?;
     ensure!(face.contains("F09F9880"), "{face}");
     Ok(())
+}
+
+/// The move is killed once it has called the copy complete. Both ways that it has named by then work.
+pub fn killed_after_comparison(stage: &TestStage) -> Result<()> {
+    const KILLED_MOVE: &str = r#": >said; "$PLUGIN" copy db new --final -y -n "$NAMESPACE" --pod-timeout=15s 2>said &
+        until grep -q '^    kubectl set env' said; do kill -0 $! || { cat said; exit 1; }; sleep 0.02; done
+        kill -9 $!; cat said"#;
+    let follow = |text: &str, prefix: &str| {
+        let lines = Vec::from_iter(
+            text.lines()
+                .filter_map(|it| it.strip_prefix(prefix))
+                .filter(|it| it.starts_with("kubectl")),
+        );
+        ensure!(!lines.is_empty(), "no command in {text}");
+        run_in_shell(
+            stage,
+            &lines
+                .join(" && ")
+                .replace(&format!(" -n {}", stage.cluster.namespace), ""),
+            &[0],
+        )
+    };
+    prepare(stage)?;
+    let mut logs = vec![follow_application(stage)?];
+    run_in_shell(stage, KILLED_MOVE, &[0])?;
+    follow(
+        &run_in_shell(stage, "kubectl mariadb status db", &[3])?.stdout,
+        "  → ",
+    )?;
+    wait_until("the source is writable", DEFAULT_WAIT_TIMEOUT, || {
+        run_sql(stage, "db", "DELETE FROM `old orders` LIMIT 1").map(drop)
+    })?;
+
+    let said = run_in_shell(stage, KILLED_MOVE, &[0])?.stdout;
+    follow(
+        said.split_once("The copy is complete")
+            .context("not said")?
+            .1,
+        "    ",
+    )?;
+    logs.push(follow_switched_application(stage)?);
+    check_rows(stage, "new", logs, "a move is killed after its comparison")
 }
