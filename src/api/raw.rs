@@ -334,6 +334,7 @@ impl RawMemberClaim {
             volume_name: spec.origin.volume_name(),
             selected_node: metadata.annotations.selected_node,
             is_node_local: None,
+            is_mounted_once: false,
             moved_from: metadata.annotations.moved_from,
             provisioner: metadata.annotations.provisioner,
         };

@@ -249,6 +249,8 @@ struct RawStorageClass {
     metadata: VolumeMetadata,
     #[serde(rename = "allowVolumeExpansion", default)]
     allows_expansion: Option<bool>,
+    #[serde(default)]
+    parameters: BTreeMap<String, String>,
 }
 
 pub async fn list_provisioning_classes(api: &Api) -> Fact<Vec<ProvisioningClass>> {
@@ -311,6 +313,10 @@ pub async fn get_storage_class(api: &Api, name: &str) -> Fact<Option<StorageClas
     let into_model = |class: RawStorageClass| StorageClass {
         name: class.metadata.name,
         allows_expansion: class.allows_expansion == Some(true),
+        is_shared: class
+            .parameters
+            .iter()
+            .any(|(key, value)| key.eq_ignore_ascii_case("shared") && value == "yes"),
     };
     Fact::from(found.map(|class| class.map(into_model)).map_err(Into::into))
 }

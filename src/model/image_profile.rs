@@ -299,7 +299,22 @@ const YOBASYSTEMS: ImageProfile = ImageProfile {
     ..COMMON
 };
 
-pub const PROFILES: &[ImageProfile] = &[OFFICIAL, BITNAMI, SCLORG, LINUXSERVER, YOBASYSTEMS];
+/// Docker's hardened image. It runs its arguments as a command, and has neither gzip nor tar.
+const HARDENED: ImageProfile = ImageProfile {
+    image_marks: &["dhi.io/", "dhi/mariadb", "dhi-mariadb"],
+    server_paths: &["/opt/mariadb/bin/mariadbd"],
+    ignores_arguments: true,
+    ..COMMON
+};
+
+pub const PROFILES: &[ImageProfile] = &[
+    OFFICIAL,
+    BITNAMI,
+    SCLORG,
+    LINUXSERVER,
+    YOBASYSTEMS,
+    HARDENED,
+];
 
 impl ImageProfile {
     /// Recognizes the family of a container by its image, its paths or the names of its variables.

@@ -182,6 +182,7 @@ async fn observe_with_primary_record(
     observe_options: ObserveOptions,
 ) -> Result<Snapshot, Failure> {
     let mut snapshot = observe_without_journal(api, target, extent, observe_options).await?;
+    Box::pin(volumes::sharing::mark_unshared_claims(api, &mut snapshot)).await;
     // The journals of a cluster with peers have been read already.
     if !snapshot.has_peers()
         && (needs_journal_to_find_primary(&snapshot) || may_have_removed_replicas(&snapshot))

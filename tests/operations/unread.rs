@@ -256,3 +256,14 @@ async fn volumes_that_one_pod_alone_may_use_are_in_the_way_only_beside_a_pod() {
     let run = played(&server, RECOVER, 0).await;
     assert_eq!(standing(&world), runs(false), "{}", run.stderr);
 }
+
+#[tokio::test]
+async fn a_volume_of_openebs_allows_a_helper_only_in_a_shared_class() {
+    for (shared, exit) in [("no", 5), ("yes", 0)] {
+        let mut one = cluster(false);
+        one.volumes.openebs_shared = Some(shared);
+        let server = serve(&World::with_clusters([one]), &Fates::default()).await;
+        let run = played(&server, &["rebuild", "db-2", "--dry-run"], exit).await;
+        assert_eq!((run.stdout + &run.stderr).contains("MDB744"), exit == 5);
+    }
+}

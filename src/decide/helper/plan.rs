@@ -112,7 +112,7 @@ pub fn plan_helpers(
 }
 
 /// Returns an explanation if a helper pod cannot mount a member's volume, because the PVC is
-/// `ReadWriteOncePod` and in use by the member's pod. An unscheduled or terminated pod does not
+/// for one pod only, and in use by the member's pod. An unscheduled or terminated pod does not
 /// count as using it.
 #[must_use]
 pub fn exclusive_mount_conflict(snapshot: &Snapshot, ordinal: Ordinal) -> Option<String> {
@@ -125,11 +125,12 @@ pub fn exclusive_mount_conflict(snapshot: &Snapshot, ordinal: Ordinal) -> Option
         .claim_names(ordinal)
         .chain(snapshot.data_pvc_name(ordinal).ok())
         .collect();
-    let mut claims = snapshot.objects.claims.known()?.iter();
-    let claim =
-        claims.find(|claim| own_claims.contains(&claim.name) && claim.is_read_write_once_pod())?;
+    let (claim, reason) = snapshot
+        .known_claims()
+        .filter(|it| own_claims.contains(&it.name))
+        .find_map(|it| Some((it, it.single_pod_reason()?)))?;
     Some(format!(
-        "only one pod can use the PVC {} (ReadWriteOncePod), and {} does",
+        "only one pod can use the PVC {} ({reason}), and {} does",
         claim.name, pod.name
     ))
 }

@@ -18,11 +18,12 @@ the Node. Then run `kubectl mariadb rebuild POD --new-volume`.";
 
     ONE_POD_ONLY = "MDB744", Error, "No second pod can mount the volume of the member",
     "`rebuild` requires a helper pod that mounts the volume beside the member's pod. The access \
-mode `ReadWriteOncePod` does not allow that. Nothing was changed.
+mode `ReadWriteOncePod` does not allow that, nor does OpenEBS LocalPV for ZFS or LVM in a class \
+without the parameter `shared`. Nothing was changed.
 
 For a Galera member, make a backup, check `kubectl mariadb can-stop POD`, then delete its PVC and \
-its pod: it takes an SST into a new volume. A replica can be rebuilt only on a PVC with the access \
-mode `ReadWriteOnce`.";
+its pod: it takes an SST into a new volume. A replica can be rebuilt only on a PVC that allows a \
+second pod.";
 
     STALE_VOLUME = "MDB751", Error, "A volume of an earlier member exists at a new ordinal",
     "A scale-in has left a PVC that the new pod would use. Its data may be out of date or \

@@ -67,19 +67,37 @@ pub struct Claim {
     /// Whether the volume is on the disk of `selected_node`. This is looked up only while that node
     /// is down; `None` means unknown.
     pub is_node_local: Option<bool>,
+    /// Whether its driver is known to refuse a second mount. `status` does not look this up.
+    pub is_mounted_once: bool,
     /// The provisioner that creates volumes for this PVC. If there is none, a lost volume is not
     /// replaced automatically.
     pub provisioner: Option<String>,
 }
 
 impl Claim {
-    /// Whether only one pod can use the PVC at a time, even on the same node. A second pod is not
-    /// scheduled.
+    /// Why only one pod can use the PVC at a time, even on the same node.
     #[must_use]
-    pub fn is_read_write_once_pod(&self) -> bool {
-        self.access_modes
+    pub fn single_pod_reason(&self) -> Option<&'static str> {
+        if self
+            .access_modes
             .iter()
             .any(|mode| mode == "ReadWriteOncePod")
+        {
+            return Some("ReadWriteOncePod");
+        }
+        self.is_mounted_once
+            .then_some("its storage class is not `shared`")
+    }
+
+    /// Its storage class, if that has to allow a second mount, as with OpenEBS LocalPV for ZFS and LVM.
+    #[must_use]
+    pub fn class_that_decides_sharing(&self) -> Option<&str> {
+        self.storage_class.as_deref().filter(|_| {
+            matches!(
+                self.provisioner.as_deref(),
+                Some("zfs.csi.openebs.io" | "local.csi.openebs.io")
+            )
+        })
     }
 }
 

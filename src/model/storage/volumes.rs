@@ -100,12 +100,14 @@ impl Default for StorageDetails {
     }
 }
 
-/// A Kubernetes `StorageClass`, reduced to what matters for expanding a PVC.
+/// A Kubernetes `StorageClass`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StorageClass {
     pub name: String,
     /// Whether PVCs of this class can be expanded (`allowVolumeExpansion`).
     pub allows_expansion: bool,
+    /// Whether its parameter `shared` is `yes`.
+    pub is_shared: bool,
 }
 
 /// The contents of a data directory without a running server, as far as its files show them.

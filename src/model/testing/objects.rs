@@ -191,6 +191,7 @@ pub(crate) fn bound_claim(ordinal: u32) -> Claim {
         status_changed_at: None,
         selected_node: None,
         is_node_local: None,
+        is_mounted_once: false,
         provisioner: None,
     }
 }

@@ -2,5 +2,6 @@
 
 pub mod binlog_files;
 pub(super) mod claim_nodes;
+pub(super) mod sharing;
 pub mod storage;
 pub mod volume_contents;

@@ -14,6 +14,8 @@ pub struct SimVolumes {
     pub allows_expansion: bool,
     /// Every claim is `ReadWriteOncePod`.
     pub is_read_write_once_pod: bool,
+    /// The parameter `shared`, if the class is one of OpenEBS LocalPV.
+    pub openebs_shared: Option<&'static str>,
     /// Reclaim policy of every volume.
     pub reclaim_policy: &'static str,
     /// The requested and actual size in Gi, for ordinals that do not have the default of 1Gi.
@@ -40,6 +42,7 @@ impl Default for SimVolumes {
         Self {
             allows_expansion: true,
             is_read_write_once_pod: false,
+            openebs_shared: None,
             reclaim_policy: "Delete",
             sizes: BTreeMap::new(),
             infeasible_expansion: None,
@@ -63,6 +66,10 @@ impl SimVolumes {
     pub fn fill_claim(&self, ordinal: u32, claim: &mut Value) {
         let (requested, capacity) = self.size_gi(ordinal);
         claim["spec"]["resources"] = json!({ "requests": { "storage": format!("{requested}Gi") } });
+        if self.openebs_shared.is_some() {
+            claim["metadata"]["annotations"]["volume.kubernetes.io/storage-provisioner"] =
+                json!("zfs.csi.openebs.io");
+        }
         claim["spec"]["accessModes"] = json!([if self.is_read_write_once_pod {
             "ReadWriteOncePod"
         } else {
@@ -80,7 +87,7 @@ impl SimVolumes {
 
     pub fn storage_class(&self) -> Value {
         let annotations = json!({ "storageclass.kubernetes.io/is-default-class": "true" });
-        json!({ "metadata": { "name": "standard", "annotations": annotations }, "provisioner": "disk.example", "allowVolumeExpansion": self.allows_expansion })
+        json!({ "metadata": { "name": "standard", "annotations": annotations }, "provisioner": "disk.example", "parameters": {"shared": self.openebs_shared.unwrap_or("no")}, "allowVolumeExpansion": self.allows_expansion })
     }
 
     pub fn guest_pod_objects(&self, namespace: &str) -> Vec<Value> {

@@ -93,7 +93,7 @@ pub async fn read_move_facts(
         let script = build_plain_script(
             &[("path", mount["mountPath"].as_str().unwrap_or(""))],
             &[SCRIPT],
-            r#"measure "$path"; echo "$done""#,
+            "inspect_source",
         );
         let output = run_long_script(api, &PodRef::for_member(snapshot, member), &script)
             .await

@@ -56,6 +56,13 @@ start_on_copy() {
 
 flush_copy() { sync -f "$new" 2>/dev/null || sync; }
 
+# In the server's container.
+inspect_source() {
+  command -v tar >/dev/null || fail "the image has no tar: install a server with a PVC, and move the data there with kubectl mariadb copy --final"
+  measure "$path"
+  echo "$done"
+}
+
 # In the server's container. Text logs keep growing, which makes GNU tar exit with 1.
 send_files() {
   cd "$mount_path" || fail "$mount_path cannot be entered"

@@ -16,6 +16,7 @@ fn decide_with_class(
     let class = allows_expansion.map(|allows_expansion| StorageClass {
         name: "standard".to_owned(),
         allows_expansion,
+        is_shared: false,
     });
     decide_expansion(
         &healthy_galera(),
