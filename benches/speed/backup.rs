@@ -1,4 +1,4 @@
-//! Backup and restore against other programs, on a single server of its own.
+//! Backups, moves and restarts against other programs, on a single server of its own.
 
 use std::process::Command;
 
@@ -104,6 +104,12 @@ kubectl -n "$ns" scale statefulset/db --replicas=1
 kubectl -n "$ns" rollout status statefulset/db
 kubectl -n "$ns" delete pod copy
 "#;
+const ENABLE_AUTO_UPGRADE: &str = r#"
+kubectl -n "$ns" set env statefulset/db MARIADB_AUTO_UPGRADE=1
+kubectl -n "$ns" rollout status statefulset/db
+"#;
+const CHANGE_ALL_PAGES: &str = "sql 'UPDATE shop.t1 SET total = total + 1 WHERE id % 40 = 0'";
+
 /// Appends the time of each acknowledged write to `writes`, until that file is renamed.
 const START_WRITER: &str = r#"
 sql 'CREATE TABLE IF NOT EXISTS shop.visits (id SERIAL)'
@@ -227,6 +233,63 @@ pub fn measure_moves(report: &mut Report, program: &Program, place: &Place) -> R
         " ×",
         Bar::AtMost(1.3),
     );
+    Ok(())
+}
+
+/// The time in which a client cannot write during `restart` and `upgrade`.
+pub fn measure_outages(report: &mut Report, program: &Program, place: &Place) -> Result<()> {
+    let bench = Bench::start(program, place)?;
+    bench.run(ENABLE_AUTO_UPGRADE)?;
+    let await_pod = r#"kubectl -n "$ns" rollout status statefulset/db"#;
+    let restart = (
+        "(plugin restart db --yes)".to_owned(),
+        format!(r#"kubectl -n "$ns" rollout restart statefulset/db; {await_pod}"#),
+    );
+    let turns = setting("SPEED_TURNS", TURNS)?;
+    let mut times = Vec::new();
+    for _ in 0..turns {
+        times.push((
+            bench.run(&restart.0)?.taken.as_secs_f64(),
+            bench.run(&restart.1)?.taken.as_secs_f64(),
+        ));
+    }
+    report.line(
+        format!("whole restart of an empty server, less kubectl's: {times:.1?} s"),
+        median(times.iter().map(|it| it.0 - it.1)),
+        1,
+        " s",
+        Bar::AtMost(10.0),
+    );
+
+    bench.create_shop(1, MEGABYTES * ROWS_PER_MEGABYTE / 2)?;
+    let images = std::env::var("SPEED_IMAGES").context("SPEED_IMAGES is not set")?;
+    let (old, new) = images
+        .split_once(' ')
+        .context("SPEED_IMAGES is not `OLD NEW`")?;
+    let set_image = |image: &str| {
+        format!(r#"kubectl -n "$ns" set image statefulset/db mariadb={image}; {await_pod}"#)
+    };
+    let upgrade = (
+        format!("(plugin upgrade db --image {new} --yes)"),
+        set_image(new),
+    );
+    for (name, (own, by_hand)) in [("restart", restart), ("upgrade", upgrade)] {
+        let measure = |script: &str| {
+            bench.run(&format!("{}\n{CHANGE_ALL_PAGES}", set_image(old)))?;
+            bench.measure_pause(script)
+        };
+        let mut pauses = Vec::new();
+        for _ in 0..turns {
+            pauses.push((measure(&own)?, measure(&by_hand)?));
+        }
+        report.line(
+            format!("pause of {name} against kubectl's: {pauses:.1?} s"),
+            median(pauses.iter().map(|it| it.0 / it.1)),
+            2,
+            " ×",
+            Bar::AtMost(0.8),
+        );
+    }
     Ok(())
 }
 

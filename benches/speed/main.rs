@@ -113,6 +113,10 @@ fn all(words: &[String]) -> Result<()> {
             report.section("Copies, moves and encryption of 1 GB");
             backup::measure_moves(&mut report, &program, place)?;
         }
+        if wanted("outage") {
+            report.section("Restart and upgrade of a single server");
+            backup::measure_outages(&mut report, &program, place)?;
+        }
         if wanted("tables") {
             report.section("Restore of many tables");
             backup::measure_many_tables(&mut report, &program, place)?;

@@ -5,6 +5,7 @@ pub mod backup;
 pub mod binlog_purge;
 pub mod client_account;
 pub mod client_site;
+pub mod dirty_pages;
 pub mod executor;
 pub mod galera;
 pub mod helper;

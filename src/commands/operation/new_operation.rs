@@ -6,7 +6,7 @@ use std::time::Instant;
 use super::context::{
     OperationContext, add_nothing_changed_note, confirm_plan, run_confirmed_operation,
 };
-use super::rehearsal::{read_restarted_servers, rehearse_starts};
+use super::rehearsal::{prepare_shutdown, read_restarted_servers, rehearse_starts};
 use crate::api::Api;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::operation::journal::JournalHandle;
@@ -179,6 +179,10 @@ pub async fn begin_operation(
     if let Some(output) = rehearsal.await.map_err(add_nothing_changed_note)? {
         return Ok(output);
     }
+
+    Box::pin(prepare_shutdown(context, api, &prepared))
+        .await
+        .map_err(add_nothing_changed_note)?;
 
     // The question and the rehearsal may have taken long.
     if let Some(refusal) = refuse_during_operator_restore(api, &prepared).await? {

@@ -3,7 +3,8 @@
 
 use futures::future::join_all;
 
-use crate::api::Api;
+use crate::api::{Api, PodRef};
+use crate::carry_out::dirty_pages::{TIME_LIMIT, write_dirty_pages};
 use crate::carry_out::helper::HelperRunner;
 use crate::decide::operation::lifecycle::events::OperationEvent;
 use crate::decide::operation::lifecycle::intent::Intent;
@@ -105,6 +106,39 @@ pub(super) async fn rehearse_starts(
     };
     let answer = run_until_interrupted(process.signals, asking).await?;
     Ok((answer != Confirmation::Yes).then(|| messages.declined_output()))
+}
+
+/// Shortens the outage of a single server. If that fails, its shutdown does the work.
+pub(super) async fn prepare_shutdown(
+    context: &mut OperationContext<'_>,
+    api: &Api,
+    prepared: &PreparedOperation,
+) -> Result<(), Failure> {
+    let snapshot = &prepared.snapshot;
+    let Some(member) = restarted_servers(prepared)
+        .pop_first()
+        .filter(|_| snapshot.desired_member_count() == 1)
+    else {
+        return Ok(());
+    };
+    let pod = PodRef::for_member(snapshot, member);
+    let (signals, limit) = (context.process.signals, context.deadline.remaining() / 2);
+    let writing = write_dirty_pages(api, &pod, || {
+        report_progress(
+            context,
+            &format!(
+                "{} is writing its changed pages, so that it stops sooner",
+                pod.name
+            ),
+        )
+    });
+    run_until_interrupted(signals, async {
+        tokio::time::timeout(limit.min(TIME_LIMIT), writing)
+            .await
+            .ok();
+        Ok(())
+    })
+    .await
 }
 
 fn report_progress(context: &mut OperationContext<'_>, message: &str) {

@@ -31,12 +31,17 @@ pub fn run(bed: &Bed, parts: &[String]) -> Result<ExitCode> {
     }
     let plugin = demo::prepare_demo(bed, DemoSource::Plain, BuildProfile::Release, &progress)?;
 
+    let images = bed::images::upgrade_versions("11.8")?;
     bed.enter_network()?;
     let mut bench = Command::new(speed.test_path("speed")?);
     set_bed_environment(&mut bench, bed, plugin.parent())?;
     bench
         .args(parts)
         .env(BINARY_ENV_VAR, &plugin)
+        .env(
+            "SPEED_IMAGES",
+            format!("{} {}", images.other.image, images.newest.image),
+        )
         .env("SPEED_CLUSTER", format!("{DEMO_NAMESPACE}/{CLUSTER_NAME}"));
 
     let status = bench.status().context("The benchmark cannot be started")?;
