@@ -134,6 +134,12 @@ impl InstalledChart {
                 return Some(format!("{}.persistence.size", self.section()?));
             }
             (FieldRole::Size(_), _) => "persistence.size",
+            (FieldRole::DataMount { .. }, _) => {
+                return Some(self.section().map_or_else(
+                    || "persistence".to_owned(),
+                    |it| format!("{it}.persistence"),
+                ));
+            }
             _ => return None,
         };
         Some(name.to_owned())

@@ -284,7 +284,7 @@ impl GitOpsControl<'_> {
                         .filter(|it| it.object == field.object)
                     {
                         set_at(&mut live, &hold.pointer, hold.before.clone());
-                        set_at(&mut live, &hold.image.0, hold.image.1.clone());
+                        set_at(&mut live, &hold.guarded.0, hold.guarded.1.clone());
                     }
                     drifts.extend(Drift::detect(field, live));
                 }

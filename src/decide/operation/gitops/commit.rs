@@ -62,7 +62,7 @@ fn commit_part(drift: &Drift) -> CommitPart {
     let values = field
         .chart_value
         .as_ref()
-        .and_then(|name| chart_lines(name, &field.before, &value));
+        .and_then(|name| chart_lines(name, &field.before, &field.role.chart_setting(&value)));
     let manifest = manifest_lines(&drift.live, &field.pointer, value);
     let (description, lines) = match (&field.role, values) {
         (FieldRole::Repair(change), _) => {

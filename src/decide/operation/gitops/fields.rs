@@ -247,7 +247,20 @@ impl FieldCollector<'_> {
 
     fn add_move(&mut self, set: &Workload, plan: &VolumeMove) {
         match &plan.switch {
-            VolumeSwitch::Edit(edit) => self.add_remedy(set, &Remedy::Edit(edit.clone())),
+            VolumeSwitch::Edit(edit) => {
+                let role = FieldRole::DataMount {
+                    claim: plan.claim.clone(),
+                    path: plan.mount_path().to_owned(),
+                };
+                // Even if the move leaves them alone, a commit could lead them to another folder.
+                let mounts = format!(
+                    "/spec/template/spec/containers/{}/volumeMounts",
+                    set.pod_layout.server_container
+                );
+                for path in edit.changes.iter().map(|it| &it.0).chain([&mounts]) {
+                    self.add_to_workload(set, path, role.clone());
+                }
+            }
             VolumeSwitch::Rebind { old, .. } if set.ordinal_of_claim(&old.name).is_none() => {
                 for field in ["storageClassName", REQUESTED_SIZE] {
                     let role = FieldRole::Repair(
@@ -369,7 +382,7 @@ pub(super) fn resolve_names(path: &str, object: &Value) -> Option<String> {
 fn may_come_from_repository(field: &TrackedField, live: &Value, record: &GitOpsRecord) -> bool {
     let metadata = &live["metadata"];
     let is_optional = match field.role {
-        FieldRole::Repair(_) => return true,
+        FieldRole::Repair(_) | FieldRole::DataMount { .. } => return true,
         _ if field.value_in(live).is_null() => return false,
         FieldRole::Image | FieldRole::Selector => return true,
         FieldRole::Replicas => false,

@@ -6,11 +6,9 @@ use super::commit::{CommitPart, chart_lines, manifest_lines, merge_parts};
 use super::fields::{
     WrittenField, is_generated, last_applied_manifest, resolve_names, written_fields,
 };
-use crate::decide::chart::InstalledChart;
 use crate::decide::goal::Goal;
 use crate::decide::operation::plan::action::Action;
-use crate::decide::operation::plan::maintenance::{FieldChange, Maintenance};
-use crate::decide::operation::plan::volume_move::MoveStep;
+use crate::decide::operation::plan::maintenance::FieldChange;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::gitops::record::{AppliedKind, FieldRole};
 
@@ -31,7 +29,9 @@ impl CompletedChanges<'_> {
             FieldRole::Replicas => self.goal == Goal::Scale,
             FieldRole::Selector => !self.has_moved_services_back(),
             FieldRole::Size(_) => !self.is_from_claim_template(field),
-            FieldRole::Repair(_) => self.value_before_repair(field).is_some(),
+            FieldRole::Repair(_) | FieldRole::DataMount { .. } => {
+                self.value_before_repair(field).is_some()
+            }
             FieldRole::Partition | FieldRole::OperatorSuspension | FieldRole::Setting => false,
         });
         fields
@@ -72,21 +72,6 @@ impl CompletedChanges<'_> {
                 return Some(from);
             }
             None
-        })
-    }
-
-    /// The values with which a known chart uses the PVC of a move.
-    fn claim_values(&self) -> Option<Value> {
-        self.actions.iter().find_map(|action| {
-            let Action::Maintain { ordinal, work, .. } = action else {
-                return None;
-            };
-            let Maintenance::Move(plan, MoveStep::Switch(_)) = &**work else {
-                return None;
-            };
-            InstalledChart::detect(self.snapshot.layout_of(*ordinal))?.place_values(
-                json!({"persistence": {"enabled": true, "existingClaim": plan.claim}}),
-            )
         })
     }
 
@@ -131,8 +116,11 @@ impl CompletedChanges<'_> {
         let object = &field.object;
         let release = live["metadata"]["annotations"]["meta.helm.sh/release-name"].as_str();
         let values = release.and_then(|_| {
-            self.claim_values()
-                .or_else(|| chart_lines(&field.chart_value(self.snapshot)?, &before, &value))
+            chart_lines(
+                &field.chart_value(self.snapshot)?,
+                &before,
+                &field.role.chart_setting(&value),
+            )
         });
         let condition = if is_optional {
             ", if it sets this field"

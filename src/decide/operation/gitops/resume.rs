@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
+use crate::decide::helper::variables::array_items;
 use crate::decide::operation::plan::maintenance::is_earlier_image;
 use crate::model::kubernetes::gitops::GitOpsKind;
 use crate::model::kubernetes::gitops::definition::GitOpsDefinition;
@@ -37,7 +38,10 @@ impl Drift {
     #[must_use]
     pub fn detect(field: &TrackedField, live: Value) -> Option<Self> {
         let differs = field.may_be_committed || field.stored_value_in(&live) != field.before;
-        let matters = match field.role {
+        let matters = match &field.role {
+            FieldRole::DataMount { claim, path } => {
+                differs || mounted_folder(&live, claim, path).is_some()
+            }
             FieldRole::Size(_) => true,
             // Once every pod has the newest template, any partition is harmless.
             FieldRole::Partition => differs && field.value_in(&live).as_u64() > Some(0),
@@ -56,14 +60,25 @@ impl Drift {
 
     #[must_use]
     pub fn has_former_value(&self) -> bool {
-        self.field.stored_value_in(&self.live) == self.field.before
+        match &self.field.role {
+            FieldRole::DataMount { claim, path } => {
+                mounted_folder(&self.live, claim, path).is_none()
+            }
+            _ => self.field.stored_value_in(&self.live) == self.field.before,
+        }
     }
 
     #[must_use]
     pub fn rollout_hold(&self) -> Option<RolloutHold> {
         let spec = &self.live["spec"];
         let (pointer, held) = match self.field.object.kind {
-            _ if self.field.role != FieldRole::Image => return None,
+            _ if !matches!(
+                self.field.role,
+                FieldRole::Image | FieldRole::DataMount { .. }
+            ) =>
+            {
+                return None;
+            }
             AppliedKind::Deployment => ("/spec/paused", true.into()),
             AppliedKind::StatefulSet if spec["updateStrategy"]["type"] != "OnDelete" => {
                 let mut rolling = spec["updateStrategy"]["rollingUpdate"].clone();
@@ -77,7 +92,7 @@ impl Drift {
             pointer: pointer.to_owned(),
             before: self.live.pointer(pointer).cloned().unwrap_or_default(),
             held,
-            image: (self.field.pointer.clone(), self.value().clone()),
+            guarded: (self.field.pointer.clone(), self.value().clone()),
         })
     }
 
@@ -93,6 +108,7 @@ impl Drift {
             FieldRole::Primary | FieldRole::Selector => {
                 "send writers to the old primary".to_owned()
             }
+            FieldRole::DataMount { .. } => "start the server without its data".to_owned(),
             FieldRole::Replicas => format!("scale {object} back without any check"),
             _ => format!("revert the change of {object}"),
         }
@@ -102,7 +118,10 @@ impl Drift {
     #[must_use]
     pub fn is_reverted_in(&self, synced: &Value) -> bool {
         let (ours, theirs) = (self.value(), self.field.value_in(synced));
-        let is_harmful = match self.field.role {
+        let is_harmful = match &self.field.role {
+            FieldRole::DataMount { claim, path } => {
+                mounted_folder(synced, claim, path) != mounted_folder(&self.live, claim, path)
+            }
             FieldRole::Primary => theirs.is_number(),
             FieldRole::Selector => self
                 .field
@@ -203,6 +222,17 @@ impl Drift {
         };
         has_tag(&self.field.before).zip(has_tag(self.value()))
     }
+}
+
+/// The `subPath` and `subPathExpr` with which a workload mounts `claim` at `path`.
+fn mounted_folder<'a>(workload: &'a Value, claim: &str, path: &str) -> Option<[&'a Value; 2]> {
+    let spec = &workload["spec"]["template"]["spec"];
+    let volume = array_items(&spec["volumes"])
+        .find(|it| it["persistentVolumeClaim"]["claimName"] == claim)?;
+    let mount = array_items(&spec["containers"])
+        .flat_map(|it| array_items(&it["volumeMounts"]))
+        .find(|it| it["name"] == volume["name"] && it["mountPath"] == path)?;
+    Some([&mount["subPath"], &mount["subPathExpr"]])
 }
 
 /// The command that ends a state which is not meant to last: a stop, a suspended operator, or a second password.

@@ -318,3 +318,29 @@ fn an_idle_helm_release_confirms_nothing_without_a_new_release() {
     assert!(!release(5, "warn").rests_at_release(4));
     assert!(!release(4, "enabled").rests_at_release(4));
 }
+
+#[test]
+fn a_commit_after_a_move_may_rename_the_volume_but_must_keep_its_folder() {
+    let workload = |name: &str, claim: &str, folder: Option<&str>| {
+        let mount = json!({"name": name, "mountPath": "/data", "subPath": folder});
+        let volume = json!({"name": name, "persistentVolumeClaim": {"claimName": claim}});
+        json!({"spec": {"template": {"spec": {"containers": [{"volumeMounts": [mount]}], "volumes": [volume]}}}})
+    };
+    let mut field = new_image(GitOpsKind::HelmRelease, "a", "b").field;
+    field.role = FieldRole::DataMount {
+        claim: "new".to_owned(),
+        path: "/data".to_owned(),
+    };
+    field.pointer = "/spec/template/spec/volumes".to_owned();
+    field.chart_value = Some("primary.persistence".to_owned());
+    let drift = Drift::detect(&field, workload("data", "new", Some("sql"))).unwrap();
+
+    assert!(!drift.is_reverted_in(&workload("renamed", "new", Some("sql"))));
+    assert!(drift.is_reverted_in(&workload("renamed", "new", None)));
+    assert!(drift.is_reverted_in(&workload("data", "old", Some("sql"))));
+    assert!(drift.rollout_hold().is_some());
+    assert_eq!(
+        commit_parts(&[drift])[0].lines["primary"]["persistence"],
+        json!({"enabled": true, "existingClaim": "new"})
+    );
+}

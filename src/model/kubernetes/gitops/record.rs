@@ -117,15 +117,16 @@ impl fmt::Display for AppliedObject {
     }
 }
 
-/// Keeps a workload from replacing its pods while a sync may bring the old image back.
+/// Keeps a workload from replacing its pods while a sync may bring the old image or volume back.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RolloutHold {
     pub object: AppliedObject,
     pub pointer: String,
     pub before: Value,
     pub held: Value,
-    /// The pointer and value of the image, in case the command is killed after a sync.
-    pub image: (String, Value),
+    /// The pointer and value of that field, in case the command is killed after a sync.
+    #[serde(rename = "image")]
+    pub guarded: (String, Value),
 }
 
 /// What a field means to the cluster.
@@ -145,6 +146,24 @@ pub enum FieldRole {
     Setting,
     /// With the description of a repair. The value may contain a password.
     Repair(String),
+    /// One of the fields that put the data on the PVC of a move.
+    DataMount {
+        claim: String,
+        path: String,
+    },
+}
+
+impl FieldRole {
+    /// What a chart's value has to be for a field to get `value`.
+    #[must_use]
+    pub fn chart_setting(&self, value: &Value) -> Value {
+        match self {
+            Self::DataMount { claim, .. } => {
+                serde_json::json!({"enabled": true, "existingClaim": claim})
+            }
+            _ => value.clone(),
+        }
+    }
 }
 
 /// A field that the repository sets, and that an operation changes.
@@ -173,7 +192,10 @@ impl TrackedField {
     #[must_use]
     pub fn is_dangerous_to_revert(&self) -> bool {
         match self.role {
-            FieldRole::Image | FieldRole::Primary | FieldRole::Selector => true,
+            FieldRole::Image
+            | FieldRole::Primary
+            | FieldRole::Selector
+            | FieldRole::DataMount { .. } => true,
             FieldRole::Replicas => self.before != 0,
             _ => false,
         }

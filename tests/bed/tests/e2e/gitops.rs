@@ -77,6 +77,25 @@ fn sync(stage: &TestStage, manifest: &Value) -> Result<()> {
     .map(drop)
 }
 
+fn while_syncing(
+    apply: impl Fn() -> Result<()> + Send,
+    work: impl FnOnce() -> Result<()>,
+) -> Result<()> {
+    std::thread::scope(|scope| {
+        let (running, ended) = channel::<()>();
+        let flux = scope.spawn(move || {
+            while ended.recv_timeout(Duration::from_secs(1)) == Err(RecvTimeoutError::Timeout) {
+                apply()?;
+            }
+            anyhow::Ok(())
+        });
+        work()?;
+        drop(running);
+        flux.join()
+            .map_err(|_| anyhow!("the imitation has panicked"))?
+    })
+}
+
 /// A single server of 10.11 is stopped, started and upgraded.
 pub fn upgrade_and_commit(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
@@ -109,14 +128,7 @@ pub fn upgrade_and_commit(stage: &TestStage) -> Result<()> {
     // The second apply shows whether the manifest is complete.
     apply().and_then(|()| apply())?;
 
-    std::thread::scope(|scope| {
-        let (running, ended) = channel::<()>();
-        let flux = scope.spawn(move || {
-            while ended.recv_timeout(Duration::from_secs(1)) == Err(RecvTimeoutError::Timeout) {
-                apply()?;
-            }
-            anyhow::Ok(())
-        });
+    while_syncing(apply, || {
         with_writers(stage, || {
             run(stage, &["stop"], 0)?;
             run(stage, &["start"], 0)?;
@@ -149,10 +161,7 @@ pub fn upgrade_and_commit(stage: &TestStage) -> Result<()> {
                 cluster.get_object("statefulset/db")?.pointer(IMAGE) == Some(&NEW_IMAGE.into())
             );
             ensure_resumed()
-        })?;
-        drop(running);
-        flux.join()
-            .map_err(|_| anyhow!("the imitation has panicked"))?
+        })
     })
 }
 
@@ -205,4 +214,47 @@ pub fn rotation_of_applied_user(stage: &TestStage) -> Result<()> {
     ensure!(cluster.get_object("user/shop")?["spec"] == manifest["spec"]);
     ensure!(cluster.get_object("kustomization/apps")?["spec"] == json!({"prune": true}));
     Ok(())
+}
+
+/// The data of a Deployment moves to another PVC. Neither a missing commit nor a wrong one restarts the pod.
+pub fn move_and_commit(stage: &TestStage) -> Result<()> {
+    let cluster = &stage.cluster;
+    let read_manifest = || {
+        let labels = json!({format!("{GROUP}/name"): "apps", format!("{GROUP}/namespace"): cluster.namespace});
+        let spec = cluster.get_object("deployment/db")?["spec"].take();
+        anyhow::Ok(
+            json!({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "db", "labels": labels}, "spec": spec}),
+        )
+    };
+    let old = read_manifest()?;
+    create_kustomization(stage)?;
+    sync(stage, &old)?;
+    cluster.apply(&[json!({
+        "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "larger"},
+        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "2Gi"}}},
+    })])?;
+
+    with_writers(stage, || {
+        let said = run(stage, &["pvc", "move", "--to", "pvc/larger"], 0)?;
+        ensure!(
+            said.contains("claimName: larger") && said.contains("type: Recreate"),
+            "{said}"
+        );
+        let right = read_manifest()?;
+        let mut wrong = right.clone();
+        let mounts = &mut wrong["spec"]["template"]["spec"]["containers"][0]["volumeMounts"];
+        for mount in mounts.as_array_mut().into_iter().flatten() {
+            mount["subPath"] = json!("other");
+        }
+        let list_pods = || cluster.kubectl(&["get", "pods", "-l", "pod-template-hash", "-o=name"]);
+        let pods = list_pods()?;
+        for (commit, exit) in [(old, 1), (wrong, 1), (right, 0)] {
+            while_syncing(
+                || sync(stage, &commit),
+                || run(stage, &["operation", "resume", "--committed"], exit).map(drop),
+            )?;
+            ensure!(list_pods()? == pods, "this has replaced the pod: {commit}");
+        }
+        Ok(())
+    })
 }

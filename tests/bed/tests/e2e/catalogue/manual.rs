@@ -46,6 +46,11 @@ pub(super) fn manual_groups() -> Vec<TestGroup> {
             &deployment,
             moving::killed_after_comparison,
         ),
+        trial(
+            "new_volume_under_gitops",
+            &deployment,
+            crate::gitops::move_and_commit,
+        ),
         trial("move::accounts", &deployment, moving::accounts_and_defaults),
         trial("move::interrupted", &deployment, moving::interrupted),
         trial("move::onward", &bitnami, moving::through_official_image),
