@@ -64,6 +64,7 @@ pub async fn save_errant_transactions(
         .iter()
         .find(|gtids| !extracted.includes_end_of(gtids))
     {
+        anyhow::ensure!(!missing.is_unlogged(), "they were {missing}");
         bail!(
             "the binary log of {} does not contain {missing} any more",
             pod.name

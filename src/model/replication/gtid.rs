@@ -51,6 +51,14 @@ pub struct ErrantRange {
     pub last_sequence: u64,
 }
 
+impl ErrantRange {
+    /// Whether it stands for writes of which no binary log has a record.
+    #[must_use]
+    pub const fn is_unlogged(&self) -> bool {
+        self.server == UNLOGGED_SERVER_ID
+    }
+}
+
 impl GtidList {
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -203,7 +211,7 @@ impl fmt::Display for ErrantRange {
             last_sequence,
         } = self;
         match first_sequence {
-            _ if *server == UNLOGGED_SERVER_ID => f.write_str("written without a binary log"),
+            _ if self.is_unlogged() => f.write_str("written without a binary log"),
             1 if *last_sequence > 1 => write!(f, "≤{domain}-{server}-{last_sequence}"),
             _ if last_sequence > first_sequence => {
                 write!(f, "{domain}-{server}-{first_sequence}..{last_sequence}")

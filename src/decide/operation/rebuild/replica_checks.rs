@@ -15,7 +15,9 @@ use crate::decide::replication::binary_log_setup::{
 use crate::decide::replication::disputed_primary::{
     ambiguous_primary_refusal, make_read_only_command,
 };
-use crate::decide::replication::errant::find_replication_primary;
+use crate::decide::replication::errant::{
+    find_replication_primary, transactions_missing_on_primary,
+};
 use crate::decide::rules::primary::{CANNOT_REBUILD_REPLICA, SERVER_DIVERGED, TARGET_WRITABLE};
 use crate::decide::rules::volumes as rules;
 use crate::model::cluster::member_lookup::{member_datadir_state, member_pod, responding_server};
@@ -24,6 +26,7 @@ use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::cluster::writer_service::{selected_pod, writer_services};
 use crate::model::names::Ordinal;
+use crate::model::replication::gtid::ErrantRange;
 
 /// Finds the primary whose data the rebuilt replica will get. Returns `None` for a Galera cluster,
 /// or if no server responds.
@@ -200,7 +203,12 @@ pub fn copy_obstacle_refusal(
         );
     }
     let is_restarting = is_between_restarts(snapshot, ordinal);
-    if responds || is_restarting && is_in_back_off(snapshot, ordinal) {
+    let errant = transactions_missing_on_primary(snapshot, ordinal, primary).unwrap_or_default();
+    if errant.iter().any(ErrantRange::is_unlogged) {
+        refusal = refusal.suggest_plugin_command(&format!(
+            "backup create {name} --from {pod_name} --to {pod_name}.sql"
+        ));
+    } else if responds || is_restarting && is_in_back_off(snapshot, ordinal) {
         refusal = refusal.suggest_plugin_command(&format!(
             "backup errant {pod_name} --to {pod_name}-errant.sql"
         ));

@@ -662,3 +662,22 @@ fn a_member_that_bootstraps_a_cluster_of_its_own_is_stopped_at_once() {
     };
     assert_eq!(refusal.rule.code, "MDB717");
 }
+
+#[test]
+fn writes_without_a_binary_log_are_saved_by_a_whole_backup() {
+    let mut snapshot = healthy_replication();
+    server_report_mut(&mut snapshot, 2).gtid_variables =
+        crate::model::testing::gtid_variables("", "0-0-9999");
+    server_report_mut(&mut snapshot, 2).channels.clear();
+    let refusal = super::replica_checks::copy_obstacle_refusal(
+        &rebuild_request(2),
+        &snapshot,
+        Ordinal::new(2),
+        Ordinal::new(0),
+    )
+    .unwrap();
+    assert_eq!(
+        refusal.suggested_commands[0],
+        crate::decide::finding::NextCommand::plugin("backup create db --from db-2 --to db-2.sql")
+    );
+}

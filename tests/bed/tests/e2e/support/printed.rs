@@ -125,8 +125,13 @@ fn ensure_all_attached(cell: &Cell<'_>) -> Result<()> {
 
 /// The first command in `next` of a result or finding that changes something, and has not run yet.
 fn first_new_command(document: &Value, succeeded: &[String]) -> Option<String> {
+    // Several switchovers are alternatives, of which the first is recommended.
+    let mut has_switchover = false;
     items(&document["next"])
         .filter_map(Value::as_str)
+        .filter(|line| {
+            !line.contains(" switchover ") || !std::mem::replace(&mut has_switchover, true)
+        })
         .filter(|line| !READING_COMMANDS.iter().any(|start| line.starts_with(start)))
         .map(str::to_owned)
         .find(|line| !succeeded.contains(line))
