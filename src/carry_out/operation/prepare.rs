@@ -173,7 +173,13 @@ impl OperationPreparer<'_> {
             .map_err(missing_information_failure)?;
         if let OperationPreview::ReadyToConfirm(ready) = &mut prospect {
             let mut services = ready.snapshot.objects.services.known_items();
-            if custody.gitops_owner.is_some() || services.any(|it| it.gitops.is_some()) {
+            // A `User` object often comes with the application, from another repository.
+            let may_change_users = matches!(goal, Goal::ResetPassword | Goal::RotatePassword)
+                && ready.snapshot.operator().is_some();
+            if custody.gitops_owner.is_some()
+                || may_change_users
+                || services.any(|it| it.gitops.is_some())
+            {
                 ready.memo.gitops = Some(self.paused_by);
             }
             if let Some(refusal) = refuse_during_operator_restore(self.api, ready).await? {

@@ -34,6 +34,7 @@ async fn the_page_has_the_measured_permissions() {
         ("apps", "daemonsets", "list"),
         ("", "events", "create"),
         ("networking.k8s.io", "networkpolicies", "list"),
+        ("k8s.mariadb.com", "users", "get"),
         ("k8s.mariadb.com", "users", "list"),
         ("k8s.mariadb.com", "users", "patch"),
     ] {
