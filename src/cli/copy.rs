@@ -64,23 +64,14 @@ impl CopyArgs {
     pub fn source_line(&self, line: &CommandLine) -> CommandLine {
         let mut connection = line.connection.clone();
         if self.source_context.is_some() {
-            let ConnectionArgs {
-                kubeconfig,
-                namespace,
-                request_timeout,
-                verbosity,
-                log,
-                explicit_timeout,
-                ..
-            } = connection;
             connection = ConnectionArgs {
                 context: self.source_context.clone(),
-                kubeconfig,
-                namespace,
-                request_timeout,
-                verbosity,
-                log,
-                explicit_timeout,
+                kubeconfig: connection.kubeconfig,
+                namespace: connection.namespace,
+                request_timeout: connection.request_timeout,
+                verbosity: connection.verbosity,
+                log: connection.log,
+                explicit_timeout: connection.explicit_timeout,
                 ..ConnectionArgs::default()
             };
         }

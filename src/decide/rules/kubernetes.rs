@@ -334,6 +334,9 @@ the server: `kubectl mariadb restart NAME`.";
 server. `innodb_read_only`: remove it from the configuration, and run `kubectl mariadb restart \
 NAME`.
 
+After `copy --final`, the source rejects writes on purpose. The printed command opens it again; it \
+then lacks what clients have written to the copy.
+
 `innodb_force_recovery` of 4 or more is only for saving rows from a damaged database: dump them, \
 and restore the dump into an empty server. If there is no damage, remove the setting and restart.";
 

@@ -4,6 +4,7 @@
 use crate::decide::client_access::health::application_findings;
 use crate::decide::client_access::health::may_have_local_client;
 use crate::decide::client_access::route::with_listener_fix;
+use crate::decide::copy::pause::RELEASE_SQL;
 use crate::decide::finding::Rule;
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::rules::kubernetes as rule;
@@ -180,11 +181,19 @@ fn check_client_access(
     }
 
     if let Some(unwritable) = server.client_access.setting_blocking_writes() {
-        let summary = format!("{name} accepts no writes ({unwritable})");
-        return Some(with_setting(
-            Finding::new(&rule::REJECTS_WRITES, summary),
-            unwritable,
-        ));
+        let mut finding = Finding::new(
+            &rule::REJECTS_WRITES,
+            format!("{name} accepts no writes ({unwritable})"),
+        );
+        if server.client_access.has_moved {
+            finding.summary.push_str(": `copy --final` has moved its data. Switch the clients to the copy; or, if none has written there, go back");
+            finding.next_commands.push(NextCommand::sql_write(
+                &context.snapshot.target.name,
+                &name,
+                RELEASE_SQL,
+            ));
+        }
+        return Some(with_setting(finding, unwritable));
     }
 
     (free_connections * 100 <= limit * LOW_FREE_CONNECTIONS_PERCENT).then(|| {

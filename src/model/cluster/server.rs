@@ -440,6 +440,9 @@ pub struct ClientAccessSettings {
     pub innodb_read_only: bool,
     /// `@@tx_read_only`: transactions are read-only by default.
     pub tx_read_only: bool,
+    /// Whether `copy --final` has set that, and has completed its copy.
+    #[serde(skip)]
+    pub has_moved: bool,
     /// Whether the server rejects unencrypted network connections (`@@require_secure_transport`).
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub require_secure_transport: bool,

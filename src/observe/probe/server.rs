@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::api::sql::NamedRow;
+use crate::decide::copy::pause::PERMANENT;
 use crate::model::cluster::folders::FolderContents;
 use crate::model::cluster::server::{
     Binlog, ClientAccessSettings, ConnectionCounts, GaleraState, GtidVariables, ReplicaHost,
@@ -99,11 +100,13 @@ pub fn status_statements(mark: &str) -> String {
          WHERE variable_name LIKE 'wsrep%' OR variable_name IN ({});\n\
          SELECT 'accounts' AS `{mark}`;\n\
          SELECT IF(COUNT(DISTINCT grantee) > 1, MAX(BINARY TRIM('''' FROM SUBSTRING_INDEX(grantee, '@', -1)) \
-           NOT IN ('localhost', '127.0.0.1', '::1', @@hostname)), NULL) AS remote FROM information_schema.user_privileges;\n\
+           NOT IN ('localhost', '127.0.0.1', '::1', @@hostname)), NULL) AS remote, {} AS moved \
+         FROM information_schema.user_privileges;\n\
          SELECT 'replicas' AS `{mark}`;\n\
          SHOW ALL SLAVES STATUS;",
         names(VARIABLE_NAMES),
         names(STATUS_NAMES),
+        PERMANENT.is_reached_sql(),
     )
 }
 
@@ -133,6 +136,7 @@ pub fn parse_server(
     requested_at: Timestamp,
 ) -> anyhow::Result<Server> {
     let variables = ServerValues::from_result_sets(sets, "variables")?;
+    let access_value = |column: &str| sets.get("accounts")?.first()?.get(column)?.as_deref();
     let status = ServerValues::from_result_sets(sets, "status")?;
     let channels = sets
         .get("replicas")
@@ -145,9 +149,7 @@ pub fn parse_server(
             .required_number("access_denied_errors")
             .is_ok_and(|count: u64| count > 0),
         port: variables.required_number("port").ok().filter(|it| *it > 0),
-        has_network_account: sets
-            .get("accounts")
-            .and_then(|rows| Some(rows.first()?.get("remote")?.as_deref()? == "1")),
+        has_network_account: access_value("remote").map(|it| it == "1"),
         uptime: Duration::from_secs(status.required_number("uptime")?),
         server_id: variables.required_number("server_id")?,
         hostname: variables.required_value("hostname")?.to_owned(),
@@ -206,7 +208,7 @@ pub fn parse_server(
         },
         folders: parse_folders(&variables),
         working_folders: parse_working_folders(&variables),
-        client_access: parse_client_access_settings(&variables)?,
+        client_access: parse_client_access_settings(&variables, access_value("moved").is_some())?,
         has_case_insensitive_names: variables
             .optional_value("lower_case_table_names")
             .is_some_and(|value| value != "0"),
@@ -218,9 +220,13 @@ pub fn parse_server(
     })
 }
 
-fn parse_client_access_settings(variables: &ServerValues) -> anyhow::Result<ClientAccessSettings> {
+fn parse_client_access_settings(
+    variables: &ServerValues,
+    has_moved: bool,
+) -> anyhow::Result<ClientAccessSettings> {
     let is_on = |name: &str| variables.optional_value(name).is_some_and(is_on);
     Ok(ClientAccessSettings {
+        has_moved,
         skip_networking: is_on("skip_networking"),
         require_secure_transport: is_on("require_secure_transport"),
         bind_address: variables
