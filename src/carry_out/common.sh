@@ -25,6 +25,8 @@ rest() {
   [ -z "$beating" ] || { kill "$beating"; wait "$beating"; } 2>/dev/null
   beating=''
 }
+# Some images have only zstd, which also handles this format.
+command -v gzip >/dev/null 2>&1 || gzip() { zstd -q --format=gzip "$@"; }
 # Finds a program by one of its names.
 find_tool() {
   for tool; do command -v "$tool" >/dev/null 2>&1 && return; done

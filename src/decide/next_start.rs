@@ -130,9 +130,15 @@ fn describe_values(present: &str, next: &str) -> String {
 /// The values that `SET GLOBAL` has set, and that the next start does not set again.
 #[must_use]
 pub fn lost_settings(settings: &ServerSettings, has_operator: bool) -> Vec<SettingChange> {
+    // Before a restart, this plugin briefly raises the capacity to write dirty pages.
+    let is_flushing = settings
+        .variables
+        .get("innodb_max_dirty_pages_pct")
+        .is_some_and(|it| it.is_set_by_sql && is_same_value(it, "0"));
     let is_users_choice = |name: &String| {
         !(RUNTIME_STATE_PREFIXES.iter().any(|it| name.starts_with(it))
             || settings.names_in_init_file.contains(name)
+            || is_flushing && name == "innodb_io_capacity"
             || has_operator && name == OPERATOR_VARIABLE)
     };
     let variables = settings.variables.iter();

@@ -9,9 +9,6 @@ print_file() {
   fi
 }
 
-# Some images have only zstd, which also handles this format.
-command -v gzip >/dev/null 2>&1 || gzip() { zstd -q --format=gzip "$@"; }
-
 # Decompresses stdin. Without $packer, the first two bytes show the program.
 unpack() {
   [ -z "$packer" ] || { "$packer" -q -dc; return; }

@@ -126,3 +126,17 @@ fn only_the_changed_flags_are_printed() {
         );
     }
 }
+
+#[test]
+fn the_capacity_is_not_the_users_while_pages_are_written_for_a_restart() {
+    let mut settings = server(["innodb_io_capacity", "INT", "200", "2000"], "");
+    assert_eq!(lost_settings(&settings, false).len(), 1);
+    settings.variables.extend(
+        server(
+            ["innodb_max_dirty_pages_pct", "DOUBLE", "90", "0.000000"],
+            "",
+        )
+        .variables,
+    );
+    assert_eq!(lost_settings(&settings, false), []);
+}

@@ -246,11 +246,12 @@ impl RestoreInputs {
                         .object(&database.name_in_dump, key)
                         .is_some_and(|it| it.table_details.masked_members.loses_values)
                 })
+                .map(|key| format!("{}.{}", database.name_in_dump, key.name))
         });
         Some(format!(
             "In {}, values with emojis will be empty, because the file has ? for them in an ENUM or SET. To keep them, \
              make a new backup with this plugin, or first write them into CREATE TABLE in hex, such as X'F09F918D'.",
-            format_list(tables.map(|it| it.name))?
+            format_list(tables)?
         ))
     }
 

@@ -2,9 +2,6 @@
 # Applies a binary log to the temporary server in this pod. After client.sh and common.sh. Set by the caller: size (of the log, which comes
 # from stdin in gzip), last (its last GTID) and volume (a mount path). since and before, if set, limit it to a period in UTC.
 
-# Some images have only zstd, which also handles this format.
-command -v gzip >/dev/null 2>&1 || gzip() { zstd -q --format=gzip "$@"; }
-
 # The log is made of several, so that mariadb-binlog cannot check its GTIDs; the caller has.
 print_statements() {
   head -c "$size" | gzip -dc | {

@@ -136,7 +136,7 @@ pub fn emojis_in_definitions(stage: &TestStage) -> Result<()> {
     run_command_line(stage, "backup create db -D chat --to chat.sql")?;
     run_command_line(
         stage,
-        "backup schedule db --name chat --cron @yearly --to pvc/chat --size 1Gi --yes",
+        "backup schedule db --name chat --cron @monthly --keep 1 --to pvc/chat --size 1Gi --yes",
     )?;
     for (backup, copy) in [("chat.sql", "of_file"), ("cronjob/chat", "of_job")] {
         run_command_line(
