@@ -193,7 +193,8 @@ pub fn measure_large_tables(report: &mut Report, program: &Program, place: &Plac
 /// The times of `copy`, of encryption, and of the pause of `pvc move`.
 pub fn measure_moves(report: &mut Report, program: &Program, place: &Place) -> Result<()> {
     let bench = Bench::start(program, place)?;
-    bench.create_shop(LARGE_TABLES, MEGABYTES * ROWS_PER_MEGABYTE / LARGE_TABLES)?;
+    let megabytes = setting("SPEED_BACKUP_MB", MEGABYTES)?;
+    bench.create_shop(LARGE_TABLES, megabytes * ROWS_PER_MEGABYTE / LARGE_TABLES)?;
     bench.run("echo 'the passphrase of the benchmark' >key")?;
     let plain = "plugin backup create db --to out.zst";
     bench.compare(

@@ -110,7 +110,7 @@ fn all(words: &[String]) -> Result<()> {
             backup::measure_large_tables(&mut report, &program, place)?;
         }
         if wanted("moves") {
-            report.section("Copies, moves and encryption of 1 GB");
+            report.section("Copies, moves and encryption");
             backup::measure_moves(&mut report, &program, place)?;
         }
         if wanted("outage") {

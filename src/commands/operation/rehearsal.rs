@@ -130,7 +130,7 @@ pub(super) async fn prepare_shutdown(
                 "{} is writing its changed pages, so that it stops sooner",
                 pod.name
             ),
-        )
+        );
     });
     run_until_interrupted(signals, async {
         tokio::time::timeout(limit.min(TIME_LIMIT), writing)

@@ -138,6 +138,7 @@ fn only_volumes_of_members_are_expanded_and_only_once() {
 fn volumes_of_the_operator_are_expanded_but_not_those_of_a_stopped_cluster() {
     let size = "2Gi".parse().unwrap();
     let class = StorageClass {
+        is_shared: false,
         name: "standard".to_owned(),
         allows_expansion: true,
     };

@@ -229,6 +229,7 @@ fn a_pvc_that_the_pod_template_names_is_listed_and_never_left_over() {
 
     let name = volumes[0].storage_class.clone().unwrap();
     let class = StorageClass {
+        is_shared: false,
         name: name.clone(),
         allows_expansion: true,
     };

@@ -5,7 +5,7 @@ use std::sync::Mutex;
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Result, anyhow, ensure};
 use bed::testing::run::wait_until;
 use bed::testing::shape::WRITER_USER;
 use serde_json::{Value, json};
@@ -168,13 +168,8 @@ pub fn upgrade_and_commit(stage: &TestStage) -> Result<()> {
 /// A user with only the documented roles rotates a password whose `User` object is applied from Git, and requires TLS.
 pub fn rotation_of_applied_user(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
-    let mut users = cluster.get_object("users")?;
-    let generated = users["items"]
-        .as_array_mut()
-        .into_iter()
-        .flatten()
-        .find(|it| it["spec"]["name"] == WRITER_USER)
-        .context("no User")?;
+    cluster.kubectl(&["wait", "--for=create", "user/db-user", "--timeout=60s"])?;
+    let mut generated = cluster.get_object("user/db-user")?;
     let mut spec = generated["spec"].take();
     spec["require"] = json!({"ssl": true});
     let labels =
