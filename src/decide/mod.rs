@@ -36,6 +36,7 @@ pub mod sessions;
 pub mod sql;
 pub mod timeline;
 pub mod unsupported;
+pub mod user_objects;
 pub mod verdict;
 pub mod versions;
 pub mod volumes;

@@ -9,7 +9,7 @@ use crate::api::writes::ChangeFailure;
 use crate::api::writes::ResourceKind;
 use crate::api::writes::patch_if_unchanged;
 use crate::api::writes::read_all_objects;
-use crate::decide::operation::password::user_objects::{account_name, pause_patch, resume_patch};
+use crate::decide::user_objects::{account_name, pause_patch, resume_patch};
 use crate::model::cluster::snapshot::Snapshot;
 
 pub(super) async fn pause(

@@ -186,7 +186,10 @@ fn check_client_access(
             format!("{name} accepts no writes ({unwritable})"),
         );
         if server.client_access.has_moved {
-            finding.summary.push_str(": `copy --final` has moved its data. Switch the clients to the copy; or, if none has written there, go back");
+            finding.summary.push_str(
+                ": `copy --final` has moved its data. Switch the clients to the copy; \
+                 or, if none has written there, go back",
+            );
             finding.next_commands.push(NextCommand::sql_write(
                 &context.snapshot.target.name,
                 &name,

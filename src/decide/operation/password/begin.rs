@@ -7,7 +7,6 @@ use serde_json::Value;
 use super::PasswordChange;
 use super::clients::{DependentClient, restart_commands};
 use super::secrets::SecretReader;
-use super::user_objects::{account_name, pause_patch};
 use crate::decide::advice::SpecChange;
 use crate::decide::evidence::start_fault::StartFault;
 use crate::decide::finding::NextCommand;
@@ -19,6 +18,7 @@ use crate::decide::operation::repair::is_login_denied;
 use crate::decide::operation::repair::running::can_administer;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations::PASSWORD_UNCHANGEABLE;
+use crate::decide::user_objects::{account_name, pause_patch};
 use crate::model::applications::passwords::PasswordHolder;
 use crate::model::applications::pods::name_of;
 use crate::model::cluster::member_lookup::{member_datadir_state, member_pod, responding_server};
@@ -460,7 +460,12 @@ impl PasswordFacts<'_> {
             .flat_map(|it| self.user_objects_of(it))
             .filter(|it| pause_patch(it).is_some());
         let paused_objects = BTreeSet::from_iter(objects.map(|it| name_of(it).to_owned()));
-        notes.extend(paused_objects.iter().map(|it| format!("Until --finish, the User {it} names no password, because mariadb-operator would end the old one. Do not apply its manifest meanwhile.")));
+        notes.extend(paused_objects.iter().map(|it| {
+            format!(
+                "Until --finish, the User {it} names no password, because mariadb-operator would \
+                 end the old one. Do not apply its manifest meanwhile."
+            )
+        }));
         next_commands.extend(
             keeping
                 .iter()

@@ -10,7 +10,6 @@ pub mod secrets;
 pub mod statements;
 #[cfg(test)]
 mod tests;
-pub mod user_objects;
 
 use std::collections::BTreeMap;
 
