@@ -16,7 +16,7 @@ use crate::decide::helper::{
     HELPER_CONTAINER_NAME, Helper, HelperBuilder, exclusive_mount_conflict,
 };
 use crate::decide::memory::{ClientProgram, ContainerMemory};
-use crate::model::cluster::member_lookup::member_pod;
+use crate::model::cluster::member_lookup::{member_pod, responding_server};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
@@ -149,6 +149,8 @@ impl ClientTarget<'_> {
                 unfilled_pool: pool << 10,
                 data_on_disk: data << 10,
                 largest_possible_row: row << 10,
+                logs_changes: responding_server(self.snapshot, self.member)
+                    .is_none_or(|it| it.binlog.is_enabled || it.galera.is_some()),
             };
             Some(MemoryMeasurement {
                 memory,

@@ -34,6 +34,8 @@ pub struct ContainerMemory {
     pub data_on_disk: u64,
     /// Measured, or estimated from the types and sizes of the tables.
     pub largest_possible_row: u64,
+    /// Whether it has a binary log, or is a member of Galera.
+    pub logs_changes: bool,
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -60,6 +62,15 @@ impl ContainerMemory {
             .saturating_sub(self.used_after(program) + RESERVE_BYTES)
     }
 
+    /// What logging a statement adds: the server copies its rows into an event, and keeps freed buffers.
+    fn logging_need(self, statement_bytes: u64) -> u64 {
+        if self.logs_changes {
+            5 * statement_bytes
+        } else {
+            0
+        }
+    }
+
     /// What the program and its session may take. Each side holds several copies of a row.
     fn generous_need(self, program: ClientProgram) -> u64 {
         SMALL_CLIENT_BYTES
@@ -69,7 +80,7 @@ impl ContainerMemory {
                 ClientProgram::Load {
                     largest_statement_bytes,
                     ..
-                } => 10 * largest_statement_bytes,
+                } => 10 * largest_statement_bytes + self.logging_need(largest_statement_bytes),
             }
     }
 
@@ -93,7 +104,7 @@ impl ContainerMemory {
             ClientProgram::Load {
                 largest_statement_bytes: bytes @ ORDINARY_STATEMENT_BYTES..,
                 ..
-            } => bytes * if is_in_container { 9 } else { 6 },
+            } => self.logging_need(bytes) + bytes * if is_in_container { 9 } else { 6 },
             // The server keeps two copies of the largest row, and probes must still fit beside them.
             ClientProgram::Dump
                 if is_in_container || self.largest_possible_row >= ORDINARY_STATEMENT_BYTES =>

@@ -6,6 +6,7 @@ const STARTED: ContainerMemory = ContainerMemory {
     unfilled_pool: 320 * MIB,
     data_on_disk: 30 * MIB,
     largest_possible_row: 16 * MIB,
+    logs_changes: false,
 };
 
 #[test]
@@ -58,5 +59,27 @@ fn no_helper_saves_a_server_without_room_for_its_own_rows() {
         }
         .ensure_server_survives(ClientProgram::Dump, true)
         .is_ok()
+    );
+}
+
+#[test]
+fn a_binary_log_needs_room_for_further_copies_of_a_large_row() {
+    let load = ClientProgram::Load {
+        largest_statement_bytes: 9 * MIB,
+        total_bytes: 900 * MIB,
+    };
+    let logging = ContainerMemory {
+        logs_changes: true,
+        ..STARTED
+    };
+    assert!(STARTED.ensure_server_survives(load, false).is_ok());
+    let limit = logging
+        .ensure_server_survives(load, false)
+        .unwrap_err()
+        .required;
+    assert!(
+        ContainerMemory { limit, ..logging }
+            .ensure_server_survives(load, true)
+            .is_ok()
     );
 }
