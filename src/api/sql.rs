@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::model::fact::{SqlObstacle, Why};
+use crate::model::quote::unescape;
 
 pub mod client;
 pub mod connection;
@@ -40,7 +41,7 @@ fn parse_rows(block: &[&str]) -> Vec<NamedRow> {
     let Some((header, values)) = block.split_first() else {
         return Vec::new();
     };
-    let columns: Vec<String> = header.split('\t').map(unescape_field).collect();
+    let columns: Vec<String> = header.split('\t').map(unescape).collect();
     let row = |line: &&str| {
         columns
             .iter()
@@ -54,27 +55,7 @@ fn parse_rows(block: &[&str]) -> Vec<NamedRow> {
 /// Parses one field of the client's batch output; `None` is NULL. The string `NULL` would be parsed
 /// as NULL too, but none of the queried columns can contain that string.
 fn parse_field(field: &str) -> Option<String> {
-    (field != "NULL").then(|| unescape_field(field))
-}
-
-/// Undoes the escapes of the client: `\t`, `\\` and those of newline and NUL.
-fn unescape_field(field: &str) -> String {
-    if !field.contains('\\') {
-        return field.to_owned();
-    }
-
-    let mut text = String::with_capacity(field.len());
-    let mut chars = field.chars();
-    while let Some(c) = chars.next() {
-        match (c, if c == '\\' { chars.next() } else { None }) {
-            ('\\', Some('t')) => text.push('\t'),
-            ('\\', Some('n')) => text.push('\n'),
-            ('\\', Some('0')) => text.push('\0'),
-            ('\\', Some(other)) => text.push(other),
-            (other, _) => text.push(other),
-        }
-    }
-    text
+    (field != "NULL").then(|| unescape(field))
 }
 
 /// The reason why SQL is unavailable in a container that has no client.

@@ -52,3 +52,25 @@ pub fn shell_quote_if_needed(word: &str) -> String {
 pub fn shell_join(words: &[String]) -> String {
     Vec::from_iter(words.iter().map(|word| shell_quote_if_needed(word))).join(" ")
 }
+
+/// Resolves the backslashes in a value that `mariadb --batch` or `mariadb-dump` has written.
+#[must_use]
+pub fn unescape(field: &str) -> String {
+    if !field.contains('\\') {
+        return field.to_owned();
+    }
+
+    let mut text = String::with_capacity(field.len());
+    let mut chars = field.chars();
+    while let Some(c) = chars.next() {
+        match (c, if c == '\\' { chars.next() } else { None }) {
+            ('\\', Some('t')) => text.push('\t'),
+            ('\\', Some('n')) => text.push('\n'),
+            ('\\', Some('r')) => text.push('\r'),
+            ('\\', Some('0')) => text.push('\0'),
+            ('\\', Some(other)) => text.push(other),
+            (other, _) => text.push(other),
+        }
+    }
+    text
+}

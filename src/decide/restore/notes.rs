@@ -77,7 +77,7 @@ impl RestoreInputs {
                  restore commits them; the mariadb client would roll them back."
             )
         }));
-        notes.extend(self.lost_emojis_note());
+        notes.extend(self.masked_emojis_note());
         notes.extend(self.account_notes(job));
         notes.extend(self.skipped_statements_note());
         notes.extend(
@@ -236,7 +236,7 @@ impl RestoreInputs {
         .collect()
     }
 
-    fn lost_emojis_note(&self) -> Option<String> {
+    fn masked_emojis_note(&self) -> Option<String> {
         let tables = self.scope.databases.iter().flat_map(|database| {
             database
                 .objects_to_create(&self.inventory)
@@ -244,13 +244,13 @@ impl RestoreInputs {
                 .filter(|key| {
                     self.inventory
                         .object(&database.name_in_dump, key)
-                        .is_some_and(|it| it.table_details.masked_members.loses_values)
+                        .is_some_and(|it| it.table_details.masked_members.lacks_values())
                 })
                 .map(|key| format!("{}.{}", database.name_in_dump, key.name))
         });
         Some(format!(
-            "In {}, values with emojis will be empty, because the file has ? for them in an ENUM or SET. To keep them, \
-             make a new backup with this plugin, or first write them into CREATE TABLE in hex, such as X'F09F918D'.",
+            "In {}, the file has ? for emojis in an ENUM or SET. The rows keep their values, which are added at the end of \
+             that list. The file does not tell their order, a default or unused emojis: set those with ALTER TABLE afterwards.",
             format_list(tables)?
         ))
     }

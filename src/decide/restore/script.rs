@@ -432,15 +432,18 @@ impl LoadTaskTranslator {
         {
             return vec![self.rewrite_system_table(statement, &creation.name)];
         }
-        if self
-            .object_to_load(statement, creation.kind, &creation.name)
-            .is_none()
-        {
+        let Some(object) = self.object_to_load(statement, creation.kind, &creation.name) else {
             return Vec::new();
-        }
+        };
 
         let rewrite = match (creation.kind, self.task.destination()) {
-            (ObjectKind::Table, _) => self.rewrite_table(statement, &creation.name),
+            (ObjectKind::Table, _) => {
+                let mut rewrite = self.rewrite_table(statement, &creation.name);
+                for (at, member) in object.table_details.masked_members.additions(statement) {
+                    rewrite = rewrite.replace(at..at, member);
+                }
+                rewrite
+            }
             (_, RestoreDestination::Staging) => StatementRewrite::new(statement)
                 .map_database_names(self.database_name_map())
                 .remove_definer(creation),

@@ -361,7 +361,10 @@ impl InventoryBuilder {
             .table_details
             .size
             .add_rows(&statement.text[table.span.end..]);
-        object.table_details.masked_members.add_rows(statement);
+        object
+            .table_details
+            .masked_members
+            .add_rows(statement, table);
         object.table_details.insert_bytes += statement.text.len() as u64;
         let largest = &mut object.table_details.largest_insert_bytes;
         *largest = (effective_size(statement) as u64).max(*largest);
@@ -563,7 +566,7 @@ fn contains_token(statement: &DumpStatement, word: &str) -> bool {
 fn record_table_properties(creation: &DumpStatement, rows: &mut DumpedTableDetails) {
     rows.row_end_column = RowEndColumn::from_create_table(creation);
     rows.has_primary_key = contains_token(creation, "PRIMARY");
-    rows.masked_members.add_definition(creation);
+    rows.masked_members = MaskedMembers::from_create_table(creation);
 
     let mut tokens = creation.tokens();
     tokens.skip_past(&["("]);

@@ -300,20 +300,37 @@ proptest! {
 }
 
 #[test]
-fn an_emoji_is_lost_only_if_its_member_is_masked() {
-    for (column, value, is_lost) in [
-        ("enum('?','b')", "👍", true),
-        ("set('a','ok ?')", "a,ok 👍", true),
-        ("enum('a, ?')", "a, 👍", true),
-        ("enum('été?')", "été?", false),
-        ("enum('👍','why?')", "👍", false),
-        ("text CHARACTER SET utf8mb4 DEFAULT '?'", "👍", false),
+fn an_emoji_becomes_a_member_only_if_the_definition_masks_it() {
+    for (column, rows, added) in [
+        (
+            "enum('?','?')",
+            "VALUES (1,'👍'),(2,'👎'),(3,'👍')",
+            ",X'F09F918D',X'F09F918E'",
+        ),
+        ("set('a','b?')", "VALUES (1,'a,b👍')", ",X'62F09F918D'"),
+        ("enum(',''?')", r"(C) VALUES (',\'👍')", ",X'2C27F09F918D'"),
+        ("enum('?')", "VALUES ('👍','?')", ""),
+        ("enum('?')", "(a) VALUES ('👍')", ""),
+        ("enum('été?')", "VALUES (1,'été?')", ""),
+        ("enum('👍','?')", "VALUES (1,'👍')", ""),
+        (
+            "text CHARACTER SET utf8mb4 DEFAULT '?'",
+            "VALUES (1,'👍')",
+            "",
+        ),
     ] {
-        let file = format!("CREATE TABLE t (c {column}); INSERT INTO t VALUES ('{value}');");
+        let file = format!("CREATE TABLE t (a char(9), c {column}); INSERT INTO t {rows};");
         let statements = read_statements(&file);
-        let mut members = super::masked_members::MaskedMembers::default();
-        members.add_definition(&statements[0]);
-        members.add_rows(&statements[1]);
-        assert_eq!(members.loses_values, is_lost, "{file}");
+        let mut tokens = statements[1].tokens();
+        tokens.skip_past(&["INTO"]);
+        let table = super::meaning::ObjectName::parse(&mut tokens).unwrap();
+        let mut members = super::masked_members::MaskedMembers::from_create_table(&statements[0]);
+        members.add_rows(&statements[1], &table);
+        let additions = members.additions(&statements[0]).into_iter();
+        assert_eq!(
+            additions.map(|it| it.1).collect::<String>(),
+            added,
+            "{file}"
+        );
     }
 }

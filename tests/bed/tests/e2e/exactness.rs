@@ -5,6 +5,7 @@ use std::fs;
 use anyhow::{Result, ensure};
 
 use crate::copies::run_command_line;
+use crate::documents::page::run_in_shell;
 use crate::operations::{describe_output, run_expecting_exit, stdout_contains};
 use crate::stage::TestStage;
 
@@ -146,5 +147,17 @@ pub fn emojis_in_definitions(stage: &TestStage) -> Result<()> {
         let after = read_values(copy)?;
         ensure!(after == before, "in {backup}, {before} became {after}");
     }
+
+    run_in_shell(
+        stage,
+        "kubectl exec db-0 -- sh -c 'MYSQL_PWD=$MARIADB_ROOT_PASSWORD mariadb-dump -uroot chat' > plain.sql",
+        &[0],
+    )?;
+    run_command_line(stage, "restore db --from plain.sql --into of_dump --yes")?;
+    let after = read_values("of_dump")?;
+    ensure!(
+        after.lines().take(3).eq(before.lines().take(3)),
+        "{before} became {after}"
+    );
     Ok(())
 }
