@@ -61,6 +61,10 @@ pub fn replica_rebuild_notes(
              It needs another rebuild when {source} has one."
         ));
     }
+    if lacks_binary_log(snapshot, rebuild.ordinal) {
+        all_notes.push(format!("{pod} has no binary log, so it is unknown whether clients have written to it. To keep \
+             such rows, first run `kubectl mariadb backup create {} -n {} --from {pod} --to {pod}.sql`.", snapshot.target.name, snapshot.target.namespace));
+    }
     all_notes.extend(setup_note);
     all_notes.extend(archive_note);
     all_notes
