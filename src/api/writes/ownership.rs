@@ -13,7 +13,7 @@ use super::{Api, FIELD_MANAGER, JSON_PATCH, ResourceKind, read_object, send_patc
 /// A controller that writes the status at the same time changes the order of the owners.
 const MAX_ATTEMPTS: usize = 5;
 
-/// Removes this program from the owners of an object's fields, if another tool applies the object.
+/// Removes this program from the owners of an object's fields, if another tool may apply the object.
 /// `stored` is the object if it was just read or written.
 ///
 /// A failure is ignored, because the change itself was made. The next change repeats the removal.
@@ -44,9 +44,14 @@ pub async fn release_fields(
 fn build_release_patch(object: &Value) -> Option<Value> {
     let owners = object["metadata"]["managedFields"].as_array()?;
     // A release of Helm 3 may be changed to server-side apply later.
-    owners
+    let is_applied = owners
         .iter()
-        .find(|owner| owner["operation"] == "Apply" || owner["manager"] == "helm")?;
+        .any(|owner| owner["operation"] == "Apply" || owner["manager"] == "helm");
+    // Flux takes over the fields of every `kubectl*`, and removes those that its manifest lacks. For
+    // the volume and class of a PVC, that fails the sync, or with `force` deletes the PVC.
+    if !is_applied && object["kind"] != "PersistentVolumeClaim" {
+        return None;
+    }
 
     let index = (owners.iter()).position(|owner| owner["manager"] == FIELD_MANAGER)?;
     let path = format!("/metadata/managedFields/{index}");

@@ -9,6 +9,7 @@ use tokio::time::{Instant, sleep};
 use crate::api::Api;
 use crate::api::writes::ResourceKind::{Claims, Volumes};
 use crate::api::writes::apply_merge_patch;
+use crate::api::writes::ownership::release_fields;
 use crate::api::writes::{
     ChangeFailure, apply_json_patch, create_object, delete_object, read_object,
 };
@@ -115,6 +116,11 @@ impl ClaimBinder<'_> {
             .map(drop)
     }
 
+    /// Lets a manifest take over the PVC, which must be bound.
+    pub async fn disown(&self, name: &str) {
+        Box::pin(release_fields(self.api, Claims, self.namespace, name, None)).await;
+    }
+
     async fn patch_volume(
         &self,
         binding: &Binding,
@@ -180,6 +186,7 @@ impl ClaimBinder<'_> {
             is_bound,
         )
         .await?;
+        self.disown(name).await;
         self.set_policy(binding, policy).await
     }
 

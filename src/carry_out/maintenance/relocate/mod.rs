@@ -9,6 +9,7 @@ use self::claims::ClaimBinder;
 use self::frozen::FrozenServer;
 use super::pod::{MaintenancePod, ScriptOutput};
 use super::{HeldMember, results_with_remarks};
+use crate::api::writes::gitops::find_definition;
 use crate::api::writes::{
     ChangeFailure, ResourceKind, patch_if_unchanged, read_all_objects, read_object,
 };
@@ -30,6 +31,7 @@ use crate::decide::operation::plan::volume_move::{
 use crate::decide::operation::pvc::relocate::begin::MoveRequest;
 use crate::decide::operation::pvc::relocate::template::moved_workload;
 use crate::decide::operation::repair::sources::PodSources;
+use crate::decide::pod_loss::by_backup_refusal;
 use crate::decide::pod_loss::copies_running_server;
 use crate::model::applications::pods::name_of;
 use crate::model::cluster::folders::StorageMedium;
@@ -37,6 +39,7 @@ use crate::model::cluster::member_lookup::member_pod;
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::json::items;
+use crate::model::kubernetes::gitops::{GitOpsKind, GitOpsOwner};
 
 const SCRIPT: &str = include_str!("move.sh");
 /// InnoDB stores the statistics of a table up to ten seconds after its last change.
@@ -77,6 +80,12 @@ pub async fn read_move_facts(
             None,
         );
         request.present_spec["resources"] = json!({"requests": claim["status"]["capacity"]});
+        if let Some(owner) =
+            GitOpsOwner::of_object(&claim).filter(|it| it.kind != GitOpsKind::HelmRelease)
+        {
+            let definition = Box::pin(find_definition(api, &owner, name)).await;
+            request.has_forced_sync = definition.ok().is_none_or(|it| it.would_recreate(&claim));
+        }
         if request.keeps_name(snapshot, name) {
             request.binding = Some(
                 ClaimBinder {
@@ -98,8 +107,12 @@ pub async fn read_move_facts(
         let output = run_long_script(api, &PodRef::for_member(snapshot, member), &script)
             .await
             .map_err(|it| it.into_change_failure("measuring the data"))?;
+        let output = ScriptOutput(output);
+        request.refusal = output
+            .value("lacks")
+            .map(|it| by_backup_refusal(&set.name, &format!("its image has no {it}")));
         request.data_bytes = Some(
-            reported_kib(&ScriptOutput(output), "size")
+            reported_kib(&output, "size")
                 .ok_or_else(|| rejected("the size of the data is unknown"))?
                 << 10,
         );
@@ -504,6 +517,7 @@ impl Mover<'_> {
                     Some(&self.plan.old_place),
                 )
                 .await?;
+            self.binder().disown(&self.plan.claim).await;
         }
         Ok(ActionResults::default())
     }

@@ -58,7 +58,7 @@ flush_copy() { sync -f "$new" 2>/dev/null || sync; }
 
 # In the server's container.
 inspect_source() {
-  command -v tar >/dev/null || fail "the image has no tar: install a server with a PVC, and move the data there with kubectl mariadb copy --final"
+  command -v tar >/dev/null || echo "kubectl-mariadb: lacks tar"
   measure "$path"
   echo "$done"
 }

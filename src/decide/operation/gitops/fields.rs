@@ -264,7 +264,7 @@ impl FieldCollector<'_> {
             VolumeSwitch::Rebind { old, .. } if set.ordinal_of_claim(&old.name).is_none() => {
                 for field in ["storageClassName", REQUESTED_SIZE] {
                     let role = FieldRole::Repair(
-                        "set the new class and size, and no volumeName".to_owned(),
+                        "set the new class and size, and update any volumeName".to_owned(),
                     );
                     self.add(
                         AppliedKind::PersistentVolumeClaim,

@@ -38,8 +38,14 @@ pub(super) fn check_gitops_pauses(context: &VerdictContext) -> Vec<Finding> {
         .iter()
         .flat_map(|it| &it.gitops_pauses)
         .map(|pause| {
-            let effect = if pause.holds_pods { "the pods are held until `operation resume` has checked a sync; do not release them by hand" } else { "no commit is deployed" };
-let summary = format!("this plugin paused {} {} ago: {effect}",
+            let effect = if pause.holds_pods {
+                "the pods are held until `operation resume` has checked a sync; do not release \
+                 them by hand"
+            } else {
+                "no commit is deployed"
+            };
+            let summary = format!(
+                "this plugin paused {} {} ago: {effect}",
                 pause.owners.join(" and "),
                 format_age(snapshot.taken_at, pause.paused_at)
             );

@@ -42,6 +42,27 @@ impl GitOpsKind {
 }
 
 impl GitOpsDefinition {
+    /// Whether a sync deletes `live` and creates it again, if its manifest differs in an immutable field.
+    #[must_use]
+    pub fn would_recreate(&self, live: &Value) -> bool {
+        let (spec, metadata) = (&self.object["spec"], &live["metadata"]);
+        let is_marked = |marks: &str| {
+            metadata[marks]["kustomize.toolkit.fluxcd.io/force"]
+                .as_str()
+                .is_some_and(|it| it.eq_ignore_ascii_case("enabled"))
+        };
+        let sync_options = [
+            &spec["syncPolicy"]["syncOptions"],
+            &metadata["annotations"]["argocd.argoproj.io/sync-options"],
+        ];
+        spec["force"] == true
+            || is_marked("labels")
+            || is_marked("annotations")
+            || sync_options
+                .iter()
+                .any(|it| it.to_string().contains("Force=true"))
+    }
+
     #[must_use]
     pub fn switch(&self) -> &Value {
         let spec = &self.object["spec"];

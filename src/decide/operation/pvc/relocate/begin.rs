@@ -55,7 +55,7 @@ impl MoveTarget {
 #[derive(Clone, Debug, Default)]
 pub struct MoveRequest {
     pub target: MoveTarget,
-    /// If set, nothing else has been read.
+    /// If set, the other facts may not have been read.
     pub refusal: Option<Refusal>,
     pub workload: Value,
     /// All pods of the namespace.
@@ -66,6 +66,8 @@ pub struct MoveRequest {
     pub given_claim: Value,
     /// The spec for a PVC like the present one, if there is one.
     pub present_spec: Value,
+    /// Whether a sync may delete the present PVC, with its volume, if it differs from its manifest.
+    pub has_forced_sync: bool,
     /// Set if the server's PVC keeps its name.
     pub binding: Option<Box<Binding>>,
     /// Set if the files are copied from the running server.
@@ -100,8 +102,10 @@ impl MoveRequest {
         snapshot
             .workloads()
             .any(|it| it.ordinal_of_claim(claim).is_some())
-            || self.is_former_volume_of(claim)
-            || self.target.claim.is_none() && !self.other_pods_of(snapshot, claim).any(is_live)
+            || !self.has_forced_sync
+                && (self.is_former_volume_of(claim)
+                    || self.target.claim.is_none()
+                        && !self.other_pods_of(snapshot, claim).any(is_live))
     }
 
     /// The server's `volumeMount` that has the data, or the one that it lacks.

@@ -454,7 +454,7 @@ impl Procedure for MoveProcedure {
                         ),
                     ];
                     note_with_lines(
-                        &format!("In your manifest of the PVC {}, remove any volumeName and selector, and set:", old.name),
+                        &format!("In your manifest of the PVC {}, remove any selector, change any volumeName to {}, and set:", old.name, new.volume),
                         &lines,
                     )
                 });
