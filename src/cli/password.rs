@@ -88,8 +88,8 @@ pub struct PasswordRotateArgs {
     #[arg(long, help_heading = "Changes")]
     pub finish: bool,
 
-    /// With --finish: also if clients still use it, as for a leaked password
-    #[arg(long, requires = "finish", help_heading = "Changes")]
+    /// Even if clients may be locked out, as for a leaked password
+    #[arg(long, help_heading = "Changes")]
     pub ignore_clients: bool,
     #[command(flatten)]
     pub cluster_change: ClusterChangeArgs,

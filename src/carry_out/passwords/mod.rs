@@ -37,6 +37,7 @@ use crate::observe::applications::password_holders::find_password_holders;
 use crate::observe::cluster::members::sample_member;
 
 pub use accounts::{DeclaredPasswords, read_accounts_of_pods, read_settable_credentials};
+pub use operator_users::find_pause_obstacles;
 
 /// How often a server that can get the change only by replication is checked.
 const READ_BACK_ATTEMPTS: u32 = 4;
@@ -86,13 +87,10 @@ impl StepExecutor<'_> {
                     snapshot.pod_name(member)
                 )));
             }
-            if new_password.is_some() {
-                // The next step repeats this, and reports a failure.
-                operator_users::pause(self.api, snapshot, &change.users)
-                    .await
-                    .ok();
-            } else {
+            if new_password.is_none() {
                 operator_users::resume(self.api, snapshot, &change.users).await?;
+            } else if !change.paused_objects.is_empty() {
+                operator_users::pause(self.api, snapshot, &change.users).await?;
             }
             // The password of an interrupted attempt is known to no one, and is removed.
             let change = AccountChange {

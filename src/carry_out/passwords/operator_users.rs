@@ -1,6 +1,6 @@
 //! Pauses and resumes the `User` objects of mariadb-operator around a rotation.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
@@ -11,6 +11,28 @@ use crate::api::writes::patch_if_unchanged;
 use crate::api::writes::read_all_objects;
 use crate::decide::user_objects::{account_name, pause_patch, resume_patch};
 use crate::model::cluster::snapshot::Snapshot;
+use crate::model::fact::Why;
+
+/// By user, why the API server would not let one of `objects` be paused.
+pub async fn find_pause_obstacles(
+    api: &Api,
+    snapshot: &Snapshot,
+    objects: impl Iterator<Item = &Value>,
+) -> BTreeMap<String, Why> {
+    let mut obstacles = BTreeMap::new();
+    for user in objects {
+        if let Some((operator, patch)) = snapshot.operator().zip(pause_patch(user)) {
+            let kind = ResourceKind::Users(operator.api_group);
+            match patch_user(api, kind, user, &patch, true).await {
+                Ok(()) | Err(ChangeFailure::Conflict | ChangeFailure::NotFound) => {}
+                Err(failure) => {
+                    obstacles.insert(account_name(user).to_owned(), failure.into());
+                }
+            }
+        }
+    }
+    obstacles
+}
 
 pub(super) async fn pause(
     api: &Api,
@@ -50,10 +72,20 @@ async fn patch_users(
             && users.contains(account_name(&user))
             && let Some(patch) = patch_for(&user)
         {
-            let mut changed = user.clone();
-            json_patch::merge(&mut changed, &patch);
-            patch_if_unchanged(api, kind, &user, &changed, false).await?;
+            patch_user(api, kind, &user, &patch, false).await?;
         }
     }
     Ok(())
+}
+
+async fn patch_user(
+    api: &Api,
+    kind: ResourceKind,
+    user: &Value,
+    patch: &Value,
+    dry_run: bool,
+) -> Result<(), ChangeFailure> {
+    let mut changed = user.clone();
+    json_patch::merge(&mut changed, patch);
+    patch_if_unchanged(api, kind, user, &changed, dry_run).await
 }

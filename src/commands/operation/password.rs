@@ -10,6 +10,7 @@ use crate::api::workloads::get_workload;
 use crate::api::writes::{ResourceKind, read_all_objects, read_object};
 use crate::carry_out::maintenance::read_pod_sources;
 use crate::carry_out::operation::prepare::missing_information_failure;
+use crate::carry_out::passwords::find_pause_obstacles;
 use crate::carry_out::passwords::read_settable_credentials;
 use crate::cli::CommandLine;
 use crate::cli::operation::ClusterChangeArgs;
@@ -22,10 +23,11 @@ use crate::decide::operation::password::begin::{PasswordFacts, PasswordMode, Pas
 use crate::decide::operation::password::cluster::{ResetRoute, choose_reset_route};
 use crate::decide::operation::password::secrets::{SecretReader, clients_by_key, refers_to};
 use crate::decide::operation::repair::running::can_administer;
+use crate::decide::user_objects::account_name;
 use crate::failure::{Exit, Failure, FailureKind};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::credentials::{CheckedCredential, ValueOrigin};
-use crate::model::fact::Why;
+use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::secret_key::SecretKey;
 use crate::model::names::Target;
 use crate::observe::applications::client_access::read_operator_users;
@@ -275,13 +277,9 @@ async fn plan_change(
                 .filter(|it| account.is_none_or(|name| name == *it) && !holders.contains_key(*it))
             {
                 let earlier = match &credential.origin {
-                    ValueOrigin::Secret(key)
-                        if matches!(mode, PasswordMode::Finish | PasswordMode::Revoke) =>
-                    {
-                        secrets
-                            .get(&key.name)
-                            .and_then(|it| clients_by_key(it).remove(&key.key))
-                    }
+                    ValueOrigin::Secret(key) if mode.ends_old_password() => secrets
+                        .get(&key.name)
+                        .and_then(|it| clients_by_key(it).remove(&key.key)),
                     _ => None,
                 };
                 let found = Box::pin(find_password_holders(
@@ -293,19 +291,28 @@ async fn plan_change(
                 ))
                 .await;
                 // Nothing may delay the end of a leaked password.
-                if found.is_ok() || mode != PasswordMode::Revoke {
+                if found.is_ok()
+                    || !matches!(mode, PasswordMode::Revoke | PasswordMode::ForceRotation)
+                {
                     holders.insert(user.clone(), found?);
                 }
             }
         }
         let sources =
             read_pod_sources(api, &snapshot, snapshot.target_workload().first_ordinal()).await?;
+        let user_objects = Fact::from(read_operator_users(api, &snapshot).await);
+        let may_pause = !mode.ends_old_password() && context.change_flags.dry_run != DryRun::Client;
+        let to_pause = user_objects
+            .known_items()
+            .filter(|it| may_pause && users.contains(&account_name(it)));
+        let pause_obstacles = Box::pin(find_pause_obstacles(api, &snapshot, to_pause)).await;
         PasswordFacts {
             snapshot: &snapshot,
             credentials: &credentials,
             secrets,
             holders,
-            user_objects: read_operator_users(api, &snapshot).await,
+            user_objects,
+            pause_obstacles,
             readers: find_readers(api, &snapshot, &keys).await.into(),
             configuration: serde_json::json!([sources.template(), sources.config_maps]).to_string(),
         }

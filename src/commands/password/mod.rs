@@ -32,12 +32,11 @@ pub fn run_password(
             printer,
         ),
         PasswordVerb::Rotate(args) => {
-            let mode = if args.ignore_clients {
-                PasswordMode::Revoke
-            } else if args.finish {
-                PasswordMode::Finish
-            } else {
-                PasswordMode::Rotate
+            let mode = match (args.finish, args.ignore_clients) {
+                (false, false) => PasswordMode::Rotate,
+                (false, true) => PasswordMode::ForceRotation,
+                (true, false) => PasswordMode::Finish,
+                (true, true) => PasswordMode::Revoke,
             };
             run_password_change(
                 request,

@@ -42,5 +42,8 @@ Create it with the password that the server has. A running container still has t
     "A workload has the old password in a variable, a URL or a mounted file, or has not restarted since it got the new one. A connected \
 client whose password cannot be read counts, too. Give it the new password, and repeat the command.
 
+A rotation does not begin if mariadb-operator could end the old password before `--finish`. Preventing that requires `get`, `list` and \
+`patch` on `users`. Without them, add `--ignore-clients`, and restart the clients right afterwards.
+
 With `--ignore-clients`, `password rotate --finish` ends the old password at once. Open sessions stay: the command `kill` ends them.";
 }

@@ -188,27 +188,22 @@ async fn add_server_facts(
         servers,
         cluster_credentials,
         users_of_password,
-        operator_users: read_operator_users(api, snapshot).await,
+        operator_users: read_operator_users(api, snapshot).await.unwrap_or_default(),
         ..facts
     }
 }
 
-/// The `User` objects of the cluster, as far as they may be read.
-pub async fn read_operator_users(api: &Api, snapshot: &Snapshot) -> Vec<Value> {
+/// The `User` objects of the cluster.
+pub async fn read_operator_users(api: &Api, snapshot: &Snapshot) -> Result<Vec<Value>, Why> {
     let Some(operator) = snapshot.operator() else {
-        return Vec::new();
+        return Ok(Vec::new());
     };
-    let users = list_in(
-        api,
-        ResourceKind::Users(operator.api_group),
-        &snapshot.target.namespace,
-    )
-    .await;
-    users
-        .known_items()
-        .filter(|it| it["spec"]["mariaDbRef"]["name"] == operator.name)
-        .cloned()
-        .collect()
+    let kind = ResourceKind::Users(operator.api_group);
+    let mut users = Box::pin(read_all_objects(api, kind, &snapshot.target.namespace))
+        .await
+        .map_err(read_failure)?;
+    users.retain(|it| it["spec"]["mariaDbRef"]["name"] == operator.name);
+    Ok(users)
 }
 
 pub(super) async fn read_workload(

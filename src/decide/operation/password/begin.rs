@@ -37,10 +37,19 @@ const ER_ACCESS_DENIED: u32 = 1045;
 pub enum PasswordMode {
     Reset,
     Rotate,
+    /// The same, even if clients may lose the old password early.
+    ForceRotation,
     /// Ends the old password of a rotation.
     Finish,
     /// The same, even if clients still use it.
     Revoke,
+}
+
+impl PasswordMode {
+    #[must_use]
+    pub const fn ends_old_password(self) -> bool {
+        matches!(self, Self::Finish | Self::Revoke)
+    }
 }
 
 /// What has been read for the decision.
@@ -54,7 +63,9 @@ pub struct PasswordFacts<'a> {
     /// The pod template and its ConfigMaps, as text.
     pub configuration: String,
     /// The `User` objects of mariadb-operator.
-    pub user_objects: Vec<Value>,
+    pub user_objects: Fact<Vec<Value>>,
+    /// By user, why its `User` object cannot be changed.
+    pub pause_obstacles: BTreeMap<String, Why>,
 }
 
 #[derive(Clone, Debug)]
@@ -68,15 +79,16 @@ pub struct PasswordRequest {
 impl PasswordRequest {
     #[must_use]
     pub fn flags(&self) -> String {
-        let finish = match self.mode {
+        let mode = match self.mode {
             PasswordMode::Finish => Some(" --finish".to_owned()),
             PasswordMode::Revoke => Some(" --finish --ignore-clients".to_owned()),
+            PasswordMode::ForceRotation => Some(" --ignore-clients".to_owned()),
             PasswordMode::Reset | PasswordMode::Rotate => None,
         };
         self.account
             .iter()
             .map(|it| format!(" --account {it}"))
-            .chain(finish)
+            .chain(mode)
             .collect()
     }
 
@@ -132,6 +144,18 @@ fn outage_note(snapshot: &Snapshot, locked_out: &[Ordinal]) -> Option<String> {
     })
 }
 
+fn old_password_note(pause_obstacle: Option<&Why>) -> String {
+    match pause_obstacle {
+        Some(why) => format!(
+            "Restart the clients right afterwards: mariadb-operator may end the old password at \
+             any time, because its User object cannot be paused ({why})."
+        ),
+        None => "The old password stays valid until `password rotate --finish`, so that running \
+                 pods keep working."
+            .to_owned(),
+    }
+}
+
 pub(super) fn edit_commands(snapshot: &Snapshot) -> Vec<NextCommand> {
     snapshot
         .workloads()
@@ -171,7 +195,10 @@ impl PasswordFacts<'_> {
     ) -> Result<PasswordRequest, Why> {
         let named = Vec::from_iter(self.credentials.iter().filter(|it| match account {
             Some(_) => user_of(it) == account,
-            None => mode != PasswordMode::Rotate || it.credential.role == CredentialRole::Root,
+            None => {
+                !matches!(mode, PasswordMode::Rotate | PasswordMode::ForceRotation)
+                    || it.credential.role == CredentialRole::Root
+            }
         }));
         for checked in &named {
             let reasons = checked
@@ -196,7 +223,9 @@ impl PasswordFacts<'_> {
         let change = match mode {
             _ if usable.is_empty() => Err(self.undeclared_refusal(&named)),
             PasswordMode::Reset => self.plan_reset(&usable, account.is_some()),
-            PasswordMode::Rotate => self.plan_rotation(usable[0]).map(Some),
+            PasswordMode::Rotate | PasswordMode::ForceRotation => {
+                self.plan_rotation(usable[0], mode).map(Some)
+            }
             PasswordMode::Finish | PasswordMode::Revoke => self.plan_finish(&usable, mode, account),
         };
         Ok(PasswordRequest {
@@ -229,8 +258,17 @@ impl PasswordFacts<'_> {
         checked: &CheckedCredential,
     ) -> impl Iterator<Item = &Value> {
         self.user_objects
-            .iter()
+            .known_items()
             .filter(|it| user_of(checked) == Some(account_name(it)))
+    }
+
+    /// Why mariadb-operator cannot be kept from ending the old password.
+    pub(super) fn pause_obstacle(&self, checked: &CheckedCredential) -> Option<&Why> {
+        let user = user_of(checked).filter(|it| *it != "root")?;
+        self.user_objects
+            .as_result()
+            .err()
+            .or_else(|| self.pause_obstacles.get(user))
     }
 
     pub(super) fn readers_of<'a>(
@@ -457,6 +495,7 @@ impl PasswordFacts<'_> {
         }
         let objects = keeping
             .iter()
+            .filter(|it| self.pause_obstacle(it).is_none())
             .flat_map(|it| self.user_objects_of(it))
             .filter(|it| pause_patch(it).is_some());
         let paused_objects = BTreeSet::from_iter(objects.map(|it| name_of(it).to_owned()));
@@ -473,7 +512,9 @@ impl PasswordFacts<'_> {
                 .then(|| NextCommand::plugin(&format!("restart {name}"))),
         );
         if !keeping.is_empty() {
-            notes.push("The old password stays valid until `password rotate --finish`, so that running pods keep working.".to_owned());
+            notes.push(old_password_note(
+                keeping.iter().find_map(|it| self.pause_obstacle(it)),
+            ));
             next_commands.push(NextCommand::plugin(&format!(
                 "password rotate {name} --finish"
             )));

@@ -1,6 +1,6 @@
 //! The clients that would lose their password, and how they get the new one.
 
-use super::begin::PasswordFacts;
+use super::begin::{PasswordFacts, user_of};
 use crate::decide::finding::NextCommand;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::logins::PASSWORD_IN_USE;
@@ -10,7 +10,7 @@ use crate::model::client_access::ClientName;
 use crate::model::credentials::CheckedCredential;
 use crate::model::credentials::PasswordHash;
 use crate::model::credentials::ValueOrigin;
-use crate::model::fact::Fact;
+use crate::model::fact::{Fact, Why};
 use std::collections::BTreeSet;
 
 pub(super) struct DependentClient<'a> {
@@ -61,6 +61,11 @@ impl DependentClient<'_> {
             _ => Vec::new(),
         }
     }
+}
+
+fn list_names(clients: &[DependentClient<'_>]) -> String {
+    let names = BTreeSet::from_iter(clients.iter().map(|it| it.holder.name()));
+    Vec::from_iter(names).join(", ")
 }
 
 fn kubectl_for(client: &ClientName, arguments: &str) -> NextCommand {
@@ -126,6 +131,38 @@ impl PasswordFacts<'_> {
         dependent.collect()
     }
 
+    /// Refuses a rotation after which mariadb-operator could lock out a client.
+    pub(super) fn require_lasting_old_password(
+        &self,
+        checked: &CheckedCredential,
+    ) -> Result<(), Refusal> {
+        let clients =
+            self.dependent_clients(checked, std::slice::from_ref(&checked.credential.origin));
+        let Some(why) = self.pause_obstacle(checked).filter(|_| !clients.is_empty()) else {
+            return Ok(());
+        };
+        let summary = format!(
+            "mariadb-operator could end the old password early, and lock out {}",
+            list_names(&clients)
+        );
+        let remedy = match why {
+            Why::Forbidden(_) => "ask for get, list and patch on users, as in docs/rbac.md",
+            _ => "check that mariadb-operator and its webhook run",
+        };
+        let way_out = "or add --ignore-clients, and restart the clients right afterwards";
+        Err(Refusal::new(&PASSWORD_IN_USE, summary)
+            .with_evidence([
+                format!("the account's User object cannot be paused: {why}"),
+                remedy.to_owned(),
+                way_out.to_owned(),
+            ])
+            .suggest_plugin_command(&format!(
+                "password rotate {} --account {}",
+                self.snapshot.target.name,
+                user_of(checked).unwrap_or_default()
+            )))
+    }
+
     pub(super) fn require_no_dependent_client(
         &self,
         credentials: &[&CheckedCredential],
@@ -139,10 +176,10 @@ impl PasswordFacts<'_> {
         if clients.is_empty() {
             return Ok(());
         }
-        let names = BTreeSet::from_iter(clients.iter().map(|it| it.holder.name()));
+
         let summary = format!(
             "ending the old password would lock out {}",
-            Vec::from_iter(names).join(", ")
+            list_names(&clients)
         );
         let way_out = "if they have the new one or do not matter, or the old one has leaked, add \
                        --ignore-clients";

@@ -50,6 +50,7 @@ impl PasswordFacts<'_> {
     pub(super) fn plan_rotation(
         &self,
         named: &CheckedCredential,
+        mode: PasswordMode,
     ) -> Result<PasswordChange, Refusal> {
         let (snapshot, origin) = (self.snapshot, &named.credential.origin);
         let name = &snapshot.target.name;
@@ -135,6 +136,11 @@ impl PasswordFacts<'_> {
             )));
         }
 
+        if mode == PasswordMode::Rotate {
+            for checked in &sharing {
+                self.require_lasting_old_password(checked)?;
+            }
+        }
         Ok(self.rotation_of(&sharing, key, secret))
     }
 

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::documents::page::run_in_shell;
 use crate::operations::describe_output;
-use crate::permissions::{grant, grant_gitops_role};
+use crate::permissions::{grant, grant_gitops_role, grant_secrets};
 use crate::repair::{run, wait_for_status, with_writers};
 use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
 
@@ -188,10 +188,7 @@ pub fn rotation_of_applied_user(stage: &TestStage) -> Result<()> {
         "kubectl mariadb password rotate db --account {WRITER_USER} --as ann --as-group mariadb-on-call"
     );
     grant(stage)?;
-    run(
-        "kubectl create role secrets --verb get,patch --resource secrets && kubectl create rolebinding secrets --role secrets --user ann",
-        0,
-    )?;
+    grant_secrets(stage)?;
     let refusal = describe_output(&run(&rotate, 5)?);
     ensure!(refusal.contains("MDB703"), "{refusal}");
     grant_gitops_role(stage)?;
@@ -224,15 +221,36 @@ pub fn move_and_commit(stage: &TestStage) -> Result<()> {
     let old = read_manifest()?;
     create_kustomization(stage)?;
     sync(stage, &old)?;
-    cluster.apply(&[json!({
-        "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "larger"},
-        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "2Gi"}}},
-    })])?;
+    let live = cluster.get_object("pvc")?["items"][0].take();
+    let mut claim = json!({
+        "apiVersion": "v1", "kind": "PersistentVolumeClaim",
+        "metadata": {"name": live["metadata"]["name"], "labels": old["metadata"]["labels"]},
+        "spec": {"accessModes": ["ReadWriteOnce"], "resources": live["spec"]["resources"]},
+    });
+    sync(stage, &claim)?;
+    claim["spec"]["resources"]["requests"]["storage"] = json!("3Gi");
 
     with_writers(stage, || {
-        let said = run(stage, &["pvc", "move", "--to", "pvc/larger"], 0)?;
+        let said = run(stage, &["pvc", "move", "--size", "3Gi"], 0)?;
+        ensure!(said.contains("storage: 3Gi"), "{said}");
+        ensure!(cluster.get_object("kustomization/apps")?["spec"]["suspend"] == true);
+        while_syncing(
+            || sync(stage, &claim).and_then(|()| sync(stage, &old)),
+            || run(stage, &["operation", "resume", "--committed"], 0).map(drop),
+        )?;
+
+        // Flux would now delete a PVC that differs from its manifest.
+        cluster.kubectl(&[
+            "patch",
+            "kustomization/apps",
+            "--type=merge",
+            "-p",
+            r#"{"spec": {"force": true}}"#,
+        ])?;
+        let said = run(stage, &["pvc", "move", "--size", "4Gi"], 0)?;
+        cluster.apply(std::slice::from_ref(&claim))?;
         ensure!(
-            said.contains("claimName: larger") && said.contains("type: Recreate"),
+            said.contains("claimName: db-data") && said.contains("type: Recreate"),
             "{said}"
         );
         let right = read_manifest()?;

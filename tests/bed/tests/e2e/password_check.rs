@@ -5,7 +5,9 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use serde_json::json;
 
+use crate::documents::page::run_in_shell;
 use crate::operations::{describe_output, run_expecting_exit};
+use crate::permissions::{grant, grant_secrets};
 use crate::stage::TestStage;
 use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
 
@@ -62,8 +64,7 @@ pub fn changed_secret(stage: &TestStage) -> Result<()> {
 
 /// mariadb-operator checks its users during a rotation, and a client keeps the revoked password.
 pub fn revocation_with_operator(stage: &TestStage) -> Result<()> {
-    let run =
-        |line: &str| crate::documents::page::run_in_shell(stage, line, &[0]).map(|it| it.stdout);
+    let run = |line: &str| run_in_shell(stage, line, &[0]).map(|it| it.stdout);
     let (cluster, old) = (&stage.cluster, &stage.cluster.secrets.writer);
     run(&format!(
         "kubectl create deployment web --image=bed.local/busybox:1 -- sleep 999 && \
@@ -83,4 +84,48 @@ pub fn revocation_with_operator(stage: &TestStage) -> Result<()> {
         "{result}"
     );
     run("kubectl get users -o yaml | grep passwordSecretKeyRef").map(drop)
+}
+
+/// The roles of 0.1.0 grant nothing on `User` objects.
+pub fn rotation_with_older_roles(stage: &TestStage) -> Result<()> {
+    let run = |line: &str, exit| run_in_shell(stage, line, &[exit]).map(|it| describe_output(&it));
+    let (cluster, old) = (&stage.cluster, &stage.cluster.secrets.writer);
+    grant(stage)?;
+    grant_secrets(stage)?;
+    run(
+        &format!(
+            "kubectl create deployment web --image=bed.local/busybox:1 -- sleep 999 && \
+             kubectl set env deploy/web DB_HOST=db DB_USER=writer DB_PASSWORD={old} && \
+             kubectl wait --for=create user/db-user --timeout=60s"
+        ),
+        0,
+    )?;
+    let has_two_passwords =
+        || anyhow::Ok(cluster.sql(0, "SHOW CREATE USER writer")?.contains(" OR "));
+
+    let rotate =
+        "kubectl mariadb password rotate db --account writer --as ann --as-group mariadb-on-call";
+    for (role, lacking) in [("operations", "may not patch"), ("reader", "may not list")] {
+        run(
+            &format!(
+                "kubectl get role kubectl-mariadb-{role} -o yaml | sed '/- users$/d' | \
+                 kubectl replace -f -"
+            ),
+            0,
+        )?;
+        let refusal = run(rotate, 5)?;
+        ensure!(
+            refusal.contains(lacking) && refusal.contains("web"),
+            "{refusal}"
+        );
+        ensure!(!has_two_passwords()?);
+    }
+    let result = run(&format!("{rotate} --ignore-clients"), 0)?;
+    ensure!(
+        !result.contains("stays valid") && has_two_passwords()?,
+        "{result}"
+    );
+    run(&format!("{rotate} --finish --ignore-clients"), 0)?;
+    ensure!(!has_two_passwords()?);
+    Ok(())
 }

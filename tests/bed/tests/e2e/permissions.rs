@@ -463,3 +463,24 @@ pub fn helpers_of_the_page(stage: &TestStage) -> Result<()> {
     ensure_no_helpers_remain(stage)?;
     scale_up_and_wait_healthy(stage)
 }
+
+/// What the user `ann` needs for a rotation, beside the roles.
+pub fn grant_secrets(stage: &TestStage) -> Result<()> {
+    let cluster = &stage.cluster;
+    cluster.kubectl(&[
+        "create",
+        "role",
+        "secrets",
+        "--verb=get,patch",
+        "--resource=secrets",
+    ])?;
+    cluster
+        .kubectl(&[
+            "create",
+            "rolebinding",
+            "secrets",
+            "--role=secrets",
+            "--user=ann",
+        ])
+        .map(drop)
+}

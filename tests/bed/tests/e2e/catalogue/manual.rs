@@ -37,6 +37,11 @@ pub(super) fn manual_groups() -> Vec<TestGroup> {
             crate::password_check::revocation_with_operator,
         ),
         trial(
+            "rotation_with_older_roles",
+            &ClusterShape::operator(ClusterKind::Single, V11_8),
+            crate::password_check::rotation_with_older_roles,
+        ),
+        trial(
             "rotation_under_gitops",
             &ClusterShape::operator(ClusterKind::Single, V11_8),
             crate::gitops::rotation_of_applied_user,
