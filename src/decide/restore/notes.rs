@@ -249,8 +249,8 @@ impl RestoreInputs {
                 .map(|key| format!("{}.{}", database.name_in_dump, key.name))
         });
         Some(format!(
-            "In {}, the file has ? for emojis in an ENUM or SET. The rows keep their values, which are added at the end of \
-             that list. The file does not tell their order, a default or unused emojis: set those with ALTER TABLE afterwards.",
+            "In {}, the file has ? for emojis in an ENUM or SET. Those of the rows are added to the list, so they sort \
+             and appear last. The file lacks their position, a default and unused ones: set those with ALTER TABLE afterwards.",
             format_list(tables)?
         ))
     }

@@ -17,21 +17,31 @@ pub struct MaskedMembers {
     columns: BTreeMap<String, MaskedColumn>,
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 struct MaskedColumn {
     index: usize,
     is_set: bool,
     members: BTreeSet<String>,
     masked_count: usize,
+    /// The end of the text of each repeated member. With those, a strict `sql_mode` rejects every `ALTER TABLE`.
+    repetitions: Vec<usize>,
+    /// In lower case; empty if the statement names none.
+    charset: String,
     /// The offset of the parenthesis after the members.
     list_end: usize,
-    /// The values of rows that the definition has only with `?`.
-    missing: BTreeSet<String>,
+    /// The values of rows that the definition has only with `?`, each with those that precede it in a row.
+    missing: BTreeMap<String, BTreeSet<String>>,
 }
 
 /// A definition doubles a quote, and a row puts a backslash before it.
 fn text_of(literal: Token<'_>) -> String {
     unescape(&literal.unquoted())
+}
+
+fn find_charset<'a>(tokens: impl Iterator<Item = Token<'a>>) -> Option<String> {
+    let mut words = tokens.filter(Token::is_identifier);
+    words.find(|it| it.is_one_of(&["SET", "CHARSET"]))?;
+    Some(words.next()?.unquoted().to_lowercase())
 }
 
 fn find_masked_columns(creation: &DumpStatement) -> BTreeMap<String, MaskedColumn> {
@@ -45,6 +55,9 @@ fn find_masked_columns(creation: &DumpStatement) -> BTreeMap<String, MaskedColum
             break;
         }
     }
+    for column in columns.values_mut().filter(|it| it.charset.is_empty()) {
+        column.charset = find_charset(tokens.clone()).unwrap_or_default();
+    }
     columns
 }
 
@@ -52,31 +65,64 @@ impl MaskedColumn {
     fn parse(mut tokens: Tokens<'_>, index: usize) -> Option<(String, Self)> {
         let name = tokens.next()?;
         let kind = tokens.next().filter(|it| it.is_one_of(&["ENUM", "SET"]))?;
-        let mut members = Vec::new();
-        while tokens.consume_if_one_of(&["(", ","]) {
-            members.push(text_of(tokens.next()?));
-        }
-        let column = Self {
+        let mut column = Self {
             index,
             is_set: kind.is_keyword_or_symbol("SET"),
-            masked_count: members.iter().filter(|it| it.contains('?')).count(),
-            members: members.into_iter().collect(),
-            list_end: tokens.next().filter(|it| it.bytes == b")")?.start,
-            missing: BTreeSet::new(),
+            ..Self::default()
         };
+        while tokens.consume_if_one_of(&["(", ","]) {
+            let literal = tokens.next()?;
+            let is_new = column.members.insert(text_of(literal));
+            if literal.bytes.contains(&b'?') {
+                column.masked_count += 1;
+                column
+                    .repetitions
+                    .extend((!is_new).then_some(literal.end() - 1));
+            }
+        }
+        column.list_end = tokens.next().filter(|it| it.bytes == b")")?.start;
+        column.charset = find_charset(tokens.take_while(Token::is_identifier)).unwrap_or_default();
         (column.masked_count > 0).then(|| (name.unquoted().to_lowercase(), column))
     }
 
     fn add_value(&mut self, value: &str) {
+        let mut previous = None;
         for member in value.split(|it| self.is_set && it == ',') {
             let masked = member.replace(|it: char| it.len_utf8() == 4, "?");
-            if self.missing.len() < self.masked_count
-                && self.members.contains(&masked)
-                && !self.members.contains(member)
-            {
-                self.missing.insert(member.to_owned());
+            let has_room =
+                self.missing.len() < self.masked_count || self.missing.contains_key(member);
+            if has_room && self.members.contains(&masked) && !self.members.contains(member) {
+                let predecessors = self.missing.entry(member.to_owned()).or_default();
+                predecessors.extend(previous.replace(member.to_owned()));
             }
         }
+    }
+
+    /// A server shows the members of a `SET` in the order of the definition.
+    fn missing_in_order(&self) -> impl Iterator<Item = &String> {
+        let mut rest = BTreeSet::from_iter(self.missing.keys());
+        std::iter::from_fn(move || {
+            let first = rest
+                .iter()
+                .find(|it| !self.missing[**it].iter().any(|it| rest.contains(it)));
+            let first = *first.or(rest.first())?;
+            rest.take(first)
+        })
+    }
+
+    /// Dumps create their tables in utf8mb3, which has no emojis.
+    fn hex_literal(&self, value: &str) -> String {
+        let bytes: Vec<u8> = match self.charset.as_str() {
+            "utf16" => value.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+            "utf16le" => value.encode_utf16().flat_map(u16::to_le_bytes).collect(),
+            "utf32" => value
+                .chars()
+                .flat_map(|it| u32::from(it).to_be_bytes())
+                .collect(),
+            _ => value.into(),
+        };
+        let digits: String = bytes.iter().map(|it| format!("{it:02X}")).collect();
+        format!("X'{digits}'")
     }
 }
 
@@ -117,17 +163,28 @@ impl MaskedMembers {
 
     #[must_use]
     pub fn lacks_values(&self) -> bool {
-        self.columns.values().any(|it| !it.missing.is_empty())
+        self.columns
+            .values()
+            .any(|it| !it.missing.is_empty() || !it.repetitions.is_empty())
     }
 
-    /// Where to insert which text into `creation`. It is in hex, because dumps create their tables in utf8mb3.
+    /// Where to insert which text into `creation`. Every member keeps its number, which binary logs use.
     #[must_use]
     pub fn additions(&self, creation: &DumpStatement) -> Vec<(usize, String)> {
         let mut additions = Vec::new();
         for (name, defined) in find_masked_columns(creation) {
-            for value in self.columns.get(&name).iter().flat_map(|it| &it.missing) {
-                let digits: String = value.bytes().map(|it| format!("{it:02X}")).collect();
-                additions.push((defined.list_end, format!(",X'{digits}'")));
+            additions.extend(
+                (2..)
+                    .zip(&defined.repetitions)
+                    .map(|(number, end)| (*end, format!(" ({number})"))),
+            );
+            for value in self
+                .columns
+                .get(&name)
+                .into_iter()
+                .flat_map(MaskedColumn::missing_in_order)
+            {
+                additions.push((defined.list_end, format!(",{}", defined.hex_literal(value))));
             }
         }
         additions

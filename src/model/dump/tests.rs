@@ -305,7 +305,17 @@ fn an_emoji_becomes_a_member_only_if_the_definition_masks_it() {
         (
             "enum('?','?')",
             "VALUES (1,'👍'),(2,'👎'),(3,'👍')",
-            ",X'F09F918D',X'F09F918E'",
+            " (2),X'F09F918D',X'F09F918E'",
+        ),
+        (
+            "set('?','?')",
+            "VALUES (1,'👎,👍')",
+            " (2),X'F09F918E',X'F09F918D'",
+        ),
+        (
+            "enum('?') CHARACTER SET utf16",
+            "VALUES (1,'👍')",
+            ",X'D83DDC4D'",
         ),
         ("set('a','b?')", "VALUES (1,'a,b👍')", ",X'62F09F918D'"),
         ("enum(',''?')", r"(C) VALUES (',\'👍')", ",X'2C27F09F918D'"),

@@ -154,6 +154,10 @@ pub fn emojis_in_definitions(stage: &TestStage) -> Result<()> {
         &[0],
     )?;
     run_command_line(stage, "restore db --from plain.sql --into of_dump --yes")?;
+    cluster.sql(
+        0,
+        "SET sql_mode = STRICT_ALL_TABLES; CREATE INDEX mood ON of_dump.used (mood)",
+    )?;
     let after = read_values("of_dump")?;
     ensure!(
         after.lines().take(3).eq(before.lines().take(3)),
