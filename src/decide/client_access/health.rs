@@ -3,10 +3,11 @@
 //! A fault in a client's variables is reported only with a second witness: a log, a failing pod, or
 //! an account that shows that the client is meant for this cluster.
 
-use super::login::{LoginAttempt, explain_rejection};
+use super::login::{LoginAttempt, accepts_running_values, explain_rejection};
 use super::route::find_route;
 use super::services::ClusterServices;
 use super::{ClientContext, Remedy, check_client};
+
 use crate::decide::check::{AuditFinding, Check, CheckOutcome};
 use crate::decide::finding::Finding;
 use crate::decide::finding::NextCommand;
@@ -288,6 +289,14 @@ impl<'a> ClientDiagnosis<'a> {
         })
     }
 
+    fn has_valid_old_password(&self) -> bool {
+        self.context.as_ref().is_some_and(|context| {
+            LoginAttempt::all(context, &find_route(context))
+                .iter()
+                .all(|it| it.as_ref().is_ok_and(accepts_running_values))
+        })
+    }
+
     fn is_refused(&self) -> bool {
         let signs = &self.client.signs;
         self.arrives_here()
@@ -322,7 +331,9 @@ impl<'a> ClientDiagnosis<'a> {
             "password" => self.is_refused(),
             // During a rotation, the old password still works.
             "pods" => {
-                self.is_refused() && (signs.is_still_denied || !self.is_connected())
+                self.is_refused()
+                    && (signs.is_still_denied
+                        || !self.is_connected() && !self.has_valid_old_password())
                     || self.cannot_reach_server()
             }
             _ => false,

@@ -230,6 +230,41 @@ pub(super) fn check_account(attempt: &LoginAttempt) -> StepResult {
     Ok(remedy.for_fault(finding))
 }
 
+/// Whether each running container has the declared values, or else only another password of the account.
+pub(super) fn accepts_running_values(attempt: &LoginAttempt) -> bool {
+    let ClientContext {
+        facts, settings, ..
+    } = attempt.context;
+    let has_valid_password = |key: &str, running: &SecretText| {
+        let setting = settings
+            .fields
+            .get(&SettingField::Password)
+            .filter(|it| it.running_key() == key)?;
+        // The password may be a part of a URL.
+        let (before, after) = setting
+            .declared
+            .text
+            .known()?
+            .reveal()
+            .split_once(setting.text.known()?.reveal())?;
+        let password = running.reveal().strip_prefix(before)?.strip_suffix(after)?;
+        let method = AuthMethod::Native(SecretText::new(password).native_hash());
+        Some(attempt.own_account().ok()?.login.methods.contains(&method))
+    };
+    let mut containers = facts
+        .instances
+        .known_items()
+        .filter_map(|it| it.containers.get(&settings.container));
+    containers.all(|values| {
+        settings.fields.values().all(|setting| {
+            let key = setting.running_key();
+            let running = values.known().and_then(|it| it.get(key));
+            running == setting.declared.text.known()
+                || running.and_then(|it| has_valid_password(key, it)) == Some(true)
+        })
+    })
+}
+
 pub(super) fn check_password(attempt: &LoginAttempt) -> StepResult {
     let context = attempt.context;
     let account = &attempt.own_account()?.login;

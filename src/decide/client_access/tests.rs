@@ -313,6 +313,11 @@ fn status_needs_both_a_fault_and_a_witness() {
         it.running_password = "old";
         it.access.connected_hosts.push("10.1.2.3".to_owned());
     });
+    expect_status("Healthy", &denied, |it| {
+        it.running_password = "old";
+        let second = account("app", "%", "old").login.methods;
+        it.access.accounts[0].login.methods.extend(second);
+    });
     denied.is_still_denied = true;
     expect_status("logs deploy/web", &denied, |_| {});
 }
