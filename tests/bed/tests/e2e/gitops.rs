@@ -221,10 +221,10 @@ pub fn move_and_commit(stage: &TestStage) -> Result<()> {
     let old = read_manifest()?;
     create_kustomization(stage)?;
     sync(stage, &old)?;
-    let live = cluster.get_object("pvc")?["items"][0].take();
+    let live = cluster.get_object("pvc/db-data")?;
     let mut claim = json!({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim",
-        "metadata": {"name": live["metadata"]["name"], "labels": old["metadata"]["labels"]},
+        "metadata": {"name": "db-data", "labels": old["metadata"]["labels"]},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": live["spec"]["resources"]},
     });
     sync(stage, &claim)?;
@@ -248,9 +248,11 @@ pub fn move_and_commit(stage: &TestStage) -> Result<()> {
             r#"{"spec": {"force": true}}"#,
         ])?;
         let said = run(stage, &["pvc", "move", "--size", "4Gi"], 0)?;
-        cluster.apply(std::slice::from_ref(&claim))?;
         ensure!(
-            said.contains("claimName: db-data") && said.contains("type: Recreate"),
+            cluster.get_object("pvc/db-data")?["spec"]["resources"] == claim["spec"]["resources"]
+        );
+        ensure!(
+            said.contains("claimName: db-data-") && said.contains("type: Recreate"),
             "{said}"
         );
         let right = read_manifest()?;

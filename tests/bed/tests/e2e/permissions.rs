@@ -287,7 +287,8 @@ fn refused(audit: &AuditLogCursor, user: &str) -> Result<BTreeSet<String>> {
     );
     let forbidden = requests
         .iter()
-        .filter(|request| request["responseStatus"]["code"] == 403);
+        // Admission also responds with 403, as in the terminating namespace of another trial.
+        .filter(|request| request["annotations"]["authorization.k8s.io/decision"] == "forbid");
     Ok(forbidden
         .map(|request| {
             let object = &request["objectRef"];

@@ -265,7 +265,10 @@ pub fn large_results_stream(stage: &TestStage) -> Result<()> {
         let code = loop {
             let status =
                 fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap_or_default();
-            let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
+            // Without the pages of the program itself, which depend on the build.
+            let line = status
+                .lines()
+                .find_map(|line| line.strip_prefix("RssAnon:"));
             most = most.max(
                 line.and_then(|line| line.trim().strip_suffix(" kB")?.parse::<u64>().ok())
                     .unwrap_or_default(),
@@ -283,7 +286,7 @@ pub fn large_results_stream(stage: &TestStage) -> Result<()> {
             code == Some(0) && lines > 1_000_000,
             "{form}: exit code {code:?}, {lines} lines"
         );
-        ensure!((1..64 << 10).contains(&most), "{form}: {most} kB of memory");
+        ensure!((1..24 << 10).contains(&most), "{form}: {most} kB of memory");
     }
     Ok(())
 }

@@ -136,7 +136,8 @@ fn harmless(pod: &Value) -> Result<()> {
     ensure!(
         volumes
             .iter()
-            .all(|volume| volume["persistentVolumeClaim"]["readOnly"] == true),
+            .all(|volume| volume["persistentVolumeClaim"]["readOnly"] == true
+                || volume["emptyDir"].is_object()),
         "{volumes:?}"
     );
     ensure!(

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use bed::testing::run::wait_until;
-use bed::testing::shape::ManifestSource;
 
 use crate::stage::{DEFAULT_WAIT_TIMEOUT, ExpectedStatus, TestStage};
 
@@ -113,25 +112,15 @@ pub fn crash_loop(stage: &TestStage) -> Result<()> {
             Ok(())
         },
     )?;
-    // From now on containers wait and start in turns. The plugin can run nothing in those that
-    // wait, so it knows that they are Galera members only if the pod template shows it, as the
-    // chart's does.
-    let all_down = if stage.cluster.shape.source == ManifestSource::Bitnami {
-        "MDB202"
-    } else {
-        "MDB138"
+    let expected = ExpectedStatus {
+        exit_code: 3,
+        required_codes: &["MDB111", "MDB202"],
+        forbidden_codes: &["MDB214"],
+        table_texts: &["db-0", "db-1", "db-2"],
     };
-    for required_codes in [&["MDB111", all_down][..], &["MDB202"]] {
-        let expected = ExpectedStatus {
-            exit_code: 3,
-            required_codes,
-            forbidden_codes: &["MDB214"],
-            table_texts: &["db-0", "db-1", "db-2"],
-        };
-        wait_until("that is what is said", DEFAULT_WAIT_TIMEOUT * 3, || {
-            stage.expect_status(&expected).map(drop)
-        })?;
-    }
+    wait_until("that is what is said", DEFAULT_WAIT_TIMEOUT * 3, || {
+        stage.expect_status(&expected).map(drop)
+    })?;
     let pods = stage.cluster.pods()?;
     ensure!(
         pods.iter().all(|pod| !pod.is_ready && pod.restarts > 0),
