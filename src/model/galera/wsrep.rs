@@ -108,6 +108,13 @@ impl WsrepStatus {
         self.cluster_status == ClusterStatus::Primary
     }
 
+    /// Whether the server has closed its connection to the group. After a failed IST, it may still call itself non-Primary.
+    #[must_use]
+    pub fn has_left_group(&self) -> bool {
+        self.cluster_status == ClusterStatus::Disconnected
+            || !self.is_primary() && self.evs_state.is_none()
+    }
+
     /// Whether the server is Synced in a primary component. It has then received every transaction,
     /// although some may still be in its receive queue.
     #[must_use]

@@ -21,7 +21,7 @@ use crate::decide::rules::operations as rules;
 use crate::model::cluster::galera::{GaleraComponents, UnconfirmedMemberKind};
 use crate::model::cluster::member_lookup::{galera_state_of, member_pod};
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::galera::wsrep::ClusterStatus;
+
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::kubernetes::{ContainerState, Pod};
 use crate::model::names::Ordinal;
@@ -506,16 +506,15 @@ fn missing_dns_name_reason(
 }
 
 /// Restarts, at most once, a joining member whose server has left the Galera group and will not
-/// rejoin by itself. Seen on MariaDB 11.8 after an SST onto data with a higher seqno ("Receiving
-/// IST failed, node restart required").
+/// rejoin by itself. That follows "Receiving IST failed, node restart required": after an SST onto
+/// data with a higher seqno, or if the donor has only just joined.
 fn restart_disconnected_joiner(
     snapshot: &Snapshot,
     progress: &BootstrapProgress,
     current_range: OrdinalRange,
 ) -> Option<Decision> {
     let is_disconnected = |ordinal: &Ordinal| {
-        galera_state_of(snapshot, *ordinal)
-            .is_some_and(|galera| galera.status.cluster_status == ClusterStatus::Disconnected)
+        galera_state_of(snapshot, *ordinal).is_some_and(|galera| galera.status.has_left_group())
     };
     let joiner = current_range.ordinals().find(|ordinal| {
         is_disconnected(ordinal) && !progress.restarted_joiners.contains(ordinal)
@@ -639,4 +638,27 @@ pub fn running_cluster_summary(snapshot: &Snapshot) -> OperationSummary {
     OperationSummary::new(format!(
         "{name} is running: all members are Synced in one primary component, with the same state UUID as before."
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::galera::wsrep::ClusterStatus;
+    use crate::model::testing::{galera_state_mut, healthy_galera};
+
+    #[test]
+    fn a_non_primary_joiner_is_restarted_only_if_it_has_left_the_group() {
+        for (evs_state, is_restarted) in [(Some("OPERATIONAL"), false), (None, true)] {
+            let mut snapshot = healthy_galera();
+            let status = &mut galera_state_mut(&mut snapshot, 2).status;
+            status.cluster_status = ClusterStatus::NonPrimary;
+            status.evs_state = evs_state.map(str::to_owned);
+            let restart = restart_disconnected_joiner(
+                &snapshot,
+                &BootstrapProgress::default(),
+                snapshot.ordinal_range(),
+            );
+            assert_eq!(restart.is_some(), is_restarted);
+        }
+    }
 }
