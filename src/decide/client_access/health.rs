@@ -291,9 +291,11 @@ impl<'a> ClientDiagnosis<'a> {
 
     fn has_valid_old_password(&self) -> bool {
         self.context.as_ref().is_some_and(|context| {
-            LoginAttempt::all(context, &find_route(context))
-                .iter()
-                .all(|it| it.as_ref().is_ok_and(accepts_running_values))
+            let attempts = LoginAttempt::all(context, &find_route(context));
+            !attempts.is_empty()
+                && attempts
+                    .iter()
+                    .all(|it| it.as_ref().is_ok_and(accepts_running_values))
         })
     }
 
