@@ -7,6 +7,7 @@ use super::confirm::ensure_confirmed;
 use crate::api::Api;
 use crate::api::connect::connect;
 use crate::api::secret::with_password_from_secret;
+use crate::carry_out::backup::log_gap::restart_log_copies;
 use crate::carry_out::binlog_purge::BinlogPurger;
 use crate::carry_out::helper::HelperRunner;
 use crate::cli::CommandLine;
@@ -103,7 +104,17 @@ impl<'a> PurgeCommand<'a> {
         logs.extend(read_by_helpers.clone());
         let mut plan = plan_purge(&snapshot, &logs, &request);
 
-        let report = self.report(&snapshot, &request, &plan, None);
+        let (namespace, options) = (&self.target.namespace, self.observe_options);
+        let schedules = cron_jobs::ScheduleCronJobs::list(self.api, namespace, options.pod_timeout);
+        let mut copiers = schedules.await.of_cluster(&snapshot, &[]);
+        copiers.retain(|it| plan.interrupts(&snapshot, it));
+        let announcements = copiers.iter().map(|it| {
+            format!(
+                "{} has not copied all of these logs, so its schedule then makes a new backup.",
+                it.name
+            )
+        });
+        let report = self.report(&snapshot, &request, &plan, None, announcements.collect());
         if self.is_dry_run() || !plan.servers.iter().any(|purge| purge.has_work()) {
             return Ok(report);
         }
@@ -130,7 +141,12 @@ impl<'a> PurgeCommand<'a> {
         }
         self.has_begun_deleting = true;
         let outcomes = self.carry_out(&snapshot, &plan).await;
-        Ok(self.report(&snapshot, &request, &plan, Some(&outcomes)))
+        let mut remarks = Vec::new();
+        for copier in &copiers {
+            remarks
+                .extend(restart_log_copies(self.api, namespace, copier, options.clock.now()).await);
+        }
+        Ok(self.report(&snapshot, &request, &plan, Some(&outcomes), remarks))
     }
 
     async fn observe(&self) -> Result<Snapshot, Failure> {
@@ -225,6 +241,7 @@ impl<'a> PurgeCommand<'a> {
         request: &PurgeRequest,
         plan: &PurgePlan,
         outcomes: Option<&PurgeOutcomes>,
+        schedule_remarks: Vec<String>,
     ) -> BinlogPurgeReport {
         let context = PurgeReportContext {
             snapshot,
@@ -232,7 +249,13 @@ impl<'a> PurgeCommand<'a> {
             flags: &self.flags,
             is_dry_run: self.is_dry_run(),
         };
-        BinlogPurgeReport::new(&context, plan, outcomes)
+        let mut report = BinlogPurgeReport::new(&context, plan, outcomes);
+        report.notes.extend(
+            schedule_remarks
+                .into_iter()
+                .map(|it| context.schedule_note(it)),
+        );
+        report
     }
 
     fn is_dry_run(&self) -> bool {

@@ -9,6 +9,7 @@ mod error;
 pub mod foreign;
 pub mod job;
 pub mod loader;
+pub mod log_gap;
 pub mod logs;
 pub mod new_volume;
 pub mod operator_backup;

@@ -2,15 +2,10 @@
 
 use super::context::OperationContext;
 use crate::api::Api;
-use crate::api::writes::ChangeFailure;
-use crate::api::writes::ResourceKind;
-use crate::api::writes::create_object;
-use crate::api::writes::read_object;
 use crate::carry_out::backup::job::JobClient;
+use crate::carry_out::backup::log_gap::restart_log_copies;
 use crate::carry_out::backup::schedule::ScheduleObjects;
 use crate::decide::goal::Goal;
-use crate::decide::schedules::job_without_retention;
-use crate::decide::schedules::manual_job_name;
 use crate::decide::schedules::{OutdatedSchedule, plan_refresh};
 use crate::failure::Failure;
 use crate::model::cluster::snapshot::Snapshot;
@@ -47,11 +42,12 @@ pub(super) async fn plan_note(
     snapshot: &Snapshot,
 ) -> Option<String> {
     let jobs = list_affected(context, api, goal, snapshot).await;
-    let restart = if goal == Goal::PhysicalRestore && jobs.iter().any(is_copying_logs) {
-        " It then makes a backup, which the new binary logs continue."
-    } else {
-        ""
-    };
+    let restart =
+        if goal == Goal::PhysicalRestore && jobs.iter().any(BackupCronJob::is_copying_logs) {
+            " It then makes a backup, which the new binary logs continue."
+        } else {
+            ""
+        };
     let names = Vec::from_iter(
         jobs.into_iter()
             .filter(|it| !it.copies_binlogs && !it.is_suspended)
@@ -106,42 +102,10 @@ pub(super) async fn refresh(
         });
     }
     if goal == Goal::PhysicalRestore {
-        for schedule in jobs
-            .iter()
-            .filter(|it| is_copying_logs(it))
-            .filter_map(|it| it.installed.as_ref())
-        {
-            let (name, time) = (&schedule.name, context.process.clock.now());
-            let job = manual_job_name(name, &time.strftime("%Y%m%d%H%M%S").to_string());
-            remarks.push(
-                match start_additional_backup(api, &snapshot.target.namespace, name, &job).await {
-                    Ok(()) => format!("The Job {job} is making a backup, which the new binary logs continue."),
-                    Err(why) => format!("No binary logs are copied until the schedule {name} has made its next backup, which could not be started now: {why}."),
-                },
-            );
+        let now = context.process.clock.now();
+        for job in jobs.iter().filter(|it| it.is_copying_logs()) {
+            remarks.extend(restart_log_copies(api, &snapshot.target.namespace, job, now).await);
         }
     }
     remarks
-}
-
-const fn is_copying_logs(job: &BackupCronJob) -> bool {
-    job.copies_binlogs && !job.is_suspended
-}
-
-async fn start_additional_backup(
-    api: &Api,
-    namespace: &str,
-    schedule: &str,
-    name: &str,
-) -> Result<(), ChangeFailure> {
-    let cron_job = read_object(api, ResourceKind::CronJobs, namespace, schedule).await?;
-    create_object(
-        api,
-        ResourceKind::Jobs,
-        namespace,
-        &job_without_retention(&cron_job, name),
-        false,
-    )
-    .await
-    .map(drop)
 }

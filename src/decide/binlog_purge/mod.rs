@@ -19,6 +19,7 @@ use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::fact::{SqlObstacle, Why};
 use crate::model::names::Ordinal;
 use crate::model::replication::gtid::GtidList;
+use crate::model::schedule::BackupCronJob;
 use crate::model::storage::binlog_files::{BinlogFile, BinlogFiles};
 use crate::model::storage::file_system::{FILLING_PERCENT, NEARLY_FULL_PERCENT};
 
@@ -347,6 +348,17 @@ impl PurgePlan {
             purge.unlink_count = purge.unlink_count.min(count);
         }
         self
+    }
+
+    /// Whether this deletes logs that `copier` has yet to copy.
+    #[must_use]
+    pub fn interrupts(&self, snapshot: &Snapshot, copier: &BackupCronJob) -> bool {
+        let backup = snapshot.objects.last_scheduled_backup.as_deref();
+        let copied_until = copier.last_success_at.max(backup.map(|it| it.as_of));
+        copier.is_copying_logs()
+            && self
+                .restore_logs_purged_until(snapshot, backup)
+                .is_some_and(|it| Some(it) >= copied_until)
     }
 
     /// The time up to which the logs that continue `backup` are deleted. `None` if none of them is.

@@ -42,6 +42,11 @@ pub struct BackupCronJob {
 }
 
 impl BackupCronJob {
+    #[must_use]
+    pub const fn is_copying_logs(&self) -> bool {
+        self.copies_binlogs && !self.is_suspended
+    }
+
     pub fn uses_application_account(&self) -> bool {
         let installed = self.installed.as_ref().filter(|_| !self.is_suspended);
         installed.is_some_and(|it| it.variables.contains_key("APPLICATION_ACCOUNT"))

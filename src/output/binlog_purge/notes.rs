@@ -253,6 +253,16 @@ impl PurgeReportContext<'_> {
         })
     }
 
+    /// A note on the new backup of a schedule that copies binary logs.
+    #[must_use]
+    pub fn schedule_note(&self, text: String) -> PurgeNote {
+        self.note(
+            NoteSubject::Restore,
+            text,
+            &[self.cluster_command("backup show")],
+        )
+    }
+
     fn restore_note(&self, plan: &PurgePlan) -> Option<PurgeNote> {
         let backup = self.snapshot.last_backup();
         let until = plan.restore_logs_purged_until(self.snapshot, backup.as_ref())?;

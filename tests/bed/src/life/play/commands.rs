@@ -115,8 +115,11 @@ impl Player<'_> {
             && ["manifest", "Helm", "helm "]
                 .iter()
                 .any(|word| result.output.contains(word));
-        // A physical restore starts a backup, which must not see the application's next work.
-        if result.is_success() && result.document["operation"] == "restore" {
+        // A physical restore or a purge may start a backup, which must not see the application's next work.
+        if result.is_success()
+            && (result.document["operation"] == "restore"
+                || result.document["kind"] == "BinlogPurge")
+        {
             self.site.wait_for_jobs()?;
         }
         self.check_backups()?;
