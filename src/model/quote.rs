@@ -27,6 +27,14 @@ pub fn shell_quote(value: &str) -> String {
 }
 
 #[must_use]
+pub fn parse_hex(text: &str) -> Option<Vec<u8>> {
+    let offsets = (0..text.len()).step_by(2);
+    offsets
+        .map(|at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok())
+        .collect()
+}
+
+#[must_use]
 pub fn to_hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |mut text, byte| {
         let _ = write!(text, "{byte:02x}");

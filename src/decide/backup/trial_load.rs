@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::model::backup::catalog::QualifiedName;
+use crate::model::dump::enum_columns::EnumStream;
 use crate::model::dump::inventory::ROUTINE_AND_ACCOUNT_TABLES;
 use crate::model::dump::meaning::{
     AssignedVariable, Assignment, ObjectKind, ObjectName, StatementMeaning,
@@ -43,6 +44,7 @@ pub struct TemporaryServerDumpTranslator {
     existing_databases: BTreeSet<String>,
     dropped_databases: BTreeSet<String>,
     row_end_column_by_table: BTreeMap<QualifiedName, RowEndColumn>,
+    enum_stream: EnumStream,
     view_definitions: BTreeMap<QualifiedName, String>,
     /// Whether the dump has created or changed an object without naming a database, so that the
     /// object went into the default database.
@@ -97,7 +99,16 @@ impl TemporaryServerDumpTranslator {
     }
 
     /// Returns the statements to run in place of the dump's next statement.
-    pub fn translate(&mut self, statement: DumpStatement) -> Vec<OutgoingStatement> {
+    pub fn translate(&mut self, mut statement: DumpStatement) -> Vec<OutgoingStatement> {
+        let mut script = Vec::new();
+        if !is_system_database(&statement.database) {
+            script.extend(self.enum_stream.adapt(&mut statement));
+        }
+        script.extend(self.translate_by_meaning(statement));
+        script
+    }
+
+    fn translate_by_meaning(&mut self, statement: DumpStatement) -> Vec<OutgoingStatement> {
         let is_in_system_database = is_system_database(&statement.database);
         match statement.meaning.clone() {
             StatementMeaning::Nothing | StatementMeaning::Administration => Vec::new(),

@@ -244,7 +244,7 @@ impl RestoreInputs {
                 .filter(|key| {
                     self.inventory
                         .object(&database.name_in_dump, key)
-                        .is_some_and(|it| it.table_details.masked_members.lacks_values())
+                        .is_some_and(|it| it.table_details.enum_columns.lacks_values())
                 })
                 .map(|key| format!("{}.{}", database.name_in_dump, key.name))
         });

@@ -8,7 +8,7 @@ use crate::model::dump::meaning::{
 };
 use crate::model::dump::qualified_names::find_qualified_objects;
 use crate::model::dump::tokens::Token;
-use crate::model::dump::{DumpStatement, OutgoingStatement, with_utf8_charset};
+use crate::model::dump::{DumpStatement, OutgoingStatement, apply_edits, with_utf8_charset};
 use crate::model::quote::quote_name;
 
 use super::scope::RestoreScope;
@@ -240,22 +240,9 @@ impl<'a> StatementRewrite<'a> {
     }
 
     pub(super) fn finish(mut self) -> OutgoingStatement {
-        let original = &self.statement.text;
-        let mut text = Vec::with_capacity(original.len());
-        let mut copied_up_to = 0;
-
         self.edits.sort_by_key(|(span, _)| (span.start, span.end));
-        for (span, replacement) in self.edits {
-            if span.start >= copied_up_to {
-                text.extend(&original[copied_up_to..span.start]);
-                text.extend(replacement.bytes());
-                copied_up_to = span.end;
-            }
-        }
-        text.extend(&original[copied_up_to..]);
-
         OutgoingStatement {
-            text,
+            text: apply_edits(&self.statement.text, self.edits),
             location: Some(self.statement.location.clone()),
         }
     }

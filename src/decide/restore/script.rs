@@ -1,6 +1,7 @@
 //! The statements that load the tables of a dump.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use crate::model::dump::inventory::{
@@ -439,7 +440,7 @@ impl LoadTaskTranslator {
         let rewrite = match (creation.kind, self.task.destination()) {
             (ObjectKind::Table, _) => {
                 let mut rewrite = self.rewrite_table(statement, &creation.name);
-                for (at, member) in object.table_details.masked_members.additions(statement) {
+                for (at, member) in object.table_details.enum_columns.additions(statement) {
                     rewrite = rewrite.replace(at..at, member);
                 }
                 rewrite
@@ -569,6 +570,9 @@ impl LoadTaskTranslator {
             script.extend(value.assignments.into_iter().map(OutgoingStatement::from));
             rewrite = rewrite.replace(value.literal, value.variable);
         }
+        for (value, number) in self.enum_numbers(insert, table).into_iter().flatten() {
+            rewrite = rewrite.replace(value, number);
+        }
         script.push(rewrite.finish());
 
         if is_aria_or_myisam {
@@ -586,6 +590,30 @@ impl LoadTaskTranslator {
             script.push("COMMIT".to_owned().into());
         }
         script
+    }
+
+    /// `None` if the table may have another definition than that of the dump.
+    fn enum_numbers(
+        &self,
+        insert: &DumpStatement,
+        table: &ObjectName,
+    ) -> Option<Vec<(Range<usize>, String)>> {
+        let database = self.job.scope.find_database(insert.database_of(table))?;
+        let object = self.object_to_load(insert, ObjectKind::Table, table)?;
+        let has_dumped_definition = self.inventory.is_from_mariadb_dump
+            && !self.inventory.depends_on_load_order
+            && self.inventory.first_statement_with_unknown_target.is_none()
+            && object.replaces_existing_object
+            && !object.table_details.is_modified
+            && !database
+                .kept_objects
+                .contains(&ObjectKey::table(&table.name));
+        has_dumped_definition.then(|| {
+            object
+                .table_details
+                .enum_columns
+                .values_as_numbers(insert, table)
+        })
     }
 
     /// Galera cannot commit rows of InnoDB together with those of another engine (error 1180).

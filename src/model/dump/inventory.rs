@@ -9,9 +9,9 @@ use crate::model::sql::database_name::{
 };
 
 use super::archive::ArchiveSummary;
+use super::enum_columns::EnumColumns;
 use super::foreign_text::{SkippedNotices, ensure_is_sql};
 use super::large_values::effective_size;
-use super::masked_members::MaskedMembers;
 use super::meaning::{
     Account, CreateStatement, ObjectKind, ObjectName, RowChange, StatementMeaning,
 };
@@ -175,7 +175,7 @@ pub struct DumpedTableDetails {
     /// The storage engine, in lower case. `None` for the server's default.
     pub engine: Option<String>,
     pub has_primary_key: bool,
-    pub masked_members: MaskedMembers,
+    pub enum_columns: EnumColumns,
     /// The column with the end of each row's period, if the table is system-versioned.
     pub row_end_column: Option<RowEndColumn>,
 }
@@ -361,10 +361,7 @@ impl InventoryBuilder {
             .table_details
             .size
             .add_rows(&statement.text[table.span.end..]);
-        object
-            .table_details
-            .masked_members
-            .add_rows(statement, table);
+        object.table_details.enum_columns.add_rows(statement, table);
         object.table_details.insert_bytes += statement.text.len() as u64;
         let largest = &mut object.table_details.largest_insert_bytes;
         *largest = (effective_size(statement) as u64).max(*largest);
@@ -566,7 +563,7 @@ fn contains_token(statement: &DumpStatement, word: &str) -> bool {
 fn record_table_properties(creation: &DumpStatement, rows: &mut DumpedTableDetails) {
     rows.row_end_column = RowEndColumn::from_create_table(creation);
     rows.has_primary_key = contains_token(creation, "PRIMARY");
-    rows.masked_members = MaskedMembers::from_create_table(creation);
+    rows.enum_columns = EnumColumns::from_create_table(creation);
 
     let mut tokens = creation.tokens();
     tokens.skip_past(&["("]);

@@ -3,10 +3,10 @@
 //! Everything here works on bytes: a dump may be in any character set, and may contain raw BLOBs.
 
 pub mod archive;
+pub mod enum_columns;
 pub mod foreign_text;
 pub mod inventory;
 pub mod large_values;
-mod masked_members;
 pub mod meaning;
 pub mod qualified_names;
 mod reader;
@@ -21,6 +21,7 @@ pub mod versioning;
 mod tests;
 
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 
 pub use reader::{DumpReadOptions, DumpReader, DumpStatement};
@@ -126,4 +127,21 @@ pub fn with_utf8_charset(statement: String) -> Vec<OutgoingStatement> {
     ]
     .map(OutgoingStatement::from)
     .into()
+}
+
+/// Replaces spans of `text`, which come in the order of their starts. One that overlaps an earlier one is skipped.
+pub fn apply_edits(
+    text: &[u8],
+    edits: impl IntoIterator<Item = (Range<usize>, String)>,
+) -> Vec<u8> {
+    let (mut edited, mut copied) = (Vec::with_capacity(text.len()), 0);
+    for (span, replacement) in edits {
+        if span.start >= copied {
+            edited.extend_from_slice(&text[copied..span.start]);
+            edited.extend_from_slice(replacement.as_bytes());
+            copied = span.end;
+        }
+    }
+    edited.extend_from_slice(&text[copied..]);
+    edited
 }

@@ -334,7 +334,7 @@ fn an_emoji_becomes_a_member_only_if_the_definition_masks_it() {
         let mut tokens = statements[1].tokens();
         tokens.skip_past(&["INTO"]);
         let table = super::meaning::ObjectName::parse(&mut tokens).unwrap();
-        let mut members = super::masked_members::MaskedMembers::from_create_table(&statements[0]);
+        let mut members = super::enum_columns::EnumColumns::from_create_table(&statements[0]);
         members.add_rows(&statements[1], &table);
         let additions = members.additions(&statements[0]).into_iter();
         assert_eq!(
@@ -342,5 +342,54 @@ fn an_emoji_becomes_a_member_only_if_the_definition_masks_it() {
             added,
             "{file}"
         );
+    }
+}
+
+#[test]
+fn values_that_a_collation_may_confuse_are_loaded_as_numbers() {
+    for (column, between, rows, loaded) in [
+        (
+            "enum(X'F09F918D',X'F09F918E')",
+            "",
+            "('👎','👎'),(1,NULL)",
+            "('👎',2),(1,NULL)",
+        ),
+        (
+            "set('a','A','b')",
+            "",
+            "(1,'A,b'),(2,''),(3,'B')",
+            "(1,6),(2,''),(3,'B')",
+        ),
+        (
+            "enum('é','e','1')",
+            "",
+            "(1,'e'),(2,1),(3,'e' 'e')",
+            "(1,2),(2,1),(3,'e' 'e')",
+        ),
+        ("enum('a','b')", "", "(1,'b')", "(1,'b')"),
+        (
+            "enum('a','A')",
+            "ALTER TABLE t MODIFY c text;",
+            "(1,'A')",
+            "(1,'A')",
+        ),
+        (
+            "enum('?') NULL",
+            "",
+            "(1,'👍')",
+            "MODIFY c enum('?',X'F09F918D') NULL;INSERT INTO t VALUES (1,2)",
+        ),
+    ] {
+        let file = format!(
+            "CREATE TABLE t (a char(9), c {column}); {between} INSERT INTO t VALUES {rows};"
+        );
+        let mut stream = super::enum_columns::EnumStream::default();
+        let mut script = Vec::new();
+        for mut statement in read_statements(&file) {
+            script.extend(stream.adapt(&mut statement).map(|it| it.text));
+            script.push(statement.text);
+        }
+        let script = String::from_utf8(script.join(&b';')).unwrap();
+        assert!(script.ends_with(loaded), "{script}");
     }
 }

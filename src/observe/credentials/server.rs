@@ -16,6 +16,7 @@ use crate::model::credentials::{PasswordHash, SecretText};
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::ContainerState;
 use crate::model::names::Ordinal;
+use crate::model::quote::parse_hex;
 use crate::model::quote::shell_quote;
 use crate::observe::reading_script::read_with_script;
 
@@ -255,12 +256,5 @@ fn parse_account_table(output: &str) -> Result<AccountTable, Why> {
 }
 
 fn decode_hex(hex: &str) -> Option<String> {
-    let byte_at = |at| u8::from_str_radix(hex.get(at..at + 2)?, 16).ok();
-    String::from_utf8(
-        (0..hex.len())
-            .step_by(2)
-            .map(byte_at)
-            .collect::<Option<_>>()?,
-    )
-    .ok()
+    String::from_utf8(parse_hex(hex)?).ok()
 }

@@ -13,6 +13,7 @@ use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::kubernetes::VolumeSource;
 use crate::model::names::Ordinal;
+use crate::model::quote::parse_hex;
 use crate::model::quote::quote_string;
 use crate::model::storage::binlog_files::{BinlogFile, BinlogFiles, BinlogHead, BinlogServerState};
 use crate::model::storage::file_system::{FileSystemUsage, STAT_FORMAT};
@@ -137,13 +138,6 @@ fn parse_index(section: &str, listed_at: Timestamp) -> Option<BinlogFiles> {
 
 fn parse_time(seconds: &str) -> Option<Timestamp> {
     Timestamp::from_second(seconds.parse().ok()?).ok()
-}
-
-fn parse_hex(text: &str) -> Option<Vec<u8>> {
-    let offsets = (0..text.len()).step_by(2);
-    offsets
-        .map(|at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok())
-        .collect()
 }
 
 /// Chooses the binary log among the indexes: by the `basename` that the server reports, or else the

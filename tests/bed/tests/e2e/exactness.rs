@@ -125,14 +125,16 @@ pub fn emojis_in_definitions(stage: &TestStage) -> Result<()> {
         "SET NAMES utf8mb4; CREATE DATABASE chat CHARSET utf8mb4 COLLATE utf8mb4_bin; USE chat; \
         CREATE TABLE used (vote ENUM('👍', '👎', 'it''s, why?') NOT NULL DEFAULT '👎', \
         `tags/*` SET('a', '🎉') DEFAULT 'a,🎉', mood VARCHAR(9) NOT NULL DEFAULT '[🙂]?'); \
-        CREATE TABLE unused LIKE used; INSERT INTO used (vote) VALUES (1), (2), (3)",
+        CREATE TABLE unused LIKE used; INSERT INTO used (vote) VALUES (1), (2), (3); \
+        SET STATEMENT sql_mode = '' FOR CREATE TABLE equal (face ENUM('😀', '😢')) COLLATE utf8mb4_general_ci; INSERT INTO equal VALUES (2), (1)",
     )?;
     let read_values = |database: &str| {
         cluster.sql(0, &format!("USE {database}; BEGIN; INSERT INTO unused VALUES (); \
+        SELECT HEX(face) FROM equal UNION ALL \
         SELECT HEX(CONCAT(vote, `tags/*`, mood)) FROM (SELECT * FROM used UNION ALL SELECT * FROM unused) AS t; ROLLBACK"))
     };
     let before = read_values("chat")?;
-    ensure!(before.matches("F09F").count() == 11, "{before}");
+    ensure!(before.matches("F09F").count() == 13, "{before}");
 
     run_command_line(stage, "backup create db -D chat --to chat.sql")?;
     run_command_line(
@@ -153,15 +155,26 @@ pub fn emojis_in_definitions(stage: &TestStage) -> Result<()> {
         "kubectl exec db-0 -- sh -c 'MYSQL_PWD=$MARIADB_ROOT_PASSWORD mariadb-dump -uroot chat' > plain.sql",
         &[0],
     )?;
-    run_command_line(stage, "restore db --from plain.sql --into of_dump --yes")?;
-    cluster.sql(
-        0,
-        "SET sql_mode = STRICT_ALL_TABLES; CREATE INDEX mood ON of_dump.used (mood)",
+    run_command_line(
+        stage,
+        "backup extract plain.sql -D chat --to part.sql --image bed.local/mariadb:11.8",
     )?;
-    let after = read_values("of_dump")?;
-    ensure!(
-        after.lines().take(3).eq(before.lines().take(3)),
-        "{before} became {after}"
-    );
+    for name in ["plain", "part"] {
+        run_command_line(
+            stage,
+            &format!("restore db --from {name}.sql --into of_{name} --yes"),
+        )?;
+        cluster.sql(
+            0,
+            &format!(
+                "SET sql_mode = STRICT_ALL_TABLES; CREATE INDEX mood ON of_{name}.used (mood)"
+            ),
+        )?;
+        let after = read_values(&format!("of_{name}"))?;
+        ensure!(
+            after.lines().take(5).eq(before.lines().take(5)),
+            "in {name}.sql, {before} became {after}"
+        );
+    }
     Ok(())
 }
