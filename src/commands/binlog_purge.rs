@@ -105,8 +105,7 @@ impl<'a> PurgeCommand<'a> {
         let mut plan = plan_purge(&snapshot, &logs, &request);
 
         let (namespace, options) = (&self.target.namespace, self.observe_options);
-        let schedules = cron_jobs::ScheduleCronJobs::list(self.api, namespace, options.pod_timeout);
-        let mut copiers = schedules.await.of_cluster(&snapshot, &[]);
+        let mut copiers = snapshot.objects.schedules.clone();
         copiers.retain(|it| plan.interrupts(&snapshot, it));
         let announcements = copiers.iter().map(|it| {
             format!(
@@ -141,8 +140,14 @@ impl<'a> PurgeCommand<'a> {
         }
         self.has_begun_deleting = true;
         let outcomes = self.carry_out(&snapshot, &plan).await;
+        let may_have_deleted = plan.servers.iter().any(|it| {
+            outcomes
+                .logs_after
+                .get(&it.ordinal)
+                .is_some_and(|after| it.may_have_deleted(after))
+        });
         let mut remarks = Vec::new();
-        for copier in &copiers {
+        for copier in copiers.iter().filter(|_| may_have_deleted) {
             remarks
                 .extend(restart_log_copies(self.api, namespace, copier, options.clock.now()).await);
         }
@@ -159,6 +164,7 @@ impl<'a> PurgeCommand<'a> {
         let mut snapshot = snapshot?;
         ensure_is_supported(&snapshot)?;
         scheduled.add_to_snapshot(&mut snapshot);
+        snapshot.objects.schedules = scheduled.of_cluster(&snapshot, &[]);
         if let Some(name) = &self.args.target {
             observe::ensure_kind_matches(name, &snapshot)?;
         }

@@ -308,6 +308,18 @@ impl ServerPurge {
         self.purged_files().last()?.modified_at
     }
 
+    #[must_use]
+    pub fn may_have_deleted(&self, after: &Result<BinlogFiles, Why>) -> bool {
+        let oldest = self.purged_files().next();
+        oldest.is_some_and(|file| {
+            !after.as_ref().is_ok_and(|logs| {
+                logs.files
+                    .iter()
+                    .any(|it| it.path == file.path && it.modified_at.is_some())
+            })
+        })
+    }
+
     /// Whether commits may have been waiting for the space that is available `after` the purge.
     #[must_use]
     pub fn may_resume_writes(&self, after: &Result<BinlogFiles, Why>) -> bool {
@@ -354,7 +366,11 @@ impl PurgePlan {
     #[must_use]
     pub fn interrupts(&self, snapshot: &Snapshot, copier: &BackupCronJob) -> bool {
         let backup = snapshot.objects.last_scheduled_backup.as_deref();
-        let copied_until = copier.last_success_at.max(backup.map(|it| it.as_of));
+        // A Job copies only the logs that exist at its start.
+        let last_copy = copier
+            .last_success_at
+            .map(|end| copier.last_scheduled_at.map_or(end, |start| start.min(end)));
+        let copied_until = last_copy.max(backup.map(|it| it.as_of));
         copier.is_copying_logs()
             && self
                 .restore_logs_purged_until(snapshot, backup)
