@@ -230,16 +230,13 @@ fn check_flush_log_at_commit(context: &VerdictContext) -> Option<Finding> {
 fn check_undone_move(context: &VerdictContext) -> Option<Finding> {
     let snapshot = context.snapshot;
     let (member, pod) = context.pods().next()?;
-    let claim = &snapshot
-        .objects
-        .claims
-        .known_items()
-        .find(|it| {
-            it.moved_from
-                .as_ref()
-                .is_some_and(|it| *it == snapshot.data_place(member))
-        })?
-        .name;
+    let claims = || snapshot.objects.claims.known_items();
+    let moved_from = |place: String| claims().find(|it| it.moved_from.as_ref() == Some(&place));
+    // The data may have moved on from there.
+    let moves = std::iter::successors(moved_from(snapshot.data_place(member)), |it| {
+        moved_from(format!("{}:{}", member.workload_name(), it.name))
+    });
+    let claim = &moves.take(claims().count()).last()?.name;
     let (set, folder) = (
         snapshot.workload_of(member),
         snapshot.server_folders(member).swap_remove(0),

@@ -104,19 +104,15 @@ impl ClaimBinder<'_> {
         Ok(())
     }
 
-    pub async fn annotate(
-        &self,
-        name: &str,
-        key: &str,
-        value: Option<&str>,
-    ) -> Result<(), ChangeFailure> {
-        let patch = json!({"metadata": {"annotations": {key: value}}});
+    pub async fn annotate(&self, name: &str, annotations: &Value) -> Result<(), ChangeFailure> {
+        let patch = json!({"metadata": {"annotations": annotations}});
         apply_merge_patch(self.api, Claims, self.namespace, name, &patch)
             .await
             .map(drop)
     }
 
-    /// Lets a manifest take over the PVC, which must be bound.
+    /// Lets a manifest take over the PVC, which must be bound. A failure does not keep the server
+    /// down: at worst, a server-side apply reports a conflict.
     pub async fn disown(&self, name: &str) {
         Box::pin(release_fields(self.api, Claims, self.namespace, name, None)).await;
     }
@@ -172,7 +168,7 @@ impl ClaimBinder<'_> {
         // Without a change of the PVC, the controller often binds it only in its next round, after 15 s.
         for value in [Some(""), None] {
             sleep(POLL_INTERVAL).await;
-            self.annotate(name, "kubectl-mariadb/binding", value)
+            self.annotate(name, &json!({"kubectl-mariadb/binding": value}))
                 .await?;
         }
         let is_bound = |it: &Value| {

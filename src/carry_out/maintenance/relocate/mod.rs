@@ -25,10 +25,10 @@ use crate::decide::helper::clone_claim_spec;
 use crate::decide::helper::exclusive_mount_conflict;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::volume_move::{
-    CREATED_ANNOTATION, CopyWitness, MOVED_ANNOTATION, MoveResult, MoveStep, VolumeMove,
-    VolumeSwitch,
+    CREATED_ANNOTATION, CopyWitness, FORMER_ANNOTATION, MOVED_ANNOTATION, MoveResult, MoveStep,
+    REPLACED_ANNOTATION, VolumeMove, VolumeSwitch,
 };
-use crate::decide::operation::pvc::relocate::begin::MoveRequest;
+use crate::decide::operation::pvc::relocate::begin::{MoveRequest, names_claim};
 use crate::decide::operation::pvc::relocate::template::moved_workload;
 use crate::decide::operation::repair::sources::PodSources;
 use crate::decide::pod_loss::by_backup_refusal;
@@ -38,7 +38,6 @@ use crate::model::cluster::folders::StorageMedium;
 use crate::model::cluster::member_lookup::member_pod;
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::json::items;
 use crate::model::kubernetes::gitops::{GitOpsKind, GitOpsOwner};
 
 const SCRIPT: &str = include_str!("move.sh");
@@ -204,9 +203,7 @@ impl Mover<'_> {
     }
 
     fn names_new_claim(&self, workload: &Value) -> bool {
-        items(&workload["spec"]["template"]["spec"]["volumes"])
-            .iter()
-            .any(|it| it["persistentVolumeClaim"]["claimName"] == self.plan.claim)
+        names_claim(&workload["spec"]["template"], &self.plan.claim)
     }
 
     /// The user may have finished an interrupted move by hand, so that the copy is the database now.
@@ -509,15 +506,31 @@ impl Mover<'_> {
     }
 
     async fn mark_claim(&self) -> Result<ActionResults, ChangeFailure> {
-        if !self.member.dry_run {
-            self.binder()
-                .annotate(
-                    &self.plan.claim,
-                    MOVED_ANNOTATION,
-                    Some(&self.plan.old_place),
-                )
-                .await?;
-            self.binder().disown(&self.plan.claim).await;
+        let VolumeMove {
+            claim,
+            old_place,
+            left_claim,
+            replaces_files,
+            ..
+        } = self.plan;
+        let mut marks = vec![(
+            claim,
+            json!({MOVED_ANNOTATION: old_place, REPLACED_ANNOTATION: null, FORMER_ANNOTATION: null}),
+        )];
+        if let Some(left) = left_claim {
+            let mut annotations = json!({REPLACED_ANNOTATION: left.allows_return.then_some(claim)});
+            // `status` would take the move back for the work of an old manifest.
+            if *replaces_files {
+                annotations[MOVED_ANNOTATION] = Value::Null;
+            }
+            marks.push((&left.name, annotations));
+        }
+        for (name, annotations) in marks.iter().filter(|_| !self.member.dry_run) {
+            match self.binder().annotate(name, annotations).await {
+                Err(ChangeFailure::NotFound) if *name != claim => {}
+                result => result?,
+            }
+            self.binder().disown(name).await;
         }
         Ok(ActionResults::default())
     }

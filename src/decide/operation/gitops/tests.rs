@@ -344,3 +344,20 @@ fn a_commit_after_a_move_may_rename_the_volume_but_must_keep_its_folder() {
         json!({"enabled": true, "existingClaim": "new"})
     );
 }
+
+#[test]
+fn argo_cd_recreates_objects_only_with_force() {
+    for (of_application, of_object, recreates) in [
+        ("Replace=true", "Prune=false", false),
+        ("Force=true", "", true),
+        ("", "Force=true,Replace=true", true),
+    ] {
+        let definition = GitOpsDefinition {
+            owner: owner(GitOpsKind::Application),
+            object: json!({"spec": {"syncPolicy": {"syncOptions": [of_application]}}}),
+        };
+        let live =
+            json!({"metadata": {"annotations": {"argocd.argoproj.io/sync-options": of_object}}});
+        assert_eq!(definition.would_recreate(&live), recreates);
+    }
+}

@@ -15,6 +15,8 @@ pub const CREATED_ANNOTATION: &str = "kubectl-mariadb/created-by-move";
 pub const MOVED_ANNOTATION: &str = "kubectl-mariadb/moved-from";
 /// On the PVC that keeps a former volume. Its value is the PVC that had the volume.
 pub const FORMER_ANNOTATION: &str = "kubectl-mariadb/former-volume-of";
+/// On a PVC that the pod template named before a move. Its value is the PVC that took its place.
+pub const REPLACED_ANNOTATION: &str = "kubectl-mariadb/replaced-by";
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -37,6 +39,18 @@ pub struct VolumeMove {
     /// A copy of a server that did not start need not start either.
     pub was_running: bool,
     pub switch: VolumeSwitch,
+    /// The PVC that had the data, if the pod template gets another one.
+    pub left_claim: Option<LeftClaim>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LeftClaim {
+    pub name: String,
+    /// Whether it may have other files than those of the server.
+    pub is_shared: bool,
+    /// Whether a move back may delete what the server's mount has there.
+    pub allows_return: bool,
 }
 
 /// A server whose files may be out of reach once its pod ends.

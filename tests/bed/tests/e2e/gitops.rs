@@ -270,6 +270,18 @@ pub fn move_and_commit(stage: &TestStage) -> Result<()> {
             )?;
             ensure!(list_pods()? == pods, "this has replaced the pod: {commit}");
         }
+
+        ensure!(
+            said.contains("--to pvc/db-data") && said.contains("delete pvc db-data"),
+            "{said}"
+        );
+        run(stage, &["pvc", "move", "--to", "pvc/db-data"], 0)?;
+        let back = read_manifest()?;
+        while_syncing(
+            || sync(stage, &back),
+            || run(stage, &["operation", "resume", "--committed"], 0).map(drop),
+        )?;
+        run_in_shell(stage, "kubectl mariadb status db", &[0])?;
         Ok(())
     })
 }

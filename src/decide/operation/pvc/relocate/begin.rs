@@ -2,14 +2,16 @@
 
 use serde_json::{Value, json};
 
-use super::template::{free_volume_name, mount_claim};
+use super::template::{free_volume_name, has_sub_path, mount_claim};
 use super::{MoveProcedure, Stage};
 use crate::decide::evidence::exit::ServerAvailability;
 use crate::decide::evidence::exit::server_availability;
 use crate::decide::operation::hold::ServerHold;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
+use crate::decide::operation::plan::maintenance::ObjectEdit;
 use crate::decide::operation::plan::volume_move::{
-    Binding, FORMER_ANNOTATION, RunningSource, VolumeMove, VolumeSwitch,
+    Binding, FORMER_ANNOTATION, LeftClaim, REPLACED_ANNOTATION, RunningSource, VolumeMove,
+    VolumeSwitch,
 };
 use crate::decide::pod_loss::by_backup_refusal;
 use crate::decide::refusal::Refusal;
@@ -74,6 +76,14 @@ pub struct MoveRequest {
     pub data_bytes: Option<u64>,
 }
 
+/// Whether a pod or a pod template has the PVC among its volumes.
+#[must_use]
+pub fn names_claim(pod: &Value, claim: &str) -> bool {
+    items(&pod["spec"]["volumes"])
+        .iter()
+        .any(|it| it["persistentVolumeClaim"]["claimName"] == claim)
+}
+
 fn refuse(summary: String) -> Refusal {
     Refusal::new(&NOT_MOVABLE, summary)
 }
@@ -85,15 +95,35 @@ impl MoveRequest {
         claim: &'a str,
     ) -> impl Iterator<Item = &'a Value> {
         self.pods.iter().filter(move |pod| {
-            snapshot.ordinal_of_pod(name_of(pod)).is_none()
-                && items(&pod["spec"]["volumes"])
-                    .iter()
-                    .any(|it| it["persistentVolumeClaim"]["claimName"] == claim)
+            snapshot.ordinal_of_pod(name_of(pod)).is_none() && names_claim(pod, claim)
         })
     }
 
     fn is_former_volume_of(&self, claim: &str) -> bool {
         self.given_claim["metadata"]["annotations"][FORMER_ANNOTATION] == claim
+    }
+
+    fn is_only_user_of_folder(&self, snapshot: &Snapshot, claim: &str, mount: &Value) -> bool {
+        has_sub_path(mount) || self.other_pods_of(snapshot, claim).next().is_none()
+    }
+
+    fn left_claim(
+        &self,
+        snapshot: &Snapshot,
+        name: &str,
+        mount: &Value,
+        edit: &ObjectEdit,
+    ) -> LeftClaim {
+        let is_still_mounted = edit
+            .applied_to(&self.workload)
+            .is_none_or(|it| names_claim(&it["spec"]["template"], name));
+        let has_other_pods = self.other_pods_of(snapshot, name).next().is_some();
+
+        LeftClaim {
+            name: name.to_owned(),
+            is_shared: is_still_mounted || has_other_pods,
+            allows_return: !is_still_mounted && self.is_only_user_of_folder(snapshot, name, mount),
+        }
     }
 
     /// Whether the server's PVC `claim` gets the new volume, instead of the pod template a new PVC.
@@ -280,25 +310,34 @@ impl MoveRequest {
                 data_bytes: self.data_bytes?,
             })
         };
-        let plan = VolumeMove {
-            switch: match self.binding.clone() {
-                Some(old) => VolumeSwitch::Rebind {
-                    former_claim: format!("{}-before-{id}", old.name),
-                    old,
-                    new: None,
-                },
-                None => VolumeSwitch::Edit(mount_claim(set, &self.workload, &mount, &claim)),
+        let switch = match self.binding.clone() {
+            Some(old) => VolumeSwitch::Rebind {
+                former_claim: format!("{}-before-{id}", old.name),
+                old,
+                new: None,
             },
+            None => VolumeSwitch::Edit(mount_claim(set, &self.workload, &mount, &claim)),
+        };
+        let (left_claim, replaces_files) = match (&switch, &data.medium) {
+            (VolumeSwitch::Rebind { old, .. }, _) => (None, self.is_former_volume_of(&old.name)),
+            (VolumeSwitch::Edit(edit), StorageMedium::Claim(name)) => (
+                Some(self.left_claim(snapshot, name, &mount, edit)),
+                self.is_former_volume_of(name)
+                    || self.given_claim["metadata"]["annotations"][REPLACED_ANNOTATION] == *name
+                        && self.is_only_user_of_folder(snapshot, &claim, &mount),
+            ),
+            _ => (None, false),
+        };
+        let plan = VolumeMove {
+            switch,
+            left_claim,
             mount,
             claim,
             datadir: data.path,
             old_place: snapshot.data_place(member),
             includes_binlog: folders.is_empty(),
             claim_spec: self.claim_spec(),
-            replaces_files: self
-                .binding
-                .as_ref()
-                .is_some_and(|it| self.is_former_volume_of(&it.name)),
+            replaces_files,
             running_source: running_source(),
             was_running: server.is_some()
                 || was_ready

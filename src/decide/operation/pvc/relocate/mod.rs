@@ -20,7 +20,7 @@ use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::maintenance::Maintenance;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::volume_move::{
-    CopyWitness, MoveResult, MoveStep, VolumeMove, VolumeSwitch,
+    CopyWitness, LeftClaim, MoveResult, MoveStep, VolumeMove, VolumeSwitch,
 };
 use crate::decide::operation::plan::waiting::MEMBER_JOIN_TIMEOUT;
 use crate::decide::operation::plan::waiting::wait_decision;
@@ -336,6 +336,22 @@ impl MoveProcedure {
     }
 }
 
+fn describe_left_claim(server: &str, claim: &LeftClaim) -> String {
+    let name = &claim.name;
+    let way_back = format!("`kubectl mariadb pvc move {server} --to pvc/{name}` moves back");
+    match (claim.is_shared, claim.allows_return) {
+        (false, _) => format!(
+            "The old volume stays. {way_back}. Once no manifest has that PVC, `kubectl delete pvc {name}` deletes it, with all its folders."
+        ),
+        (true, true) => format!(
+            "The old files stay on the PVC {name}, which other pods use. While those are stopped, {way_back}."
+        ),
+        (true, false) => format!(
+            "The old files stay on the PVC {name}. It is still in use, so do not delete it; the data cannot move back there."
+        ),
+    }
+}
+
 fn size_of(claim_spec: &serde_json::Value) -> &str {
     claim_spec["resources"]["requests"]["storage"]
         .as_str()
@@ -464,6 +480,12 @@ impl Procedure for MoveProcedure {
                 set.name, self.source
             )),
         }
+        let left_claim = self
+            .plan
+            .left_claim
+            .as_ref()
+            .filter(|_| self.stage == Stage::Switched);
+        remarks.extend(left_claim.map(|it| describe_left_claim(&set.name, it)));
         remarks
     }
 

@@ -36,6 +36,10 @@ fn put_volume(volumes: &mut Value, volume: Value) {
     }
 }
 
+pub(super) fn has_sub_path(mount: &Value) -> bool {
+    mount["subPath"].is_string() || mount["subPathExpr"].is_string()
+}
+
 /// A name that no volume of the workload has.
 pub(super) fn free_volume_name(set: &Workload, pod_spec: &Value) -> Value {
     let mut name = "mariadb-data".to_owned();
@@ -63,8 +67,8 @@ pub(super) fn mount_claim(
             .all(|field| it[field] == mount[field])
     };
     let mut mounts = containers_of(spec).flat_map(|it| items(&it["volumeMounts"]));
-    let has_folder = mount["subPath"].is_string() || mount["subPathExpr"].is_string();
-    let is_shared = has_folder && mounts.any(|it| it["name"] == mount["name"] && !is_moved(it));
+    let is_shared =
+        has_sub_path(mount) && mounts.any(|it| it["name"] == mount["name"] && !is_moved(it));
     let name = if is_shared {
         free_volume_name(set, spec)
     } else {

@@ -129,3 +129,36 @@ fn other_folders_of_the_volume_stay_and_are_only_read() {
         ])
     );
 }
+
+#[test]
+fn the_files_of_other_pods_are_neither_replaced_nor_offered_for_deletion() {
+    for (sub_path, has_other_pod, offers) in [
+        (None, false, [true, true]),
+        (Some("db"), true, [true, false]),
+        (None, true, [false, false]),
+    ] {
+        let mut snapshot = single_server_snapshot();
+        snapshot.target_workload_mut().pod_layout.mounts[0].shared_pvc_name =
+            Some("old".to_owned());
+        let other = json!({"metadata": {"name": "web"}, "spec": {"volumes": [{"persistentVolumeClaim": {"claimName": "old"}}]}});
+        let mut request = MoveRequest {
+            workload: workload(
+                &json!([{"name": "data", "mountPath": "/var/lib/mysql", "subPath": sub_path}]),
+            ),
+            pods: Vec::from_iter(has_other_pod.then_some(other)),
+            ..MoveRequest::default()
+        };
+        request.target.claim = Some("new".to_owned());
+        let BeginDecision::Begin(_, mut moving) = request.begin(&snapshot) else {
+            panic!("it does not begin")
+        };
+        assert!(!moving.plan.replaces_files);
+        moving.stage = Stage::Switched;
+        let remarks = moving.final_remarks(&snapshot).concat();
+        assert_eq!(
+            ["--to pvc/old", "delete pvc old"].map(|it| remarks.contains(it)),
+            offers,
+            "{remarks}"
+        );
+    }
+}
