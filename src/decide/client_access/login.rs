@@ -1,6 +1,6 @@
 //! What a server does with the client's login, judged from its grant tables.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::route::ClientRoute;
 use super::{ClientContext, Remedy, StepResult};
@@ -45,18 +45,45 @@ impl ClientContext<'_> {
             .required()
     }
 
-    /// `None` unless mariadb-operator manages the account, and would revert an `ALTER USER`.
-    fn patch_user_object(&self, account: &ServerAccount, spec: &Value) -> Option<NextCommand> {
-        let object = self.facts.operator_users.iter().find(|it| {
-            account_name(it) == account.user
-                && it["spec"]["host"].as_str().unwrap_or("%") == account.host
-        })?;
-        let group = self.snapshot.operator()?.api_group.name();
-        Some(NextCommand::kubectl(&format!(
-            "patch users.{group} {} --type=merge -p {}",
-            name_of(object),
-            json!({"spec": spec})
-        )))
+    /// mariadb-operator reverts an `ALTER USER` of an account that has a `User` object.
+    fn raise_connection_limit(&self, account: &ServerAccount, limit: i64) -> Remedy {
+        const ADVICE: &str = "Shrink the client's pool, or raise the limit.";
+        let alter = run_on_primary(
+            self.snapshot,
+            &format!(
+                "ALTER USER {} WITH MAX_USER_CONNECTIONS {limit}",
+                quote_account(account)
+            ),
+        );
+        let Some(operator) = self.snapshot.operator() else {
+            return Remedy::new(ADVICE, [alter]);
+        };
+        let kind = format!("users.{}", operator.api_group.name());
+        let patch = |name| {
+            NextCommand::kubectl(&format!(
+                "patch {kind} {name} --type=merge -p {}",
+                json!({"spec": {"maxUserConnections": limit}})
+            ))
+        };
+        match &self.facts.operator_users {
+            Fact::Known(objects) => {
+                let object = objects.iter().find(|it| {
+                    account_name(it) == account.user
+                        && it["spec"]["host"].as_str().unwrap_or("%") == account.host
+                });
+                Remedy::new(ADVICE, [object.map_or(alter, |it| patch(name_of(it)))])
+            }
+            Fact::Unknown(why) => Remedy::new(
+                format!(
+                    "{ADVICE} The operator's User objects cannot be read ({why}). If the account has one, ALTER USER lasts only until the operator next applies it, so ask someone who may patch it."
+                ),
+                [
+                    alter,
+                    NextCommand::kubectl(&format!("get {kind}")),
+                    patch("NAME"),
+                ],
+            ),
+        }
     }
 
     fn set_password_command(&self) -> NextCommand {
@@ -376,12 +403,10 @@ pub(super) fn check_limits(attempt: &LoginAttempt) -> StepResult {
         ("has an expired password".to_owned(), remedy)
     } else if limit != 0 && access.user_connections >= limit {
         let higher = (2 * access.user_connections).max(10);
-        let raise = context
-            .patch_user_object(&account.login, &json!({"maxUserConnections": higher}))
-            .unwrap_or_else(|| alter(&format!("WITH MAX_USER_CONNECTIONS {higher}")));
+
         (
             format!("has reached its limit of {} connections", limit.max(0)),
-            Remedy::new("Shrink the client's pool, or raise the limit.", [raise]),
+            context.raise_connection_limit(&account.login, higher),
         )
     } else if is_blocked()? {
         let flush =

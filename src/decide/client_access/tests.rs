@@ -125,7 +125,7 @@ fn observe(change: impl Fn(&mut ClientScene)) -> (Snapshot, ClientFacts) {
             .collect(),
         cluster_credentials: Vec::new(),
         users_of_password: Vec::new(),
-        operator_users: Vec::new(),
+        operator_users: Fact::Known(Vec::new()),
     };
     (snapshot, facts)
 }
@@ -550,4 +550,25 @@ fn a_client_of_a_second_server_with_the_same_login_raises_no_alarm() {
         ),
         "Healthy"
     );
+}
+
+#[test]
+fn unreadable_user_objects_are_not_taken_for_none() {
+    let (mut snapshot, mut facts) = observe(|it| it.access.max_user_connections = 2);
+    snapshot.objects.manager = crate::model::testing::operator_managed_replication()
+        .objects
+        .manager;
+    let user = json!({"metadata": {"name": "app"}, "spec": {}});
+    for (users, printed) in [
+        (Fact::Known(Vec::new()), [true, false]),
+        (Fact::Known(vec![user]), [false, true]),
+        (Fact::Unknown(Why::NotRequested), [true, true]),
+    ] {
+        facts.operator_users = users;
+        let checks = format!("{:?}", check_client(&snapshot, &facts));
+        assert_eq!(
+            ["WITH MAX_USER_CONNECTIONS", "maxUserConnections"].map(|it| checks.contains(it)),
+            printed
+        );
+    }
 }

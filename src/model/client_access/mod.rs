@@ -155,7 +155,7 @@ pub struct ClientFacts {
     /// The users for whom the cluster declares the client's password.
     pub users_of_password: Vec<String>,
     /// The `User` objects of mariadb-operator in the cluster's namespace, if they can be read.
-    pub operator_users: Vec<Value>,
+    pub operator_users: Fact<Vec<Value>>,
 }
 
 /// Whether a `LabelSelector` of Kubernetes selects these labels.

@@ -129,7 +129,7 @@ pub async fn observe_client(
         servers: BTreeMap::new(),
         cluster_credentials: Vec::new(),
         users_of_password: Vec::new(),
-        operator_users: Vec::new(),
+        operator_users: Fact::Unknown(Why::NotRequested),
     };
     Ok(add_server_facts(api, snapshot, facts, limit).await)
 }
@@ -188,7 +188,7 @@ async fn add_server_facts(
         servers,
         cluster_credentials,
         users_of_password,
-        operator_users: read_operator_users(api, snapshot).await.unwrap_or_default(),
+        operator_users: read_operator_users(api, snapshot).await.into(),
         ..facts
     }
 }

@@ -375,7 +375,7 @@ impl Surveyor<'_> {
             servers: BTreeMap::new(),
             cluster_credentials: Vec::new(),
             users_of_password: Vec::new(),
-            operator_users: Vec::new(),
+            operator_users: Fact::Unknown(Why::NotRequested),
         };
         destination_of(self.snapshot, &facts)
     }
