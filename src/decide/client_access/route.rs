@@ -9,6 +9,7 @@ use super::{ClientContext, Remedy, StepResult};
 use crate::decide::advice::SpecChange;
 use crate::decide::check::CheckOutcome;
 use crate::decide::finding::{Finding, NextCommand};
+use crate::decide::manager::edit_options_command;
 use crate::decide::manager::mariadb_object;
 use crate::decide::replication::binary_log_setup::append_options_patch;
 use crate::decide::rules::kubernetes::{ACCEPTS_NO_NETWORK, CONNECTIONS_USED_UP};
@@ -421,13 +422,7 @@ pub fn with_listener_fix(finding: Finding, snapshot: &Snapshot, member: Ordinal)
 
 fn open_listener(snapshot: &Snapshot, member: Ordinal) -> Remedy {
     override_listener(snapshot, member).unwrap_or_else(|| {
-        let edit = match (
-            mariadb_object(snapshot),
-            snapshot.layout_of(member).only_option_config_map(),
-        ) {
-            (Some(object), _) => Some(SpecChange::Edit.of(format!("mariadb/{}", object.name))),
-            (None, name) => name.map(|it| NextCommand::kubectl(&format!("edit configmap {it}"))),
-        };
+        let edit = edit_options_command(snapshot, member);
         let restart = NextCommand::plugin(&format!("restart {}", snapshot.target.name));
         let commands = match edit {
             Some(edit) => vec![edit, restart],

@@ -102,7 +102,7 @@ impl StartFault {
             return Some(Self::Blocked(redact_log_line(&why)));
         }
 
-        let logged = logged_failure(snapshot, pod);
+        let logged = logged_failure(snapshot, ordinal);
         let container = database_container(snapshot, member)?;
         let end = match &container.state {
             ContainerState::Terminated(end) => Some(end),
@@ -230,7 +230,7 @@ fn is_healthcheck_denied(
         Some(server) => event.last_seen_at > Some(snapshot.taken_at - server.uptime),
         None => {
             pod.events_with_reason(events, "Killing").next().is_some()
-                && logged_failure(snapshot, pod).is_none()
+                && logged_failure(snapshot, ordinal).is_none()
         }
     };
     let test = snapshot.probe_tests.get(&ordinal);
@@ -244,11 +244,12 @@ fn is_healthcheck_denied(
         && denials.any(|it| it.user == "healthcheck" || !it.has_password)
 }
 
-fn logged_failure<'a>(snapshot: &'a Snapshot, pod: &Pod) -> Option<&'a StartFailure> {
+#[must_use]
+pub fn logged_failure(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&StartFailure> {
     let log = snapshot
         .failing_containers
         .iter()
-        .find(|it| it.pod == pod.name)?;
+        .find(|it| it.pod == snapshot.pod_name(ordinal))?;
     log.failure.known()?.as_ref()
 }
 

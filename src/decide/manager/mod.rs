@@ -9,9 +9,12 @@ pub mod replica_backup;
 pub mod rollout;
 pub mod storage;
 
+use crate::decide::advice::SpecChange;
+use crate::decide::finding::NextCommand;
 use crate::model::cluster::manager::OperatorObjects;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
+use crate::model::names::Ordinal;
 use crate::model::operator::{ClusterMode, MariaDbObject, OperatorControls, OperatorVersion};
 
 /// The first mariadb-operator that keeps the binary logs of a server that becomes a replica.
@@ -143,4 +146,16 @@ pub fn resets_binary_logs(snapshot: &Snapshot) -> Option<bool> {
 #[must_use]
 pub fn has_operator(snapshot: &Snapshot) -> bool {
     snapshot.operator().is_some()
+}
+
+/// The command that opens the option file of a server, if only one object can have it.
+#[must_use]
+pub fn edit_options_command(snapshot: &Snapshot, member: Ordinal) -> Option<NextCommand> {
+    match mariadb_object(snapshot) {
+        Some(object) => Some(SpecChange::Edit.of(format!("mariadb/{}", object.name))),
+        None => snapshot
+            .layout_of(member)
+            .only_option_config_map()
+            .map(|it| NextCommand::kubectl(&format!("edit configmap {it}"))),
+    }
 }

@@ -8,9 +8,11 @@
 
 use std::collections::BTreeSet;
 
+use crate::decide::evidence::start_fault::{StartFault, logged_failure};
 use crate::decide::finding::Verb;
 use crate::decide::galera::component::verify_component_allowing_external_members;
 use crate::decide::helper::BootstrapTestResult;
+use crate::decide::manager::edit_options_command;
 use crate::decide::operation::plan::waiting::{
     CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision, wait_for_shutdown,
 };
@@ -21,10 +23,10 @@ use crate::decide::rules::operations as rules;
 use crate::model::cluster::galera::{GaleraComponents, UnconfirmedMemberKind};
 use crate::model::cluster::member_lookup::{galera_state_of, member_pod};
 use crate::model::cluster::snapshot::Snapshot;
-
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::kubernetes::{ContainerState, Pod};
 use crate::model::names::Ordinal;
+use crate::model::start_failure::Cure;
 
 pub use super::bootstrap_steps::bootstrap_sequence_steps;
 use super::bootstrap_steps::{steps_to_join_members, steps_to_start_remaining_ordinals};
@@ -261,7 +263,11 @@ fn decide_after_primary_component_lost(
     ended_pod: Option<&Pod>,
 ) -> Decision {
     if let Some(pod) = ended_pod.filter(|_| progress.has_discarded_election) {
-        return Decision::Refuse(repeated_failure_refusal(snapshot, Some(pod)));
+        return Decision::Refuse(repeated_failure_refusal(
+            snapshot,
+            bootstrap_node.ordinal,
+            Some(pod),
+        ));
     }
 
     if current_range.replicas > 0 {
@@ -282,7 +288,11 @@ fn decide_after_primary_component_lost(
     }
 
     if progress.has_discarded_election {
-        return Decision::Refuse(repeated_failure_refusal(snapshot, None));
+        return Decision::Refuse(repeated_failure_refusal(
+            snapshot,
+            bootstrap_node.ordinal,
+            None,
+        ));
     }
 
     let mut steps = Vec::new();
@@ -332,26 +342,38 @@ pub fn steps_to_repeat_election(
 /// Builds the refusal to bootstrap a third time, after the cluster went down following both earlier
 /// bootstraps. A third one would fail in the same way. `pod` is the bootstrap pod, if its server
 /// has exited.
-fn repeated_failure_refusal(snapshot: &Snapshot, pod: Option<&Pod>) -> Refusal {
+fn repeated_failure_refusal(snapshot: &Snapshot, member: Ordinal, pod: Option<&Pod>) -> Refusal {
     let name = &snapshot.target.name;
-    let summary = match pod {
-        Some(pod) => format!(
-            "the server in {} has ended again, and no other member is Primary",
-            pod.name
-        ),
-        None => format!(
+    let Some(pod) = pod else {
+        let summary = format!(
             "{name} was bootstrapped twice, and each time no member was Primary any more soon after"
-        ),
+        );
+        return Refusal::new(&rules::BOOTSTRAP_ENDED, summary)
+            .suggest_plugin_command(&format!("status {name}"))
+            .suggest(Verb::Resume, name);
     };
 
-    let refusal = Refusal::new(&rules::BOOTSTRAP_ENDED, summary);
-    let refusal = match pod {
-        Some(pod) => refusal
-            .with_evidence(describe_server_exit(snapshot, pod))
-            .suggest_kubectl(&format!("logs {}", pod.name)),
-        None => refusal.suggest_plugin_command(&format!("status {name}")),
-    };
-    refusal.suggest(Verb::Resume, name)
+    let failure = logged_failure(snapshot, member);
+    let cause = failure.map_or_else(
+        || ", and no other member is Primary".to_owned(),
+        |it| format!(": {}", StartFault::Logged(it.clone()).explain()),
+    );
+    let entry = failure
+        .and_then(|it| Some(it.cause?.entry()))
+        .filter(|it| it.cure != Cure::GaleraRecovery);
+    let edit = entry
+        .as_ref()
+        .filter(|it| matches!(it.cure, Cure::Option | Cure::BufferPool))
+        .and_then(|_| edit_options_command(snapshot, member));
+    Refusal::new(
+        &rules::BOOTSTRAP_ENDED,
+        format!("the server in {} has ended again{cause}", pod.name),
+    )
+    .with_evidence(describe_server_exit(snapshot, pod))
+    .with_evidence(entry.map(|it| format!("to do: {}", it.advice)))
+    .suggest_kubectl(&format!("logs {}", pod.name))
+    .with_commands(Vec::from_iter(edit))
+    .suggest(Verb::Resume, name)
 }
 
 /// Returns the range of members that join while the bootstrap pod runs. It is the larger of the two
@@ -626,7 +648,7 @@ pub fn second_cluster_refusal(snapshot: &Snapshot, step_id: &StepId) -> Refusal 
 }
 
 /// The summary of a completed start or recovery.
-pub fn running_cluster_summary(snapshot: &Snapshot) -> OperationSummary {
+pub fn running_cluster_summary(snapshot: &Snapshot, keeps_uuid: bool) -> OperationSummary {
     let name = &snapshot.target.name;
     // A single member gets a new state UUID if its first start fails; see `single_member`.
     if snapshot.desired_member_count() == 1 {
@@ -635,8 +657,13 @@ pub fn running_cluster_summary(snapshot: &Snapshot) -> OperationSummary {
         ));
     }
 
+    let uuid = if keeps_uuid {
+        ", with the same state UUID as before"
+    } else {
+        ""
+    };
     OperationSummary::new(format!(
-        "{name} is running: all members are Synced in one primary component, with the same state UUID as before."
+        "{name} is running: all members are Synced in one primary component{uuid}."
     ))
 }
 

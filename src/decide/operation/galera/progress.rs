@@ -188,6 +188,8 @@ pub struct RecoveryProgress {
     #[serde(default)]
     #[serde(rename = "holds")]
     pub holds_traffic: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub may_replace_uuid: bool,
     /// Whether the `--hold-traffic` pause has already happened. Resuming after that pause means
     /// that the user has checked the data.
     #[serde(default)]
@@ -228,6 +230,7 @@ impl RecoveryProgress {
             member_count_from_user,
             began_at: Some(now),
             holds_traffic: self.holds_traffic,
+            may_replace_uuid: self.may_replace_uuid,
             members_outside_stateful_set: ExternalMembersRecord {
                 volumes_by_member: BTreeMap::new(),
                 ..self.members_outside_stateful_set.clone()

@@ -202,7 +202,7 @@ impl Procedure for StartProcedure {
         snapshot: &Snapshot,
         _stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
-        running_cluster_summary(snapshot)
+        running_cluster_summary(snapshot, true)
     }
 
     fn plan_abort(

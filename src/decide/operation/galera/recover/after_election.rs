@@ -265,7 +265,7 @@ pub(super) fn steps_after_election(
         let description = if ordinal == bootstrap_node.ordinal {
             (
                 format!("write seqno {seqno} and safe_to_bootstrap 1 into grastate.dat of {pod}"),
-                if memo.new_state_uuid.is_some() {
+                if memo.new_state_uuid == Some(bootstrap_node.state_uuid) {
                     ", with a new state UUID"
                 } else {
                     ": the cluster keeps its state UUID"

@@ -93,6 +93,7 @@ pub fn begin_recovery(
     Ok(decision.map(|recovery| {
         let mut procedure = RecoverProcedure::new(RecoveryProgress {
             holds_traffic: request.holds_traffic,
+            may_replace_uuid: new_state_uuid.is_some(),
             ..recovery
         });
         procedure.progress.volume_passwords.are_needed = adds_passwords;
@@ -207,7 +208,7 @@ impl Procedure for RecoverProcedure {
         snapshot: &Snapshot,
         _stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
-        running_cluster_summary(snapshot)
+        running_cluster_summary(snapshot, !self.progress.recovery.may_replace_uuid)
     }
 
     fn plan_abort(

@@ -111,7 +111,8 @@ pub(super) fn election_impossible_refusal(
                 join_pod_names(&mut ordinals.iter())
             )
         }
-        NoElectionReason::NoCompleteDirectory => "complete data directories: none".to_owned(),
+        NoElectionReason::NoCompleteDirectory if !super::zero_uuid::choices_after_stop(election, None).is_empty() => "all members have a zero UUID: abort, and choose one. `galera bootstrap` shows all positions before it asks for the last time".to_owned(),
+NoElectionReason::NoCompleteDirectory => "complete data directories: none".to_owned(),
         NoElectionReason::MembersOutsideStatefulSet(conflicts) => {
             let clauses: Vec<String> = conflicts
                 .iter()

@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail};
 use bed::testing::run::wait_until;
 
 use super::checks::{RECOVERY_TIMEOUT, STATUS_INTERVAL};
@@ -13,6 +13,8 @@ use crate::life::report::Rule;
 use crate::life::script::Adviser;
 
 const PLUGIN_PREFIX: &str = "kubectl mariadb ";
+/// The owner answers it by taking back all changes since the installation.
+const EDIT_CONFIG_MAP: &str = "kubectl edit configmap ";
 const DIAGNOSES: [&str; 3] = ["doctor", "password check", "verify-data"];
 const MAX_COMMANDS: usize = 10;
 /// How often the owner runs the same line.
@@ -49,6 +51,8 @@ fn classify(line: &str) -> Advice {
     };
     if is_look {
         Advice::Look
+    } else if line.starts_with(EDIT_CONFIG_MAP) {
+        Advice::Run
     } else if has_word(&[
         "--accept-data-loss",
         "--give-up",
@@ -137,6 +141,22 @@ impl Player<'_> {
     /// Runs a line as it is printed. Returns the commands that it prints in turn.
     fn run_printed(&mut self, line: &str) -> Result<Vec<String>> {
         let words = shell_words::split(line)?;
+        if line.starts_with(EDIT_CONFIG_MAP) {
+            let mut manifest = self.site.manifest().into_iter();
+            let declared = manifest
+                .find(|it| it["kind"] == "ConfigMap" && it["metadata"]["name"] == words[3])
+                .with_context(|| format!("`{line}` names no ConfigMap of the manifest"))?;
+            let patch = serde_json::json!({"data": declared["data"]}).to_string();
+            self.site.cluster.kubectl(&[
+                "patch",
+                "configmap",
+                &words[3],
+                "--type=merge",
+                "-p",
+                &patch,
+            ])?;
+            return Ok(Vec::new());
+        }
         let needs_shell = words
             .iter()
             .any(|word| ["|", "&&", ">", "<"].contains(&word.as_str()));
