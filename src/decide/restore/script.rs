@@ -604,7 +604,7 @@ impl LoadTaskTranslator {
             && !self.inventory.depends_on_load_order
             && self.inventory.first_statement_with_unknown_target.is_none()
             && object.replaces_existing_object
-            && !object.table_details.is_modified
+            && !object.table_details.is_altered
             && !database
                 .kept_objects
                 .contains(&ObjectKey::table(&table.name));

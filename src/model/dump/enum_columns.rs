@@ -127,7 +127,7 @@ impl EnumColumn {
                 .get(member)
                 .or(appended.get(member))
                 .or_else(|| self.encoded_members.get(&self.encode(member)));
-            u32::try_from(*found.filter(|_| !member.is_empty())?).ok()
+            u32::try_from(*found.filter(|_| !value.is_empty())?).ok()
         };
         if self.is_set {
             value
@@ -206,6 +206,9 @@ impl EnumColumns {
         table: &ObjectName,
         mut visit: impl FnMut(&'a str, Range<usize>, String),
     ) {
+        if !insert.tokens().consume_if_one_of(&["INSERT", "REPLACE"]) {
+            return;
+        }
         let rows = InsertedRows::new(insert, table);
         let by_position = BTreeMap::from_iter(self.columns.iter().filter_map(|(name, column)| {
             let position = if rows.columns.is_empty() {
@@ -337,10 +340,7 @@ impl EnumStream {
                     EnumColumns::from_create_table(statement),
                 ));
             }
-            StatementMeaning::ChangeRows {
-                table,
-                change: RowChange::Insert,
-            } => {
+            StatementMeaning::ChangeRows { table, change } if *change != RowChange::Computed => {
                 let (creation, name, columns) = self.0.as_mut().filter(|(creation, name, _)| {
                     creation.table_name(name) == statement.table_name(table)
                 })?;

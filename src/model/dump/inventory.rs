@@ -168,6 +168,7 @@ pub struct DumpedTableDetails {
     pub size: TableSize,
     /// Whether the dump changes or deletes rows of the table, or alters the table.
     pub is_modified: bool,
+    pub is_altered: bool,
     pub is_truncated: bool,
     /// Whether the name is that of a view when the dump changes its rows.
     pub is_written_as_view: bool,
@@ -289,6 +290,7 @@ impl InventoryBuilder {
                     follows_rows = object.table_details.insert_bytes > 0;
                     object.table_details.is_altered_after_inserts |= follows_rows;
                     object.table_details.is_modified = true;
+                    object.table_details.is_altered = true;
                     object.table_details.is_truncated |= contains_token(&statement, "TRUNCATE");
                     // The rows must not be loaded in another engine than the file expects.
                     if contains_token(&statement, "ENGINE") {

@@ -366,6 +366,7 @@ fn values_that_a_collation_may_confuse_are_loaded_as_numbers() {
             "(1,'e'),(2,1),(3,'e' 'e')",
             "(1,2),(2,1),(3,'e' 'e')",
         ),
+        ("set('a','','A')", "", "(1,'a,,A'),(2,'')", "(1,7),(2,'')"),
         ("enum('a','b')", "", "(1,'b')", "(1,'b')"),
         (
             "enum('a','A')",

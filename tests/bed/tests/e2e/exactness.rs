@@ -152,7 +152,7 @@ pub fn emojis_in_definitions(stage: &TestStage) -> Result<()> {
 
     run_in_shell(
         stage,
-        "kubectl exec db-0 -- sh -c 'MYSQL_PWD=$MARIADB_ROOT_PASSWORD mariadb-dump -uroot chat' > plain.sql",
+        "kubectl exec db-0 -- sh -c 'MYSQL_PWD=$MARIADB_ROOT_PASSWORD mariadb-dump -uroot --replace chat' > plain.sql",
         &[0],
     )?;
     run_command_line(
