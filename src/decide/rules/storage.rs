@@ -65,7 +65,8 @@ server on a PVC. Galera members can instead move one at a time, each by an SST."
     "An old manifest, `helm upgrade` or rollback has removed the new PVC from the pod template. The \
 server is empty, or has outdated data. The PVC still has all that was written until then.
 
-Back up what clients have written since, mount the PVC again, and correct the manifest. If you have \
+Back up what clients have written since, mount the PVC again, and correct the manifest. Those rows \
+are then only in that backup: load it with `restore --into`, and copy them over. If you have \
 gone back on purpose, delete the PVC, or its annotation `kubectl-mariadb/moved-from`.";
 
     FLUSH_NOT_ONE = "MDB431", Info, "Acknowledged rows can be lost in a power failure",

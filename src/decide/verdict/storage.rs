@@ -230,13 +230,18 @@ fn check_flush_log_at_commit(context: &VerdictContext) -> Option<Finding> {
 fn check_undone_move(context: &VerdictContext) -> Option<Finding> {
     let snapshot = context.snapshot;
     let (member, pod) = context.pods().next()?;
-    let claims = || snapshot.objects.claims.known_items();
-    let moved_from = |place: String| claims().find(|it| it.moved_from.as_ref() == Some(&place));
-    // The data may have moved on from there.
-    let moves = std::iter::successors(moved_from(snapshot.data_place(member)), |it| {
-        moved_from(format!("{}:{}", member.workload_name(), it.name))
-    });
-    let claim = &moves.take(claims().count()).last()?.name;
+    let place = snapshot.data_place(member);
+    let claim = &snapshot
+        .objects
+        .claims
+        .known_items()
+        .find(|it| {
+            it.moved_from
+                .iter()
+                .flat_map(|it| it.lines())
+                .any(|it| it == place)
+        })?
+        .name;
     let (set, folder) = (
         snapshot.workload_of(member),
         snapshot.server_folders(member).swap_remove(0),
@@ -273,6 +278,10 @@ fn check_undone_move(context: &VerdictContext) -> Option<Finding> {
     finding.next_commands.extend(stop_writes);
     Some(
         finding
+            .with_evidence(
+                "rows written since",
+                "the PVC lacks them; copy them from the backup afterwards",
+            )
             .with_evidence(format!("{} is on", folder.path), &folder.medium)
             .suggest(Verb::CreateBackup, &set.name)
             .with_command(SpecChange::MergeByKeys(spec).of(set.path()))

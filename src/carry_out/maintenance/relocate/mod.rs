@@ -25,8 +25,8 @@ use crate::decide::helper::clone_claim_spec;
 use crate::decide::helper::exclusive_mount_conflict;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::volume_move::{
-    CREATED_ANNOTATION, CopyWitness, FORMER_ANNOTATION, MOVED_ANNOTATION, MoveResult, MoveStep,
-    REPLACED_ANNOTATION, VolumeMove, VolumeSwitch,
+    CREATED_ANNOTATION, CopyWitness, FORMER_ANNOTATION, LAST_WRITE_ANNOTATION, MOVED_ANNOTATION,
+    MoveResult, MoveStep, REPLACED_ANNOTATION, VolumeMove, VolumeSwitch,
 };
 use crate::decide::operation::pvc::relocate::begin::{MoveRequest, names_claim};
 use crate::decide::operation::pvc::relocate::template::moved_workload;
@@ -123,6 +123,12 @@ fn reported_kib(output: &ScriptOutput, key: &str) -> Option<u64> {
     output.value(key)?.parse().ok()
 }
 
+/// Its Unix time and its path.
+fn newest_file(output: &ScriptOutput) -> Option<(i64, &str)> {
+    let (time, path) = output.value("newest")?.split_once(' ')?;
+    Some((time.parse().ok()?, path))
+}
+
 fn rejected(why: &str) -> ChangeFailure {
     ChangeFailure::Rejected(why.to_owned())
 }
@@ -149,9 +155,19 @@ impl Mover<'_> {
                 Ok(ActionResults::default())
             }
             MoveStep::Release => {
-                return Box::pin(self.release())
-                    .await
-                    .map(|()| ActionResults::default());
+                Box::pin(self.release()).await?;
+                let is_taken = self.plan.left_claim.is_some()
+                    && self.names_new_claim(&self.member.sources.workload);
+                let why = || {
+                    format!(
+                        "another client has put the PVC {} into the pod template meanwhile",
+                        self.plan.claim
+                    )
+                };
+                Ok(ActionResults {
+                    move_result: is_taken.then(|| MoveResult::TakenOver(why())),
+                    ..ActionResults::default()
+                })
             }
             MoveStep::Discard { has_files } => {
                 let failure = Box::pin(self.discard(*has_files)).await.err();
@@ -320,11 +336,15 @@ impl Mover<'_> {
             let file = output
                 .value("file")
                 .ok_or_else(|| rejected("the new volume was not read"))?;
-            if !file.is_empty() && !replaces_files {
-                return Err(rejected(&format!(
-                    "the PVC {claim} is not empty: it has {file}"
-                )));
-            }
+            if !file.is_empty() {
+let object = self.binder().read(claim).await?;
+let last_write = object["metadata"]["annotations"][LAST_WRITE_ANNOTATION].as_str().and_then(|it| it.parse::<i64>().ok());
+match last_write.zip(newest_file(&output)).filter(|_| *replaces_files) {
+None => return Err(rejected(&format!("the PVC {claim} is not empty: it has {file}"))),
+Some((last_write, (time, path))) if time > last_write => return Err(rejected(&format!("{path} on the PVC {claim} was written after the data had left. Empty that PVC, or choose another one"))),
+Some(_) => {}
+}
+}
             let size = running_source
                 .as_ref()
                 .map(|it| it.data_bytes >> 10)
@@ -352,10 +372,11 @@ impl Mover<'_> {
         self.in_pod(is_stopped, async |pod| {
             let mut witness = CopyWitness {
                 generation: self.member.sources.set.generation,
-                lock_session: None,
+                ..CopyWitness::default()
             };
             if is_stopped {
-                self.run_in(pod, "copy_files").await?;
+                let output = self.run_in(pod, "copy_files").await?;
+                witness.last_write = newest_file(&output).map(|it| it.0);
                 match self.run_in(pod, "start_on_copy; shut_down").await {
                     Err(ChangeFailure::Rejected(_)) if !self.plan.was_running => {}
                     result => {
@@ -505,24 +526,23 @@ impl Mover<'_> {
         true
     }
 
-    async fn mark_claim(&self) -> Result<ActionResults, ChangeFailure> {
+    async fn mark_claims(&self, witness: &CopyWitness) -> Result<ActionResults, ChangeFailure> {
         let VolumeMove {
             claim,
             old_place,
             left_claim,
-            replaces_files,
             ..
         } = self.plan;
         let mut marks = vec![(
             claim,
-            json!({MOVED_ANNOTATION: old_place, REPLACED_ANNOTATION: null, FORMER_ANNOTATION: null}),
+            json!({MOVED_ANNOTATION: old_place, REPLACED_ANNOTATION: null, FORMER_ANNOTATION: null, LAST_WRITE_ANNOTATION: null}),
         )];
         if let Some(left) = left_claim {
-            let mut annotations = json!({REPLACED_ANNOTATION: left.allows_return.then_some(claim)});
-            // `status` would take the move back for the work of an old manifest.
-            if *replaces_files {
-                annotations[MOVED_ANNOTATION] = Value::Null;
-            }
+            let annotations = json!({
+                MOVED_ANNOTATION: null,
+                REPLACED_ANNOTATION: left.allows_return.then_some(claim),
+                LAST_WRITE_ANNOTATION: witness.last_write.map(|it| it.to_string()),
+            });
             marks.push((&left.name, annotations));
         }
         for (name, annotations) in marks.iter().filter(|_| !self.member.dry_run) {
@@ -541,7 +561,7 @@ impl Mover<'_> {
             VolumeSwitch::Edit(edit) => {
                 let before = self.read_workload().await?;
                 if self.names_new_claim(&before) {
-                    return self.mark_claim().await;
+                    return self.mark_claims(witness).await;
                 }
                 match self.ensure_copy_is_current(witness, &before).await {
                     Ok(()) => {}
@@ -550,7 +570,7 @@ impl Mover<'_> {
                     Err(error) if !self.are_old_files_gone() => return self.give_up(error),
                     Err(_) if self.are_new_servers_empty().await => {}
                     Err(error) => {
-                        self.mark_claim().await?;
+                        self.mark_claims(witness).await?;
                         return self.give_up(error);
                     }
                 }
@@ -577,7 +597,7 @@ impl Mover<'_> {
                     }
                     result => result?,
                 }
-                return self.mark_claim().await;
+                return self.mark_claims(witness).await;
             }
             VolumeSwitch::Rebind {
                 old,
@@ -595,7 +615,9 @@ impl Mover<'_> {
                     binder.restore(old).await?;
                     return self.give_up(error);
                 }
-                binder.exchange(old, new, former_claim).await?;
+                binder
+                    .exchange(old, new, former_claim, witness.last_write)
+                    .await?;
             }
             VolumeSwitch::Rebind {
                 old, former_claim, ..

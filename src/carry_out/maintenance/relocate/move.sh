@@ -7,9 +7,14 @@ list_files() (cd "$1" && find . -path ./lost+found -prune -o ! -type d ! -type s
 measure() { echo "kubectl-mariadb: size $(du -sk "$1/" 2>/dev/null | cut -f 1)"; }
 
 # In the helper pod, after server.sh.
+report_newest_file() {
+  report newest "$(cd "$1" && find . -path ./lost+found -prune -o ! -type d ! -type s -exec stat -c '%Y %n' {} + | sort -n | tail -n 1)"
+}
+
 inspect_volumes() {
   [ -w "$new" ] || fail "user $(id -u) cannot write to the new volume: set securityContext.fsGroup in the pod template"
   report file "$(list_files "$new" | head -n 1)"
+  report_newest_file "$new"
   report room $(($(df -Pk "$new" | { read -r _; read -r _ _ _ free _; echo "$free"; }) + $(du -sk "$new" 2>/dev/null | cut -f 1)))
   [ ! -d "$old" ] || measure "$old"
 }
@@ -32,6 +37,7 @@ copy_into() {
 
 copy_files() {
   clear_new_volume
+  report_newest_file "$old"
   copy_into "$old" "$new"
 }
 

@@ -11,12 +11,14 @@ use super::maintenance::ObjectEdit;
 
 /// On the PVC that a move creates. Its value is that PVC's name.
 pub const CREATED_ANNOTATION: &str = "kubectl-mariadb/created-by-move";
-/// Lets `status` notice that an old manifest has taken the new PVC away.
+/// Lets `status` notice that an old manifest has taken the new PVC away. Each line is an earlier place of the data.
 pub const MOVED_ANNOTATION: &str = "kubectl-mariadb/moved-from";
 /// On the PVC that keeps a former volume. Its value is the PVC that had the volume.
 pub const FORMER_ANNOTATION: &str = "kubectl-mariadb/former-volume-of";
 /// On a PVC that the pod template named before a move. Its value is the PVC that took its place.
 pub const REPLACED_ANNOTATION: &str = "kubectl-mariadb/replaced-by";
+/// On both kinds of PVC: the [`CopyWitness::last_write`]. A later file is not outdated, and is never replaced.
+pub const LAST_WRITE_ANNOTATION: &str = "kubectl-mariadb/last-write";
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -24,7 +26,7 @@ pub struct VolumeMove {
     /// The server's `volumeMount` that has the data. Its volume does not exist if that is in the container.
     pub mount: Value,
     pub datadir: String,
-    /// Its [`Snapshot::data_place`].
+    /// Its [`Snapshot::data_place`], and the earlier ones in further lines.
     pub old_place: String,
     /// Whether the binary log is on the moved volume, if there is one.
     pub includes_binlog: bool,
@@ -111,6 +113,8 @@ pub struct CopyWitness {
     pub generation: i64,
     /// The session that holds the global read lock of a running server.
     pub lock_session: Option<String>,
+    /// The Unix time of the newest file of a stopped server.
+    pub last_write: Option<i64>,
 }
 
 pub enum MoveResult {
@@ -118,6 +122,8 @@ pub enum MoveResult {
     Copied(CopyWitness),
     /// The server still has its old files.
     Failed(String),
+    /// Another client has put the new PVC into the pod template. A server may have run on it, so its files stay.
+    TakenOver(String),
 }
 
 impl RunningSource {

@@ -282,6 +282,11 @@ pub fn move_and_commit(stage: &TestStage) -> Result<()> {
             || run(stage, &["operation", "resume", "--committed"], 0).map(drop),
         )?;
         run_in_shell(stage, "kubectl mariadb status db", &[0])?;
+        let places = cluster.get_object("pvc/db-data")?["metadata"]["annotations"]["kubectl-mariadb/moved-from"].to_string();
+        ensure!(
+            places.contains("db:db-data-") && places.matches("db:").count() == 1,
+            "{places}"
+        );
         Ok(())
     })
 }

@@ -84,6 +84,26 @@ pub fn names_claim(pod: &Value, claim: &str) -> bool {
         .any(|it| it["persistentVolumeClaim"]["claimName"] == claim)
 }
 
+/// Any of them may be in an old manifest.
+fn places_before(
+    snapshot: &Snapshot,
+    member: Ordinal,
+    present: &StorageMedium,
+    new_claim: &str,
+) -> String {
+    let claims = snapshot
+        .objects
+        .claims
+        .known_items()
+        .filter(|it| *present == StorageMedium::Claim(it.name.clone()));
+    let earlier = claims
+        .flat_map(|it| &it.moved_from)
+        .flat_map(|it| it.lines());
+    earlier
+        .filter(|it| it.split_once(':').is_none_or(|it| it.1 != new_claim))
+        .fold(snapshot.data_place(member), |all, it| all + "\n" + it)
+}
+
 fn refuse(summary: String) -> Refusal {
     Refusal::new(&NOT_MOVABLE, summary)
 }
@@ -329,12 +349,13 @@ impl MoveRequest {
             _ => (None, false),
         };
         let plan = VolumeMove {
+            old_place: places_before(snapshot, member, &data.medium, &claim),
             switch,
             left_claim,
             mount,
             claim,
             datadir: data.path,
-            old_place: snapshot.data_place(member),
+
             includes_binlog: folders.is_empty(),
             claim_spec: self.claim_spec(),
             replaces_files,

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use crate::decide::advice::SpecChange;
 use crate::decide::evidence::exit::{ServerAvailability, server_availability};
 use crate::decide::evidence::start_fault::StartFault;
+use crate::decide::finding::Verb;
 use crate::decide::finding::{NextCommand, note_with_lines};
 use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::operation::checks::gates::wait_for_controller;
@@ -28,6 +29,8 @@ use crate::decide::operation::plan::{Decision, StartedStep, Step, StepId};
 use crate::decide::operation::procedure::stop_all::wait_until_stopped;
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::operation::repair::is_login_denied;
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::operations::CHANGED_OUTSIDE;
 use crate::model::cluster::folders::StorageMedium;
 use crate::model::cluster::member_lookup::{member_pod, responding_server};
 use crate::model::cluster::snapshot::Snapshot;
@@ -172,6 +175,49 @@ impl MoveProcedure {
             .or_else(|| wait_for_controller(snapshot))
     }
 
+    /// The volume of the pod template that names the new PVC, in a move between two PVCs.
+    fn volume_of_copy<'a>(&self, snapshot: &'a Snapshot) -> Option<&'a String> {
+        self.plan.left_claim.as_ref()?;
+        let mut volumes = snapshot
+            .workload_of(self.member)
+            .pod_layout
+            .shared_pvcs_by_volume
+            .iter();
+        volumes.find(|it| *it.1 == self.plan.claim).map(|it| it.0)
+    }
+
+    /// The command that gives the stopped server its PVC back, if a manifest has named that of the unfinished copy.
+    fn remount_command(&self, snapshot: &Snapshot) -> Option<NextCommand> {
+        let set = snapshot.workload_of(self.member);
+
+        let left = self
+            .plan
+            .left_claim
+            .as_ref()
+            .filter(|_| set.replicas == 0 && !self.has_tested_copy)?;
+        let volume = self.volume_of_copy(snapshot)?;
+        let volumes = [template::claim_volume(&volume.as_str().into(), &left.name)];
+        Some(
+            SpecChange::MergeByKeys(
+                serde_json::json!({"template": {"spec": {"volumes": volumes}}}),
+            )
+            .of(set.path()),
+        )
+    }
+
+    fn refuse_unfinished_copy(&self, snapshot: &Snapshot) -> Option<Decision> {
+        let name = &snapshot.target.name;
+        let summary = format!(
+            "another client has given {name} the PVC {}, which does not have its current data",
+            self.plan.claim
+        );
+        Some(Decision::Refuse(
+            Refusal::new(&CHANGED_OUTSIDE, summary)
+                .with_command(self.remount_command(snapshot)?)
+                .suggest(Verb::Resume, name),
+        ))
+    }
+
     fn decide_move(&self, snapshot: &Snapshot) -> Decision {
         let set = snapshot.workload_of(self.member);
         let is_running_source = self.plan.running_source.is_some();
@@ -231,8 +277,11 @@ impl MoveProcedure {
 
     fn decide_start(&self, snapshot: &Snapshot, memo: &Memo) -> Decision {
         let set = snapshot.workload_of(self.member);
-        if let Some(wait) = self.wait_for_stop(snapshot) {
-            return wait;
+        if let Some(decision) = self
+            .wait_for_stop(snapshot)
+            .or_else(|| self.refuse_unfinished_copy(snapshot))
+        {
+            return decision;
         }
         let strategy = self
             .strategy_step(snapshot)
@@ -317,6 +366,9 @@ impl MoveProcedure {
     /// The commands that let clients work again without this operation.
     #[must_use]
     pub fn manual_release(&self, snapshot: &Snapshot) -> Option<NextCommand> {
+        if let Some(remount) = self.remount_command(snapshot) {
+            return Some(remount);
+        }
         if self.is_scaled_down(snapshot) {
             let may_lack_claim = matches!(
                 (&self.stage, &self.plan.switch),
@@ -374,6 +426,11 @@ impl Procedure for MoveProcedure {
             Stage::Switched => self.decide_start(snapshot, memo),
             Stage::Released | Stage::Discarded => self.decide_undo(snapshot, memo),
             _ if self.failure.is_some() => self.decide_undo(snapshot, memo),
+            Stage::Planned | Stage::Prepared | Stage::Copied(_)
+                if self.volume_of_copy(snapshot).is_some() =>
+            {
+                self.decide_undo(snapshot, memo)
+            }
             _ => self
                 .wait_for_stop(snapshot)
                 .unwrap_or_else(|| self.decide_move(snapshot)),
@@ -510,7 +567,7 @@ impl Procedure for MoveProcedure {
         snapshot: &Snapshot,
         started_steps: &[StartedStep],
     ) -> Vec<Step> {
-        if matches!(self.stage, Stage::Switching(_)) {
+        if matches!(self.stage, Stage::Switching(_)) || self.remount_command(snapshot).is_some() {
             return Vec::new();
         }
         let last = started_steps.last().and_then(|it| move_step_of(&it.action));
@@ -545,6 +602,9 @@ impl Procedure for MoveProcedure {
         self.remarks.extend_from_slice(&results.remarks);
         match (&results.move_result, move_step_of(action)) {
             (Some(MoveResult::Failed(why)), _) => self.failure = Some(why.clone()),
+            (Some(MoveResult::TakenOver(why)), _) => {
+                (self.stage, self.failure) = (Stage::Discarded, Some(why.clone()));
+            }
             (Some(MoveResult::Prepared(binding)), _) => {
                 if let VolumeSwitch::Rebind { new, .. } = &mut self.plan.switch {
                     new.clone_from(binding);

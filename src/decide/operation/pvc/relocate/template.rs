@@ -22,7 +22,7 @@ fn items_mut(value: &mut Value) -> impl Iterator<Item = &mut Value> {
     value.as_array_mut().into_iter().flatten()
 }
 
-fn claim_volume(name: &Value, claim: &str) -> Value {
+pub(super) fn claim_volume(name: &Value, claim: &str) -> Value {
     json!({"name": name, "persistentVolumeClaim": {"claimName": claim}})
 }
 

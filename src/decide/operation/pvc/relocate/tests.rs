@@ -82,7 +82,7 @@ fn a_copy_is_not_used_once_clients_may_have_written() {
     let (snapshot, mut moving) = begin(false);
     let witness = CopyWitness {
         generation: snapshot.target_workload().generation - 1,
-        lock_session: None,
+        ..CopyWitness::default()
     };
     moving.stage = Stage::Copied(witness.clone());
     assert_eq!(
@@ -161,4 +161,27 @@ fn the_files_of_other_pods_are_neither_replaced_nor_offered_for_deletion() {
             "{remarks}"
         );
     }
+}
+
+#[test]
+fn no_server_is_started_on_an_unfinished_copy() {
+    let (mut snapshot, mut moving) = begin(false);
+    let set = snapshot.target_workload_mut();
+    set.replicas = 0;
+    set.pod_layout
+        .shared_pvcs_by_volume
+        .insert("data".to_owned(), moving.plan.claim.clone());
+    snapshot.members.clear();
+    let memo = Memo::new(&snapshot);
+    let result = Some(MoveResult::TakenOver(String::new()));
+    assert_eq!(take(&mut moving, &snapshot, result), StepId::AllowWrites);
+    assert!(matches!(
+        moving.decide(&snapshot, &memo),
+        Ok(Decision::Refuse(_))
+    ));
+    assert!(matches!(
+        moving.plan_abort(&snapshot, &memo, &[]),
+        Decision::Refuse(_)
+    ));
+    assert!(moving.steps_to_restore_writes(&snapshot, &[]).is_empty());
 }
