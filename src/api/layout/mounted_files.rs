@@ -5,7 +5,12 @@ use serde_json::Value;
 use super::{TemplateVolume, VolumeMount};
 use crate::model::kubernetes::{OptionFiles, SecretMount};
 
-const OPTION_PATHS: [&str; 3] = ["/etc/mysql", "/etc/my.cnf", "/opt/bitnami/mariadb/conf"];
+const OPTION_PATHS: [&str; 4] = [
+    "/etc/mysql",
+    "/etc/my.cnf",
+    "/opt/bitnami/mariadb/conf",
+    "/bitnami/conf",
+];
 
 pub(super) fn find_option_files(
     mounts: &[VolumeMount],
