@@ -75,7 +75,8 @@ impl ClientContext<'_> {
             }
             Fact::Unknown(why) => Remedy::new(
                 format!(
-                    "{ADVICE} The operator's User objects cannot be read ({why}). If the account has one, ALTER USER lasts only until the operator next applies it, so ask someone who may patch it."
+                    "{ADVICE} The operator's User objects cannot be read ({why}). If the account has one, \
+                     the operator reverts ALTER USER, so also ask someone who may patch it."
                 ),
                 [
                     alter,

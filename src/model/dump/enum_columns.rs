@@ -17,6 +17,18 @@ use super::{DumpStatement, OutgoingStatement, apply_edits};
 use crate::model::quote::{parse_hex, to_hex, unescape};
 use crate::model::sql::piece::SqlTokenKind;
 
+const CONSTRAINT_WORDS: [&str; 9] = [
+    "CHECK",
+    "CONSTRAINT",
+    "FOREIGN",
+    "FULLTEXT",
+    "INDEX",
+    "KEY",
+    "PRIMARY",
+    "SPATIAL",
+    "UNIQUE",
+];
+
 /// The `ENUM` and `SET` columns of a table whose members may be masked or equal.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct EnumColumns {
@@ -26,7 +38,8 @@ pub struct EnumColumns {
 
 #[derive(Debug, Default, PartialEq, Eq)]
 struct EnumColumn {
-    index: usize,
+    /// Its position in the rows of an `INSERT` that lists no columns.
+    index: Option<usize>,
     is_set: bool,
     /// The position of each member that is written as text.
     members: BTreeMap<String, usize>,
@@ -44,6 +57,8 @@ struct EnumColumn {
     list_end: usize,
     /// The values of rows that the definition has only with `?`, each with those that precede it in a row.
     missing: BTreeMap<String, BTreeSet<String>>,
+    /// Those of them that a table has already, so that their numbers must stay.
+    appended: Vec<String>,
 }
 
 /// A definition doubles a quote, and a row puts a backslash before it.
@@ -65,9 +80,17 @@ fn find_columns(creation: &DumpStatement) -> BTreeMap<String, EnumColumn> {
     let mut columns = BTreeMap::new();
     let mut tokens = creation.tokens();
     tokens.skip_past(&["("]);
-    for index in 0.. {
-        columns.extend(EnumColumn::parse(tokens.clone(), index));
-        tokens.skip_list_element();
+    let mut index = 0;
+    loop {
+        let start = tokens.clone();
+        let end = tokens.skip_list_element().map_or(0, |it| it.end);
+        let mut words = start.clone().take_while(|it| it.start < end);
+        let is_in_rows = words
+            .next()
+            .is_some_and(|it| !it.is_one_of(&CONSTRAINT_WORDS))
+            && !words.any(|it| it.is_keyword_or_symbol("INVISIBLE"));
+        columns.extend(EnumColumn::parse(start, is_in_rows.then_some(index)));
+        index += usize::from(is_in_rows);
         if !tokens.consume_if_next(&[","]) {
             break;
         }
@@ -79,7 +102,7 @@ fn find_columns(creation: &DumpStatement) -> BTreeMap<String, EnumColumn> {
 }
 
 impl EnumColumn {
-    fn parse(mut tokens: Tokens<'_>, index: usize) -> Option<(String, Self)> {
+    fn parse(mut tokens: Tokens<'_>, index: Option<usize>) -> Option<(String, Self)> {
         let definition = tokens.clone().skip_list_element()?;
         let name = tokens.next()?;
         let kind = tokens.next().filter(|it| it.is_one_of(&["ENUM", "SET"]))?;
@@ -170,13 +193,16 @@ impl EnumColumn {
     /// A server shows the members of a `SET` in the order of the definition.
     fn missing_in_order(&self) -> impl Iterator<Item = &String> {
         let mut rest = BTreeSet::from_iter(self.missing.keys());
-        std::iter::from_fn(move || {
+        for value in &self.appended {
+            rest.remove(value);
+        }
+        self.appended.iter().chain(std::iter::from_fn(move || {
             let first = rest
                 .iter()
                 .find(|it| !self.missing[**it].iter().any(|it| rest.contains(it)));
             let first = *first.or(rest.first())?;
             rest.take(first)
-        })
+        }))
     }
 
     fn encode(&self, value: &str) -> Vec<u8> {
@@ -212,7 +238,7 @@ impl EnumColumns {
         let rows = InsertedRows::new(insert, table);
         let by_position = BTreeMap::from_iter(self.columns.iter().filter_map(|(name, column)| {
             let position = if rows.columns.is_empty() {
-                column.index
+                column.index?
             } else {
                 rows.columns
                     .iter()
@@ -350,6 +376,9 @@ impl EnumStream {
                         text: columns.alteration(creation, name),
                         location: Some(statement.location.clone()),
                     });
+                for column in columns.columns.values_mut() {
+                    column.appended = column.missing_in_order().cloned().collect();
+                }
                 let edits = columns.values_as_numbers(statement, table);
                 if !edits.is_empty() {
                     statement.text = apply_edits(&statement.text, edits);

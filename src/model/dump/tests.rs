@@ -367,6 +367,18 @@ fn values_that_a_collation_may_confuse_are_loaded_as_numbers() {
             "(1,2),(2,1),(3,'e' 'e')",
         ),
         ("set('a','','A')", "", "(1,'a,,A'),(2,'')", "(1,7),(2,'')"),
+        (
+            "set('?','?')",
+            "INSERT INTO t VALUES (1,'👍'),(2,'👎');",
+            "(3,'👎,👍'),(4,'👍')",
+            "(3,12),(4,4)",
+        ),
+        (
+            "int INVISIBLE, KEY (a), d enum('a','A'), e text",
+            "",
+            "('A','A','A')",
+            "('A',2,'A')",
+        ),
         ("enum('a','b')", "", "(1,'b')", "(1,'b')"),
         (
             "enum('a','A')",

@@ -312,12 +312,37 @@ impl Mover<'_> {
         Ok(())
     }
 
+    /// Fails unless the new volume, which has `file`, is as an earlier move has left it.
+    async fn ensure_files_are_outdated(
+        &self,
+        file: &str,
+        output: &ScriptOutput,
+    ) -> Result<(), ChangeFailure> {
+        let claim = &self.plan.claim;
+        let object = self.binder().read(claim).await?;
+        let recorded = object["metadata"]["annotations"][LAST_WRITE_ANNOTATION]
+            .as_str()
+            .and_then(|it| it.parse::<i64>().ok());
+        match recorded
+            .zip(newest_file(output))
+            .filter(|_| self.plan.replaces_files)
+        {
+            Some((last_write, (time, _))) if time <= last_write => Ok(()),
+            Some((_, (_, path))) => Err(rejected(&format!(
+                "{path} on the PVC {claim} was written after the data had left. \
+                 Empty that PVC, or choose another one"
+            ))),
+            None => Err(rejected(&format!(
+                "the PVC {claim} is not empty: it has {file}"
+            ))),
+        }
+    }
+
     async fn prepare(&self) -> Result<ActionResults, ChangeFailure> {
         let VolumeMove {
             claim,
             claim_spec,
             running_source,
-            replaces_files,
             switch,
             ..
         } = self.plan;
@@ -337,14 +362,8 @@ impl Mover<'_> {
                 .value("file")
                 .ok_or_else(|| rejected("the new volume was not read"))?;
             if !file.is_empty() {
-let object = self.binder().read(claim).await?;
-let last_write = object["metadata"]["annotations"][LAST_WRITE_ANNOTATION].as_str().and_then(|it| it.parse::<i64>().ok());
-match last_write.zip(newest_file(&output)).filter(|_| *replaces_files) {
-None => return Err(rejected(&format!("the PVC {claim} is not empty: it has {file}"))),
-Some((last_write, (time, path))) if time > last_write => return Err(rejected(&format!("{path} on the PVC {claim} was written after the data had left. Empty that PVC, or choose another one"))),
-Some(_) => {}
-}
-}
+                self.ensure_files_are_outdated(file, &output).await?;
+            }
             let size = running_source
                 .as_ref()
                 .map(|it| it.data_bytes >> 10)

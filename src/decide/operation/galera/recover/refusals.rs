@@ -55,6 +55,7 @@ pub(super) fn election_impossible_refusal(
             .collect::<Vec<_>>()
             .join(", ")
     };
+    let has_zero_uuid = !super::zero_uuid::choices_after_stop(election, None).is_empty();
     let evidence = reasons.iter().map(|reason| match reason {
         NoElectionReason::VolumesUnknown(why) => format!("PVCs: {why}"),
         NoElectionReason::UnresponsiveMembersMayBePrimary(unconfirmed) => {
@@ -111,8 +112,12 @@ pub(super) fn election_impossible_refusal(
                 join_pod_names(&mut ordinals.iter())
             )
         }
-        NoElectionReason::NoCompleteDirectory if !super::zero_uuid::choices_after_stop(election, None).is_empty() => "all members have a zero UUID: abort, and choose one. `galera bootstrap` shows all positions before it asks for the last time".to_owned(),
-NoElectionReason::NoCompleteDirectory => "complete data directories: none".to_owned(),
+        NoElectionReason::NoCompleteDirectory if has_zero_uuid => {
+            "all members have a zero UUID: abort, and choose one. \
+             `galera bootstrap` shows all positions before its last question"
+                .to_owned()
+        }
+        NoElectionReason::NoCompleteDirectory => "complete data directories: none".to_owned(),
         NoElectionReason::MembersOutsideStatefulSet(conflicts) => {
             let clauses: Vec<String> = conflicts
                 .iter()

@@ -84,7 +84,7 @@ pub fn names_claim(pod: &Value, claim: &str) -> bool {
         .any(|it| it["persistentVolumeClaim"]["claimName"] == claim)
 }
 
-/// Any of them may be in an old manifest.
+/// A line for each place that the data has had: an old manifest may name any of them.
 fn places_before(
     snapshot: &Snapshot,
     member: Ordinal,
@@ -355,7 +355,6 @@ impl MoveRequest {
             mount,
             claim,
             datadir: data.path,
-
             includes_binlog: folders.is_empty(),
             claim_spec: self.claim_spec(),
             replaces_files,
