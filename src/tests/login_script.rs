@@ -67,3 +67,29 @@ fn a_later_script_repeats_no_denied_login() {
     let after_restart = attempts(&format!("{server}\n{known}\npid=1\nlog_in"));
     assert_eq!(after_restart, ["root:r", "root:"]);
 }
+
+/// A server that starts opens its port before its socket.
+#[test]
+fn a_denial_at_the_port_does_not_count_for_the_socket() {
+    let logins = attempts(
+        "accepted=healthcheck:h pid=$$ tcp=--protocol=tcp
+        known_login=$(print_known_login none)
+        my_print_defaults() { :; }
+        tcp='' socket=mysqld.sock
+        log_in",
+    );
+    assert_eq!(logins.last().unwrap(), "healthcheck:h");
+}
+
+#[test]
+fn a_socket_that_appears_during_the_search_is_preferred_to_the_port() {
+    let found = attempts(
+        r#"pid=$$
+        find_listening_socket() { socket=$opened; }
+        find_configured() { opened=mysqld.sock; }
+        listens() { :; }
+        find_socket
+        echo "$socket,$tcp""#,
+    );
+    assert_eq!(found, ["mysqld.sock,"]);
+}

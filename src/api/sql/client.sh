@@ -160,10 +160,11 @@ is_accepted() {
   return 1
 }
 
-# Sets `server_start` to the start time of the server's process.
+# Sets `server_start` to the start time of the server's process, with a mark for its port, which admits other accounts than its socket.
 identify_server() {
   server_start=''
   [ -z "$pid" ] || read -r _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ server_start _ <"/proc/$pid/stat"
+  server_start=$server_start${tcp:+-tcp}
 }
 
 print_known_login() { # print_known_login KIND, which is `none` if all were denied
@@ -227,11 +228,8 @@ find_configured() {
   configured=$(my_print_defaults ${defaults:+"$defaults"} --mysqld 2>/dev/null) configured_known=yes
 }
 
-# How to connect to the server: by the socket in its options, one with a usual name, or the only one in the container; else by its port.
-find_socket() {
-  tcp=${remote_host:+--protocol=tcp --host=$remote_host --port=$remote_port --ssl --loose-skip-ssl-verify-server-cert}
-  [ -z "$tcp" ] || return 0
-  is_socket "$socket" && return
+# Sets `socket` to one with a usual name, or else counts the `others`.
+find_listening_socket() {
   socket='' other='' others=0
   # Only listening sockets: there may be thousands of others.
   while read -r _ _ _ _ _ _ _ s; do
@@ -243,6 +241,14 @@ find_socket() {
   done <<SOCKETS
 $(grep -s ' 00010000 .* [^ ]*/' /proc/net/unix)
 SOCKETS
+}
+
+# How to connect to the server: by the socket in its options, one with a usual name, or the only one in the container; else by its port.
+find_socket() {
+  tcp=${remote_host:+--protocol=tcp --host=$remote_host --port=$remote_port --ssl --loose-skip-ssl-verify-server-cert}
+  [ -z "$tcp" ] || return 0
+  is_socket "$socket" && return
+  find_listening_socket
   [ -z "$socket" ] && [ -n "$pid" ] || return 0
   [ -n "$configured_known" ] || find_configured
   told=''
@@ -256,8 +262,10 @@ $configured
 OPTIONS
   is_socket "$told" && return
   [ "$others" = 1 ] && { socket=$other; return; }
-  listens "${port:-3306}" && tcp="--protocol=tcp --host=127.0.0.1 --port=${port:-3306}"
-  return 0
+  listens "${port:-3306}" || return 0
+  # A server that starts may have opened both since the search began.
+  find_listening_socket
+  [ -n "$socket" ] || tcp="--protocol=tcp --host=127.0.0.1 --port=${port:-3306}"
 }
 
 # A relative path starts at the data directory.
