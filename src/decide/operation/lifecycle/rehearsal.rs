@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::finding::NextCommand;
 use crate::decide::finding::Verb;
 use crate::decide::helper::rehearsal::{RehearsalOutcome, RehearsalRequest};
+use crate::decide::manager::edit_options_command;
 use crate::decide::manager::has_operator;
 use crate::decide::operation::guards::REHEARSAL;
 use crate::decide::refusal::Refusal;
@@ -136,12 +136,8 @@ impl RehearsalReport {
             RehearsalOutcome::Failed(why) | RehearsalOutcome::ImageUnavailable(why) => {
                 let summary = format!("{pod} would not work after a start with {image}: {why}");
                 let is_about_option = why.contains("variable '") || why.contains("option '");
-                let config_map = snapshot
-                    .layout_of(request.ordinal)
-                    .only_option_config_map()
+                let edit = edit_options_command(snapshot, request.ordinal)
                     .filter(|_| is_about_option && !has_operator(snapshot));
-                let edit =
-                    config_map.map(|it| NextCommand::kubectl(&format!("edit configmap {it}")));
                 let advice = "correct this and run the command again; if only the rehearsal has this fault, add --skip-rehearsal";
                 Some(
                     Refusal::new(&rules::REHEARSAL_FAILED, summary)
