@@ -7,16 +7,22 @@ use bed::testing::prerequisites::{BUSYBOX, has_program};
 
 use crate::api::script::CLIENT_SHELL_FUNCTIONS;
 
-#[test]
-fn bytes_are_counted_files_archived_and_commands_limited() {
-    if !has_program(BUSYBOX) {
-        return;
-    }
+/// A folder for `PATH` that has only its programs.
+pub(super) fn link_applets() -> tempfile::TempDir {
     let applets = Command::new(BUSYBOX).arg("--list").output().unwrap();
     let folder = tempfile::tempdir().unwrap();
     for applet in String::from_utf8_lossy(&applets.stdout).lines() {
         symlink(BUSYBOX, folder.path().join(applet)).unwrap();
     }
+    folder
+}
+
+#[test]
+fn bytes_are_counted_files_archived_and_commands_limited() {
+    if !has_program(BUSYBOX) {
+        return;
+    }
+    let folder = link_applets();
 
     let functions = [
         CLIENT_SHELL_FUNCTIONS,

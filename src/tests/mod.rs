@@ -8,3 +8,5 @@ pub mod files;
 pub mod generated;
 mod imports;
 mod login_script;
+#[cfg(target_os = "linux")]
+mod move_script;

@@ -16,7 +16,7 @@ use crate::api::writes::{
 use crate::decide::helper::clone_claim_spec;
 use crate::decide::helper::requested_claim_size;
 use crate::decide::operation::plan::volume_move::{
-    Binding, FORMER_ANNOTATION, LAST_WRITE_ANNOTATION,
+    Binding, DISPOSABLE_ANNOTATION, FORMER_ANNOTATION,
 };
 
 const RETAIN: &str = "Retain";
@@ -194,7 +194,7 @@ impl ClaimBinder<'_> {
         old: &Binding,
         new: &Binding,
         former_claim: &str,
-        last_write: Option<i64>,
+        old_digest: Option<&str>,
     ) -> Result<(), ChangeFailure> {
         self.reserve(old, former_claim).await?;
         let policy = if old.reclaim_policy == RETAIN {
@@ -207,7 +207,7 @@ impl ClaimBinder<'_> {
         self.bind(
             old,
             former_claim,
-            json!({"annotations": {FORMER_ANNOTATION: old.name, LAST_WRITE_ANNOTATION: last_write.map(|it| it.to_string())}}),
+            json!({"annotations": {FORMER_ANNOTATION: old.name, DISPOSABLE_ANNOTATION: old_digest}}),
             &old.reclaim_policy,
         )
         .await

@@ -2,6 +2,7 @@
 
 mod claims;
 mod frozen;
+mod target;
 
 use serde_json::{Value, json};
 
@@ -25,22 +26,21 @@ use crate::decide::helper::clone_claim_spec;
 use crate::decide::helper::exclusive_mount_conflict;
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::volume_move::{
-    CREATED_ANNOTATION, CopyWitness, FORMER_ANNOTATION, LAST_WRITE_ANNOTATION, MOVED_ANNOTATION,
+    CREATED_ANNOTATION, CopyWitness, DISPOSABLE_ANNOTATION, FORMER_ANNOTATION, MOVED_ANNOTATION,
     MoveResult, MoveStep, REPLACED_ANNOTATION, VolumeMove, VolumeSwitch,
 };
 use crate::decide::operation::pvc::relocate::begin::{MoveRequest, names_claim};
-use crate::decide::operation::pvc::relocate::template::moved_workload;
+use crate::decide::operation::pvc::relocate::template::{NEW_PATH, OLD_PATH, moved_workload};
 use crate::decide::operation::repair::sources::PodSources;
 use crate::decide::pod_loss::by_backup_refusal;
 use crate::decide::pod_loss::copies_running_server;
 use crate::model::applications::pods::name_of;
 use crate::model::cluster::folders::StorageMedium;
 use crate::model::cluster::member_lookup::member_pod;
-use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::gitops::{GitOpsKind, GitOpsOwner};
 
-const SCRIPT: &str = include_str!("move.sh");
+const SCRIPT: &str = concat!(include_str!("target.sh"), include_str!("move.sh"));
 /// InnoDB stores the statistics of a table up to ten seconds after its last change.
 const MAX_COPY_ATTEMPTS: u32 = 4;
 /// What a server needs beside its files to start.
@@ -121,12 +121,6 @@ pub async fn read_move_facts(
 
 fn reported_kib(output: &ScriptOutput, key: &str) -> Option<u64> {
     output.value(key)?.parse().ok()
-}
-
-/// Its Unix time and its path.
-fn newest_file(output: &ScriptOutput) -> Option<(i64, &str)> {
-    let (time, path) = output.value("newest")?.split_once(' ')?;
-    Some((time.parse().ok()?, path))
 }
 
 fn rejected(why: &str) -> ChangeFailure {
@@ -233,8 +227,11 @@ impl Mover<'_> {
         Ok(())
     }
 
-    fn variables(&self) -> [(&str, &str); 3] {
+    fn variables(&self) -> [(&str, &str); 6] {
         [
+            ("old", OLD_PATH),
+            ("new", NEW_PATH),
+            ("move_id", &self.plan.id),
             ("mount_path", self.plan.mount_path()),
             ("moved_datadir", &self.plan.datadir),
             (
@@ -277,6 +274,9 @@ impl Mover<'_> {
             revisions: Vec::new(),
         };
         self.remove_helper().await?;
+        if !self.member.dry_run {
+            self.ensure_no_pod_mounts_new_claim().await?;
+        }
         Box::pin(
             HeldMember {
                 sources,
@@ -312,32 +312,6 @@ impl Mover<'_> {
         Ok(())
     }
 
-    /// Fails unless the new volume, which has `file`, is as an earlier move has left it.
-    async fn ensure_files_are_outdated(
-        &self,
-        file: &str,
-        output: &ScriptOutput,
-    ) -> Result<(), ChangeFailure> {
-        let claim = &self.plan.claim;
-        let object = self.binder().read(claim).await?;
-        let recorded = object["metadata"]["annotations"][LAST_WRITE_ANNOTATION]
-            .as_str()
-            .and_then(|it| it.parse::<i64>().ok());
-        match recorded
-            .zip(newest_file(output))
-            .filter(|_| self.plan.replaces_files)
-        {
-            Some((last_write, (time, _))) if time <= last_write => Ok(()),
-            Some((_, (_, path))) => Err(rejected(&format!(
-                "{path} on the PVC {claim} was written after the data had left. \
-                 Empty that PVC, or choose another one"
-            ))),
-            None => Err(rejected(&format!(
-                "the PVC {claim} is not empty: it has {file}"
-            ))),
-        }
-    }
-
     async fn prepare(&self) -> Result<ActionResults, ChangeFailure> {
         let VolumeMove {
             claim,
@@ -357,13 +331,13 @@ impl Mover<'_> {
         let mounts_old = running_source.is_none()
             && exclusive_mount_conflict(self.member.snapshot, self.member.ordinal).is_none();
         self.in_pod(mounts_old, async |pod| {
-            let output = self.run_in(pod, "inspect_volumes").await?;
-            let file = output
-                .value("file")
-                .ok_or_else(|| rejected("the new volume was not read"))?;
-            if !file.is_empty() {
-                self.ensure_files_are_outdated(file, &output).await?;
-            }
+            let outdated = self
+                .read_disposable_digest()
+                .await?
+                .filter(|_| self.plan.replaces_files);
+            let output = self
+                .run_if_disposable(pod, outdated, "inspect_volumes")
+                .await?;
             let size = running_source
                 .as_ref()
                 .map(|it| it.data_bytes >> 10)
@@ -394,8 +368,9 @@ impl Mover<'_> {
                 ..CopyWitness::default()
             };
             if is_stopped {
-                let output = self.run_in(pod, "copy_files").await?;
-                witness.last_write = newest_file(&output).map(|it| it.0);
+                let digest = self.read_disposable_digest().await?;
+                let output = self.run_if_disposable(pod, digest, "copy_files").await?;
+                witness.old_digest = output.value("digest").map(str::to_owned);
                 match self.run_in(pod, "start_on_copy; shut_down").await {
                     Err(ChangeFailure::Rejected(_)) if !self.plan.was_running => {}
                     result => {
@@ -405,7 +380,10 @@ impl Mover<'_> {
             } else {
                 witness.lock_session = Box::pin(self.copy_running_server(pod)).await?;
             }
-            self.run_in(pod, "flush_copy").await?;
+            let output = self.run_in(pod, "report_digest_of_copy").await?;
+            witness.new_digest = output.value("digest").map(str::to_owned);
+            self.mark_as_disposable(witness.new_digest.as_deref()).await;
+            self.run_in(pod, "finish_copy").await?;
             Ok(results_with_move(MoveResult::Copied(witness)))
         })
         .await
@@ -432,6 +410,7 @@ impl Mover<'_> {
             script: script("receive_files"),
         };
 
+        self.clear_new_volume(helper).await?;
         let mut server = FrozenServer::connect(api, &pod).await?;
         let session = server.stop_writes(api, &pod).await?;
         for _ in 0..MAX_COPY_ATTEMPTS {
@@ -463,6 +442,7 @@ impl Mover<'_> {
                 self.run_in(helper, "shut_down").await?;
                 return Ok(session);
             }
+            self.clear_new_volume(helper).await?;
         }
         Err(rejected("InnoDB kept writing to its files during the copy"))
     }
@@ -554,13 +534,13 @@ impl Mover<'_> {
         } = self.plan;
         let mut marks = vec![(
             claim,
-            json!({MOVED_ANNOTATION: old_place, REPLACED_ANNOTATION: null, FORMER_ANNOTATION: null, LAST_WRITE_ANNOTATION: null}),
+            json!({MOVED_ANNOTATION: old_place, REPLACED_ANNOTATION: null, FORMER_ANNOTATION: null, DISPOSABLE_ANNOTATION: null}),
         )];
         if let Some(left) = left_claim {
             let annotations = json!({
                 MOVED_ANNOTATION: null,
                 REPLACED_ANNOTATION: left.allows_return.then_some(claim),
-                LAST_WRITE_ANNOTATION: witness.last_write.map(|it| it.to_string()),
+                DISPOSABLE_ANNOTATION: witness.old_digest,
             });
             marks.push((&left.name, annotations));
         }
@@ -632,10 +612,11 @@ impl Mover<'_> {
                 {
                     binder.restore(new).await?;
                     binder.restore(old).await?;
+                    self.mark_as_disposable(witness.new_digest.as_deref()).await;
                     return self.give_up(error);
                 }
                 binder
-                    .exchange(old, new, former_claim, witness.last_write)
+                    .exchange(old, new, former_claim, witness.old_digest.as_deref())
                     .await?;
             }
             VolumeSwitch::Rebind {
@@ -658,29 +639,6 @@ impl Mover<'_> {
                 .await?
                 .allow_writes(source.was_read_only)
                 .await?;
-        }
-        Ok(())
-    }
-
-    async fn discard(&self, has_files: bool) -> Result<(), ChangeFailure> {
-        self.ensure_new_claim_is_unused()?;
-        if has_files && self.plan.running_source.is_some() {
-            self.ensure_source_is_intact()?;
-            responding_server(self.member.snapshot, self.member.ordinal)
-                .ok_or_else(|| rejected("the server does not respond"))?;
-        }
-        let claim = self.binder().read(&self.plan.claim).await?;
-        if self.plan.claim_spec.is_some()
-            && claim["metadata"]["annotations"][CREATED_ANNOTATION] == self.plan.claim
-        {
-            self.binder().delete(&claim).await?;
-        } else if has_files && !claim.is_null() {
-            self.in_pod(false, async |pod| {
-                self.run_in(pod, "clear_new_volume")
-                    .await
-                    .map(|_| ActionResults::default())
-            })
-            .await?;
         }
         Ok(())
     }

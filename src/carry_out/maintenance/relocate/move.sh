@@ -1,28 +1,14 @@
 # shellcheck shell=sh disable=SC2154,SC2015,SC2034
-# The files of `pvc move`. Set by the caller: mount_path (where the server has the volume), moved_datadir, and includes_binlog (yes or empty).
-old=/kubectl-mariadb/old new=/kubectl-mariadb/new
+# The files of `pvc move`, after target.sh. Set by the caller: old (the folder), moved_datadir, and includes_binlog (yes or empty).
 
 list_entries() { find . -mindepth 1 -maxdepth 1 ! -name lost+found; }
-list_files() (cd "$1" && find . -path ./lost+found -prune -o ! -type d ! -type s -print)
 measure() { echo "kubectl-mariadb: size $(du -sk "$1/" 2>/dev/null | cut -f 1)"; }
 
 # In the helper pod, after server.sh.
-report_newest_file() {
-  report newest "$(cd "$1" && find . -path ./lost+found -prune -o ! -type d ! -type s -exec stat -c '%Y %n' {} + | sort -n | tail -n 1)"
-}
-
 inspect_volumes() {
   [ -w "$new" ] || fail "user $(id -u) cannot write to the new volume: set securityContext.fsGroup in the pod template"
-  report file "$(list_files "$new" | head -n 1)"
-  report_newest_file "$new"
   report room $(($(df -Pk "$new" | { read -r _; read -r _ _ _ free _; echo "$free"; }) + $(du -sk "$new" 2>/dev/null | cut -f 1)))
   [ ! -d "$old" ] || measure "$old"
-}
-
-# Folders outside of the server's mount stay, because a subPath may be mounted from them.
-clear_new_volume() {
-  find "$new" -path "$new/lost+found" -prune -o ! -type d -exec rm -f {} + || fail "the new volume cannot be cleared"
-  find "$mount_path" -xdev -depth -mindepth 1 -type d ! -name lost+found -exec rmdir {} + 2>/dev/null
 }
 
 # The kubelet owns the folders that exist already.
@@ -37,14 +23,21 @@ copy_into() {
 
 copy_files() {
   clear_new_volume
-  report_newest_file "$old"
+  report digest "$(print_digest "$old")"
+  list_files "$old" >"$record"
+  keep_record_current
   copy_into "$old" "$new"
 }
 
+# The names precede the archive, and end with a slash.
+store_files() {
+  while IFS= read -r name && [ "$name" != / ]; do printf '%s\n' "$name"; done >"$record" && tar -x -p -f - -C "$new"
+}
+
 receive_files() {
-  clear_new_volume
+  keep_record_current
   beat
-  ended=$({ { receive_from_peer; echo "received:$?" >&3; } | { tar -x -p -f - -C "$new" >&2; echo "stored:$?" >&3; cat >/dev/null; }; } 3>&1)
+  ended=$({ { receive_from_peer; echo "received:$?" >&3; } | { store_files >&2; echo "stored:$?" >&3; cat >/dev/null; }; } 3>&1)
   case $ended in *stored:0*) ;; *) fail "the files could not be stored" ;; esac
   case $ended in *received:0*) ;; *) fail "the files did not arrive" ;; esac
   rest
@@ -57,10 +50,11 @@ start_on_copy() {
   is_on_volume "$data" && [ -d "$data/mysql" ] || fail "the copy has no database in $data"
   give_to_owner "$data"
   [ -n "$includes_binlog" ] || { binlog=''; set -- --skip-log-bin; }
+  keep_record_current is_server_running
   start_server --skip-grant-tables --innodb-buffer-pool-size=64M "$@" || fail "no server starts on the copy: $(print_cause "$run/log")"
 }
 
-flush_copy() { sync -f "$new" 2>/dev/null || sync; }
+finish_copy() { rm -f "$record"; sync -f "$new" 2>/dev/null || sync; }
 
 # In the server's container.
 inspect_source() {
@@ -73,7 +67,7 @@ inspect_source() {
 send_files() {
   cd "$mount_path" || fail "$mount_path cannot be entered"
   beat
-  ended=$({ { list_entries | tar_listed; echo "read:$?;" >&3; } | { send_to_peer; echo "sent:$?" >&3; }; } 3>&1)
+  ended=$({ { list_files .; echo /; list_entries | tar_listed; echo "read:$?;" >&3; } | { send_to_peer; echo "sent:$?" >&3; }; } 3>&1)
   case $ended$(tar --version 2>&1) in *read:0*|*'read:1;'*GNU*) ;; *) fail "the files could not be read" ;; esac
   case $ended in *sent:0*) ;; *) fail "the files could not be sent" ;; esac
   rest

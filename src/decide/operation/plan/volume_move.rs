@@ -17,12 +17,14 @@ pub const MOVED_ANNOTATION: &str = "kubectl-mariadb/moved-from";
 pub const FORMER_ANNOTATION: &str = "kubectl-mariadb/former-volume-of";
 /// On a PVC that the pod template named before a move. Its value is the PVC that took its place.
 pub const REPLACED_ANNOTATION: &str = "kubectl-mariadb/replaced-by";
-/// On both kinds of PVC: the [`CopyWitness::last_write`]. A later file is not outdated, and is never replaced.
-pub const LAST_WRITE_ANNOTATION: &str = "kubectl-mariadb/last-write";
+/// On a PVC with outdated files or an unused copy. A move deletes them only while their listing has this digest.
+pub const DISPOSABLE_ANNOTATION: &str = "kubectl-mariadb/disposable-files";
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct VolumeMove {
+    /// Tells its unfinished copy from that of another move.
+    pub id: String,
     /// The server's `volumeMount` that has the data. Its volume does not exist if that is in the container.
     pub mount: Value,
     pub datadir: String,
@@ -113,8 +115,10 @@ pub struct CopyWitness {
     pub generation: i64,
     /// The session that holds the global read lock of a running server.
     pub lock_session: Option<String>,
-    /// The Unix time of the newest file of a stopped server.
-    pub last_write: Option<i64>,
+    /// For [`DISPOSABLE_ANNOTATION`]: that of the files of a stopped server.
+    pub old_digest: Option<String>,
+    /// That of the copy, unless others have added files.
+    pub new_digest: Option<String>,
 }
 
 pub enum MoveResult {

@@ -2,6 +2,7 @@
 
 pub mod drain;
 pub mod moving;
+pub mod new_volume;
 pub mod page;
 
 use std::time::Instant;

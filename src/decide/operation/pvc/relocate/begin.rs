@@ -349,6 +349,7 @@ impl MoveRequest {
             _ => (None, false),
         };
         let plan = VolumeMove {
+            id: id.to_string(),
             old_place: places_before(snapshot, member, &data.medium, &claim),
             switch,
             left_claim,

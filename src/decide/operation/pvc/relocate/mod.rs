@@ -503,6 +503,14 @@ impl Procedure for MoveProcedure {
                         set.name,
                         self.plan.mount_path()
                     ));
+                } else if self.failure.is_some()
+                    && self.plan.claim_spec.is_none()
+                    && self.volume_of_copy(snapshot).is_none()
+                {
+                    remarks.push(
+                        "For another move, name an empty PVC in --to, or let --size create one."
+                            .to_owned(),
+                    );
                 }
             }
             VolumeSwitch::Rebind {

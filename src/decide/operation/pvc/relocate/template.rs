@@ -13,9 +13,11 @@ use crate::model::kubernetes::{Mount, VolumeSource, Workload};
 use crate::model::names::Ordinal;
 
 const POD_SPEC: &str = "/spec/template/spec";
-/// Where the helper pod has both volumes, as `move.sh` expects.
-const OLD_PATH: &str = "/kubectl-mariadb/old";
-const NEW_PATH: &str = "/kubectl-mariadb/new";
+/// Where the helper pod has both volumes.
+pub const OLD_PATH: &str = "/kubectl-mariadb/old";
+pub const NEW_PATH: &str = "/kubectl-mariadb/new";
+/// The new volume without the server's `subPath`.
+pub const WHOLE_PATH: &str = "/kubectl-mariadb/whole";
 const OLD_VOLUME: &str = "kubectl-mariadb-old";
 
 fn items_mut(value: &mut Value) -> impl Iterator<Item = &mut Value> {
@@ -188,6 +190,11 @@ pub fn moved_workload(
             (volume["name"].take(), json!(OLD_PATH), json!(true));
         push_item(&mut spec["containers"][index]["volumeMounts"], folder);
     }
+
+    push_item(
+        &mut spec["containers"][index]["volumeMounts"],
+        json!({"name": name, "mountPath": WHOLE_PATH}),
+    );
 
     let mut set = set.clone();
     set.claim_template_names.retain(|it| name != *it);

@@ -125,7 +125,8 @@ fn other_folders_of_the_volume_stay_and_are_only_read() {
             ["mariadb-data", "db", null],
             ["data", "web", true],
             ["mariadb-data", "db", null],
-            ["data", "db", true]
+            ["data", "db", true],
+            ["mariadb-data", null, null]
         ])
     );
 }

@@ -3,7 +3,7 @@
 use bed::testing::shape::{ClusterKind, ClusterShape, MariadbSeries};
 
 use super::{Body, SPOILS, group};
-use crate::documents::{self, drain, moving};
+use crate::documents::{self, drain, moving, new_volume};
 use crate::groups::TestGroup;
 
 pub(super) fn manual_groups() -> Vec<TestGroup> {
@@ -55,6 +55,11 @@ pub(super) fn manual_groups() -> Vec<TestGroup> {
             "new_volume_under_gitops",
             &deployment,
             crate::gitops::move_and_commit,
+        ),
+        trial(
+            "new_volume_used_by_others",
+            &deployment,
+            new_volume::files_of_others_stay,
         ),
         trial("move::accounts", &deployment, moving::accounts_and_defaults),
         trial("move::interrupted", &deployment, moving::interrupted),

@@ -1,0 +1,63 @@
+//! Which files `pvc move` may delete on its new volume, with the programs of GNU and of BusyBox.
+
+use std::process::Command;
+
+use bed::testing::prerequisites::{BUSYBOX, has_program};
+
+use super::busybox::link_applets;
+
+const PRELUDE: &str = concat!(
+    "old=$PWD/old new=$PWD/new mount_path=$PWD/new move_id=1\n",
+    include_str!("../carry_out/common.sh"),
+    include_str!("../carry_out/maintenance/relocate/target.sh"),
+    include_str!("../carry_out/maintenance/relocate/move.sh"),
+    r#"report() { [ "$1" != foreign ] || printf %s "$2"; }
+    keep_record_current() { :; }
+    put() { echo text >"$1"; touch -t 200101010000 "$1"; }
+    age() { touch -t 200201010000 "$record"; }
+    finish() { copy_files; disposable_digest=$(print_digest new); rm "$record"; }
+    stream() { (cd old; list_files .; echo /; list_entries | tar_listed) | store_files; }
+    mkdir -p old/shop new/lost+found; put old/ibdata1; put 'old/shop/a b.ibd'; put new/lost+found/1
+    "#
+);
+
+#[test]
+fn only_its_own_copy_is_deleted() {
+    let applets = has_program(BUSYBOX).then(link_applets);
+    for (history, foreign) in [
+        (":", ""),
+        ("put new/photo", "photo"),
+        ("copy_files; age", ""),
+        ("stream; test -s new/ibdata1 || exit", ""),
+        (
+            "copy_files; rm new/ibdata1; touch new/ibtmp1 new/db-bin.000002",
+            "",
+        ),
+        ("copy_files; printf ./cut >>\"$record\"", ""),
+        ("copy_files; put new/shop/photo", "shop/photo"),
+        ("copy_files; age; touch new/shop/*", "shop/a b.ibd"),
+        ("copy_files; age; touch new/db-bin.000002", "db-bin.000002"),
+        ("copy_files; mv \"$record\" new/other-move", "other-move"),
+        ("finish; chmod -R g+w new", ""),
+        ("finish; put new/upload", "upload"),
+        ("finish; touch new/ibdata1", "ibdata1"),
+    ] {
+        for applets in [None].into_iter().chain(applets.iter().map(Some)) {
+            let folder = tempfile::tempdir().unwrap();
+            let script = format!("{PRELUDE}{history}\n! is_disposable || clear_new_volume");
+            let output = Command::new("sh")
+                .envs(applets.map(|it| ("PATH", it.path())))
+                .args(["-c", &script])
+                .current_dir(&folder)
+                .output()
+                .unwrap();
+            assert_eq!(
+                String::from_utf8_lossy(&output.stdout),
+                foreign,
+                "{history}"
+            );
+            let entries = folder.path().join("new").read_dir().unwrap().count();
+            assert_eq!(entries == 1, foreign.is_empty(), "{history}");
+        }
+    }
+}

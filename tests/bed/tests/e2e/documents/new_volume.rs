@@ -1,0 +1,81 @@
+//! `docs/runbooks/new-volume.md`: what an interrupted move deletes on its new volume.
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+
+use super::page::run_in_shell;
+use crate::repair::{run, with_writers};
+use crate::stage::TestStage;
+
+/// Interrupts a move as soon as the PVC has files.
+fn interrupt_copy(stage: &TestStage, claim: &str) -> Result<()> {
+    stage.cluster.apply(&[json!({
+        "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": claim},
+        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "2Gi"}}},
+    })])?;
+    let script = format!(
+        r#": >said; "$PLUGIN" pvc move db --to pvc/{claim} -y --skip-rehearsal -n "$NAMESPACE" --pod-timeout=15s 2>said &
+        until grep -q '] copy' said && job=$(kubectl get job -o name) &&
+          kubectl exec "$job" -- timeout 9 sh -c 'until [ "$(ls /kubectl-mariadb/new)" ]; do sleep 0.02; done'; do
+          kill -0 $! || {{ cat said; exit 1; }}; sleep 0.1
+        done
+        kill -9 $!; kubectl delete "$job" --cascade=foreground"#
+    );
+    run_in_shell(stage, &script, &[0]).map(drop)
+}
+
+fn run_on_volume(stage: &TestStage, claim: &str, script: &str) -> Result<String> {
+    let cluster = &stage.cluster;
+    cluster.apply(&[json!({
+        "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "other"},
+        "spec": {
+            "restartPolicy": "Never",
+            "containers": [{
+                "name": "other", "image": "bed.local/busybox:1", "command": ["sh", "-c", script], "workingDir": "/volume",
+                "volumeMounts": [{"name": "volume", "mountPath": "/volume"}],
+            }],
+            "volumes": [{"name": "volume", "persistentVolumeClaim": {"claimName": claim}}],
+        },
+    })])?;
+    cluster.kubectl(&[
+        "wait",
+        "pod/other",
+        "--for=jsonpath={.status.phase}=Succeeded",
+        "--timeout=60s",
+    ])?;
+    let output = cluster.kubectl(&["logs", "other"])?;
+    cluster.kubectl(&["delete", "pod/other"])?;
+    Ok(output)
+}
+
+pub fn files_of_others_stay(stage: &TestStage) -> Result<()> {
+    const UPLOAD: &str = "touch -t 200101010000 photo";
+    let ensure_kept = |claim, said: String| {
+        ensure!(
+            run_on_volume(stage, claim, "ls")?.contains("photo"),
+            "the file is gone: {said}"
+        );
+        Ok(())
+    };
+    with_writers(stage, || {
+        interrupt_copy(stage, "shared")?;
+        run_on_volume(stage, "shared", UPLOAD)?;
+        ensure_kept("shared", run(stage, &["operation", "abort"], 0)?)?;
+
+        run_on_volume(stage, "shared", "find . -mindepth 1 -delete")?;
+        interrupt_copy(stage, "shared")?;
+        run_on_volume(stage, "shared", UPLOAD)?;
+        ensure_kept("shared", run(stage, &["operation", "resume"], 1)?)?;
+
+        interrupt_copy(stage, "own")?;
+        run(stage, &["operation", "abort"], 0)?;
+        interrupt_copy(stage, "own")?;
+        run(stage, &["operation", "resume"], 0)?;
+
+        run_on_volume(stage, "db-data", UPLOAD)?;
+        ensure_kept(
+            "db-data",
+            run(stage, &["pvc", "move", "--to", "pvc/db-data"], 1)?,
+        )
+    })
+}
