@@ -28,7 +28,7 @@ pub fn floats_and_accounts(stage: &TestStage) -> Result<()> {
 
     let logical = run_command_line(stage, "backup create db -D geo --to geo")?;
     let is_described =
-        ["ann@%, surveyor", "geo.place.v"].map(|text| stdout_contains(&logical, text));
+        ["ann@%, surveyor", "[geo.place]"].map(|text| stdout_contains(&logical, text));
     ensure!(
         is_described == [true; 2] && !stdout_contains(&logical, "unrelated"),
         "{}",
