@@ -16,7 +16,7 @@ const PRELUDE: &str = concat!(
     put() { echo text >"$1"; touch -t 200101010000 "$1"; }
     age() { touch -t 200201010000 "$record"; }
     finish() { copy_files; disposable_digest=$(print_digest new); rm "$record"; }
-    stream() { (cd old; list_files .; echo /; list_entries | tar_listed) | store_files; }
+    stream() { begin_copy; (cd old; list_files .; echo /; list_entries | tar_listed) | store_files; }
     mkdir -p old/shop new/lost+found; put old/ibdata1; put 'old/shop/a b.ibd'; put new/lost+found/1
     "#
 );
@@ -34,6 +34,9 @@ fn only_its_own_copy_is_deleted() {
             "",
         ),
         ("copy_files; printf ./cut >>\"$record\"", ""),
+        ("copy_files; echo part >>new/ibdata1", ""),
+        ("copy_files; touch -t 200001010000 new/ibdata1", "ibdata1"),
+        ("copy_files; touch new/photo", "photo"),
         ("copy_files; put new/shop/photo", "shop/photo"),
         ("copy_files; age; touch new/shop/*", "shop/a b.ibd"),
         ("copy_files; age; touch new/db-bin.000002", "db-bin.000002"),

@@ -368,8 +368,7 @@ impl Mover<'_> {
                 ..CopyWitness::default()
             };
             if is_stopped {
-                let digest = self.read_disposable_digest().await?;
-                let output = self.run_if_disposable(pod, digest, "copy_files").await?;
+                let output = self.run_clearing(pod, "copy_files").await?;
                 witness.old_digest = output.value("digest").map(str::to_owned);
                 match self.run_in(pod, "start_on_copy; shut_down").await {
                     Err(ChangeFailure::Rejected(_)) if !self.plan.was_running => {}
@@ -410,7 +409,7 @@ impl Mover<'_> {
             script: script("receive_files"),
         };
 
-        self.clear_new_volume(helper).await?;
+        self.run_clearing(helper, "begin_copy").await?;
         let mut server = FrozenServer::connect(api, &pod).await?;
         let session = server.stop_writes(api, &pod).await?;
         for _ in 0..MAX_COPY_ATTEMPTS {
@@ -442,7 +441,7 @@ impl Mover<'_> {
                 self.run_in(helper, "shut_down").await?;
                 return Ok(session);
             }
-            self.clear_new_volume(helper).await?;
+            self.run_clearing(helper, "begin_copy").await?;
         }
         Err(rejected("InnoDB kept writing to its files during the copy"))
     }

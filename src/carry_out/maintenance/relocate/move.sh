@@ -22,16 +22,16 @@ copy_into() {
 }
 
 copy_files() {
-  clear_new_volume
+  begin_copy
   report digest "$(print_digest "$old")"
-  list_files "$old" >"$record"
+  list_files "$old" >>"$record"
   keep_record_current
   copy_into "$old" "$new"
 }
 
-# The names precede the archive, and end with a slash.
+# The listing precedes the archive, and ends with a slash.
 store_files() {
-  while IFS= read -r name && [ "$name" != / ]; do printf '%s\n' "$name"; done >"$record" && tar -x -p -f - -C "$new"
+  while IFS= read -r line && [ "$line" != / ]; do printf '%s\n' "$line"; done >>"$record" && tar -x -p -f - -C "$new"
 }
 
 receive_files() {

@@ -58,6 +58,9 @@ impl Mover<'_> {
         let claim = &self.plan.claim;
         match (output.value("foreign"), digest) {
             (None, _) => Ok(output),
+            (Some(file), _) if file.contains(".kubectl-mariadb-move-") => Err(rejected(&format!(
+                "the PVC {claim} has the unfinished copy of an earlier move; empty it if you do not need that"
+            ))),
             (Some(_), Some(_)) => Err(rejected(&format!(
                 "the files on the PVC {claim} have changed since a move left them there"
             ))),
@@ -67,14 +70,14 @@ impl Mover<'_> {
         }
     }
 
-    pub(super) async fn clear_new_volume(
+    /// Runs `call`, which begins by clearing the new volume, unless that has files of others.
+    pub(super) async fn run_clearing(
         &self,
         pod: &MaintenancePod<'_>,
-    ) -> Result<(), ChangeFailure> {
+        call: &str,
+    ) -> Result<ScriptOutput, ChangeFailure> {
         let digest = self.read_disposable_digest().await?;
-        self.run_if_disposable(pod, digest, "clear_new_volume")
-            .await
-            .map(drop)
+        self.run_if_disposable(pod, digest, call).await
     }
 
     pub(super) async fn discard(&self, has_files: bool) -> Result<(), ChangeFailure> {
@@ -91,7 +94,7 @@ impl Mover<'_> {
             claim["status"]["phase"] == "Bound" && claim["metadata"]["deletionTimestamp"].is_null();
         if (has_files || is_own) && is_mountable {
             self.in_pod(false, async |pod| {
-                self.clear_new_volume(pod).await?;
+                self.run_clearing(pod, "clear_new_volume").await?;
                 if is_own {
                     self.run_if_disposable(pod, None, &format!("new={WHOLE_PATH} is_disposable"))
                         .await?;

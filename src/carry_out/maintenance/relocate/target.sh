@@ -2,7 +2,7 @@
 # Which files on the new volume a move may delete: those of its unfinished copy, or exactly those with disposable_digest.
 # Set by the caller: new (the folder), mount_path (where the server has the volume), move_id, and disposable_digest (or empty).
 
-# While a copy is unfinished, this file lists its names, and has the time of its last write.
+# While a copy is unfinished, this file has the time of its start, and the listing of its source. Its own time is that of the last write.
 record_name=.kubectl-mariadb-move-$move_id
 record=$new/$record_name
 record_lag_seconds=5
@@ -12,23 +12,28 @@ server_files='/(ibtmp1|ib_logfile[0-9]+|ddl_recovery.*\.log|tc\.log|#sql.*|[^/]*
 find_files() ( # find_files FOLDER ACTION…
   cd "$1" && shift && find . -path ./lost+found -prune -o ! -type d ! -type s ! -name "$record_name" "$@"
 )
-list_files() { find_files "$1" -print; }
-# Not the time of the last change, which an fsGroup renews at each mount.
-list_with_times() { find_files "$1" -exec stat -c '%Y %s %n' {} + | LC_ALL=C sort -n; }
-print_digest() { list_with_times "$1" | sha256sum | cut -d ' ' -f 1; }
+# With the time of the last write: an fsGroup renews that of the last change at each mount.
+list_files() { find_files "$1" -exec stat -c '%Y %s %n' {} +; }
+print_digest() { list_files "$1" | LC_ALL=C sort | sha256sum | cut -d ' ' -f 1; }
 
-# Prints a file that the unfinished copy does not explain, if there is one.
-print_foreign_file() {
-  newest=$(list_with_times "$new" | tail -n 1)
-  if [ -n "$newest" ] && [ -f "$record" ] && [ "${newest%% *}" -le $(($(stat -c %Y "$record") + record_lag_seconds)) ]; then
-    { list_files "$new"; cat "$record"; echo; cat "$record"; echo; } | LC_ALL=C sort | uniq -u | LC_ALL=C grep -vE "$server_files" | head -n 1
-  else
-    printf '%s\n' "${newest#* * }"
-  fi
-}
+# Prints a file that is neither as in the source, nor one that the unfinished copy was writing.
+print_foreign_file() (
+  export LC_ALL=C
+  [ -f "$record" ] || { list_files "$new" | sort -n | tail -n 1 | cut -d ' ' -f 3-; exit; }
+  read -r start <"$record"
+  end=$(($(stat -c %Y "$record") + record_lag_seconds))
+  { list_files "$new"; cat "$record"; echo; cat "$record"; echo; } | sort | uniq -u | while read -r time _ name; do
+    if [ "$start" -le "$time" ] && [ "$time" -le "$end" ]; then
+      printf '%s\n' "$name" | grep -qE "$server_files" && continue
+      cut -d ' ' -f 3- "$record" | grep -qxF "$name" && continue
+    fi
+    printf '%s\n' "${name:-$time}"
+    break
+  done
+)
 
 is_disposable() {
-  for tool in find stat sort uniq tail; do find_tool "$tool"; done
+  for tool in find stat sort uniq tail cut; do find_tool "$tool"; done
   [ -z "$disposable_digest" ] || [ "$disposable_digest" != "$(print_digest "$new")" ] || return 0
   foreign=$(print_foreign_file)
   [ -n "$foreign" ] || return 0
@@ -39,9 +44,15 @@ is_disposable() {
 # Only after is_disposable. Folders outside of the server's mount stay, because a subPath may be mounted from them.
 clear_new_volume() {
   # For an interruption. A full volume is cleared without it.
-  { list_files "$new" | cat >>"$record"; } 2>/dev/null
+  { echo; list_files "$new"; } | cat 2>/dev/null >>"$record"
   find_files "$new" -exec rm -f {} + && rm -f "$record" || fail "the new volume cannot be cleared"
   find "$mount_path" -xdev -depth -mindepth 1 -type d ! -name lost+found -exec rmdir {} + 2>/dev/null
+}
+
+begin_copy() {
+  clear_new_volume
+  # By the clock of the volume.
+  touch "$record" && start=$(stat -c %Y "$record") && echo "$start" >"$record" || fail "the new volume cannot be written"
 }
 
 keep_record_current() { # keep_record_current [COMMAND]: while this script runs, or the command succeeds

@@ -41,7 +41,6 @@ fn run_on_volume(stage: &TestStage, claim: &str, script: &str) -> Result<String>
         "wait",
         "pod/other",
         "--for=jsonpath={.status.phase}=Succeeded",
-        "--timeout=60s",
     ])?;
     let output = cluster.kubectl(&["logs", "other"])?;
     cluster.kubectl(&["delete", "pod/other"])?;
@@ -62,7 +61,7 @@ pub fn files_of_others_stay(stage: &TestStage) -> Result<()> {
         run_on_volume(stage, "shared", UPLOAD)?;
         ensure_kept("shared", run(stage, &["operation", "abort"], 0)?)?;
 
-        run_on_volume(stage, "shared", "find . -mindepth 1 -delete")?;
+        run_on_volume(stage, "shared", "rm -rf ./* ./.[a-z]*")?;
         interrupt_copy(stage, "shared")?;
         run_on_volume(stage, "shared", UPLOAD)?;
         ensure_kept("shared", run(stage, &["operation", "resume"], 1)?)?;
