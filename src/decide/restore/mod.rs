@@ -7,6 +7,7 @@
 
 pub mod accounts;
 pub mod catalog;
+mod enum_keys;
 pub mod forecast;
 pub mod foreign_keys;
 mod idle_settings;

@@ -250,7 +250,8 @@ impl RestoreInputs {
         });
         Some(format!(
             "In {}, the file has ? for emojis in an ENUM or SET. Those of the rows are added to the list, so they sort \
-             and appear last. The file lacks their position, a default and unused ones: set those with ALTER TABLE afterwards.",
+             and appear last. The file lacks their position, a default and unused ones: set those with ALTER TABLE afterwards, \
+             while no foreign key uses the column.",
             format_list(tables)?
         ))
     }

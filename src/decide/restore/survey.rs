@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::model::dump::inventory::ObjectKey;
 use crate::model::dump::meaning::Account;
+use crate::model::dump::references::ColumnReference;
 use crate::model::names::Ordinal;
 
 /// The databases, accounts and settings of a cluster before a restore.
@@ -16,6 +17,8 @@ pub struct PreRestoreState {
     pub table_bytes: BTreeMap<String, BTreeMap<ObjectKey, u64>>,
     /// Whether any user database has a table.
     pub has_tables: bool,
+    /// Those of all foreign keys. They are read only for a dump with masked emojis.
+    pub column_references: Vec<ColumnReference>,
     /// When the data directory was created, if the account may see that.
     pub created_at: Option<jiff::Timestamp>,
     /// Plain folders in the data directory that the server reports as databases.

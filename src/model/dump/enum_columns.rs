@@ -11,10 +11,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::meaning::{ObjectKind, ObjectName, RowChange, StatementMeaning};
+use super::references::find_references;
 use super::tokens::{Token, Tokens};
 use super::values::InsertedRows;
 use super::{DumpStatement, OutgoingStatement, apply_edits};
-use crate::model::quote::{parse_hex, to_hex, unescape};
+use crate::model::quote::{parse_hex, quote_string, to_hex, unescape};
 use crate::model::sql::piece::SqlTokenKind;
 
 const CONSTRAINT_WORDS: [&str; 9] = [
@@ -37,7 +38,7 @@ pub struct EnumColumns {
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
-struct EnumColumn {
+pub(super) struct EnumColumn {
     /// Its position in the rows of an `INSERT` that lists no columns.
     index: Option<usize>,
     is_set: bool,
@@ -57,7 +58,7 @@ struct EnumColumn {
     list_end: usize,
     /// The values of rows that the definition has only with `?`, each with those that precede it in a row.
     missing: BTreeMap<String, BTreeSet<String>>,
-    /// Those of them that a table has already, so that their numbers must stay.
+    /// The further members whose numbers are fixed: the table has them already, or a foreign key compares them.
     appended: Vec<String>,
 }
 
@@ -135,6 +136,30 @@ impl EnumColumn {
         column.charset = find_charset(tokens.take_while(Token::is_identifier)).unwrap_or_default();
         (column.masked_count > 0 || column.may_have_equal_members())
             .then(|| (name.unquoted().to_lowercase(), column))
+    }
+
+    fn gets_members(&self) -> bool {
+        !self.missing.is_empty() || !self.appended.is_empty()
+    }
+
+    /// Collects what a group of columns lacks.
+    pub(super) fn merge(&mut self, other: &Self) {
+        self.member_count = self.member_count.max(other.member_count);
+        for (value, predecessors) in &other.missing {
+            self.missing
+                .entry(value.clone())
+                .or_default()
+                .extend(predecessors.iter().cloned());
+        }
+    }
+
+    /// Gives the values of `merged` the same numbers as in the other columns of its group.
+    pub(super) fn number_like(&mut self, merged: &Self) {
+        if merged.gets_members() {
+            let fillers =
+                (self.member_count..merged.member_count).map(|it| format!("? (unused {it})"));
+            self.appended = fillers.chain(merged.missing_in_order().cloned()).collect();
+        }
     }
 
     fn may_have_equal_members(&self) -> bool {
@@ -311,6 +336,21 @@ impl EnumColumns {
 
     /// The `ALTER TABLE` that makes the additions to the table of `creation`.
     fn alteration(&self, creation: &DumpStatement, table: &ObjectName) -> Vec<u8> {
+        // Its parent needs the same numbers, which only a first reading of the whole dump can tell.
+        if let Some(key) = find_references(creation)
+            .iter()
+            .find(|it| self.is_renumbered(&it.child.column))
+        {
+            let why = format!(
+                "the foreign key on {} has ? for emojis, which only restore can correct: use restore --into",
+                key.child
+            );
+            return format!(
+                "SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = {}",
+                quote_string(&why)
+            )
+            .into();
+        }
         let changed = self.columns.values().filter(|it| !it.missing.is_empty());
         let changes = Vec::from_iter(changed.map(|column| {
             let start = column.definition.start;
@@ -332,11 +372,21 @@ impl EnumColumns {
         .concat()
     }
 
+    pub(super) fn masked_column(&mut self, name: &str) -> Option<&mut EnumColumn> {
+        self.columns.get_mut(name).filter(|it| it.masked_count > 0)
+    }
+
+    /// Whether values of that column get other numbers than they had.
+    #[must_use]
+    pub fn is_renumbered(&self, name: &str) -> bool {
+        self.columns.get(name).is_some_and(EnumColumn::gets_members)
+    }
+
     #[must_use]
     pub fn lacks_values(&self) -> bool {
         self.columns
             .values()
-            .any(|it| !it.missing.is_empty() || !it.repetitions.is_empty())
+            .any(|it| it.gets_members() || !it.repetitions.is_empty())
     }
 
     /// Where to insert which text into `creation`. Every member keeps its number, which binary logs use.

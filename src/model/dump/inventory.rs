@@ -9,12 +9,13 @@ use crate::model::sql::database_name::{
 };
 
 use super::archive::ArchiveSummary;
-use super::enum_columns::EnumColumns;
+use super::enum_columns::{EnumColumn, EnumColumns};
 use super::foreign_text::{SkippedNotices, ensure_is_sql};
 use super::large_values::effective_size;
 use super::meaning::{
     Account, CreateStatement, ObjectKind, ObjectName, RowChange, StatementMeaning,
 };
+use super::references::{ColumnName, ColumnReference, find_references, linked_groups};
 use super::table_size::TableSize;
 use super::tokens::{Token, Tokens};
 use super::transaction::OpenTransaction;
@@ -221,7 +222,47 @@ impl DumpInventory {
         inventory
             .accounts
             .retain(|account, _| !INTERNAL_USERS.contains(&account.user.as_str()));
+        if inventory.has_masked_emojis() {
+            inventory.number_linked_enums_alike();
+        }
         Ok(inventory)
+    }
+
+    #[must_use]
+    pub fn has_masked_emojis(&self) -> bool {
+        let mut objects = self.databases.values().flat_map(|it| it.objects.values());
+        objects.any(|it| it.table_details.enum_columns.lacks_values())
+    }
+
+    #[must_use]
+    pub fn column_references(&self) -> Vec<ColumnReference> {
+        self.non_row_statements
+            .iter()
+            .flat_map(|it| find_references(&it.0))
+            .collect()
+    }
+
+    fn masked_column(&mut self, name: &ColumnName) -> Option<&mut EnumColumn> {
+        let objects = &mut self.databases.get_mut(&name.database)?.objects;
+        let table = objects.get_mut(&ObjectKey::table(&name.table))?;
+        table.table_details.enum_columns.masked_column(&name.column)
+    }
+
+    /// A foreign key compares the numbers of members, and not their texts.
+    fn number_linked_enums_alike(&mut self) {
+        for group in linked_groups(&self.column_references()) {
+            let mut merged = EnumColumn::default();
+            for name in &group {
+                if let Some(column) = self.masked_column(name) {
+                    merged.merge(column);
+                }
+            }
+            for name in group {
+                if let Some(column) = self.masked_column(name) {
+                    column.number_like(&merged);
+                }
+            }
+        }
     }
 
     /// Whether closing lines or row counts prove that nothing is missing.

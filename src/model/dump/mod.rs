@@ -10,6 +10,7 @@ pub mod large_values;
 pub mod meaning;
 pub mod qualified_names;
 mod reader;
+pub mod references;
 mod split;
 pub mod table_size;
 pub mod tokens;

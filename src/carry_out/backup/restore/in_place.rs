@@ -135,7 +135,7 @@ impl StepExecutor<'_> {
         databases_to_drop: &[String],
     ) -> Result<RestoreStepResult, ChangeFailure> {
         let pod = PodRef::for_member(snapshot, ordinal);
-        let survey = survey_cluster(self.api, snapshot, ordinal, &[]).await?;
+        let survey = survey_cluster(self.api, snapshot, ordinal, &[], false).await?;
 
         // The journal of an earlier release may name folders that are not databases.
         for name in databases_to_drop

@@ -15,6 +15,7 @@ use crate::decide::restore::survey::{
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::dump::inventory::{ObjectKey, is_user_database};
 use crate::model::dump::meaning::{Account, ObjectKind};
+use crate::model::dump::references::{ColumnName, ColumnReference};
 use crate::model::dump::tokens::Tokens;
 use crate::model::names::Ordinal;
 use crate::model::quote::quote_string;
@@ -24,11 +25,13 @@ use super::session::{RestoreSession, unreadable_result_error};
 
 const ACCOUNTS_QUERY: &str =
     "SELECT CONVERT(User USING utf8mb4), LOWER(CONVERT(Host USING utf8mb4)) FROM mysql.global_priv";
+const REFERENCES_QUERY: &str = "SELECT TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME, REFERENCED_TABLE_SCHEMA, REFERENCED_TABLE_NAME, \
+    REFERENCED_COLUMN_NAME FROM information_schema.KEY_COLUMN_USAGE WHERE REFERENCED_COLUMN_NAME IS NOT NULL";
 const SETTINGS_QUERY: &str = "SELECT @@GLOBAL.max_allowed_packet, @@log_bin AND NOT @@GLOBAL.log_bin_trust_function_creators, \
     @@GLOBAL.binlog_format = 'ROW' AND @@GLOBAL.binlog_annotate_row_events";
 
 /// Reads what the server `target` contains, and the settings of all servers that respond. Objects
-/// are listed only for `detailed_databases`.
+/// are listed only for `detailed_databases`. `reads_references` opens every table of the server.
 ///
 /// # Errors
 /// If `target` cannot be queried.
@@ -37,11 +40,30 @@ pub async fn survey_cluster(
     snapshot: &Snapshot,
     target: Ordinal,
     detailed_databases: &[&str],
+    reads_references: bool,
 ) -> Result<PreRestoreState, ChangeFailure> {
     let pod = PodRef::for_member(snapshot, target);
     let contents = async {
         let mut session = RestoreSession::open(api, &pod).await?;
-        read_server_contents(api, &pod, &mut session, detailed_databases).await
+        let mut contents =
+            read_server_contents(api, &pod, &mut session, detailed_databases).await?;
+        if reads_references {
+            for [
+                database,
+                table,
+                column,
+                parent_database,
+                parent,
+                parent_column,
+            ] in session.query_rows(REFERENCES_QUERY).await?
+            {
+                contents.column_references.push(ColumnReference {
+                    child: ColumnName::new(&database, &table, &column),
+                    parent: ColumnName::new(&parent_database, &parent, &parent_column),
+                });
+            }
+        }
+        Ok::<_, ChangeFailure>(contents)
     };
 
     let responding = snapshot.servers_by_member();

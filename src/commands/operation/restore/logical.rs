@@ -445,14 +445,20 @@ impl LogicalRestorePreparation<'_> {
             .chain(&selection.target_database)
             .map(String::as_str)
             .collect();
-        let pre_restore_state = survey_cluster(&site.api, snapshot, server, &names)
-            .await
-            .map_err(|denied| {
-                Failure::unobserved(format!(
-                    "the databases of {} cannot be listed: {denied}",
-                    snapshot.pod_name(server)
-                ))
-            })?;
+        let pre_restore_state = survey_cluster(
+            &site.api,
+            snapshot,
+            server,
+            &names,
+            inventory.has_masked_emojis(),
+        )
+        .await
+        .map_err(|denied| {
+            Failure::unobserved(format!(
+                "the databases of {} cannot be listed: {denied}",
+                snapshot.pod_name(server)
+            ))
+        })?;
 
         let id: String = site
             .process

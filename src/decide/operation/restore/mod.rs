@@ -94,15 +94,7 @@ fn choose_procedure(
                 .with_evidence([ADMINISTRATOR_HINT.to_owned()]));
         }
     }
-    if let Some((database, trigger, table)) = situation.find_displaced_trigger() {
-        let (source, live) = (&database.name_in_dump, &database.name_on_cluster);
-        let summary =
-            format!("{live}.{table} is not restored, and would lose its trigger {trigger}");
-        return Err(Refusal::new(&rules::NO_TARGET, summary).with_evidence([
-            "the backup has a trigger of that name on another table".to_owned(),
-            format!("restore beside the database with -D {source} --into {live}_before, or first drop the trigger"),
-        ]));
-    }
+    ensure_other_tables_stay_intact(situation)?;
     let bytes = if situation.inventory.has_only_database_names {
         restored_database_bytes(request, &job)
     } else {
@@ -133,6 +125,28 @@ fn choose_procedure(
     Ok(LogicalRestore::InPlace(Box::new(InPlaceRestore::new(
         request, situation, job, &reason, snapshot,
     ))))
+}
+
+fn ensure_other_tables_stay_intact(situation: &RestoreInputs) -> Result<(), Refusal> {
+    if let Some((database, trigger, table)) = situation.find_displaced_trigger() {
+        let (source, live) = (&database.name_in_dump, &database.name_on_cluster);
+        let summary =
+            format!("{live}.{table} is not restored, and would lose its trigger {trigger}");
+        return Err(Refusal::new(&rules::NO_TARGET, summary).with_evidence([
+            "the backup has a trigger of that name on another table".to_owned(),
+            format!("restore beside the database with -D {source} --into {live}_before, or first drop the trigger"),
+        ]));
+    }
+    if let Some((database, column)) = situation.find_renumbered_key() {
+        let (source, live) = (&database.name_in_dump, &database.name_on_cluster);
+        let summary =
+            format!("{column} is not restored, and a foreign key would link it to the wrong rows");
+        return Err(Refusal::new(&rules::NO_TARGET, summary).with_evidence([
+            "the file has ? for the emojis of that ENUM or SET, so their order is unknown".to_owned(),
+            format!("restore both tables together, or beside the database with -D {source} --into {live}_before"),
+        ]));
+    }
+    Ok(())
 }
 
 /// Chooses the server into which a dump is loaded.
