@@ -34,6 +34,7 @@ print_foreign_file() (
 
 is_disposable() {
   for tool in find stat sort uniq tail cut; do find_tool "$tool"; done
+  find_files "$new" -print >/dev/null 2>&1 || fail "the new volume has a folder that user $(id -u) cannot read"
   [ -z "$disposable_digest" ] || [ "$disposable_digest" != "$(print_digest "$new")" ] || return 0
   foreign=$(print_foreign_file)
   [ -n "$foreign" ] || return 0
