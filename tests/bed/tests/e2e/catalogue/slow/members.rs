@@ -182,17 +182,19 @@ pub(super) fn operator_change_groups(one: MariadbSeries, other: MariadbSeries) -
         KEEPS,
         with_operator::out_and_in,
     );
-    let replication = ClusterShape::operator(ClusterKind::Replication, other);
+    // Five members share three nodes.
+    let crowded = |kind, series| ClusterShape {
+        has_anti_affinity: false,
+        ..ClusterShape::operator(kind, series)
+    };
+    let replication = crowded(ClusterKind::Replication, other);
     let grows = ClusterShape {
         storage_class: "bed-xfs-grow",
         size: "768Mi",
         ..ClusterShape::operator(ClusterKind::Replication, one)
     };
     vec![
-        group(
-            ClusterShape::operator(ClusterKind::Galera, one),
-            &[out_and_in],
-        ),
+        group(crowded(ClusterKind::Galera, one), &[out_and_in]),
         group(
             replication,
             &[
