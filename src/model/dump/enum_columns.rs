@@ -18,6 +18,9 @@ use super::{DumpStatement, OutgoingStatement, apply_edits};
 use crate::model::quote::{parse_hex, quote_string, to_hex, unescape};
 use crate::model::sql::piece::SqlTokenKind;
 
+/// Ends the error for a dump that is intact, but that only `restore` can load.
+pub const USE_RESTORE: &str = "which only restore can correct: use restore --into";
+
 const CONSTRAINT_WORDS: [&str; 9] = [
     "CHECK",
     "CONSTRAINT",
@@ -342,7 +345,7 @@ impl EnumColumns {
             .find(|it| self.is_renumbered(&it.child.column))
         {
             let why = format!(
-                "the foreign key on {} has ? for emojis, which only restore can correct: use restore --into",
+                "the foreign key on {} has ? for emojis, {USE_RESTORE}",
                 key.child
             );
             return format!(
