@@ -13,17 +13,10 @@ impl RestoreInputs {
             && dumped.is_some_and(|it| it.table_details.enum_columns.is_renumbered(&name.column))
     }
 
-    fn restored_as(&self, name: &str) -> Option<&RestoredDatabase> {
-        self.scope
-            .databases
-            .iter()
-            .find(|it| it.name_on_cluster == name)
-    }
-
     fn stays(&self, name: &ColumnName) -> bool {
         let table = ObjectKey::table(&name.table);
         let live = &self.pre_restore_state;
-        match self.restored_as(&name.database) {
+        match self.scope.restored_as(&name.database) {
             Some(it) if it.is_replaced_entirely || it.replaces_object(&table, &self.inventory) => {
                 false
             }
@@ -47,7 +40,7 @@ impl RestoreInputs {
                 .then_some((database, parent))
         };
         let of_restored_parent = |ColumnReference { child, parent }: &ColumnReference| {
-            let database = self.restored_as(&parent.database)?;
+            let database = self.scope.restored_as(&parent.database)?;
             (self.is_renumbered(database, parent) && self.stays(child))
                 .then(|| (database, child.clone()))
         };

@@ -203,6 +203,12 @@ impl RestoreScope {
         found.ok().map(|index| &self.databases[index])
     }
 
+    /// The database that gets this name on the cluster.
+    #[must_use]
+    pub fn restored_as(&self, name: &str) -> Option<&RestoredDatabase> {
+        self.databases.iter().find(|it| it.name_on_cluster == name)
+    }
+
     /// Returns the name of the staging database, which holds the dump's tables before the swap.
     #[must_use]
     pub fn staging_database_name(&self, database: &RestoredDatabase) -> String {

@@ -89,8 +89,7 @@ impl Restorer<'_> {
     ) -> Result<Vec<ForeignKey>, ChangeFailure> {
         let scope = &self.job.scope;
         let is_involved = |name: &String| {
-            name.starts_with(&scope.control_database)
-                || scope.databases.iter().any(|it| it.name_on_cluster == *name)
+            name.starts_with(&scope.control_database) || scope.restored_as(name).is_some()
         };
         let pairs = session.query_rows(RELATED_DATABASES_QUERY).await?;
         let databases: BTreeSet<&String> = pairs

@@ -158,7 +158,6 @@ impl Restorer<'_> {
         inventory: &DumpInventory,
     ) -> Result<(), RestoreStepError> {
         let scope = &self.job.scope;
-        let find = |name: &str| scope.databases.iter().find(|it| it.name_on_cluster == name);
 
         let requires_unique_names = responding_server(self.snapshot, self.ordinal)
             .is_some_and(|server| (server.version.major, server.version.minor) < (12, 1));
@@ -168,12 +167,14 @@ impl Restorer<'_> {
             .map(|key| ((key.child.0.clone(), key.name.to_lowercase()), key))
             .collect();
         for key in &keys {
-            let is_child_replaced = find(&key.child.0).is_some_and(|it| {
+            let is_child_replaced = scope.restored_as(&key.child.0).is_some_and(|it| {
                 it.is_replaced_entirely
                     || it.replaces_object(&ObjectKey::table(&key.child.1), inventory)
             });
             let stays = !is_child_replaced && !key.child.0.starts_with(&scope.control_database);
-            if let Some(database) = find(&key.child.0).filter(|_| stays && requires_unique_names)
+            if let Some(database) = scope
+                .restored_as(&key.child.0)
+                .filter(|_| stays && requires_unique_names)
                 && let Some(staged) = by_name.get(&(
                     scope.staging_database_name(database),
                     key.name.to_lowercase(),
@@ -186,7 +187,7 @@ impl Restorer<'_> {
                 }
                 .into());
             }
-            let Some(database) = find(&key.parent.0).filter(|it| {
+            let Some(database) = scope.restored_as(&key.parent.0).filter(|it| {
                 stays && it.replaces_object(&ObjectKey::table(&key.parent.1), inventory)
             }) else {
                 continue;
