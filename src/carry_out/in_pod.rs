@@ -56,9 +56,17 @@ impl PodScriptError {
     /// `action` names the script in the message.
     pub(super) fn into_change_failure(self, action: &str) -> ChangeFailure {
         match self {
-            Self::Failed { code: 137, .. } => ChangeFailure::Rejected(format!(
-                "{action} was killed (exit code 137), as happens if its pod ends or runs out of memory"
-            )),
+            Self::Failed {
+                code: 137,
+                stderr_tail,
+                ..
+            } => {
+                let separator = if stderr_tail.is_empty() { "" } else { ": " };
+                ChangeFailure::Rejected(format!(
+                    "{action} was killed (exit code 137), as happens if its pod ends or runs \
+                     out of memory{separator}{stderr_tail}"
+                ))
+            }
             Self::Failed {
                 code, stderr_tail, ..
             } => ChangeFailure::Rejected(format!(

@@ -1,5 +1,8 @@
 //! Which files `pvc move` may delete on its new volume, with the programs of GNU and of BusyBox.
 
+use std::fs::{Permissions, set_permissions};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::process::CommandExt;
 use std::process::Command;
 
 use bed::testing::prerequisites::{BUSYBOX, has_program};
@@ -63,4 +66,22 @@ fn only_its_own_copy_is_deleted() {
             assert_eq!(entries == 1, foreign.is_empty(), "{history}");
         }
     }
+}
+
+#[test]
+fn an_unreadable_folder_is_not_taken_for_an_empty_one() {
+    let folder = tempfile::tempdir().unwrap();
+    set_permissions(&folder, Permissions::from_mode(0o777)).unwrap();
+    let mut shell = Command::new("sh");
+    if folder.path().metadata().unwrap().uid() == 0 {
+        shell.uid(65534);
+    }
+    let history = "mkdir new/a; put new/a/photo; chmod 0 new/a; trap 'chmod 700 new/a' EXIT";
+    let output = shell
+        .args(["-c", &format!("{PRELUDE}{history}\nis_disposable")])
+        .current_dir(&folder)
+        .output()
+        .unwrap();
+    assert!(!output.status.success());
+    assert!(String::from_utf8_lossy(&output.stderr).contains("cannot read"));
 }

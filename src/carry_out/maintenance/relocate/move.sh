@@ -23,8 +23,8 @@ copy_into() {
 
 copy_files() {
   begin_copy
-  report digest "$(print_digest "$old")"
   list_files "$old" >>"$record"
+  report digest "$(tail -n +2 "$record" | digest_listing)"
   keep_record_current
   copy_into "$old" "$new"
 }

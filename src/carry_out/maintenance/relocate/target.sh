@@ -14,7 +14,8 @@ find_files() ( # find_files FOLDER ACTION…
 )
 # With the time of the last write: an fsGroup renews that of the last change at each mount.
 list_files() { find_files "$1" -exec stat -c '%Y %s %n' {} +; }
-print_digest() { list_files "$1" | LC_ALL=C sort | sha256sum | cut -d ' ' -f 1; }
+digest_listing() { LC_ALL=C sort | sha256sum | cut -d ' ' -f 1; }
+print_digest() { list_files "$1" | digest_listing; }
 
 # Prints a file that is neither as in the source, nor one that the unfinished copy was writing.
 print_foreign_file() (

@@ -488,7 +488,12 @@ impl Procedure for MoveProcedure {
 
     fn final_remarks(&self, snapshot: &Snapshot) -> Vec<String> {
         let set = snapshot.workload_of(self.member);
-        let mut remarks = self.remarks.clone();
+        let repeated_reason = format!(": {}.", self.failure.as_deref().unwrap_or(""));
+        let mut remarks = Vec::from_iter(
+            self.remarks
+                .iter()
+                .map(|it| it.replace(&repeated_reason, ".")),
+        );
         match &self.plan.switch {
             _ if self.stage != Stage::Switched => {
                 if self.has_tested_copy

@@ -1,14 +1,14 @@
 //! `docs/runbooks/new-volume.md`: what an interrupted move deletes on its new volume.
 
 use anyhow::{Result, ensure};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::page::run_in_shell;
 use crate::repair::{run, with_writers};
 use crate::stage::TestStage;
 
-/// Interrupts a move as soon as the PVC has files.
-fn interrupt_copy(stage: &TestStage, claim: &str) -> Result<()> {
+/// Starts a move, and runs the script `then` as soon as the PVC has files.
+fn during_copy(stage: &TestStage, claim: &str, then: &str) -> Result<()> {
     stage.cluster.apply(&[json!({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": claim},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "2Gi"}}},
@@ -19,24 +19,32 @@ fn interrupt_copy(stage: &TestStage, claim: &str) -> Result<()> {
           kubectl exec "$job" -- timeout 9 sh -c 'until [ "$(ls /kubectl-mariadb/new)" ]; do sleep 0.02; done'; do
           kill -0 $! || {{ cat said; exit 1; }}; sleep 0.1
         done
-        kill -9 $!; kubectl delete "$job" --cascade=foreground"#
+        {then}"#
     );
     run_in_shell(stage, &script, &[0]).map(drop)
 }
 
+fn interrupt_copy(stage: &TestStage, claim: &str) -> Result<()> {
+    let kill = r#"kill -9 $!; kubectl delete "$job" --cascade=foreground"#;
+    during_copy(stage, claim, kill)
+}
+
+fn other_pod(claim: &str, script: &str) -> Value {
+    json!({
+    "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "other"},
+    "spec": {
+        "restartPolicy": "Never",
+        "containers": [{
+            "name": "other", "image": "bed.local/busybox:1", "command": ["sh", "-c", script], "workingDir": "/volume",
+            "volumeMounts": [{"name": "volume", "mountPath": "/volume"}],
+        }],
+        "volumes": [{"name": "volume", "persistentVolumeClaim": {"claimName": claim}}],
+    }})
+}
+
 fn run_on_volume(stage: &TestStage, claim: &str, script: &str) -> Result<String> {
     let cluster = &stage.cluster;
-    cluster.apply(&[json!({
-        "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "other"},
-        "spec": {
-            "restartPolicy": "Never",
-            "containers": [{
-                "name": "other", "image": "bed.local/busybox:1", "command": ["sh", "-c", script], "workingDir": "/volume",
-                "volumeMounts": [{"name": "volume", "mountPath": "/volume"}],
-            }],
-            "volumes": [{"name": "volume", "persistentVolumeClaim": {"claimName": claim}}],
-        },
-    })])?;
+    cluster.apply(&[other_pod(claim, script)])?;
     cluster.kubectl(&[
         "wait",
         "pod/other",
@@ -57,6 +65,11 @@ pub fn files_of_others_stay(stage: &TestStage) -> Result<()> {
         Ok(())
     };
     with_writers(stage, || {
+        let pod = other_pod("mounted", "sleep 600");
+        let mount = format!("echo '{pod}' | kubectl create -f - && ! wait $! && grep mounts said");
+        during_copy(stage, "mounted", &mount)?;
+        stage.cluster.kubectl(&["delete", "pod/other", "--now"])?;
+
         interrupt_copy(stage, "shared")?;
         run_on_volume(stage, "shared", UPLOAD)?;
         ensure_kept("shared", run(stage, &["operation", "abort"], 0)?)?;
