@@ -326,6 +326,7 @@ impl MoveProcedure {
     fn problem(&self, snapshot: &Snapshot) -> Option<String> {
         let (name, claim) = (&snapshot.target.name, self.plan.final_claim());
         if let Some(why) = &self.failure {
+            let why = why.trim_end_matches('.');
             return Some(format!("The data of {name} was not moved: {why}."));
         }
         if let Some(fault) = self.start_fault(snapshot) {
