@@ -14,7 +14,7 @@ fn during_copy(stage: &TestStage, claim: &str, then: &str) -> Result<()> {
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "2Gi"}}},
     })])?;
     let script = format!(
-        r#": >said; "$PLUGIN" pvc move db --to pvc/{claim} -y --skip-rehearsal -n "$NAMESPACE" --pod-timeout=15s 2>said &
+        r#": >said; "$PLUGIN" pvc move db --to pvc/{claim} -y --skip-rehearsal -n "$NAMESPACE" --pod-timeout=15s >said 2>&1 &
         until grep -q '] copy' said && job=$(kubectl get job -o name) &&
           kubectl exec "$job" -- timeout 9 sh -c 'until [ "$(ls /kubectl-mariadb/new)" ]; do sleep 0.02; done'; do
           kill -0 $! || {{ cat said; exit 1; }}; sleep 0.1
