@@ -320,7 +320,6 @@ impl Mover<'_> {
             switch,
             ..
         } = self.plan;
-        let is_new = self.binder().read(claim).await?.is_null();
         if let Some(spec) = claim_spec {
             self.binder()
                 .create(
@@ -331,41 +330,33 @@ impl Mover<'_> {
         }
         let mounts_old = running_source.is_none()
             && exclusive_mount_conflict(self.member.snapshot, self.member.ordinal).is_none();
-        let mut has_started = false;
-        let result = self
-            .in_pod(mounts_old, async |pod| {
-                has_started = true;
-                let outdated = self
-                    .read_disposable_digest()
-                    .await?
-                    .filter(|_| self.plan.replaces_files);
-                let output = self
-                    .run_if_disposable(pod, outdated, "inspect_volumes")
-                    .await?;
-                let size = running_source
-                    .as_ref()
-                    .map(|it| it.data_bytes >> 10)
-                    .or(reported_kib(&output, "size"));
-                if let Some((size, room)) = size.zip(reported_kib(&output, "room"))
-                    && size + SPARE_KIB > room
-                {
-                    return Err(rejected(&format!(
-                        "it needs {} MiB, and the new volume has {} MiB",
-                        (size + SPARE_KIB) >> 10,
-                        room >> 10
-                    )));
-                }
-                Ok(results_with_move(MoveResult::Prepared(match switch {
-                    VolumeSwitch::Edit(_) => None,
-                    VolumeSwitch::Rebind { .. } => Some(self.binder().read_binding(claim).await?),
-                })))
-            })
-            .await;
-        if result.is_err() && is_new && !has_started {
-            // The clean-up would need such a pod too. It reports a PVC that stays.
-            let _ = self.delete_own_claim().await;
-        }
-        result
+        self.in_pod(mounts_old, async |pod| {
+            let outdated = self
+                .read_disposable_digest()
+                .await?
+                .filter(|_| self.plan.replaces_files);
+            let output = self
+                .run_if_disposable(pod, outdated, "inspect_volumes")
+                .await?;
+            let size = running_source
+                .as_ref()
+                .map(|it| it.data_bytes >> 10)
+                .or(reported_kib(&output, "size"));
+            if let Some((size, room)) = size.zip(reported_kib(&output, "room"))
+                && size + SPARE_KIB > room
+            {
+                return Err(rejected(&format!(
+                    "it needs {} MiB, and the new volume has {} MiB",
+                    (size + SPARE_KIB) >> 10,
+                    room >> 10
+                )));
+            }
+            Ok(results_with_move(MoveResult::Prepared(match switch {
+                VolumeSwitch::Edit(_) => None,
+                VolumeSwitch::Rebind { .. } => Some(self.binder().read_binding(claim).await?),
+            })))
+        })
+        .await
     }
 
     async fn copy(&self) -> Result<ActionResults, ChangeFailure> {

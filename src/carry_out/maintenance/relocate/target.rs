@@ -1,6 +1,6 @@
 //! The volume that gets the copy. During an interruption, others may have begun to use it.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{MaintenancePod, Mover, SCRIPT, ScriptOutput, rejected};
 use crate::api::writes::{ChangeFailure, ResourceKind, read_all_objects};
@@ -88,7 +88,8 @@ impl Mover<'_> {
                 .ok_or_else(|| rejected("the server does not respond"))?;
         }
         let claim = self.binder().read(&self.plan.claim).await?;
-        let is_own = self.is_own(&claim);
+        let is_own = self.plan.claim_spec.is_some()
+            && claim["metadata"]["annotations"][CREATED_ANNOTATION] == self.plan.claim;
         let is_mountable =
             claim["status"]["phase"] == "Bound" && claim["metadata"]["deletionTimestamp"].is_null();
         if (has_files || is_own) && is_mountable {
@@ -103,19 +104,7 @@ impl Mover<'_> {
             .await?;
             self.mark_as_disposable(None).await;
         }
-        self.delete_own_claim().await
-    }
-
-    fn is_own(&self, claim: &Value) -> bool {
-        self.plan.claim_spec.is_some()
-            && claim["metadata"]["annotations"][CREATED_ANNOTATION] == self.plan.claim
-    }
-
-    /// Requires that the PVC has no files.
-    pub(super) async fn delete_own_claim(&self) -> Result<(), ChangeFailure> {
-        let claim = self.binder().read(&self.plan.claim).await?;
-        if self.is_own(&claim) {
-            self.ensure_new_claim_is_unused()?;
+        if is_own {
             self.ensure_no_pod_mounts_new_claim().await?;
             self.binder().delete(&claim).await?;
         }
