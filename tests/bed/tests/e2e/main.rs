@@ -227,7 +227,14 @@ fn not_passed(
             .retain(|scenario| standing(scenario) != TrialStatus::PassedCurrent);
     });
     catalogue.retain(|group| !group.scenarios.is_empty());
-    catalogue.sort_by_key(|group| group.scenarios.iter().map(standing).min());
+    let versions = reliability::read_passed_versions()?;
+    catalogue.sort_by_key(|group| {
+        group
+            .scenarios
+            .iter()
+            .map(|it| (standing(it), versions.get(&it.name)))
+            .min()
+    });
     Ok(catalogue)
 }
 

@@ -12,7 +12,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::fs;
 use std::num::NonZeroUsize;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -132,13 +132,27 @@ pub fn save_record(
         .with_context(|| format!("{} cannot be written", file.display()))
 }
 
+fn data_path() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("reliability.json")
+}
+
+/// The version with which each trial has passed, on any machine.
+///
+/// # Errors
+/// The data of the page cannot be read.
+pub fn read_passed_versions() -> Result<BTreeMap<String, PluginVersion>> {
+    let records: Vec<StoredRecord> = serde_json::from_str(&fs::read_to_string(data_path())?)?;
+    let passed = records.into_iter().filter(|it| !it.has_failed);
+    Ok(passed.map(|it| (it.trial, it.plugin)).collect())
+}
+
 /// Moves the records under `root` to the data of the page, and writes the page.
 ///
 /// # Errors
 /// A file cannot be read or written.
 pub fn update_page(root: &Path) -> Result<()> {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let data = package.join("reliability.json");
+    let data = data_path();
     let merged = merge_records(
         root,
         &fs::read_to_string(&data).with_context(|| data.display().to_string())?,
@@ -169,8 +183,6 @@ fn merge_records(root: &Path, data: &str) -> Result<String> {
         by_trial.insert(stored.trial.clone(), stored);
     }
 
-    // A pass without an observation only removes the earlier record.
-    by_trial.retain(|_, stored| stored.has_failed || stored.observation.is_some());
     if let Ok(names) = fs::read_to_string(root.join(TRIAL_NAMES_FILE)) {
         by_trial.retain(|trial, _| names.lines().any(|name| name == trial));
     }

@@ -100,6 +100,7 @@ fn render_row(row: &ReliabilityRow, records: &[StoredRecord]) -> Vec<String> {
     let records: Vec<&StoredRecord> = records
         .iter()
         .filter(|record| row.covers_trial(&record.trial))
+        .filter(|record| record.has_failed || record.observation.is_some())
         .collect();
     let without_claim = |reason| {
         [row.scenario, reason, "–", "–", "–"]

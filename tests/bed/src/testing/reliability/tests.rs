@@ -120,6 +120,6 @@ fn the_latest_result_of_a_trial_counts() {
         let page = render_page(&data).unwrap();
         assert_eq!(page.contains(CLAIM), has_observation && !has_failed);
         assert_eq!(page.contains(TRIAL), has_failed);
-        assert!(!data.contains(OLD_VERSION));
+        assert!(data.contains(NEW_VERSION) && !data.contains(OLD_VERSION));
     }
 }
