@@ -7,7 +7,7 @@ use crate::api::transfer::TransferError;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::in_pod::PodScriptError;
 use crate::carry_out::relay::{MissingPodIp, RelayError};
-use crate::model::dump::enum_columns::USE_RESTORE;
+use crate::model::dump::enum_columns::ONLY_RESTORE_ERROR;
 
 use super::loader::LoadError;
 
@@ -46,9 +46,7 @@ impl TemporaryServerError {
                 source: TransferError::ScriptFailed { reported_cause, .. },
                 ..
             }) => reported_cause.as_deref() == Some(NEEDS_CONVERSION_CAUSE),
-            Self::DumpLoadFailed(LoadError::Rejected { message, .. }) => {
-                message.contains(USE_RESTORE)
-            }
+            Self::DumpLoadFailed(LoadError::Rejected { code, .. }) => *code == ONLY_RESTORE_ERROR,
             _ => false,
         }
     }

@@ -18,8 +18,8 @@ use super::{DumpStatement, OutgoingStatement, apply_edits};
 use crate::model::quote::{parse_hex, quote_string, to_hex, unescape};
 use crate::model::sql::piece::SqlTokenKind;
 
-/// Ends the error for a dump that is intact, but that only `restore` can load.
-pub const USE_RESTORE: &str = "which only restore can correct: use restore --into";
+/// The error number for a dump that is intact, but that only `restore` can load. MariaDB does not use it.
+pub const ONLY_RESTORE_ERROR: u32 = 31001;
 
 const CONSTRAINT_WORDS: [&str; 9] = [
     "CHECK",
@@ -345,11 +345,11 @@ impl EnumColumns {
             .find(|it| self.is_renumbered(&it.child.column))
         {
             let why = format!(
-                "the foreign key on {} has ? for emojis, {USE_RESTORE}",
+                "the foreign key on {} has ? for emojis, which only restore can correct: use restore --into",
                 key.child
             );
             return format!(
-                "SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = {}",
+                "SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = {ONLY_RESTORE_ERROR}, MESSAGE_TEXT = {}",
                 quote_string(&why)
             )
             .into();
