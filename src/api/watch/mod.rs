@@ -14,6 +14,7 @@ use serde_json::Value;
 use tokio::sync::Notify;
 
 use crate::api::workloads::{workloads_request, workloads_selector};
+use crate::model::applications::pods::{claim_names, has_ended, name_of};
 use crate::model::fact::{Fact, WatchInterruption, Why};
 use crate::model::kubernetes::{
     Claim, EndpointSlice, Event, Node, Service, Workload, WorkloadKind,
@@ -127,9 +128,28 @@ struct WatchSpec<T> {
     label_selector: Option<String>,
     field_selector: Option<String>,
     parse: fn(Value) -> Result<Option<T>, serde_json::Error>,
+    /// Whether an object stays when it is deleted, or when `parse` no longer returns it.
+    keeps_past_objects: bool,
+}
+
+/// A pod, and the PVCs that it names.
+#[derive(Clone)]
+pub struct ClaimUser {
+    pub pod: String,
+    pub claims: Vec<String>,
 }
 
 impl Watcher {
+    #[must_use]
+    pub fn new(api: &Api, clock: Clock) -> Self {
+        Self {
+            api: api.clone(),
+            reachability: ApiReachability::new(api, clock),
+            clock,
+            change_notifier: Arc::default(),
+        }
+    }
+
     /// Watches the workloads that run MariaDB: one by its name, or those that a label selector
     /// matches.
     #[must_use]
@@ -151,6 +171,7 @@ impl Watcher {
             } else {
                 |object| Ok(from_value::<raw::deployment::ListedWorkload>(object)?.0)
             },
+            keeps_past_objects: false,
         })
     }
 
@@ -167,6 +188,22 @@ impl Watcher {
         };
         self.start_watch(WatchSpec {
             label_selector: Some(filter.label_selector()),
+            ..unfiltered_watch_spec("/api/v1", "pods", scope, parse)
+        })
+    }
+
+    /// Collects the pods with a PVC that are pending or running now, or at any later time.
+    #[must_use]
+    pub fn collect_claim_users(&self, scope: NamespaceScope<'_>) -> WatchHandle<ClaimUser> {
+        let parse = |pod: Value| {
+            let user = ClaimUser {
+                pod: name_of(&pod).to_owned(),
+                claims: claim_names(&pod).map(str::to_owned).collect(),
+            };
+            Ok((!user.claims.is_empty() && !has_ended(&pod)).then_some(user))
+        };
+        self.start_watch(WatchSpec {
+            keeps_past_objects: true,
             ..unfiltered_watch_spec("/api/v1", "pods", scope, parse)
         })
     }
@@ -306,6 +343,7 @@ fn unfiltered_watch_spec<T>(
         label_selector: None,
         field_selector: None,
         parse,
+        keeps_past_objects: false,
     }
 }
 

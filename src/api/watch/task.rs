@@ -143,7 +143,12 @@ impl<T> WatchTask<T> {
             match page.metadata.continue_token.filter(|next| !next.is_empty()) {
                 Some(next) => params.continue_token = Some(next),
                 None => {
-                    self.update_state(|state| state.objects = objects);
+                    self.update_state(|state| {
+                        if !self.spec.keeps_past_objects {
+                            state.objects.clear();
+                        }
+                        state.objects.append(&mut objects);
+                    });
                     return Ok(page.metadata.resource_version);
                 }
             }
@@ -253,22 +258,17 @@ impl<T> WatchTask<T> {
         if let Some(newer) = object["metadata"]["resourceVersion"].as_str() {
             newer.clone_into(version);
         }
-        match r#type.as_str() {
-            "BOOKMARK" => {}
-            "DELETED" => {
-                let deleted_key = object_key(&object);
-                self.update_state(|state| drop(state.objects.remove(&deleted_key)));
-            }
-            _ => {
-                let changed_key = object_key(&object);
-                let object = self.parse_object(object, api_request)?;
-                self.update_state(|state| match object {
-                    Some((key, object)) => drop(state.objects.insert(key, object)),
-                    // It does not run MariaDB any more.
-                    None => drop(state.objects.remove(&changed_key)),
-                });
-            }
-        }
+        let key = object_key(&object);
+        let parsed = match r#type.as_str() {
+            "BOOKMARK" => return Ok(None),
+            "DELETED" => None,
+            _ => self.parse_object(object, api_request)?,
+        };
+        self.update_state(|state| match parsed {
+            Some((key, object)) => drop(state.objects.insert(key, object)),
+            None if self.spec.keeps_past_objects => {}
+            None => drop(state.objects.remove(&key)),
+        });
         Ok(None)
     }
 

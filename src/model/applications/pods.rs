@@ -34,11 +34,22 @@ pub fn parse_time(value: &Value) -> Option<Timestamp> {
 /// Whether the pod has neither ended nor been deleted.
 #[must_use]
 pub fn is_live(pod: &Value) -> bool {
-    pod["metadata"]["deletionTimestamp"].is_null()
-        && !matches!(
-            pod["status"]["phase"].as_str(),
-            Some("Succeeded" | "Failed")
-        )
+    pod["metadata"]["deletionTimestamp"].is_null() && !has_ended(pod)
+}
+
+#[must_use]
+pub fn has_ended(pod: &Value) -> bool {
+    matches!(
+        pod["status"]["phase"].as_str(),
+        Some("Succeeded" | "Failed")
+    )
+}
+
+/// The PVCs of a pod or a pod template.
+pub fn claim_names(pod: &Value) -> impl Iterator<Item = &str> {
+    items(&pod["spec"]["volumes"])
+        .iter()
+        .filter_map(|it| it["persistentVolumeClaim"]["claimName"].as_str())
 }
 
 #[must_use]

@@ -9,12 +9,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::cluster::peer_sets::observe_if_it_has_peers;
 use crate::api::objects::{NamespaceScope, OwnedPod, PodFilter};
-use crate::api::reachability::ApiReachability;
 use crate::api::watch::{WatchHandle, Watcher};
 use crate::api::{Api, PodRef};
 use crate::failure::Failure;
@@ -243,14 +242,8 @@ impl ViewBuilder {
         observe_options: ObserveOptions,
         sample_interval: Duration,
     ) -> Self {
-        let reachability = ApiReachability::new(api, observe_options.clock);
-        let outages = reachability.subscribe();
-        let watcher = Watcher {
-            api: api.clone(),
-            reachability,
-            clock: observe_options.clock,
-            change_notifier: Arc::new(Notify::new()),
-        };
+        let watcher = Watcher::new(api, observe_options.clock);
+        let outages = watcher.reachability.subscribe();
 
         let scope = selection.scope();
         let (sets, pods, nodes) = match selection {

@@ -141,6 +141,13 @@ impl ClaimBinder<'_> {
         Ok(self.read(name).await?["spec"]["volumeName"] == binding.volume)
     }
 
+    /// Whether a new pod could still get the volume through its original PVC.
+    pub async fn is_mountable(&self, binding: &Binding) -> Result<bool, ChangeFailure> {
+        let claim = self.read(&binding.name).await?;
+        Ok(claim["spec"]["volumeName"] == binding.volume
+            && claim["metadata"]["deletionTimestamp"].is_null())
+    }
+
     /// Takes the volume from its PVC, and keeps it for the PVC `name`.
     pub async fn reserve(&self, binding: &Binding, name: &str) -> Result<(), ChangeFailure> {
         if self.has(name, binding).await? {

@@ -3,13 +3,15 @@
 mod claims;
 mod frozen;
 mod target;
+mod visitors;
 
 use serde_json::{Value, json};
 
 use self::claims::ClaimBinder;
 use self::frozen::FrozenServer;
+use self::visitors::VisitorWatch;
+use super::HeldMember;
 use super::pod::{MaintenancePod, ScriptOutput};
-use super::{HeldMember, results_with_remarks};
 use crate::api::writes::gitops::find_definition;
 use crate::api::writes::{
     ChangeFailure, ResourceKind, patch_if_unchanged, read_all_objects, read_object,
@@ -165,9 +167,10 @@ impl Mover<'_> {
             }
             MoveStep::Discard { has_files } => {
                 let failure = Box::pin(self.discard(*has_files)).await.err();
-                Ok(results_with_remarks(Vec::from_iter(failure.map(|it| {
-                    format!("The PVC {} stays as it is: {it}.", self.plan.claim)
-                }))))
+                Ok(ActionResults {
+                    move_result: failure.map(|it| MoveResult::Kept(it.to_string())),
+                    ..ActionResults::default()
+                })
             }
         };
         result.or_else(|it| self.give_up(it))
@@ -361,31 +364,47 @@ impl Mover<'_> {
 
     async fn copy(&self) -> Result<ActionResults, ChangeFailure> {
         self.ensure_source_is_intact()?;
-        let is_stopped = self.plan.running_source.is_none();
-        self.in_pod(is_stopped, async |pod| {
-            let mut witness = CopyWitness {
-                generation: self.member.sources.set.generation,
-                ..CopyWitness::default()
-            };
-            if is_stopped {
-                let output = self.run_clearing(pod, "copy_files").await?;
-                witness.old_digest = output.value("digest").map(str::to_owned);
-                match self.run_in(pod, "start_on_copy; shut_down").await {
-                    Err(ChangeFailure::Rejected(_)) if !self.plan.was_running => {}
-                    result => {
-                        result?;
-                    }
-                }
-            } else {
-                witness.lock_session = Box::pin(self.copy_running_server(pod)).await?;
-            }
-            let output = self.run_in(pod, "report_digest_of_copy").await?;
-            witness.new_digest = output.value("digest").map(str::to_owned);
-            self.mark_as_disposable(witness.new_digest.as_deref()).await;
-            self.run_in(pod, "finish_copy").await?;
-            Ok(results_with_move(MoveResult::Copied(witness)))
+        let clock = self.member.executor.clock;
+        let mut watch = None;
+        let mut results = self.in_pod(self.plan.running_source.is_none(), async |pod| {
+            let watch = watch.insert(VisitorWatch::start(self.api(), clock, &pod.server.pod, &self.plan.claim).await?);
+            Ok(results_with_move(tokio::select! {
+                biased;
+                visitor = watch.await_visitor() => MoveResult::Shared(self.describe_visitor(&visitor)),
+                witness = Box::pin(self.copy_and_test(pod)) => MoveResult::Copied(witness?),
+            }))
         })
-        .await
+        .await?;
+        if let (Some(MoveResult::Copied(witness)), Some(watch)) = (&mut results.move_result, watch)
+        {
+            witness.unshared_until = watch.rules_out_visitors().then(|| clock.now());
+        }
+        Ok(results)
+    }
+
+    async fn copy_and_test(&self, pod: &MaintenancePod<'_>) -> Result<CopyWitness, ChangeFailure> {
+        let mut witness = CopyWitness {
+            generation: self.member.sources.set.generation,
+            ..CopyWitness::default()
+        };
+        if self.plan.running_source.is_none() {
+            let output = self.run_clearing(pod, "copy_files").await?;
+            witness.old_digest = output.value("digest").map(str::to_owned);
+            match self.run_in(pod, "start_on_copy; shut_down").await {
+                Err(ChangeFailure::Rejected(_)) if !self.plan.was_running => {}
+                result => {
+                    result?;
+                }
+            }
+        } else {
+            witness.lock_session = Box::pin(self.copy_running_server(pod)).await?;
+        }
+        let output = self.run_in(pod, "inspect_copy").await?;
+        witness.new_digest = output.value("digest").map(str::to_owned);
+        witness.has_foreign_files = output.value("foreign").is_some();
+        self.mark_as_disposable(witness.disposable_digest()).await;
+        self.run_in(pod, "finish_copy").await?;
+        Ok(witness)
     }
 
     /// Returns the session that keeps clients from writing.
@@ -466,7 +485,6 @@ impl Mover<'_> {
         if self.member.dry_run {
             return Ok(());
         }
-        self.ensure_no_pod_mounts_new_claim().await?;
         let is_current = match &witness.lock_session {
             Some(_) => {
                 FrozenServer::connect(self.api(), &self.source_pod())
@@ -560,9 +578,16 @@ impl Mover<'_> {
         let (binder, dry_run) = (self.binder(), self.member.dry_run);
         match &self.plan.switch {
             VolumeSwitch::Edit(edit) => {
+                let copy_check = Box::pin(self.ensure_copy_is_unchanged(witness)).await;
                 let before = self.read_workload().await?;
                 if self.names_new_claim(&before) {
                     return self.mark_claims(witness).await;
+                }
+                if let Err(error) = copy_check {
+                    if self.are_old_files_gone() {
+                        self.mark_claims(witness).await?;
+                    }
+                    return self.give_up(error);
                 }
                 match self.ensure_copy_is_current(witness, &before).await {
                     Ok(()) => {}
@@ -605,6 +630,12 @@ impl Mover<'_> {
                 new: Some(new),
                 former_claim,
             } if !dry_run => {
+                if binder.is_mountable(new).await?
+                    && let Err(error) = Box::pin(self.ensure_copy_is_unchanged(witness)).await
+                {
+                    binder.restore(new).await?;
+                    return self.give_up(error);
+                }
                 // A PVC that a StatefulSet creates from now on gets the copy, and no empty volume.
                 binder.reserve(new, &old.name).await?;
                 if binder.has(&old.name, old).await?
@@ -614,7 +645,7 @@ impl Mover<'_> {
                 {
                     binder.restore(new).await?;
                     binder.restore(old).await?;
-                    self.mark_as_disposable(witness.new_digest.as_deref()).await;
+                    self.mark_as_disposable(witness.disposable_digest()).await;
                     return self.give_up(error);
                 }
                 binder

@@ -1,31 +1,73 @@
 //! The volume that gets the copy. During an interruption, others may have begun to use it.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{MaintenancePod, Mover, SCRIPT, ScriptOutput, rejected};
 use crate::api::writes::{ChangeFailure, ResourceKind, read_all_objects};
 use crate::decide::operation::plan::action_results::ActionResults;
-use crate::decide::operation::plan::volume_move::{CREATED_ANNOTATION, DISPOSABLE_ANNOTATION};
+use crate::decide::operation::plan::volume_move::{
+    CREATED_ANNOTATION, CopyWitness, DISPOSABLE_ANNOTATION,
+};
 use crate::decide::operation::pvc::relocate::begin::names_claim;
 use crate::decide::operation::pvc::relocate::template::WHOLE_PATH;
-use crate::model::applications::pods::name_of;
+use crate::model::applications::pods::{has_ended, name_of};
 use crate::model::cluster::member_lookup::responding_server;
 
+/// A pod takes longer than this to be created, to run, and to be deleted.
+const SHORTEST_VISIT_MILLIS: i128 = 2000;
+
 impl Mover<'_> {
+    async fn read_pods_of_new_claim(&self) -> Result<Vec<Value>, ChangeFailure> {
+        let namespace = &self.member.sources.set.namespace;
+        let mut pods = read_all_objects(self.api(), ResourceKind::Pods, namespace).await?;
+        pods.retain(|it| names_claim(it, &self.plan.claim));
+        Ok(pods)
+    }
+
+    pub(super) fn describe_visitor(&self, pod: &str) -> String {
+        format!("the pod {pod} has mounted the PVC {}", self.plan.claim)
+    }
+
     /// Requires that the helper pod is gone.
     pub(super) async fn ensure_no_pod_mounts_new_claim(&self) -> Result<(), ChangeFailure> {
-        let (claim, namespace) = (&self.plan.claim, &self.member.sources.set.namespace);
-        let pods = read_all_objects(self.api(), ResourceKind::Pods, namespace).await?;
-        let user = pods.iter().find(|it| {
-            names_claim(it, claim)
-                && !matches!(it["status"]["phase"].as_str(), Some("Succeeded" | "Failed"))
-        });
-        user.map_or(Ok(()), |it| {
-            Err(rejected(&format!(
-                "the pod {} mounts the PVC {claim}",
-                name_of(it)
-            )))
+        let pods = self.read_pods_of_new_claim().await?;
+        let visitor = pods.iter().find(|it| !has_ended(it));
+        visitor.map_or(Ok(()), |it| {
+            Err(rejected(&self.describe_visitor(name_of(it))))
         })
+    }
+
+    /// Looks at the files only if another pod can have had them, because a helper pod prolongs the pause.
+    pub(super) async fn ensure_copy_is_unchanged(
+        &self,
+        witness: &CopyWitness,
+    ) -> Result<(), ChangeFailure> {
+        if self.member.dry_run {
+            return Ok(());
+        }
+        let pods = self.read_pods_of_new_claim().await?;
+        let now = self.member.executor.clock.now();
+        let is_recent =
+            |time| (0..SHORTEST_VISIT_MILLIS).contains(&now.duration_since(time).as_millis());
+        if pods.is_empty() && witness.unshared_until.is_some_and(is_recent) {
+            return Ok(());
+        }
+        self.in_pod(false, async |pod| {
+            let output = self.run_in(pod, "report_new_digest").await?;
+            if output.value("digest") != witness.new_digest.as_deref() {
+                return Err(self.changed_files_failure());
+            }
+            Ok(ActionResults::default())
+        })
+        .await?;
+        self.ensure_no_pod_mounts_new_claim().await
+    }
+
+    fn changed_files_failure(&self) -> ChangeFailure {
+        rejected(&format!(
+            "the files on the PVC {} have changed since a move left them there",
+            self.plan.claim
+        ))
     }
 
     pub(super) async fn read_disposable_digest(&self) -> Result<Option<String>, ChangeFailure> {
@@ -61,9 +103,7 @@ impl Mover<'_> {
             (Some(file), _) if file.contains(".kubectl-mariadb-move-") => Err(rejected(&format!(
                 "the PVC {claim} has the unfinished copy of an earlier move; empty it if you do not need that"
             ))),
-            (Some(_), Some(_)) => Err(rejected(&format!(
-                "the files on the PVC {claim} have changed since a move left them there"
-            ))),
+            (Some(_), Some(_)) => Err(self.changed_files_failure()),
             (Some(file), None) => Err(rejected(&format!(
                 "the PVC {claim} has files that are not from this move, such as {file}"
             ))),

@@ -64,7 +64,10 @@ keep_record_current() { # keep_record_current [COMMAND]: while this script runs,
   ) &
 }
 
-report_digest_of_copy() {
+report_new_digest() { report digest "$(print_digest "$new")"; }
+
+inspect_copy() {
   touch -c "$record"
-  ! is_disposable || report digest "$(print_digest "$new")"
+  is_disposable
+  report_new_digest
 }

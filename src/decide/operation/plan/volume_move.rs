@@ -4,6 +4,7 @@ use crate::model::cluster::member_lookup::member_pod;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::ContainerState;
 use crate::model::names::Ordinal;
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -117,8 +118,23 @@ pub struct CopyWitness {
     pub lock_session: Option<String>,
     /// For [`DISPOSABLE_ANNOTATION`]: that of the files of a stopped server.
     pub old_digest: Option<String>,
-    /// That of the copy, unless others have added files.
+    /// That of the files on the new volume.
     pub new_digest: Option<String>,
+    /// Whether the copy is not alone there.
+    #[serde(default)]
+    pub has_foreign_files: bool,
+    /// Until this time, no other pod has had the new volume.
+    pub unshared_until: Option<Timestamp>,
+}
+
+impl CopyWitness {
+    /// For [`DISPOSABLE_ANNOTATION`] on the new PVC.
+    #[must_use]
+    pub fn disposable_digest(&self) -> Option<&str> {
+        self.new_digest
+            .as_deref()
+            .filter(|_| !self.has_foreign_files)
+    }
 }
 
 pub enum MoveResult {
@@ -128,6 +144,10 @@ pub enum MoveResult {
     Failed(String),
     /// Another client has put the new PVC into the pod template. A server may have run on it, so its files stay.
     TakenOver(String),
+    /// Another pod has had the new PVC during the copy. Any file there may be its own, so all stay.
+    Shared(String),
+    /// The copy was not deleted.
+    Kept(String),
 }
 
 impl RunningSource {

@@ -16,7 +16,7 @@ use crate::decide::operation::plan::volume_move::{
 use crate::decide::pod_loss::by_backup_refusal;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::volumes::NOT_MOVABLE;
-use crate::model::applications::pods::{is_live, name_of};
+use crate::model::applications::pods::{claim_names, is_live, name_of};
 use crate::model::cluster::folders::{
     FolderContents, ServerFolder, StorageMedium, is_within_folder,
 };
@@ -79,9 +79,7 @@ pub struct MoveRequest {
 /// Whether a pod or a pod template has the PVC among its volumes.
 #[must_use]
 pub fn names_claim(pod: &Value, claim: &str) -> bool {
-    items(&pod["spec"]["volumes"])
-        .iter()
-        .any(|it| it["persistentVolumeClaim"]["claimName"] == claim)
+    claim_names(pod).any(|it| it == claim)
 }
 
 /// A line for each place that the data has had: an old manifest may name any of them.
@@ -379,7 +377,7 @@ impl MoveRequest {
                 has_begun_copy: false,
                 has_tested_copy: false,
                 failure: None,
-                remarks: Vec::new(),
+                kept_reason: None,
             },
         )
     }

@@ -55,7 +55,8 @@ pub struct MoveProcedure {
     has_begun_copy: bool,
     has_tested_copy: bool,
     failure: Option<String>,
-    remarks: Vec<String>,
+    /// Why the new PVC is left as it is.
+    kept_reason: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -263,9 +264,11 @@ impl MoveProcedure {
 
     fn decide_undo(&self, snapshot: &Snapshot, memo: &Memo) -> Decision {
         let step = match self.stage {
-            Stage::Released if !self.is_scaled_down(snapshot) => MoveStep::Discard {
-                has_files: self.has_begun_copy,
-            },
+            Stage::Released if !self.is_scaled_down(snapshot) && self.kept_reason.is_none() => {
+                MoveStep::Discard {
+                    has_files: self.has_begun_copy,
+                }
+            }
             Stage::Released | Stage::Discarded | Stage::Switched => {
                 return self.decide_start(snapshot, memo);
             }
@@ -489,12 +492,14 @@ impl Procedure for MoveProcedure {
 
     fn final_remarks(&self, snapshot: &Snapshot) -> Vec<String> {
         let set = snapshot.workload_of(self.member);
-        let repeated_reason = format!(": {}.", self.failure.as_deref().unwrap_or(""));
-        let mut remarks = Vec::from_iter(
-            self.remarks
-                .iter()
-                .map(|it| it.replace(&repeated_reason, ".")),
-        );
+        let mut remarks = Vec::from_iter(self.kept_reason.as_ref().map(|why| {
+            let claim = &self.plan.claim;
+            if self.kept_reason == self.failure {
+                format!("The PVC {claim} stays as it is.")
+            } else {
+                format!("The PVC {claim} stays as it is: {why}.")
+            }
+        }));
         match &self.plan.switch {
             _ if self.stage != Stage::Switched => {
                 if self.has_tested_copy
@@ -612,11 +617,16 @@ impl Procedure for MoveProcedure {
     }
 
     fn record_result(&mut self, action: &Action, results: &ActionResults, _: bool) {
-        self.remarks.extend_from_slice(&results.remarks);
         match (&results.move_result, move_step_of(action)) {
             (Some(MoveResult::Failed(why)), _) => self.failure = Some(why.clone()),
             (Some(MoveResult::TakenOver(why)), _) => {
                 (self.stage, self.failure) = (Stage::Discarded, Some(why.clone()));
+            }
+            (Some(MoveResult::Shared(why)), _) => {
+                (self.failure, self.kept_reason) = (Some(why.clone()), Some(why.clone()));
+            }
+            (Some(MoveResult::Kept(why)), _) => {
+                (self.stage, self.kept_reason) = (Stage::Discarded, Some(why.clone()));
             }
             (Some(MoveResult::Prepared(binding)), _) => {
                 if let VolumeSwitch::Rebind { new, .. } = &mut self.plan.switch {

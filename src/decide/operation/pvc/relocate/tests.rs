@@ -78,6 +78,23 @@ fn a_pod_with_the_only_data_is_not_stopped_after_a_failed_copy() {
 }
 
 #[test]
+fn nothing_is_deleted_on_a_pvc_that_another_pod_had_during_the_copy() {
+    let (snapshot, mut moving) = begin(true);
+    let shared = MoveResult::Shared("the pod other has mounted it".to_owned());
+    let steps = [Some(MoveResult::Prepared(None)), Some(shared), None]
+        .map(|it| take(&mut moving, &snapshot, it));
+    assert_eq!(steps[2], StepId::AllowWrites);
+    assert_eq!(
+        moving.decide(&snapshot, &Memo::new(&snapshot)),
+        Ok(Decision::Done)
+    );
+    assert_eq!(
+        moving.final_remarks(&snapshot),
+        [format!("The PVC {} stays as it is.", moving.plan.claim)]
+    );
+}
+
+#[test]
 fn a_copy_is_not_used_once_clients_may_have_written() {
     let (snapshot, mut moving) = begin(false);
     let witness = CopyWitness {

@@ -61,6 +61,11 @@ pub(super) fn manual_groups() -> Vec<TestGroup> {
             &deployment,
             new_volume::files_of_others_stay,
         ),
+        trial(
+            "new_volume_changed_by_others",
+            &deployment,
+            new_volume::changed_copy_is_not_used,
+        ),
         trial("move::accounts", &deployment, moving::accounts_and_defaults),
         trial("move::interrupted", &deployment, moving::interrupted),
         trial("move::onward", &bitnami, moving::through_official_image),
