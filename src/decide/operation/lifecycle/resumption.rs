@@ -62,6 +62,7 @@ impl Operation {
             }
             Decision::Refuse(refusal) => Err(PreconditionFailure::Refused(
                 match self.blocked_writes_warning(snapshot) {
+                    Some(warning) if !self.can_abort() => refusal.with_evidence([warning]),
                     Some(warning) => refusal
                         .with_evidence([warning])
                         .suggest(Verb::Abort, &snapshot.target.name),
