@@ -14,7 +14,7 @@ use crate::model::cluster::folders::{ServerFolder, StorageMedium};
 use crate::model::cluster::member_lookup::member_pod;
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::fact::Why;
+use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::ProbeHandler;
 use crate::model::kubernetes::UpdateStrategy;
 use crate::model::kubernetes::{Claim, WorkloadKind};
@@ -417,11 +417,27 @@ pub fn unmovable_refusal(snapshot: &Snapshot) -> Option<Refusal> {
     } else if may_lose_data_to_probe(snapshot, member) {
         "its liveness probe may write, and a restart would delete the data"
     } else if folder.medium.is_deleted_with_pod() && !copies_running_server(snapshot, member) {
-        return ephemeral_data_refusal(snapshot, member);
+        return unreadable_source_refusal(snapshot, member);
     } else {
         return None;
     };
     Some(by_backup_refusal(name, obstacle))
+}
+
+/// Data that goes with its pod is copied only from a server that responds.
+fn unreadable_source_refusal(snapshot: &Snapshot, member: Ordinal) -> Option<Refusal> {
+    let mut refusal = ephemeral_data_refusal(snapshot, member)?;
+    if let Some(Fact::Unknown(why)) = snapshot.members.get(&member).map(|it| &it.server) {
+        let may_be_slow = matches!(why, Why::TimedOut(_))
+            || server_availability(snapshot, member) == ServerAvailability::Hung;
+        let retry = may_be_slow
+            .then(|| "if it is only slow, repeat the move with --pod-timeout 30s".to_owned());
+        let reason = format!("a move has to query the server, and cannot: {why}");
+        refusal
+            .evidence
+            .splice(0..0, [reason].into_iter().chain(retry));
+    }
+    Some(refusal)
 }
 
 #[must_use]

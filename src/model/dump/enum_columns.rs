@@ -345,7 +345,7 @@ impl EnumColumns {
             .find(|it| self.is_renumbered(&it.child.column))
         {
             let why = format!(
-                "the foreign key on {} has ? for emojis, which only restore can correct: use restore --into",
+                "the foreign key on {} has ? for emojis, which only restore can correct: restore the file with --into and a new database name",
                 key.child
             );
             return format!(

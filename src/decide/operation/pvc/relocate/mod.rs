@@ -117,7 +117,7 @@ impl MoveProcedure {
                     old.name
                 ),
             ),
-            (MoveStep::Release, ..) => (StepId::AllowWrites, "return to the old files".to_owned()),
+            (MoveStep::Release, ..) => (StepId::AllowWrites, "cancel the move".to_owned()),
             (MoveStep::Discard { .. }, ..) => {
                 (StepId::DeleteCopy(self.member), "clean up".to_owned())
             }
@@ -510,7 +510,7 @@ impl Procedure for MoveProcedure {
                         .is_some_and(|it| !it.is_intact(snapshot, self.member))
                 {
                     remarks.push(format!(
-                        "That copy is complete. If {} has lost its data, mount the PVC at {}.",
+                        "The move had completed its copy. If {} has lost its data, mount the PVC at {}.",
                         set.name,
                         self.plan.mount_path()
                     ));

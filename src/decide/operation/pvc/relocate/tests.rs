@@ -4,6 +4,8 @@ use super::begin::MoveRequest;
 use super::template::{mount_claim, moved_workload};
 use super::*;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
+use crate::decide::pod_loss::unmovable_refusal;
+use crate::model::fact::Fact;
 use crate::model::kubernetes::VolumeSource;
 use crate::model::testing::single_server_snapshot;
 
@@ -92,6 +94,15 @@ fn nothing_is_deleted_on_a_pvc_that_another_pod_had_during_the_copy() {
         moving.final_remarks(&snapshot),
         [format!("The PVC {} stays as it is.", moving.plan.claim)]
     );
+}
+
+#[test]
+fn a_slow_server_without_a_pvc_is_told_to_wait_longer() {
+    let (mut snapshot, moving) = begin(true);
+    snapshot.members.get_mut(&moving.member).unwrap().server =
+        Fact::Unknown(Why::TimedOut(std::time::Duration::from_secs(3)));
+    let refusal = unmovable_refusal(&snapshot).unwrap();
+    assert!(refusal.evidence[1].contains("--pod-timeout"), "{refusal:?}");
 }
 
 #[test]
