@@ -366,15 +366,18 @@ impl Mover<'_> {
         self.ensure_source_is_intact()?;
         let clock = self.member.executor.clock;
         let mut watch = None;
-        let mut results = self.in_pod(self.plan.running_source.is_none(), async |pod| {
-            let watch = watch.insert(VisitorWatch::start(self.api(), clock, &pod.server.pod, &self.plan.claim).await?);
+        let work = async |pod: &MaintenancePod<'_>| {
+            let starting =
+                VisitorWatch::start(self.api(), clock, &pod.server.pod, &self.plan.claim);
+            let watch = watch.insert(starting.await?);
             Ok(results_with_move(tokio::select! {
                 biased;
-                visitor = watch.await_visitor() => MoveResult::Shared(self.describe_visitor(&visitor)),
+                name = watch.await_visitor() => MoveResult::Shared(self.describe_visitor(&name)),
                 witness = Box::pin(self.copy_and_test(pod)) => MoveResult::Copied(witness?),
             }))
-        })
-        .await?;
+        };
+        let is_stopped = self.plan.running_source.is_none();
+        let mut results = self.in_pod(is_stopped, work).await?;
         if let (Some(MoveResult::Copied(witness)), Some(watch)) = (&mut results.move_result, watch)
         {
             witness.unshared_until = watch.rules_out_visitors().then(|| clock.now());
