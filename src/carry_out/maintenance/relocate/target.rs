@@ -6,7 +6,7 @@ use super::{MaintenancePod, Mover, SCRIPT, ScriptOutput, rejected};
 use crate::api::writes::{ChangeFailure, ResourceKind, read_all_objects};
 use crate::decide::operation::plan::action_results::ActionResults;
 use crate::decide::operation::plan::volume_move::{
-    CREATED_ANNOTATION, CopyWitness, DISPOSABLE_ANNOTATION,
+    CREATED_ANNOTATION, CopyWitness, DISPOSABLE_ANNOTATION, VolumeSwitch,
 };
 use crate::decide::operation::pvc::relocate::begin::names_claim;
 use crate::decide::operation::pvc::relocate::template::WHOLE_PATH;
@@ -31,7 +31,9 @@ impl Mover<'_> {
     /// Requires that the helper pod is gone.
     pub(super) async fn ensure_no_pod_mounts_new_claim(&self) -> Result<(), ChangeFailure> {
         let pods = self.read_pods_of_new_claim().await?;
-        let visitor = pods.iter().find(|it| !has_ended(it));
+        // A rename deletes the PVC, and even a pod that has ended prevents that.
+        let is_renamed = matches!(self.plan.switch, VolumeSwitch::Rebind { .. });
+        let visitor = pods.iter().find(|it| is_renamed || !has_ended(it));
         visitor.map_or(Ok(()), |it| {
             Err(rejected(&self.describe_visitor(name_of(it))))
         })
