@@ -10,6 +10,7 @@ use kube::core::params::ListParams;
 use serde::Deserialize;
 
 use crate::failure::FailureKind;
+use crate::model::applications::pods::claim_names;
 use crate::model::cluster::audit::ProvisioningClass;
 use crate::model::fact::Fact;
 use crate::model::storage::volumes::{PodsByPvc, PvcDetails, StorageClass};
@@ -201,12 +202,9 @@ fn add_claims_of_deployment(
     deployment: &serde_json::Value,
 ) {
     let metadata = |field: &str| deployment["metadata"][field].as_str().unwrap_or_default();
-    let volumes = deployment["spec"]["template"]["spec"]["volumes"]
-        .as_array()
-        .into_iter()
-        .flatten();
+
     let users = mounts.entry(metadata("namespace").to_owned()).or_default();
-    for claim in volumes.filter_map(|it| it["persistentVolumeClaim"]["claimName"].as_str()) {
+    for claim in claim_names(&deployment["spec"]["template"]) {
         users
             .entry(claim.to_owned())
             .or_insert_with(|| [format!("deployment/{}", metadata("name"))].into());

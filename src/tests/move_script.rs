@@ -19,8 +19,8 @@ const PRELUDE: &str = concat!(
     put() { echo text >"$1"; touch -t 200101010000 "$1"; }
     age() { touch -t 200201010000 "$record"; }
     finish() { copy_files; disposable_digest=$(print_digest new); rm "$record"; }
-    stream() { begin_copy; (cd old; list_files .; echo /; list_entries | tar_listed) | store_files; }
-    mkdir -p old/shop new/lost+found; put old/ibdata1; put 'old/shop/a b.ibd'; put new/lost+found/1
+    stream() { begin_copy; (cd old; list_entries | tar_listed) | store_files; place_copy; }
+    mkdir -p old/shop new/lost+found; put old/ibdata1; put old/notes; put 'old/shop/a b.ibd'; put new/lost+found/1
     "#
 );
 
@@ -33,16 +33,34 @@ fn only_its_own_copy_is_deleted() {
         ("copy_files; age", ""),
         ("stream; test -s new/ibdata1 || exit", ""),
         (
-            "copy_files; rm new/ibdata1; touch new/ibtmp1 new/db-bin.000002",
+            "copy_files; begin_test; rm new/ibdata1; touch new/ibtmp1 new/db-bin.000002",
             "",
         ),
         ("copy_files; printf ./cut >>\"$record\"", ""),
-        ("copy_files; echo part >>new/ibdata1", ""),
+        ("begin_copy; echo part >\"$staging/ibdata1\"", ""),
+        (
+            "mkdir new/shop; copy_files; test -s new/shop/a* || exit",
+            "",
+        ),
+        ("copy_files; echo theirs >new/ibdata1", "ibdata1"),
+        ("copy_files; begin_test; echo page >>new/ibdata1", ""),
+        ("copy_files; begin_test; echo theirs >new/notes", "notes"),
+        ("copy_files; begin_test; touch new/shop/c.ibd", "shop/c.ibd"),
+        (
+            "begin_copy; cp -a old/* \"$staging\"; touch new/notes; (place_copy)",
+            "notes",
+        ),
         ("copy_files; touch -t 200001010000 new/ibdata1", "ibdata1"),
         ("copy_files; touch new/photo", "photo"),
         ("copy_files; put new/shop/photo", "shop/photo"),
-        ("copy_files; age; touch new/shop/*", "shop/a b.ibd"),
-        ("copy_files; age; touch new/db-bin.000002", "db-bin.000002"),
+        (
+            "copy_files; begin_test; age; touch new/shop/*",
+            "shop/a b.ibd",
+        ),
+        (
+            "copy_files; begin_test; age; touch new/db-bin.000002",
+            "db-bin.000002",
+        ),
         ("copy_files; mv \"$record\" new/other-move", "other-move"),
         ("finish; chmod -R g+w new", ""),
         ("finish; put new/upload", "upload"),

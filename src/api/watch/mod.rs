@@ -56,6 +56,8 @@ struct WatchState<T> {
     outage: Option<WatchInterruption>,
     /// The number of failed requests since the last success.
     consecutive_failures: u32,
+    /// Whether changes may have been missed, because the watch could not continue from a list.
+    has_gap: bool,
 }
 
 impl<T> Drop for WatchHandle<T> {
@@ -109,6 +111,13 @@ impl<T: Clone> WatchHandle<T> {
     #[must_use]
     pub fn outage(&self) -> Option<WatchInterruption> {
         self.state().outage.clone()
+    }
+
+    /// Whether every change since the first list has been seen.
+    #[must_use]
+    pub fn is_complete(&self) -> bool {
+        let state = self.state();
+        !state.has_gap && state.consecutive_failures == 0
     }
 
     fn state(&self) -> MutexGuard<'_, WatchState<T>> {
@@ -315,6 +324,7 @@ impl Watcher {
             unknown_reason: Some(Why::NotRequested),
             outage: None,
             consecutive_failures: 0,
+            has_gap: false,
         };
         let state = Arc::new(Mutex::new(state));
 

@@ -75,19 +75,25 @@ impl<T> WatchTask<T> {
             // A connection from before the API server was unreachable may never receive data again.
             let result = tokio::select! {
                 result = step => result,
-                () = wait_for_outage_to_pass(&mut outages) => { version = None; continue }
+                () = wait_for_outage_to_pass(&mut outages) => { self.record_gap(&mut version); continue }
             };
             match result {
                 Ok(WatchEnd::Closed) => backoff.reset(),
-                Ok(WatchEnd::Expired) => version = None,
+                Ok(WatchEnd::Expired) => self.record_gap(&mut version),
                 Err(api_error) => {
                     if api_error.kind == FailureKind::Forbidden || api_error.code == Some(405) {
-                        version = None;
+                        self.record_gap(&mut version);
                     }
                     self.wait_after_error(api_error, &mut backoff).await;
                 }
             }
         }
+    }
+
+    /// Makes the task list again.
+    fn record_gap(&self, version: &mut Option<String>) {
+        *version = None;
+        lock_state(&self.state).has_gap = true;
     }
 
     /// Records a failed request, and waits before the next attempt. The kind of error determines

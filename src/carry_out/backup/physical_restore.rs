@@ -29,6 +29,7 @@ use crate::decide::operation::plan::physical_restore::{
     PhysicalRestoreAction, RESTORE_ID_LABEL, RestorePoint, RestoreVolumes,
 };
 use crate::decide::volumes::shared_claim::reaches_server_files;
+use crate::model::applications::pods::has_ended;
 use crate::model::backup::place::{BackupLocation, PvcPath};
 use crate::model::backup::{
     BackupCreationMethod, BackupDescription, BackupFileInfo, BackupOrigin, Compression,
@@ -437,12 +438,8 @@ impl PhysicalRestoreStep<'_> {
                     .member_pods()
                     .any(|own| pod["metadata"]["uid"] == own.uid)
                 || !pod["metadata"]["labels"][HELPER_LABEL].is_null();
-            let has_ended = matches!(
-                pod["status"]["phase"].as_str(),
-                Some("Succeeded" | "Failed")
-            );
             !is_ours
-                && !has_ended
+                && !has_ended(pod)
                 && self
                     .volumes
                     .data_pvc_names

@@ -16,6 +16,7 @@ use crate::decide::helper::admission::{adapt_job, add_metadata};
 use crate::decide::helper::variables::array_items;
 use crate::decide::helper::{place_with_other_pvc_users, remove_disk_limit};
 use crate::decide::rules::audit::SCHEDULE_OUTDATED;
+use crate::model::applications::pods::claim_names;
 use crate::model::backup::settings::SETTINGS_QUERY;
 use crate::model::backup::{DEFINITIONS_SCRIPT, INEXACT_PARTS_SCRIPT};
 use crate::model::cluster::journal_summary::journal_name;
@@ -196,8 +197,7 @@ pub(super) fn refresh_cron_job(
             json!({"rules": [{"action": "FailJob", "onExitCodes": exit_codes}]});
     }
 
-    let claim = array_items(&job["template"]["spec"]["volumes"])
-        .find_map(|volume| volume["persistentVolumeClaim"]["claimName"].as_str());
+    let claim = claim_names(&job["template"]).next();
     if let Some(claim) = claim.map(str::to_owned) {
         place_with_other_pvc_users(&mut job["template"], &claim);
     }

@@ -381,6 +381,12 @@ impl Mover<'_> {
         if let (Some(MoveResult::Copied(witness)), Some(watch)) = (&mut results.move_result, watch)
         {
             witness.unshared_until = watch.rules_out_visitors().then(|| clock.now());
+            if witness.has_foreign_files && witness.unshared_until.is_none() {
+                results.move_result = Some(MoveResult::Shared(format!(
+                    "files on the PVC {} changed during the copy, and pods could not be watched",
+                    self.plan.claim
+                )));
+            }
         }
         Ok(results)
     }
@@ -588,6 +594,13 @@ impl Mover<'_> {
                 }
                 if let Err(error) = copy_check {
                     if self.are_old_files_gone() {
+                        // There is nothing to return to, so another attempt costs nothing.
+                        if matches!(
+                            error,
+                            ChangeFailure::OutcomeUnknown(_) | ChangeFailure::Busy(_)
+                        ) {
+                            return Err(error);
+                        }
                         self.mark_claims(witness).await?;
                     }
                     return self.give_up(error);

@@ -11,35 +11,26 @@ inspect_volumes() {
   [ ! -d "$old" ] || measure "$old"
 }
 
-# The kubelet owns the folders that exist already.
-copy_into() {
-  [ "$(id -u)" != 0 ] || chown "$(stat -c %u:%g "$1")" "$2"
-  [ -r "$1" ] || fail "$1 cannot be read"
-  for entry in "$1"/* "$1"/.[!.]* "$1"/..?*; do
-    { [ -e "$entry" ] || [ -L "$entry" ]; } && [ ! -S "$entry" ] && [ "$entry" != "$old/lost+found" ] || continue
-    if [ -d "$2/${entry##*/}" ]; then copy_into "$entry" "$2/${entry##*/}"; else cp -a "$entry" "$2/" || fail "the files could not be copied"; fi
-  done
-}
-
 copy_files() {
   begin_copy
-  list_files "$old" >>"$record"
-  report digest "$(tail -n +2 "$record" | digest_listing)"
-  keep_record_current
-  copy_into "$old" "$new"
+  [ -r "$old" ] || fail "$old cannot be read"
+  report digest "$(print_digest "$old")"
+  copy_owner "$old" "$new"
+  for entry in "$old"/* "$old"/.[!.]* "$old"/..?*; do
+    { [ -e "$entry" ] || [ -L "$entry" ]; } && [ ! -S "$entry" ] && [ "$entry" != "$old/lost+found" ] || continue
+    cp -a "$entry" "$staging/" || fail "the files could not be copied"
+  done
+  place_copy
 }
 
-# The listing precedes the archive, and ends with a slash.
-store_files() {
-  while IFS= read -r line && [ "$line" != / ]; do printf '%s\n' "$line"; done >>"$record" && tar -x -p -f - -C "$new"
-}
+store_files() { tar -x -p -f - -C "$staging"; }
 
 receive_files() {
-  keep_record_current
   beat
   ended=$({ { receive_from_peer; echo "received:$?" >&3; } | { store_files >&2; echo "stored:$?" >&3; cat >/dev/null; }; } 3>&1)
   case $ended in *stored:0*) ;; *) fail "the files could not be stored" ;; esac
   case $ended in *received:0*) ;; *) fail "the files did not arrive" ;; esac
+  place_copy
   rest
   echo "$done"
 }
@@ -50,7 +41,7 @@ start_on_copy() {
   is_on_volume "$data" && [ -d "$data/mysql" ] || fail "the copy has no database in $data"
   give_to_owner "$data"
   [ -n "$includes_binlog" ] || { binlog=''; set -- --skip-log-bin; }
-  keep_record_current is_server_running
+  begin_test
   start_server --skip-grant-tables --innodb-buffer-pool-size=64M "$@" || fail "no server starts on the copy: $(print_cause "$run/log")"
 }
 
@@ -67,7 +58,7 @@ inspect_source() {
 send_files() {
   cd "$mount_path" || fail "$mount_path cannot be entered"
   beat
-  ended=$({ { list_files .; echo /; list_entries | tar_listed; echo "read:$?;" >&3; } | { send_to_peer; echo "sent:$?" >&3; }; } 3>&1)
+  ended=$({ { list_entries | tar_listed; echo "read:$?;" >&3; } | { send_to_peer; echo "sent:$?" >&3; }; } 3>&1)
   case $ended$(tar --version 2>&1) in *read:0*|*'read:1;'*GNU*) ;; *) fail "the files could not be read" ;; esac
   case $ended in *sent:0*) ;; *) fail "the files could not be sent" ;; esac
   rest

@@ -13,8 +13,9 @@ use crate::decide::operation::pvc::relocate::template::WHOLE_PATH;
 use crate::model::applications::pods::{has_ended, name_of};
 use crate::model::cluster::member_lookup::responding_server;
 
-/// A pod takes longer than this to be created, to run, and to be deleted.
-const SHORTEST_VISIT_MILLIS: i128 = 2000;
+/// So short a time after the watch counts as part of the switch, from which on any pod may share
+/// the PVC.
+const PROMPT_SWITCH_MILLIS: i128 = 2000;
 
 impl Mover<'_> {
     async fn read_pods_of_new_claim(&self) -> Result<Vec<Value>, ChangeFailure> {
@@ -50,7 +51,7 @@ impl Mover<'_> {
         let pods = self.read_pods_of_new_claim().await?;
         let now = self.member.executor.clock.now();
         let is_recent =
-            |time| (0..SHORTEST_VISIT_MILLIS).contains(&now.duration_since(time).as_millis());
+            |time| (0..PROMPT_SWITCH_MILLIS).contains(&now.duration_since(time).as_millis());
         if pods.is_empty() && witness.unshared_until.is_some_and(is_recent) {
             return Ok(());
         }

@@ -56,6 +56,6 @@ impl VisitorWatch {
     }
 
     pub fn rules_out_visitors(&self) -> bool {
-        self.visitor() == Fact::Known(None) && self.users.outage().is_none()
+        self.visitor() == Fact::Known(None) && self.users.is_complete()
     }
 }

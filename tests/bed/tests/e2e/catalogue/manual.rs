@@ -66,6 +66,11 @@ pub(super) fn manual_groups() -> Vec<TestGroup> {
             &deployment,
             new_volume::changed_copy_is_not_used,
         ),
+        trial(
+            "new_volume_named_by_ended_pod",
+            &ClusterShape::new(ClusterKind::Single, V11_8),
+            new_volume::ended_pod_cancels_rename,
+        ),
         trial("move::accounts", &deployment, moving::accounts_and_defaults),
         trial("move::interrupted", &deployment, moving::interrupted),
         trial("move::onward", &bitnami, moving::through_official_image),

@@ -9,14 +9,18 @@ use crate::stage::TestStage;
 
 /// Starts a move, and runs the script `then` as soon as the PVC has files.
 fn during_copy(stage: &TestStage, claim: &str, then: &str) -> Result<()> {
+    during_copy_with(stage, claim, "", then)
+}
+
+fn during_copy_with(stage: &TestStage, claim: &str, flags: &str, then: &str) -> Result<()> {
     stage.cluster.apply(&[json!({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": claim},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "2Gi"}}},
     })])?;
     let script = format!(
-        r#": >said; "$PLUGIN" pvc move db --to pvc/{claim} -y --skip-rehearsal -n "$NAMESPACE" --pod-timeout=15s >said 2>&1 &
+        r#": >said; "$PLUGIN" pvc move db --to pvc/{claim} {flags} -y --skip-rehearsal -n "$NAMESPACE" --pod-timeout=15s >said 2>&1 &
         until grep -q '] copy' said && job=$(kubectl get job -o name) &&
-          kubectl exec "$job" -- timeout 9 sh -c 'until [ -e /kubectl-mariadb/new/aria_log_control ]; do sleep 0.02; done'; do
+          kubectl exec "$job" -- timeout 9 sh -c 'until find /kubectl-mariadb/new -name aria_log_control | grep -q .; do sleep 0.02; done'; do
           kill -0 $! || {{ cat said; exit 1; }}; sleep 0.1
         done
         {then}"#
@@ -43,50 +47,55 @@ fn other_pod(claim: &str, script: &str) -> Value {
     })
 }
 
-/// The commands that run `script` in a pod with the PVC, and delete that pod.
-fn visit(claim: &str, script: &str) -> String {
+/// The commands that run `script` in a pod with the PVC.
+fn run_other_pod(claim: &str, script: &str) -> String {
     format!(
         "echo '{}' | kubectl create -f - && kubectl wait pod/other --for=jsonpath={{.status.phase}}=Succeeded &&
-        kubectl logs other && kubectl delete pod/other",
+        kubectl logs other",
         other_pod(claim, script)
     )
+}
+
+fn visit(claim: &str, script: &str) -> String {
+    run_other_pod(claim, script) + " && kubectl delete pod/other"
 }
 
 fn run_on_volume(stage: &TestStage, claim: &str, script: &str) -> Result<()> {
     run_in_shell(stage, &visit(claim, script), &[0]).map(drop)
 }
 
-/// Runs `script` on the finished copy, while a finalizer makes the move wait for the end of its helper pod.
-fn visit_before_switch(claim: &str, script: &str) -> String {
+/// Runs `commands` when the copy is finished, while a finalizer makes the move wait for the end of its helper pod.
+fn before_switch(commands: &str) -> String {
     format!(
         r#"helper=$(kubectl get pod -l job-name -o name) &&
         kubectl patch "$helper" -p '{{"metadata":{{"finalizers":["bed.local/wait"]}}}}' &&
-        kubectl wait "$helper" --for=jsonpath={{.metadata.deletionTimestamp}} --timeout=2m && {} &&
-        kubectl patch "$helper" -p '{{"metadata":{{"finalizers":null}}}}'"#,
-        visit(claim, script)
+        kubectl wait "$helper" --for=jsonpath={{.metadata.deletionTimestamp}} --timeout=2m && {commands} &&
+        kubectl patch "$helper" -p '{{"metadata":{{"finalizers":null}}}}'"#
     )
 }
 
 pub fn changed_copy_is_not_used(stage: &TestStage) -> Result<()> {
     const OVERWRITE: &str =
         "until [ -s mysql/db.opt ]; do sleep 1; done; echo theirs >mysql/db.opt";
-    let unseen = format!(
-        "kill -STOP $!; {}; kill -CONT $!",
-        visit("early", OVERWRITE)
-    );
+    let unseen = |claim| format!("kill -STOP $!; {}; kill -CONT $!", visit(claim, OVERWRITE));
+    let grant = "kubectl create role no-watch --verb=get,list,create,update,patch,delete --resource='*.*' &&
+        kubectl create rolebinding no-watch --role=no-watch --user=no-watch";
+    run_in_shell(stage, grant, &[0])?;
     with_writers(stage, || {
-        for (claim, change) in [
-            ("early", unseen),
-            ("late", visit_before_switch("late", OVERWRITE)),
+        for (claim, flags, change) in [
+            ("early", "", unseen("early")),
+            ("unwatched", "--as=no-watch", unseen("unwatched")),
+            ("late", "", before_switch(&visit("late", OVERWRITE))),
         ] {
-            during_copy(
+            during_copy_with(
                 stage,
                 claim,
+                flags,
                 &format!("{change}; wait $!; cat said; grep -q 'not moved' said"),
             )?;
             run_on_volume(stage, claim, "grep theirs mysql/db.opt").context("the file is gone")?;
         }
-        let look = visit_before_switch("read", "ls");
+        let look = before_switch(&visit("read", "ls"));
         during_copy(stage, "read", &format!("{look} && wait $! || ! cat said"))
     })
 }
@@ -121,6 +130,18 @@ pub fn files_of_others_stay(stage: &TestStage) -> Result<()> {
         ensure_kept(
             "db-data",
             run(stage, &["pvc", "move", "--to", "pvc/db-data"], 1)?,
+        )
+    })
+}
+
+/// A PVC cannot be renamed while a pod names it, even one that has ended.
+pub fn ended_pod_cancels_rename(stage: &TestStage) -> Result<()> {
+    let look = before_switch(&run_other_pod("new", "ls"));
+    with_writers(stage, || {
+        during_copy(
+            stage,
+            "new",
+            &format!("{look} && ! wait $! && grep 'pod other' said"),
         )
     })
 }
