@@ -75,6 +75,20 @@ pub enum GoalEffect {
 }
 
 impl Goal {
+    #[must_use]
+    pub const fn requires_running_cluster(self) -> bool {
+        matches!(
+            self,
+            Self::Restart | Self::Upgrade | Self::Scale | Self::Rebuild | Self::Switchover
+        )
+    }
+
+    /// Whether this is the cure for a server that an unfinished restart or start waits for.
+    #[must_use]
+    pub const fn repairs_start(self) -> bool {
+        matches!(self, Self::Repair | Self::ResetPassword)
+    }
+
     /// The subcommand as the user types it.
     #[must_use]
     pub const fn command_name(self) -> &'static str {

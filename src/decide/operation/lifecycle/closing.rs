@@ -5,6 +5,7 @@ use crate::model::cluster::galera::GaleraComponents;
 use crate::model::cluster::snapshot::Snapshot;
 
 use super::journal::Operation;
+use crate::decide::finding::NextCommand;
 use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::operation::operator_settings;
 use crate::decide::operation::plan::Step;
@@ -30,7 +31,16 @@ impl Operation {
             ));
         }
 
-        self.task.completion_summary(snapshot, stop_record)
+        let mut summary = self.task.completion_summary(snapshot, stop_record);
+        if self.goal.repairs_start()
+            && stop_record.is_some()
+            && !self.task.has_missed_goal(snapshot)
+        {
+            summary.message += " `start` restores the rest of what `stop` has changed.";
+            let start = NextCommand::plugin(&format!("start {}", snapshot.target.name));
+            summary.next_commands.insert(0, start);
+        }
+        summary
     }
 
     /// Whether `refusal` ends the operation, instead of leaving it to be resumed or aborted. A broken

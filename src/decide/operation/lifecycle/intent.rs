@@ -179,15 +179,14 @@ impl Intent {
     /// replaced by another failover. An operation on pods never delays a failover.
     #[must_use]
     pub fn can_replace(&self, unfinished: &Operation) -> bool {
+        let repairs = self.goal().repairs_start();
         let supersedes = match (self, &unfinished.task) {
             (Self::Upgrade(request), _) => {
                 request.image.is_some() && unfinished.goal == Goal::Upgrade
             }
-            (_, Task::Restart(restart))
-                if matches!(self.goal(), Goal::Repair | Goal::ResetPassword) =>
-            {
-                restart.primary_move().is_none()
-            }
+            (_, Task::Restart(restart)) if repairs => restart.primary_move().is_none(),
+            // The stop record stays, so that another `start` does the rest.
+            (_, Task::StartServers(_)) => repairs,
             (Self::Failover(_), Task::Switchover(old)) => old.is_failover_before_promotion(),
             _ => false,
         };

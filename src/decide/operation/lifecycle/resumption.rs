@@ -43,6 +43,11 @@ impl Operation {
         self.memo.split_brain_stop_step_id = None;
         self.task.forget_failures();
 
+        let was_stopped_by_other = snapshot.is_scaled_to_zero()
+            && !self
+                .memo
+                .expected_ordinal_ranges
+                .contains(&snapshot.ordinal_range());
         self.record_observations(snapshot);
         acknowledge_killed_pods(&mut self.memo);
         if !self.is_aborting {
@@ -77,14 +82,27 @@ impl Operation {
                 _ => Ok(plan),
             },
             Decision::Done => Ok(Plan::default()),
+            Decision::Wait { .. }
+                if was_stopped_by_other && self.goal.requires_running_cluster() =>
+            {
+                let (name, verb) = (&snapshot.target.name, self.goal.command_name());
+                let summary =
+                    format!("another client has scaled {name} to 0, so the {verb} cannot end");
+                Err(Refusal::new(&rules::CHANGED_OUTSIDE, summary)
+                    .suggest(Verb::GiveUp, name)
+                    .suggest_plugin_command(&format!("status {name}"))
+                    .into())
+            }
             Decision::Wait { .. } => {
                 let mut plan = self.confirmed_plan.clone();
+                // A step that timed out counts as done once it is taken back, but is due again.
+                let started = &self.started_steps;
+                let completed = match started.iter().rposition(|it| !it.undoes_earlier_step) {
+                    Some(last) if last + 1 < started.len() => &started[..last],
+                    _ => started,
+                };
                 plan.steps.retain(|step| {
-                    !self.is_aborting
-                        && !self
-                            .started_steps
-                            .iter()
-                            .any(|started| started.id == step.id && started.is_done)
+                    !self.is_aborting && !completed.iter().any(|it| it.id == step.id && it.is_done)
                 });
                 Ok(plan)
             }

@@ -115,7 +115,13 @@ impl Player<'_> {
                 let mut lines = lines.iter();
                 lines.find(|line| classify(line) == advice && attempts(line) < allowed)
             };
-            let next = find(Advice::Run, allowed).or_else(|| find(Advice::Diagnose, 1));
+            // It comes first only if a resume would wait forever.
+            let give_up = lines
+                .first()
+                .filter(|it| it.contains(" --give-up") && attempts(it) == 0);
+            let next = give_up
+                .or_else(|| find(Advice::Run, allowed))
+                .or_else(|| find(Advice::Diagnose, 1));
 
             if let Some(line) = next.filter(|_| done.len() < MAX_COMMANDS) {
                 from_result = self.run_printed(line)?;
