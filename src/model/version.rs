@@ -53,6 +53,16 @@ impl Version {
         matches!(self.major_minor_patch(), (12, 3, 2))
     }
 
+    /// Whether Galera members of this version are known to switch to a protocol that `older` lacks:
+    /// `wsrep_protocol_application` is 4 in 11.8.9, and 5 in 11.8.10.
+    #[must_use]
+    pub const fn outdates_galera_protocol_of(&self, older: &Self) -> bool {
+        matches!(
+            (self.major_minor_patch(), older.major_minor_patch()),
+            ((11, 8, 10..), (11, 8, ..10))
+        )
+    }
+
     const fn major_minor_patch(&self) -> (u32, u32, u32) {
         (self.major, self.minor, self.patch)
     }

@@ -1,6 +1,7 @@
 //! What keeps the server of a pod from starting, as far as Kubernetes and the log show it.
 
 use super::exit::{ServerAvailability, database_container, server_availability};
+use crate::decide::finding::NextCommand;
 use crate::model::cluster::member_lookup::{member_datadir_state, member_pod, responding_server};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::denied_login::DeniedLogin;
@@ -36,6 +37,20 @@ pub enum StartFault {
     Logged(StartFailure),
     /// The server ends without an error in the log.
     Hidden,
+}
+
+/// The upgrade that lets a member join whose Galera protocol is too old for the others.
+#[must_use]
+pub fn upgrade_to_rejoin(snapshot: &Snapshot, ordinal: Ordinal) -> Option<NextCommand> {
+    StartFault::find(snapshot, ordinal).filter(|it| it.cure() == Some(Cure::ImageOfOthers))?;
+    let (_, newest) = (snapshot.members.iter())
+        .filter_map(|(other, member)| Some((&responding_server(snapshot, *other)?.version, member)))
+        .max_by_key(|it| it.0)?;
+    Some(NextCommand::plugin(&format!(
+        "upgrade {} --image {}",
+        snapshot.workload_of(ordinal).name,
+        database_container(snapshot, newest)?.image
+    )))
 }
 
 impl StartFault {

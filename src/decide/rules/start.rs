@@ -1,5 +1,5 @@
-//! `MDB157` to `MDB184`: why a server does not start, according to its log. All but the last appear
-//! as the cause of another finding.
+//! Why a server does not start, according to its log. All but `MDB184` appear as the cause of
+//! another finding.
 
 rules! {
     BOOKKEEPING_DAMAGED = "MDB157", Error, "A bookkeeping file of the server is damaged",
@@ -187,4 +187,13 @@ progress.
 
 The reason is in the log of the Job's pod. Correct it in the `MariaDB` object (settings are in \
 `spec.myCnf`), then delete the Job: the operator creates it again.";
+
+    PROTOCOL_TOO_OLD = "MDB195", Error, "The member is too old to join its Galera cluster",
+    "When the last older member leaves, even for a restart, the others switch to the newest \
+protocol that they all know. They do not switch back. Even a patch release, such as 11.8.10, can \
+bring such a protocol.
+
+The member's data is intact. Run `kubectl mariadb upgrade NAME --image IMAGE` with the image of \
+the running members. To return to the older version, install a second cluster with it, and move \
+there with `kubectl mariadb copy NAME TARGET --final`.";
 }

@@ -9,7 +9,7 @@ mod pods;
 mod replication;
 
 use crate::decide::data_volume::data_claim_template;
-use crate::decide::evidence::start_fault::StartFault;
+use crate::decide::evidence::start_fault::{StartFault, upgrade_to_rejoin};
 use crate::decide::finding::{Finding, NextCommand, Rule, Severity, Verb};
 use crate::decide::rules::{galera as cluster, kubernetes, managers, sessions, start, storage};
 use crate::model::names::Ordinal;
@@ -88,6 +88,10 @@ fn repair_commands(context: &VerdictContext, finding: &Finding) -> Vec<NextComma
                 .collect()
         }
         kubernetes::UNSCHEDULABLE => pods::rebuild_on_new_volume_commands(context, finding),
+        start::PROTOCOL_TOO_OLD => Vec::from_iter(
+            affected_ordinals(context, finding)
+                .find_map(|it| upgrade_to_rejoin(context.snapshot, it)),
+        ),
         start::BOOKKEEPING_DAMAGED if galera::has_primary_component(context) => {
             rebuild_commands(&finding.pods)
         }

@@ -40,6 +40,8 @@ pub enum Cure {
     Owner,
     OtherImage,
     NewerImage,
+    /// The image of the running Galera members.
+    ImageOfOthers,
     /// The image that has written the redo log has to recover it.
     EarlierImage,
     Files(FileRepair),
@@ -343,6 +345,12 @@ causes! {
         explanation: "the primary component consists only of an arbitrator (garbd), which has no data",
         advice: "Stop the arbitrator, run `galera recover`, and start the arbitrator again",
         code: "MDB183", recurrence: Possible, cure: Cure::GaleraRecovery,
+    }
+    ProtocolTooOld {
+        patterns: &["Group requested *_proto_ver: *max supported by this node"],
+        explanation: "the running members use a newer Galera protocol than its image supports",
+        advice: "Give it the image of those members",
+        code: "MDB195", recurrence: Certain, cure: Cure::ImageOfOthers,
     }
     NodeAddressNotResolved {
         patterns: &["[Warning]*Failed to open IST listener*Host not found"],

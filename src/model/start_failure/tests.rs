@@ -256,6 +256,10 @@ fn damaged_files_are_told_from_their_consequences() {
             fixture!("failed-starts/lone-arbitrator.log"),
             Cause::OnlyArbitratorIsPrimary,
         ),
+        (
+            fixture!("failed-starts/old-protocol.log"),
+            Cause::ProtocolTooOld,
+        ),
         (fixture!("failed-starts/tc-log.log"), Cause::TcLogDamaged),
         (fixture!("failed-starts/tc-log0.log"), Cause::TcLogDamaged),
         (

@@ -1,5 +1,6 @@
 //! Ends the wait for a pod whose fault no waiting clears.
 
+use crate::decide::evidence::start_fault::upgrade_to_rejoin;
 use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::goal::Goal;
 use crate::decide::refusal::Refusal;
@@ -37,6 +38,12 @@ impl Operation {
                     self.probe_fault(pod, events, responding_server(snapshot, *ordinal).is_some())
                 })?;
 
+            let name = &snapshot.target.name;
+            let summary = format!("{} does not become Ready: {fault}", pod.name);
+            let refusal = Refusal::new(&rules::DOES_NOT_COME_UP, summary);
+            if let Some(upgrade) = upgrade_to_rejoin(snapshot, *ordinal) {
+                return Some(refusal.suggest(Verb::GiveUp, name).with_command(upgrade));
+            }
             let verb = if self.is_aborting {
                 Verb::Abort
             } else {
@@ -45,13 +52,10 @@ impl Operation {
             let advice =
                 "waiting does not help: correct this first, then delete the pod and continue";
             Some(
-                Refusal::new(
-                    &rules::DOES_NOT_COME_UP,
-                    format!("{} does not become Ready: {fault}", pod.name),
-                )
-                .with_evidence([advice.to_owned()])
-                .with_command(NextCommand::replace_pod(snapshot, *ordinal))
-                .suggest(verb, &snapshot.target.name),
+                refusal
+                    .with_evidence([advice.to_owned()])
+                    .with_command(NextCommand::replace_pod(snapshot, *ordinal))
+                    .suggest(verb, name),
             )
         })
     }

@@ -2,7 +2,7 @@
 
 use super::sources::PodSources;
 use crate::decide::advice::SpecChange;
-use crate::decide::evidence::start_fault::StartFault;
+use crate::decide::evidence::start_fault::{StartFault, upgrade_to_rejoin};
 use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::operation::hold::lacks_primary_component;
 use crate::decide::operation::plan::maintenance::{Diagnosis, Remedy, Treatment};
@@ -138,6 +138,10 @@ impl Diagnoser<'_> {
         let treatment = match cure {
             Cure::Manual => Treatment::Unknown,
             Cure::GaleraRecovery => self.refer("galera recover", ""),
+            Cure::ImageOfOthers => upgrade_to_rejoin(self.snapshot, self.ordinal).map_or_else(
+                || self.refer("galera recover", ""),
+                |it| Treatment::Refer(vec![it]),
+            ),
             Cure::Option => return self.treat_option(cause, line),
             Cure::BufferPool => return self.treat_option(cause, "'innodb_buffer_pool_size'"),
             Cure::ProgramName => self.apply_or_edit(sources.rename_programs()),

@@ -1,5 +1,6 @@
 //! The command that findings suggest first while an operation is unfinished.
 
+use crate::decide::evidence::start_fault::upgrade_to_rejoin;
 use crate::decide::finding::{Finding, NextCommand, Verb};
 use crate::decide::goal::Goal;
 use crate::decide::rules::{galera, kubernetes, replication};
@@ -49,13 +50,20 @@ fn would_resume_wait_forever(context: &VerdictContext, findings: &[Finding]) -> 
     let Some(goal) = unfinished_operation_goal(context) else {
         return false;
     };
+    let snapshot = context.snapshot;
+    if snapshot
+        .desired_ordinals()
+        .any(|it| upgrade_to_rejoin(snapshot, it).is_some())
+    {
+        return true;
+    }
     let replaces_pods = matches!(goal, Goal::Stop | Goal::Restart | Goal::Upgrade);
-    let requires_running_cluster =
-        replaces_pods || matches!(goal, Goal::Scale | Goal::Rebuild | Goal::Switchover);
 
     findings.iter().any(|finding| match *finding.rule {
-        galera::NO_PRIMARY | galera::ALL_DOWN => requires_running_cluster,
-        kubernetes::SCALED_TO_ZERO => requires_running_cluster && goal != Goal::Stop,
+        galera::NO_PRIMARY | galera::ALL_DOWN => {
+            goal.requires_running_cluster() || goal == Goal::Stop
+        }
+        kubernetes::SCALED_TO_ZERO => goal.requires_running_cluster(),
         kubernetes::CRASH_LOOP => {
             goal == Goal::Stop && context.responding_servers().next().is_none()
         }

@@ -2,7 +2,7 @@
 //! failures.
 
 use super::*;
-use crate::decide::finding::Finding;
+use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::rules::{galera, kubernetes, start as rule};
 use crate::model::cluster::topology::Topology;
 use crate::model::credentials::CheckedCredential;
@@ -110,6 +110,25 @@ fn finding_for_cause(cause: LoggedFailureCause) -> Finding {
         .into_iter()
         .find(|finding| finding.rule.code == kubernetes::CRASH_LOOP.code);
     finding.unwrap()
+}
+
+#[test]
+fn a_member_with_too_old_a_protocol_gets_the_image_of_the_others() {
+    let mut snapshot = healthy_galera();
+    crash_loop(&mut snapshot, 0, "Error", 139);
+    add_failed_start(&mut snapshot, 0, Some(LoggedFailureCause::ProtocolTooOld));
+    for ordinal in [1, 2] {
+        let member = snapshot.members.get_mut(&Ordinal::new(ordinal)).unwrap();
+        member.pod.as_mut().unwrap().containers[0].image = "db:new".to_owned();
+    }
+    let findings = compute_verdict(&snapshot).findings;
+    let crash = findings
+        .iter()
+        .find(|it| it.rule == &kubernetes::CRASH_LOOP);
+    assert_eq!(
+        crash.unwrap().next_commands[0],
+        NextCommand::plugin("upgrade db --image db:new")
+    );
 }
 
 #[test]

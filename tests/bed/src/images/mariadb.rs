@@ -99,7 +99,7 @@ const VERSIONS_PER_SERIES: usize = 2;
 /// Increment this when the code produces different layers from the same inputs.
 const LAYER_RECIPE_VERSION: &str = "1";
 /// Increment this when the code produces different archives from the same layers.
-const ARCHIVE_RECIPE_VERSION: &str = "3";
+const ARCHIVE_RECIPE_VERSION: &str = "4";
 
 const USUAL_LAYER_BUILD_TIME: Duration = Duration::from_secs(95);
 
@@ -209,7 +209,24 @@ pub struct UpgradePair {
     pub other: ServerImage,
 }
 
+fn rebuild_of(version: &str) -> ServerImage {
+    ServerImage {
+        image: format!("{IMAGE_REPOSITORY}:{version}-r2"),
+        version: version.to_owned(),
+    }
+}
+
 impl UpgradePair {
+    /// The pair for a rolling change of a Galera cluster, which an older version may be unable to
+    /// join: `other` is the rebuild.
+    #[must_use]
+    pub fn without_downgrade(self) -> Self {
+        Self {
+            other: rebuild_of(&self.newest.version),
+            ..self
+        }
+    }
+
     /// Chooses the pair from `versions`, which are sorted newest first.
     fn from_versions(series: &str, versions: &[String]) -> Option<Self> {
         let newest = versions.first()?;
@@ -217,10 +234,9 @@ impl UpgradePair {
             image: format!("{IMAGE_REPOSITORY}:{tag}"),
             version: version.to_owned(),
         };
-        let other = versions.get(1).map_or_else(
-            || server(&format!("{newest}-r2"), newest),
-            |older| server(older, older),
-        );
+        let other = versions
+            .get(1)
+            .map_or_else(|| rebuild_of(newest), |older| server(older, older));
         Some(Self {
             newest: server(series, newest),
             other,
@@ -395,8 +411,8 @@ fn pack_archive(
         ));
     }
 
-    if let [(version, layer)] = layers.versions.as_slice() {
-        let rebuilt = image(version, layer, vec![pair.other.image]);
+    if let Some((version, layer)) = layers.versions.first() {
+        let rebuilt = image(version, layer, vec![rebuild_of(version).image]);
         let environment = rebuilt
             .environment
             .iter()

@@ -11,12 +11,13 @@ use jiff::SignedDuration;
 use super::faults::Fault;
 use super::installation::Installation;
 
-const PLACEHOLDERS: [&str; 5] = [
+const PLACEHOLDERS: [&str; 6] = [
     "{backup}",
     "{now}",
     "{after-backup}",
     "{replica}",
     "{patch-image}",
+    "{rebuilt-image}",
 ];
 
 #[derive(Clone, Debug)]

@@ -11,6 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow};
+use bed::Bed;
 use bed::testing::artifacts;
 use bed::testing::cluster::TestCluster;
 use bed::testing::faults::FaultInjector;
@@ -19,7 +20,6 @@ use bed::testing::plugin::Plugin;
 use bed::testing::plugin_version::PluginVersion;
 use bed::testing::reliability;
 use bed::testing::shape::ClusterShape;
-use bed::{Bed, images};
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 
 use crate::stage::{SharedResults, TestStage};
@@ -245,7 +245,7 @@ impl Work {
         let plugin = run.plugin.with_working_dir(folder);
         let faults = FaultInjector::new(bed);
         let artifacts_folder = folder.to_owned();
-        let upgrade_images = images::upgrade_versions(&self.shape.version.to_string())?;
+        let upgrade_images = self.shape.upgrade_images()?;
         let stage = TestStage {
             test_name,
             results,

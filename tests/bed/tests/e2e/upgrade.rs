@@ -21,7 +21,7 @@ use crate::operations::{
 };
 use crate::permissions::run_with_documented_roles;
 use crate::stage::{DEFAULT_WAIT_TIMEOUT, ExpectedStatus, TestStage};
-pub use failures::{does_not_come_up, killed};
+pub use failures::{does_not_come_up, killed, last_old_member_restarts};
 
 /// With this label a Service selects one pod.
 const POD_LABEL: &str = "statefulset.kubernetes.io/pod-name";

@@ -156,6 +156,20 @@ impl Upgrade {
             .max()
     }
 
+    fn oldest_version(&self) -> Option<&Version> {
+        self.original_versions.values().min()
+    }
+
+    const fn is_galera(&self) -> bool {
+        matches!(self.topology, ExpectedTopology::Galera { .. })
+    }
+
+    /// Whether the old version is known to be unable to join once its last member has stopped.
+    fn raises_galera_protocol(&self) -> bool {
+        let versions = self.target_version().zip(self.oldest_version());
+        self.is_galera() && versions.is_some_and(|(new, old)| new.outdates_galera_protocol_of(old))
+    }
+
     /// Whether upgraded pods must not be rolled back to the old image, for example because the
     /// release series changes (safety D4). Also true if the new version is unknown.
     fn is_irreversible(&self) -> bool {

@@ -317,7 +317,9 @@ impl UpgradePlanner<'_> {
                 target.with_partition(partition),
                 target.with_partition(index),
             );
-            steps.push(if is_upgrade_not_rollback && upgrade.is_irreversible() {
+            let is_irreversible =
+                upgrade.is_irreversible() || (index == 0 && upgrade.raises_galera_protocol());
+            steps.push(if is_upgrade_not_rollback && is_irreversible {
                 step.into_irreversible()
             } else {
                 step

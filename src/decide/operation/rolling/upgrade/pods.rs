@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::decide::data_volume::node_holding_data;
 use crate::decide::evidence::exit::database_container;
+use crate::decide::evidence::start_fault::upgrade_to_rejoin;
 use crate::decide::finding::{Severity, Verb};
 use crate::decide::manager::rollout::RolloutSettings;
 use crate::decide::refusal::Refusal;
@@ -82,7 +83,7 @@ pub fn outdated_pods(snapshot: &Snapshot, target: &RolloutSettings) -> Vec<Ordin
 }
 
 /// Returns the pods in `outdated` that cannot start after an earlier rollout gave them a newer pod
-/// template. An upgrade to another image may fix them.
+/// template, or that are too old to join. An upgrade to another image may fix them.
 pub fn pods_failing_to_start(snapshot: &Snapshot, outdated: &[Ordinal]) -> BTreeSet<Ordinal> {
     let has_newer_revision = |ordinal: &Ordinal| {
         let pod = member_pod(snapshot, *ordinal);
@@ -98,6 +99,7 @@ pub fn pods_failing_to_start(snapshot: &Snapshot, outdated: &[Ordinal]) -> BTree
         .copied()
         .filter(|ordinal| {
             has_newer_revision(ordinal) && permanent_start_failure(snapshot, *ordinal).is_some()
+                || upgrade_to_rejoin(snapshot, *ordinal).is_some()
         })
         .collect()
 }
@@ -343,7 +345,10 @@ pub fn faulty_upgraded_pod_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Op
         } else {
             refusal
         };
-        return Some(refusal.suggest_plugin_command(&format!("upgrade {name} --image ANOTHER")));
+        return Some(match upgrade_to_rejoin(snapshot, ordinal) {
+            Some(command) => refusal.with_command(command),
+            None => refusal.suggest_plugin_command(&format!("upgrade {name} --image ANOTHER")),
+        });
     }
 
     let Some(ImageTestResult::ReportedVersion(version)) = &upgrade.image_test_result else {
@@ -385,8 +390,11 @@ pub fn upgrade_notes(snapshot: &Snapshot, upgrade: &Upgrade, outdated: &[Ordinal
     }
     notes.extend(stages::later_stages_note(snapshot, upgrade));
     notes.extend(versions::other_containers_note(snapshot, upgrade));
+    notes.extend(versions::galera_protocol_note(upgrade));
     notes.extend(versions::gtid_reset_note(snapshot, upgrade, outdated));
-    if upgrade.is_irreversible() && upgrade.image_test_result.is_none() {
+    let is_too_old = |ordinal: &Ordinal| upgrade_to_rejoin(snapshot, *ordinal).is_some();
+    let has_no_way_back = upgrade.raises_galera_protocol() || outdated.iter().any(is_too_old);
+    if upgrade.is_irreversible() && upgrade.image_test_result.is_none() && !has_no_way_back {
         notes.push(
             "`operation abort` cannot revert these steps. Within a series, `upgrade --image` with the old image can; after a server of a \
              newer series has opened the data, nothing can."

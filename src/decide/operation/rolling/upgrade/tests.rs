@@ -79,6 +79,7 @@ fn no_series_is_skipped_and_none_is_downgraded() {
     for (before, to, expected, expected_irreversible) in [
         (["11.8.5"; 3], "11.8.6", "", false),
         (["11.8.6"; 3], "11.8.5", "", false),
+        (["11.8.9", "11.8.10", "11.8.10"], "11.8.9", "", false),
         (["11.4.9"; 3], "11.8.6", "", true),
         (["10.11.9"; 3], "11.8.6", "MDB735", true),
         (["11.8.6"; 3], "11.4.9", "MDB741", true),
@@ -123,6 +124,14 @@ fn no_series_is_skipped_and_none_is_downgraded() {
             "{before:?} to {to}"
         );
     }
+
+    let to_older_protocol = upgrade_between(["11.8.10"; 3], "11.8.9");
+    assert_eq!(code(&to_older_protocol), "MDB195");
+    let single = Upgrade {
+        topology: ExpectedTopology::SingleServer,
+        ..to_older_protocol
+    };
+    assert_eq!(code(&single), "");
 
     let above_partition = Upgrade {
         to: rollout_of("db:new", 2),

@@ -2,6 +2,7 @@
 
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
+use crate::decide::rules::start::PROTOCOL_TOO_OLD;
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
@@ -9,7 +10,7 @@ use crate::model::unsupported::UnsupportedServer;
 use crate::model::version::{Version, image_repository};
 
 use super::Upgrade;
-use crate::decide::operation::checks::expected_topology::ExpectedTopology;
+
 use crate::decide::operation::plan::action_results::ImageTestResult;
 
 /// Refuses the upgrade if the new image is known to be unsuitable for the existing data.
@@ -63,6 +64,20 @@ pub fn unsuitable_image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Optio
         }
     }
 
+    if upgrade.is_galera()
+        && upgrade
+            .oldest_version()?
+            .outdates_galera_protocol_of(&version)
+    {
+        let name = &snapshot.target.name;
+        let summary = format!("{version} cannot join {name}, which uses a newer Galera protocol");
+        return Some(
+            Refusal::new(&PROTOCOL_TOO_OLD, summary).with_evidence([format!(
+                "install a second cluster with it, and move there with `copy {name} NEW --final`"
+            )]),
+        );
+    }
+
     let (ordinal, original) = members.min_by(|(_, one), (_, other)| one.cmp(other))?;
     let skipped = Version::lts_series_between(original, &version);
     // Once a member runs the new series, a refusal would only keep the versions mixed.
@@ -70,11 +85,7 @@ pub fn unsuitable_image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Optio
         (upgrade.original_versions.values()).any(|own| own.series() == version.series());
     // In a Galera cluster, members of both versions run side by side meanwhile. A single server or
     // a replica may skip a series.
-    if skipped.is_empty()
-        || upgrade.allows_lts_skip
-        || has_begun
-        || !matches!(upgrade.topology, ExpectedTopology::Galera { .. })
-    {
+    if skipped.is_empty() || upgrade.allows_lts_skip || has_begun || !upgrade.is_galera() {
         return None;
     }
 
@@ -125,6 +136,23 @@ pub fn other_containers_note(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<S
         format!(
             "These containers keep their images: {}. Tools of another series, such as mariadb-backup, may not work with the server.",
             others.join(", ")
+        )
+    })
+}
+
+/// Apart from the known case, only an attempt to join shows which protocols an image supports.
+pub fn galera_protocol_note(upgrade: &Upgrade) -> Option<String> {
+    let (version, oldest) = (upgrade.target_version()?, upgrade.oldest_version()?);
+    if upgrade.raises_galera_protocol() {
+        return Some(format!(
+            "Once the last member with {oldest} stops, even for a restart, that version cannot \
+             join again (MDB195)."
+        ));
+    }
+    (upgrade.is_galera() && version < *oldest).then(|| {
+        format!(
+            "{version} is older, and may be unable to join (MDB195). The operation then stops at \
+             the first pod."
         )
     })
 }

@@ -195,6 +195,10 @@ impl Player<'_> {
                 })
                 .map(ToString::to_string),
             "{replica}" => Some(name_of(&self.site.replica()?).to_owned()),
+            "{rebuilt-image}" => {
+                let pair = bed::images::upgrade_versions(&self.series)?;
+                Some(pair.without_downgrade().other.image)
+            }
             "{patch-image}" => {
                 let pair = bed::images::upgrade_versions(&self.series)?;
                 let pod = self.site.primary()?;

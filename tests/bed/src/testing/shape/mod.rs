@@ -14,6 +14,8 @@ use std::fmt;
 
 use serde_json::{Value, json};
 
+use crate::images::{UpgradePair, upgrade_versions};
+
 pub use bitnami::BitnamiFlavor;
 pub use deployment::{DEPLOYMENT_PVC, STOP_DELAY_FILE};
 pub use habit::Habit;
@@ -247,6 +249,18 @@ impl ClusterShape {
             ManifestSource::Deployment => format!("deploy/{CLUSTER_NAME}"),
             _ => format!("sts/{CLUSTER_NAME}"),
         }
+    }
+
+    /// Two images between which the cluster can roll in both directions.
+    ///
+    /// # Errors
+    /// If the images have not been built.
+    pub fn upgrade_images(&self) -> anyhow::Result<UpgradePair> {
+        let pair = upgrade_versions(&self.version.to_string())?;
+        Ok(match self.kind {
+            ClusterKind::Galera => pair.without_downgrade(),
+            _ => pair,
+        })
     }
 
     /// All objects of the cluster, in the order of creation. `secrets` appear in one Secret and

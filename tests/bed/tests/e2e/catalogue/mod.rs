@@ -469,6 +469,11 @@ fn upgrade_groups(older: MariadbSeries) -> Vec<TestGroup> {
                     upgrade::does_not_come_up,
                 ),
                 ("upgrade::next_series", SPOILS, upgrade::next_series),
+                (
+                    "upgrade::last_old_member_restarts",
+                    SPOILS,
+                    upgrade::last_old_member_restarts,
+                ),
             ],
         ),
         group(

@@ -1,7 +1,7 @@
 //! Cells that add, remove or replace members, or change their volumes.
 
 use anyhow::{Context, Result, ensure};
-use bed::images::upgrade_versions;
+
 use bed::testing::run::wait_until;
 use bed::testing::shape::{
     ClusterKind, ClusterShape, ManifestSource, MariadbSeries, SECONDARY_SET, WRITER_DATABASE,
@@ -106,7 +106,7 @@ pub fn upgrade(cell: &Cell<'_>) -> Result<()> {
 
     // The imitations of Bitnami's images exist once for each series, so they change the series.
     let image = match shape.version {
-        MariadbSeries::V11_8 => upgrade_versions("11.8")?.other.image,
+        MariadbSeries::V11_8 => shape.upgrade_images()?.other.image,
         MariadbSeries::V10_11 => image_of(cell, ordinals[0])?.replace(":10.11", ":11.8"),
     };
     let mut command = vec!["upgrade", "--image", &image, "--yes"];

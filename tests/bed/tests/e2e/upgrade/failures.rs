@@ -1,14 +1,15 @@
 //! Upgrades that fail or are killed.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use bed::images::UpgradePair;
+use bed::images::{UpgradePair, upgrade_versions};
 use bed::testing::reliability::TrialRecord;
+use bed::testing::run::wait_until;
 
 use super::{
     LONG_POD_TIMEOUT_FLAG, ensure_cluster_intact, ensure_member_image, ensure_member_images,
-    print_write_report, run_under_load, update_partition,
+    print_write_report, run_under_load, update_partition, upgrade,
 };
 use crate::operations::{
     describe_output, run_and_kill_on_cluster_state, run_expecting_exit, stdout_contains,
@@ -138,4 +139,34 @@ pub fn killed(stage: &TestStage) -> Result<()> {
         duration: Some(began.elapsed()),
         acknowledged_rows: Some(written.acknowledged.row_count()),
     })
+}
+
+/// While the last old member restarts, the others may switch to a protocol that it lacks.
+pub fn last_old_member_restarts(stage: &TestStage) -> Result<()> {
+    let next = &upgrade_versions("11.8")?.newest;
+    let namespace = &stage.cluster.namespace;
+    let written = run_under_load(stage, || {
+        let mut args = upgrade(&next.image, "1");
+        args.push("--allow-lts-skip");
+        run_expecting_exit(stage, &args, 0)?;
+        stage.cluster.kubectl(&["delete", "pod/db-0"])?;
+        let cure = format!("upgrade db --image {}", next.image);
+        wait_until(
+            "db-0 is back, or has a cure",
+            Duration::from_secs(180),
+            || {
+                let status = stage.plugin.run(&["status", "db", "-n", namespace])?;
+                ensure!(
+                    stdout_contains(&status, &cure)
+                        || stdout_contains(&status, "3 of 3 members Synced"),
+                    "{}",
+                    describe_output(&status)
+                );
+                Ok(())
+            },
+        )?;
+        run_expecting_exit(stage, &upgrade(&next.image, "0"), 0).map(drop)
+    })?;
+    ensure_member_images(stage, [next; 3])?;
+    ensure_cluster_intact(stage, &written, 0)
 }
