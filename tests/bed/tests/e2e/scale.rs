@@ -452,15 +452,20 @@ pub fn seeding_killed(stage: &TestStage) -> Result<()> {
         kill_in_seeding(stage)?;
         ensure_stdout_contains(&run_scale(stage, 3, &[], 5)?, "MDB701")?;
         run_and_log_duration(stage, &["operation", "abort", "db", "-y"], 0)?;
+        // If the copy has failed with its client, its Job holds the PVC until it expires.
+        wait_until("the unused volume is gone", LIMIT, || {
+            let left = stage.cluster.kubectl(&[
+                "get",
+                &claim(stage, 3),
+                "job/db-3-seed",
+                "--ignore-not-found",
+                "-o",
+                "name",
+            ])?;
+            ensure!(left.is_empty(), "left: {left}");
+            Ok(())
+        })?;
         whole(stage, 3)?;
-        let left = stage.cluster.kubectl(&[
-            "get",
-            &claim(stage, 3),
-            "--ignore-not-found",
-            "-o",
-            "name",
-        ])?;
-        ensure!(left.is_empty(), "an unused volume is left: {left}");
         kill_in_seeding(stage)?;
         run_and_log_duration(stage, &["operation", "resume", "db", "-y"], 0)?;
         whole(stage, 4)
