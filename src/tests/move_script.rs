@@ -1,7 +1,8 @@
 //! Which files `pvc move` may delete on its new volume, with the programs of GNU and of BusyBox.
 
-use std::fs::{Permissions, set_permissions};
+use std::fs::{Permissions, create_dir_all, set_permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::os::unix::net::UnixListener;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
@@ -68,6 +69,9 @@ fn only_its_own_copy_is_deleted() {
     ] {
         for applets in [None].into_iter().chain(applets.iter().map(Some)) {
             let folder = tempfile::tempdir().unwrap();
+            // A crashed server leaves its socket behind.
+            create_dir_all(folder.path().join("old/shop")).unwrap();
+            UnixListener::bind(folder.path().join("old/shop/socket")).unwrap();
             let script = format!("{PRELUDE}{history}\n! is_disposable || clear_new_volume");
             let output = Command::new("sh")
                 .envs(applets.map(|it| ("PATH", it.path())))

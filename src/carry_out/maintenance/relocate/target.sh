@@ -75,6 +75,7 @@ move_into() {
 copy_owner() { [ "$(id -u)" != 0 ] || chown "$(stat -c %u:%g "$1")" "$2"; }
 
 place_copy() {
+  find "$staging" -type s -exec rm -f {} +
   list_files "$staging" >>"$record" || fail "the new volume cannot be written"
   move_into "$staging" "$new"
   rm -rf "$staging"
