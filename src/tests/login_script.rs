@@ -68,17 +68,20 @@ fn a_later_script_repeats_no_denied_login() {
     assert_eq!(after_restart, ["root:r", "root:"]);
 }
 
-/// A server that starts opens its port before its socket.
+/// A server that starts opens its port before its socket, and may open both after the search for them.
 #[test]
-fn a_denial_at_the_port_does_not_count_for_the_socket() {
-    let logins = attempts(
-        "accepted=healthcheck:h pid=$$ tcp=--protocol=tcp
-        known_login=$(print_known_login none)
-        my_print_defaults() { :; }
-        tcp='' socket=mysqld.sock
-        log_in",
-    );
-    assert_eq!(logins.last().unwrap(), "healthcheck:h");
+fn a_denial_before_the_socket_was_found_does_not_count_for_it() {
+    for tcp in ["--protocol=tcp", ""] {
+        let logins = attempts(&format!(
+            "accepted=mysql: pid=$$ tcp={tcp}
+            id() {{ echo mysql; }}
+            my_print_defaults() {{ :; }}
+            log_in || known_login=$(print_known_login none)
+            tcp='' socket=mysqld.sock
+            log_in"
+        ));
+        assert_eq!(logins.last().unwrap(), "mysql:", "{tcp}");
+    }
 }
 
 #[test]

@@ -160,11 +160,11 @@ is_accepted() {
   return 1
 }
 
-# Sets `server_start` to the start time of the server's process, with a mark for its port, which admits other accounts than its socket.
+# Sets `server_start` to the start time of the server's process, with a mark if its socket was found, which admits more accounts.
 identify_server() {
   server_start=''
   [ -z "$pid" ] || read -r _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ _ server_start _ <"/proc/$pid/stat"
-  server_start=$server_start${tcp:+-tcp}
+  server_start=$server_start${socket:+-socket}
 }
 
 print_known_login() { # print_known_login KIND, which is `none` if all were denied
