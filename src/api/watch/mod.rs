@@ -6,7 +6,7 @@
 
 mod task;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::de::DeserializeOwned;
@@ -58,6 +58,10 @@ struct WatchState<T> {
     consecutive_failures: u32,
     /// Whether changes may have been missed, because the watch could not continue from a list.
     has_gap: bool,
+    /// Whether the API server has accepted a watch request.
+    has_opened: bool,
+    /// Those of `objects` that were deleted.
+    deleted: BTreeSet<NamespacedName>,
 }
 
 impl<T> Drop for WatchHandle<T> {
@@ -113,11 +117,21 @@ impl<T: Clone> WatchHandle<T> {
         self.state().outage.clone()
     }
 
-    /// Whether every change since the first list has been seen.
     #[must_use]
-    pub fn is_complete(&self) -> bool {
-        let state = self.state();
-        !state.has_gap && state.consecutive_failures == 0
+    pub fn has_opened(&self) -> bool {
+        self.state().has_opened
+    }
+
+    /// Whether changes since the first list may have been skipped.
+    #[must_use]
+    pub fn has_gap(&self) -> bool {
+        self.state().has_gap
+    }
+
+    /// Only for a watch that keeps past objects.
+    #[must_use]
+    pub fn has_seen_deletion(&self, name: &str) -> bool {
+        self.state().deleted.iter().any(|it| it.1 == name)
     }
 
     fn state(&self) -> MutexGuard<'_, WatchState<T>> {
@@ -137,7 +151,8 @@ struct WatchSpec<T> {
     label_selector: Option<String>,
     field_selector: Option<String>,
     parse: fn(Value) -> Result<Option<T>, serde_json::Error>,
-    /// Whether an object stays when it is deleted, or when `parse` no longer returns it.
+    /// Whether an object stays when it is deleted, or when `parse` no longer returns it. Repeated
+    /// lists are then no substitute for the verb `watch`.
     keeps_past_objects: bool,
 }
 
@@ -325,6 +340,8 @@ impl Watcher {
             outage: None,
             consecutive_failures: 0,
             has_gap: false,
+            has_opened: false,
+            deleted: BTreeSet::new(),
         };
         let state = Arc::new(Mutex::new(state));
 

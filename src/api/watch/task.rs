@@ -100,7 +100,10 @@ impl<T> WatchTask<T> {
     /// how long.
     async fn wait_after_error(&self, api_error: ApiError, backoff: &mut Backoff) {
         let pause = match api_error.kind {
-            FailureKind::Forbidden if api_error.required_permission.starts_with("watch ") => {
+            FailureKind::Forbidden
+                if api_error.required_permission.starts_with("watch ")
+                    && !self.spec.keeps_past_objects =>
+            {
                 POLL_INTERVAL
             }
             FailureKind::Forbidden => {
@@ -204,7 +207,7 @@ impl<T> WatchTask<T> {
             }
         };
 
-        self.update_state(|_| ());
+        self.update_state(|state| state.has_opened = true);
         let mut lines = std::pin::pin!(lines);
         let idle_timeout = Duration::from_secs(seconds.into()) + WATCH_IDLE_TIMEOUT_MARGIN;
         loop {
@@ -272,7 +275,11 @@ impl<T> WatchTask<T> {
         };
         self.update_state(|state| match parsed {
             Some((key, object)) => drop(state.objects.insert(key, object)),
-            None if self.spec.keeps_past_objects => {}
+            None if self.spec.keeps_past_objects => {
+                if r#type == "DELETED" && state.objects.contains_key(&key) {
+                    state.deleted.insert(key);
+                }
+            }
             None => drop(state.objects.remove(&key)),
         });
         Ok(None)

@@ -323,6 +323,8 @@ impl Mover<'_> {
             switch,
             ..
         } = self.plan;
+        // Without the permission, the move must end before the pause.
+        self.watch_visitors().await?;
         if let Some(spec) = claim_spec {
             self.binder()
                 .create(
@@ -362,30 +364,35 @@ impl Mover<'_> {
         .await
     }
 
+    async fn watch_visitors(&self) -> Result<VisitorWatch, ChangeFailure> {
+        let (clock, namespace) = (
+            self.member.executor.clock,
+            &self.member.sources.set.namespace,
+        );
+        VisitorWatch::start(self.api(), clock, namespace, &self.plan.claim).await
+    }
+
     async fn copy(&self) -> Result<ActionResults, ChangeFailure> {
         self.ensure_source_is_intact()?;
-        let clock = self.member.executor.clock;
-        let mut watch = None;
+        let shared_with = |pod: &str| MoveResult::Shared(self.describe_visitor(pod));
+        let mut watched = None;
         let work = async |pod: &MaintenancePod<'_>| {
-            let starting =
-                VisitorWatch::start(self.api(), clock, &pod.server.pod, &self.plan.claim);
-            let watch = watch.insert(starting.await?);
+            let (watch, helper) =
+                watched.insert((self.watch_visitors().await?, pod.server.pod.name.clone()));
             Ok(results_with_move(tokio::select! {
                 biased;
-                name = watch.await_visitor() => MoveResult::Shared(self.describe_visitor(&name)),
+                name = watch.await_visitor(helper) => shared_with(&name),
                 witness = Box::pin(self.copy_and_test(pod)) => MoveResult::Copied(witness?),
             }))
         };
         let is_stopped = self.plan.running_source.is_none();
         let mut results = self.in_pod(is_stopped, work).await?;
-        if let (Some(MoveResult::Copied(witness)), Some(watch)) = (&mut results.move_result, watch)
+        if let (Some(MoveResult::Copied(witness)), Some((watch, helper))) =
+            (&mut results.move_result, watched)
         {
-            witness.unshared_until = watch.rules_out_visitors().then(|| clock.now());
-            if witness.has_foreign_files && witness.unshared_until.is_none() {
-                results.move_result = Some(MoveResult::Shared(format!(
-                    "files on the PVC {} changed during the copy, and pods could not be watched",
-                    self.plan.claim
-                )));
+            match watch.finish(&helper).await? {
+                Some(name) => results.move_result = Some(shared_with(&name)),
+                None => witness.unshared_until = Some(self.member.executor.clock.now()),
             }
         }
         Ok(results)

@@ -1,16 +1,23 @@
 //! Notices other pods on the PVC that gets a copy, even those that live only for a moment.
 
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use super::rejected;
+use crate::api::Api;
 use crate::api::objects::NamespaceScope;
 use crate::api::watch::{ClaimUser, WatchHandle, Watcher};
 use crate::api::writes::ChangeFailure;
-use crate::api::{Api, PodRef};
-use crate::model::fact::Fact;
+use crate::model::fact::Why;
 use crate::process::Clock;
+
+/// A watch that is further behind counts as broken.
+const MAX_WATCH_LAG: Duration = Duration::from_secs(15);
 
 pub(super) struct VisitorWatch {
     watcher: Watcher,
     users: WatchHandle<ClaimUser>,
-    helper: String,
     claim: String,
 }
 
@@ -18,44 +25,60 @@ impl VisitorWatch {
     pub async fn start(
         api: &Api,
         clock: Clock,
-        helper: &PodRef,
+        namespace: &str,
         claim: &str,
     ) -> Result<Self, ChangeFailure> {
         let watcher = Watcher::new(api, clock);
-        let users = watcher.collect_claim_users(NamespaceScope::Namespace(&helper.namespace));
-        while !users.has_response() {
-            watcher.change_notifier.notified().await;
-        }
-        if let Some(why) = users.unknown_reason() {
-            return Err(ChangeFailure::Rejected(format!(
-                "the pods cannot be watched: {why}"
-            )));
-        }
-        Ok(Self {
+        let watch = Self {
+            users: watcher.collect_claim_users(NamespaceScope::Namespace(namespace)),
             watcher,
-            users,
-            helper: helper.name.clone(),
             claim: claim.to_owned(),
-        })
+        };
+        let opening = watch.wait_for(|| match watch.users.unknown_reason() {
+            None | Some(Why::NotRequested) => watch.users.has_opened().then_some(Ok(())),
+            Some(why) => Some(Err(why)),
+        });
+        match timeout(MAX_WATCH_LAG, opening)
+            .await
+            .unwrap_or(Err(Why::TimedOut(MAX_WATCH_LAG)))
+        {
+            Ok(()) => Ok(watch),
+            Err(Why::Forbidden(permission)) => Err(ChangeFailure::Forbidden(permission)),
+            Err(why) => Err(rejected(&format!("the pods cannot be watched: {why}"))),
+        }
     }
 
-    fn visitor(&self) -> Fact<Option<String>> {
-        let is_visitor = |it: &ClaimUser| it.pod != self.helper && it.claims.contains(&self.claim);
-        self.users
-            .objects()
-            .map(|users| users.into_iter().find(is_visitor).map(|it| it.pod))
-    }
-
-    pub async fn await_visitor(&self) -> String {
+    async fn wait_for<T>(&self, find: impl Fn() -> Option<T>) -> T {
         loop {
-            if let Fact::Known(Some(pod)) = self.visitor() {
-                return pod;
+            if let Some(found) = find() {
+                return found;
             }
             self.watcher.change_notifier.notified().await;
         }
     }
 
-    pub fn rules_out_visitors(&self) -> bool {
-        self.visitor() == Fact::Known(None) && self.users.is_complete()
+    fn visitor(&self, helper: &str) -> Option<String> {
+        let users = self.users.objects();
+        let is_visitor = |it: &&ClaimUser| it.pod != helper && it.claims.contains(&self.claim);
+        Some(users.known()?.iter().find(is_visitor)?.pod.clone())
+    }
+
+    pub async fn await_visitor(&self, helper: &str) -> String {
+        self.wait_for(|| self.visitor(helper)).await
+    }
+
+    /// Returns a pod that had the PVC before `helper` was deleted. Changes arrive in order, so a
+    /// watch without a gap that has seen this deletion has seen all of them.
+    pub async fn finish(self, helper: &str) -> Result<Option<String>, ChangeFailure> {
+        let users = &self.users;
+        let catching_up =
+            self.wait_for(|| (users.has_gap() || users.has_seen_deletion(helper)).then_some(()));
+        let has_timed_out = timeout(MAX_WATCH_LAG, catching_up).await.is_err();
+        match self.visitor(helper) {
+            None if has_timed_out || users.has_gap() => Err(rejected(
+                "the watch for other pods was interrupted, so one may have changed the copy; run `pvc move` again",
+            )),
+            visitor => Ok(visitor),
+        }
     }
 }

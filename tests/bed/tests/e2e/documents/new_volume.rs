@@ -9,16 +9,12 @@ use crate::stage::TestStage;
 
 /// Starts a move, and runs the script `then` as soon as the PVC has files.
 fn during_copy(stage: &TestStage, claim: &str, then: &str) -> Result<()> {
-    during_copy_with(stage, claim, "", then)
-}
-
-fn during_copy_with(stage: &TestStage, claim: &str, flags: &str, then: &str) -> Result<()> {
     stage.cluster.apply(&[json!({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": claim},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "2Gi"}}},
     })])?;
     let script = format!(
-        r#": >said; "$PLUGIN" pvc move db --to pvc/{claim} {flags} -y --skip-rehearsal -n "$NAMESPACE" --pod-timeout=15s >said 2>&1 &
+        r#": >said; "$PLUGIN" pvc move db --to pvc/{claim} -y --skip-rehearsal -n "$NAMESPACE" --pod-timeout=15s >said 2>&1 &
         until grep -q '] copy' said && job=$(kubectl get job -o name) &&
           kubectl exec "$job" -- timeout 9 sh -c 'until find /kubectl-mariadb/new -name aria_log_control | grep -q .; do sleep 0.02; done'; do
           kill -0 $! || {{ cat said; exit 1; }}; sleep 0.1
@@ -77,26 +73,27 @@ fn before_switch(commands: &str) -> String {
 pub fn changed_copy_is_not_used(stage: &TestStage) -> Result<()> {
     const OVERWRITE: &str =
         "until [ -s mysql/db.opt ]; do sleep 1; done; echo theirs >mysql/db.opt";
-    let unseen = |claim| format!("kill -STOP $!; {}; kill -CONT $!", visit(claim, OVERWRITE));
-    let grant = "kubectl create role no-watch --verb=get,list,create,update,patch,delete --resource='*.*' &&
-        kubectl create rolebinding no-watch --role=no-watch --user=no-watch";
-    run_in_shell(stage, grant, &[0])?;
+    let unseen = format!(
+        "kill -STOP $!; {}; kill -CONT $!",
+        visit("early", OVERWRITE)
+    );
     with_writers(stage, || {
-        for (claim, flags, change) in [
-            ("early", "", unseen("early")),
-            ("unwatched", "--as=no-watch", unseen("unwatched")),
-            ("late", "", before_switch(&visit("late", OVERWRITE))),
+        for (claim, change) in [
+            ("early", unseen),
+            ("late", before_switch(&visit("late", OVERWRITE))),
         ] {
-            during_copy_with(
+            during_copy(
                 stage,
                 claim,
-                flags,
                 &format!("{change}; wait $!; cat said; grep -q 'not moved' said"),
             )?;
             run_on_volume(stage, claim, "grep theirs mysql/db.opt").context("the file is gone")?;
         }
-        let look = before_switch(&visit("read", "ls"));
-        during_copy(stage, "read", &format!("{look} && wait $! || ! cat said"))
+        let unwatched = r#"kubectl create role no-watch --verb=get,list,create,update,patch,delete --resource='*.*' &&
+            kubectl create rolebinding no-watch --role=no-watch --user=no-watch &&
+            ! "$PLUGIN" pvc move db --to pvc/late --as=no-watch -y -n "$NAMESPACE" --pod-timeout=15s >said 2>&1
+            cat said; grep -q 'watch pods' said && ! grep '] stop' said"#;
+        run_in_shell(stage, unwatched, &[0]).map(drop)
     })
 }
 
