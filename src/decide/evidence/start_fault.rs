@@ -13,6 +13,7 @@ use crate::model::probe_test::script_for_variables;
 use crate::model::start_failure::{Cure, LoggedFailureCause, StartFailure, redact_log_line};
 use crate::model::storage::disk::ServerProcess;
 use crate::model::version::Version;
+use crate::model::version::image_repository;
 
 /// How long a start script may run without any server process.
 const SETUP_SECONDS: i64 = 45;
@@ -43,13 +44,20 @@ pub enum StartFault {
 #[must_use]
 pub fn upgrade_to_rejoin(snapshot: &Snapshot, ordinal: Ordinal) -> Option<NextCommand> {
     StartFault::find(snapshot, ordinal).filter(|it| it.cure() == Some(Cure::ImageOfOthers))?;
-    let (_, newest) = (snapshot.members.iter())
+    let (version, newest) = (snapshot.members.iter())
         .filter_map(|(other, member)| Some((&responding_server(snapshot, *other)?.version, member)))
         .max_by_key(|it| it.0)?;
+    let newest = database_container(snapshot, newest)?;
+    let own = database_container(snapshot, snapshot.members.get(&ordinal)?)?;
+    // A tag such as 11.8 names whatever each node has pulled.
+    let image = match newest.image_by_digest() {
+        _ if own.image != newest.image => newest.image.clone(),
+        Some(image) => image.to_owned(),
+        None => format!("{}:{version}", image_repository(&newest.image)),
+    };
+    let name = &snapshot.workload_of(ordinal).name;
     Some(NextCommand::plugin(&format!(
-        "upgrade {} --image {}",
-        snapshot.workload_of(ordinal).name,
-        database_container(snapshot, newest)?.image
+        "upgrade {name} --image {image}"
     )))
 }
 

@@ -151,6 +151,14 @@ pub struct Container {
 }
 
 impl Container {
+    /// The image that it ran. A digest without a name is only known to one node, and cannot be pulled.
+    #[must_use]
+    pub fn image_by_digest(&self) -> Option<&str> {
+        let id = self.image_id.trim_start_matches("docker-pullable://");
+        let (name, _) = id.split_once("@sha256:")?;
+        (!name.is_empty()).then_some(id)
+    }
+
     /// The exit code of the container's last run, if that run failed and the container has not been
     /// restarted yet.
     #[must_use]

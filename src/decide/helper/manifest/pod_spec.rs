@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::model::kubernetes::{ControllerRef, Pod};
+use crate::model::kubernetes::{Container, ControllerRef, Pod};
 use crate::model::names::Ordinal;
 
 use super::{
@@ -72,16 +72,8 @@ impl HelperBuilder<'_> {
                 .iter()
                 .find(|container| container.name == self.set.pod_layout.server_container)
         });
-        let id =
-            container.map(|container| container.image_id.trim_start_matches("docker-pullable://"));
-
-        // A digest without a name is only known to one node, and cannot be pulled.
-        let by_digest = id.filter(|id| {
-            id.split_once("@sha256:")
-                .is_some_and(|(name, _)| !name.is_empty())
-        });
-
-        by_digest
+        container
+            .and_then(Container::image_by_digest)
             .or(database["image"].as_str())
             .unwrap_or_default()
             .to_owned()

@@ -117,16 +117,25 @@ fn a_member_with_too_old_a_protocol_gets_the_image_of_the_others() {
     let mut snapshot = healthy_galera();
     crash_loop(&mut snapshot, 0, "Error", 139);
     add_failed_start(&mut snapshot, 0, Some(LoggedFailureCause::ProtocolTooOld));
+    let advice = |snapshot: &Snapshot| {
+        let mut findings = compute_verdict(snapshot).findings.into_iter();
+        findings
+            .find(|it| it.rule == &kubernetes::CRASH_LOOP)
+            .unwrap()
+            .next_commands
+            .remove(0)
+    };
+    assert_eq!(
+        advice(&snapshot),
+        NextCommand::plugin("upgrade db --image docker.io/library/mariadb@sha256:0123"),
+        "all pods have the same tag"
+    );
     for ordinal in [1, 2] {
         let member = snapshot.members.get_mut(&Ordinal::new(ordinal)).unwrap();
         member.pod.as_mut().unwrap().containers[0].image = "db:new".to_owned();
     }
-    let findings = compute_verdict(&snapshot).findings;
-    let crash = findings
-        .iter()
-        .find(|it| it.rule == &kubernetes::CRASH_LOOP);
     assert_eq!(
-        crash.unwrap().next_commands[0],
+        advice(&snapshot),
         NextCommand::plugin("upgrade db --image db:new")
     );
 }

@@ -280,6 +280,12 @@ pub fn unsafe_pod_replacement_refusal(
                 .iter()
                 .filter_map(|ordinal| permanent_start_failure(snapshot, *ordinal)),
         );
+        if let Some(upgrade) = broken
+            .iter()
+            .find_map(|it| upgrade_to_rejoin(snapshot, *it))
+        {
+            return Some(refusal.with_command(upgrade));
+        }
         return Some(match old_image {
             Some(image) => {
                 refusal.suggest_plugin_command(&format!("upgrade {name} --image {image}"))

@@ -10,7 +10,6 @@ use crate::model::unsupported::UnsupportedServer;
 use crate::model::version::{Version, image_repository};
 
 use super::Upgrade;
-
 use crate::decide::operation::plan::action_results::ImageTestResult;
 
 /// Refuses the upgrade if the new image is known to be unsuitable for the existing data.

@@ -1,7 +1,6 @@
 //! Cells that add, remove or replace members, or change their volumes.
 
 use anyhow::{Context, Result, ensure};
-
 use bed::testing::run::wait_until;
 use bed::testing::shape::{
     ClusterKind, ClusterShape, ManifestSource, MariadbSeries, SECONDARY_SET, WRITER_DATABASE,
