@@ -381,7 +381,7 @@ impl Mover<'_> {
                 watched.insert((self.watch_visitors().await?, pod.server.pod.name.clone()));
             Ok(results_with_move(tokio::select! {
                 biased;
-                name = watch.await_visitor(helper) => shared_with(&name),
+                name = watch.await_visitor(helper) => shared_with(&name?),
                 witness = Box::pin(self.copy_and_test(pod)) => MoveResult::Copied(witness?),
             }))
         };
@@ -390,9 +390,13 @@ impl Mover<'_> {
         if let (Some(MoveResult::Copied(witness)), Some((watch, helper))) =
             (&mut results.move_result, watched)
         {
-            match watch.finish(&helper).await? {
-                Some(name) => results.move_result = Some(shared_with(&name)),
-                None => witness.unshared_until = Some(self.member.executor.clock.now()),
+            match watch.finish(&helper).await {
+                Ok(None) => witness.unshared_until = Some(self.member.executor.clock.now()),
+                Ok(Some(name)) => results.move_result = Some(shared_with(&name)),
+                Err(error) if witness.has_foreign_files => {
+                    results.move_result = Some(MoveResult::Shared(error.to_string()))
+                }
+                Err(error) => return Err(error),
             }
         }
         Ok(results)

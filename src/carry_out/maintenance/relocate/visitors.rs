@@ -14,6 +14,7 @@ use crate::process::Clock;
 
 /// A watch that is further behind counts as broken.
 const MAX_WATCH_LAG: Duration = Duration::from_secs(15);
+const INTERRUPTED: &str = "the watch for other pods was interrupted, so one may have changed the copy; run `pvc move` again";
 
 pub(super) struct VisitorWatch {
     watcher: Watcher,
@@ -63,8 +64,11 @@ impl VisitorWatch {
         Some(users.known()?.iter().find(is_visitor)?.pod.clone())
     }
 
-    pub async fn await_visitor(&self, helper: &str) -> String {
-        self.wait_for(|| self.visitor(helper)).await
+    /// Fails as soon as the watch has a gap.
+    pub async fn await_visitor(&self, helper: &str) -> Result<String, ChangeFailure> {
+        let has_gap = || self.users.has_gap().then(|| Err(rejected(INTERRUPTED)));
+        self.wait_for(|| self.visitor(helper).map(Ok).or_else(has_gap))
+            .await
     }
 
     /// Returns a pod that had the PVC before `helper` was deleted. Changes arrive in order, so a
@@ -75,9 +79,7 @@ impl VisitorWatch {
             self.wait_for(|| (users.has_gap() || users.has_seen_deletion(helper)).then_some(()));
         let has_timed_out = timeout(MAX_WATCH_LAG, catching_up).await.is_err();
         match self.visitor(helper) {
-            None if has_timed_out || users.has_gap() => Err(rejected(
-                "the watch for other pods was interrupted, so one may have changed the copy; run `pvc move` again",
-            )),
+            None if has_timed_out || users.has_gap() => Err(rejected(INTERRUPTED)),
             visitor => Ok(visitor),
         }
     }

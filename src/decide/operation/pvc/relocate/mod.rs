@@ -351,6 +351,28 @@ impl MoveProcedure {
             })
     }
 
+    /// What to do with a PVC that the move has created and left, once the server runs on its old files.
+    fn describe_kept_claim(&self, snapshot: &Snapshot) -> Option<String> {
+        let VolumeMove {
+            claim,
+            claim_spec,
+            running_source,
+            ..
+        } = &self.plan;
+        let mut mounted = snapshot
+            .workload_of(self.member)
+            .pod_layout
+            .shared_pvcs_by_volume
+            .values();
+        let has_old_files = self.is_serving(snapshot)
+            && !mounted.any(|it| it == claim)
+            && running_source
+                .as_ref()
+                .is_none_or(|it| it.is_intact(snapshot, self.member));
+        (has_old_files && self.kept_reason.is_some() && claim_spec.is_some()).then(|| format!(
+"Start no server on it: any copy there is outdated, and may be incomplete. It may also have files of other pods; if nobody needs those, run `kubectl delete pvc {claim}`."))
+    }
+
     /// For an operation that is given up.
     #[must_use]
     pub fn describe_leftovers(&self) -> String {
@@ -523,6 +545,7 @@ impl Procedure for MoveProcedure {
                             .to_owned(),
                     );
                 }
+                remarks.extend(self.describe_kept_claim(snapshot));
             }
             VolumeSwitch::Rebind {
                 old,

@@ -81,7 +81,7 @@ fn a_pod_with_the_only_data_is_not_stopped_after_a_failed_copy() {
 
 #[test]
 fn nothing_is_deleted_on_a_pvc_that_another_pod_had_during_the_copy() {
-    let (snapshot, mut moving) = begin(true);
+    let (mut snapshot, mut moving) = begin(true);
     let shared = MoveResult::Shared("the pod other has mounted it".to_owned());
     let steps = [Some(MoveResult::Prepared(None)), Some(shared), None]
         .map(|it| take(&mut moving, &snapshot, it));
@@ -90,6 +90,11 @@ fn nothing_is_deleted_on_a_pvc_that_another_pod_had_during_the_copy() {
         moving.decide(&snapshot, &Memo::new(&snapshot)),
         Ok(Decision::Done)
     );
+    assert!(moving.final_remarks(&snapshot)[1].contains("kubectl delete pvc"));
+
+    // Without the old pod, the copy may be all that is left.
+    let member = snapshot.members.get_mut(&moving.member).unwrap();
+    member.pod.as_mut().unwrap().uid = "replaced".to_owned();
     assert_eq!(
         moving.final_remarks(&snapshot),
         [format!("The PVC {} stays as it is.", moving.plan.claim)]
