@@ -14,7 +14,7 @@ use crate::decide::evidence::exit::ensure_exec_is_permitted;
 use crate::decide::goal::{Goal, GoalEffect};
 use crate::decide::logins::with_reset_hint;
 use crate::decide::operation::guards::{
-    OPERATOR_RESTORE, judge_probe_passwords, needs_probe_passwords,
+    OPERATOR_RESTORE, judge_pod_passwords, needs_pod_passwords,
 };
 use crate::decide::operation::lifecycle::events::JournalWriteError;
 use crate::decide::operation::lifecycle::intent::Intent;
@@ -42,7 +42,7 @@ use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::Workload;
 use crate::model::names::{Ordinal, Target};
 use crate::observe::applications::activity::{read_activity, read_replicated_events};
-use crate::observe::credentials::check_probe_credentials;
+use crate::observe::credentials::check_pod_credentials;
 use crate::observe::objects::restores::list_restores;
 use crate::observe::{ObserveOptions, add_backups, add_binlog_starts, unknown_on_timeout};
 use crate::process::Pace;
@@ -185,11 +185,11 @@ impl OperationPreparer<'_> {
             if let Some(refusal) = refuse_during_operator_restore(self.api, ready).await? {
                 return Ok(OperationPreview::Refused(refusal));
             }
-            if needs_probe_passwords(goal, &ready.impact()) {
+            if needs_pod_passwords(goal, &ready.impact()) {
                 let limit = self.observe_options.pod_timeout;
                 let checked =
-                    Box::pin(check_probe_credentials(self.api, &ready.snapshot, limit)).await;
-                let objection = judge_probe_passwords(&ready.impact(), &checked);
+                    Box::pin(check_pod_credentials(self.api, &ready.snapshot, limit)).await;
+                let objection = judge_pod_passwords(&ready.impact(), &checked);
                 if let Some(refusal) = objection.and_then(|it| ready.heed(it)) {
                     return Ok(OperationPreview::Refused(refusal));
                 }

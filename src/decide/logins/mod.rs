@@ -86,6 +86,33 @@ pub fn find_lockout(snapshot: &Snapshot, checked: &CheckedCredentials) -> Option
     findings.find(|it| it.rule == &rule::RESTART_LOCKS_OUT)
 }
 
+/// The finding that only the running containers have the password of root. Without them, a reset
+/// needs an outage.
+#[must_use]
+pub fn find_undeclared_root_password(
+    snapshot: &Snapshot,
+    checked: &CheckedCredentials,
+) -> Option<Finding> {
+    let root = checked
+        .credentials
+        .iter()
+        .find(|it| it.credential.role == CredentialRole::Root)?;
+    let problem = LoginProblem::Refused(LoginOutcome::WrongPassword);
+    let members = Vec::from_iter(
+        root.members
+            .iter()
+            .map(|(member, login)| (*member, login))
+            .filter(|(member, login)| {
+                login.running == Fact::Known(LoginOutcome::Accepted)
+                    && find_problem(snapshot, root, *member, login) == Some(problem)
+            }),
+    );
+    (!members.is_empty()).then(|| {
+        problem_finding(snapshot, &root.credential, problem, &members)
+            .with_evidence("after a restart", "no pod has the password that works")
+    })
+}
+
 fn find_problem(
     snapshot: &Snapshot,
     checked: &CheckedCredential,

@@ -1,5 +1,5 @@
 use super::*;
-use crate::decide::operation::guards::{Impact, Objection, judge_probe_passwords};
+use crate::decide::operation::guards::{Impact, Objection, judge_pod_passwords};
 use crate::decide::operation::plan::effect::Effect;
 use crate::model::credentials::account::LoginOutcome::{
     Accepted, Locked, NoAccount, WrongPassword,
@@ -74,11 +74,11 @@ fn only_a_replication_account_may_be_missing_on_some_members() {
 }
 
 #[test]
-fn a_restart_is_refused_only_if_it_would_lock_a_probe_out() {
+fn a_restart_is_refused_only_if_it_would_lock_a_probe_or_root_out() {
     let judge = |snapshot, effect: fn(Ordinal) -> Effect, checked: &CheckedCredentials| {
         let mut impact = Impact::of_steps(snapshot, &[], &[]);
         impact.effects.push(effect(Ordinal::new(0)));
-        judge_probe_passwords(&impact, checked)
+        judge_pod_passwords(&impact, checked)
     };
     let snapshot = healthy_replication();
     let mut changed = probed(&[(WrongPassword, Accepted)]);
@@ -100,5 +100,13 @@ fn a_restart_is_refused_only_if_it_would_lock_a_probe_out() {
     assert_eq!(judge(&sclorg, Effect::Replaces, &changed), None);
 
     changed.credentials[0].credential.uses[0].probes.clear();
+    assert!(matches!(
+        judge(&snapshot, Effect::Replaces, &changed),
+        Some(Objection::Refusal(_))
+    ));
+    assert_eq!(judge(&sclorg, Effect::Replaces, &changed), None);
+    let lost_already = probed(&[(WrongPassword, WrongPassword)]);
+    assert_eq!(judge(&snapshot, Effect::Replaces, &lost_already), None);
+    changed.credentials[0].credential.role = CredentialRole::Replication;
     assert_eq!(judge(&snapshot, Effect::Replaces, &changed), None);
 }

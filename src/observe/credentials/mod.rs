@@ -39,9 +39,9 @@ pub async fn check_credentials(
     Box::pin(reader.check()).await
 }
 
-/// Checks only the credentials that a probe needs. A slow exec must not hide a changed one, so the
-/// time limit is generous.
-pub async fn check_probe_credentials(
+/// Checks only the credentials that a probe or the plugin needs in a new pod. A slow exec must not
+/// hide a changed one, so the time limit is generous.
+pub async fn check_pod_credentials(
     api: &Api,
     snapshot: &Snapshot,
     limit: Duration,
@@ -53,7 +53,10 @@ pub async fn check_probe_credentials(
     ))
     .await;
     Box::pin(reader.complete_from_containers()).await;
-    reader.credentials.retain(|it| !it.probes().is_empty());
+    let is_own = |it: &Credential| it.role == CredentialRole::Root && api.password().is_none();
+    reader
+        .credentials
+        .retain(|it| !it.probes().is_empty() || is_own(it));
     if reader.credentials.is_empty() {
         return CheckedCredentials::default();
     }

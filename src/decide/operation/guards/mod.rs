@@ -15,7 +15,7 @@ use crate::decide::refusal::Refusal;
 use crate::model::fact::Why;
 
 pub use impact::Impact;
-pub use servers::{judge_probe_passwords, needs_probe_passwords};
+pub use servers::{judge_pod_passwords, needs_pod_passwords};
 
 #[cfg_attr(not(test), expect(dead_code, reason = "the texts are for the manual"))]
 pub struct Guard {
@@ -56,9 +56,9 @@ const REPAIR_TESTS_START: (&[Goal], &str) = (
     "it corrects the start, and tests it on the real files",
 );
 
-const PROBE_PASSWORDS: Guard = Guard {
+const POD_PASSWORDS: Guard = Guard {
     name: "probes",
-    promise: "A serving pod is not replaced by one whose probes have a password that the server rejects.",
+    promise: "A serving pod is not replaced by one with a password that the server rejects, for root or for its probes.",
     check: Check::PlanWithQuery,
     waivers: &[
         CLUSTER_IS_DOWN,
@@ -181,7 +181,7 @@ const GUARDS: &[Guard] = &[
         check: Check::Plan(volumes::require_room),
         waivers: &[],
     },
-    PROBE_PASSWORDS,
+    POD_PASSWORDS,
     REHEARSAL,
     OPERATOR_RESTORE,
     Guard {

@@ -2,7 +2,7 @@
 
 use crate::decide::can_stop::{MemberShutdownMode, PodStopRequest, ToleratedLoad};
 use crate::decide::goal::Goal;
-use crate::decide::logins::{find_lockout, unchecked_logins};
+use crate::decide::logins::{find_lockout, find_undeclared_root_password, unchecked_logins};
 use crate::decide::operation::checks::gates::{reasons_against_removal, reasons_against_stop};
 use crate::decide::operation::checks::writable_replicas::starts_writable;
 use crate::decide::operation::plan::effect::Effect;
@@ -24,7 +24,7 @@ use crate::model::names::Ordinal;
 use crate::model::quote::shell_join;
 use crate::model::replication::replica::ReplicationChannel;
 
-use super::{Impact, Objection, PROBE_PASSWORDS};
+use super::{Impact, Objection, POD_PASSWORDS};
 
 /// The switch may be in a file that an init container writes, which only a running member shows.
 pub(super) fn require_join(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
@@ -220,33 +220,31 @@ pub(super) fn warn_of_kill(impact: &Impact<'_>) -> Result<Option<Objection>, Why
 
 /// Whether the operation leads to new containers, which get the declared passwords.
 #[must_use]
-pub fn needs_probe_passwords(goal: Goal, impact: &Impact<'_>) -> bool {
+pub fn needs_pod_passwords(goal: Goal, impact: &Impact<'_>) -> bool {
     let snapshot = impact.snapshot;
     let starts_pod = impact
         .effects
         .iter()
         .any(|it| matches!(it, Effect::Starts(_)));
-    PROBE_PASSWORDS.applies_to(goal)
+    POD_PASSWORDS.applies_to(goal)
         && (starts_pod || !impact.stopped().is_empty())
         && snapshot.members.keys().any(|it| impact.may_serve(*it))
-        && snapshot
-            .workloads()
-            .any(|it| it.pod_layout.probes().next().is_some())
 }
 
-/// Refuses to replace serving pods by ones whose probes are denied. Other plans, and an incomplete
-/// check, get a warning.
+/// Refuses to replace serving pods by ones that deny their probes or the plugin. Other plans, and
+/// an incomplete check for the probes, get a warning.
 #[must_use]
-pub fn judge_probe_passwords(
-    impact: &Impact<'_>,
-    checked: &CheckedCredentials,
-) -> Option<Objection> {
+pub fn judge_pod_passwords(impact: &Impact<'_>, checked: &CheckedCredentials) -> Option<Objection> {
     let interrupts = impact.interrupted().next().is_some();
-    let Some(finding) = find_lockout(impact.snapshot, checked) else {
+    let finding = find_lockout(impact.snapshot, checked)
+        .or_else(|| find_undeclared_root_password(impact.snapshot, checked));
+    let Some(finding) = finding else {
+        let mut credentials = checked.credentials.iter();
+        let is_probed = credentials.any(|it| !it.credential.probes().is_empty());
         let gap = unchecked_logins(impact.snapshot, checked)
             .into_iter()
             .next()
-            .filter(|_| interrupts)?;
+            .filter(|_| interrupts && is_probed)?;
         return Some(Objection::Warning(format!(
             "It is unknown whether the password of the probes has changed since the pods were started: {}.",
             gap.why

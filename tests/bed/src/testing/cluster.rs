@@ -401,7 +401,11 @@ impl TestCluster {
     }
 
     /// Checks that all conditions of the operator's object are True.
-    fn check_operator(&self) -> Result<()> {
+    /// Checks the conditions of the `MariaDB` object, which needs no password.
+    ///
+    /// # Errors
+    /// One of them is not true.
+    pub fn check_operator(&self) -> Result<()> {
         let object = self.get_object(&self.shape.target())?;
         let conditions = || {
             object["status"]["conditions"]
