@@ -84,3 +84,77 @@ impl VisitorWatch {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use serde_json::{Value, json};
+    use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::api::connect::connect;
+    use crate::api::flags::ConnectionFlags;
+
+    fn event(kind: &str, pod: &str) -> Value {
+        let volumes = json!([{"persistentVolumeClaim": {"claimName": "new"}}]);
+        json!({"type": kind, "object": {"metadata": {"name": pod}, "spec": {"volumes": volumes}}})
+    }
+
+    /// An API server with a helper pod. Its first watch sends `events`, and then stays silent.
+    async fn serve(listener: TcpListener, mut events: Vec<Value>) -> std::io::Result<()> {
+        let mut watches = Vec::new();
+        loop {
+            let mut lines = BufReader::new(listener.accept().await?.0).lines();
+            let mut is_watch = false;
+            while let Some(line) = lines.next_line().await?.filter(|it| !it.is_empty()) {
+                is_watch |= line.contains("watch=true");
+            }
+            let body = if is_watch {
+                std::mem::take(&mut events)
+            } else {
+                vec![json!({"items": [event("", "helper")["object"]]})]
+            };
+            let mut stream = lines.into_inner();
+            stream.write_all(b"HTTP/1.0 200 OK\r\n\r\n").await?;
+            for line in body {
+                stream.write_all(format!("{line}\n").as_bytes()).await?;
+            }
+            watches.extend(is_watch.then_some(stream));
+        }
+    }
+
+    async fn watch(events: &[Value]) -> VisitorWatch {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let flags = ConnectionFlags {
+            server: Some(format!("http://{}", listener.local_addr().unwrap())),
+            ..ConnectionFlags::default()
+        };
+        tokio::spawn(serve(listener, events.to_vec()));
+        let api = connect(&flags, &BTreeMap::new(), None).await.unwrap();
+        VisitorWatch::start(&api, Clock::System, "shop", "new")
+            .await
+            .unwrap()
+    }
+
+    #[tokio::test]
+    async fn only_a_watch_that_has_seen_everything_rules_out_visitors() {
+        let end = || event("DELETED", "helper");
+        assert_eq!(watch(&[end()]).await.finish("helper").await, Ok(None));
+
+        let visited = watch(&[event("ADDED", "other"), event("DELETED", "other"), end()]).await;
+        assert_eq!(visited.finish("helper").await, Ok(Some("other".to_owned())));
+
+        let expired = watch(&[json!({"type": "ERROR", "object": {"code": 410}})]).await;
+        assert_eq!(
+            expired.await_visitor("helper").await,
+            Err(rejected(INTERRUPTED))
+        );
+        assert_eq!(expired.finish("helper").await, Err(rejected(INTERRUPTED)));
+
+        let silent = watch(&[]).await;
+        tokio::time::pause();
+        assert_eq!(silent.finish("helper").await, Err(rejected(INTERRUPTED)));
+    }
+}
