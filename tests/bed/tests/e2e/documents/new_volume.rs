@@ -9,16 +9,22 @@ use crate::stage::TestStage;
 
 /// Starts a move, and runs the script `then` as soon as the PVC has files.
 fn during_copy(stage: &TestStage, claim: &str, then: &str) -> Result<()> {
+    let wait = r#"until job=$(kubectl get job -o name) &&
+          kubectl exec "$job" -- timeout 9 sh -c 'until find /kubectl-mariadb/new -name aria_log_control | grep -q .; do sleep 0.02; done'; do
+          pause
+        done"#;
+    at_copy_step(stage, claim, &format!("{wait}; {then}"))
+}
+
+fn at_copy_step(stage: &TestStage, claim: &str, then: &str) -> Result<()> {
     stage.cluster.apply(&[json!({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": claim},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "2Gi"}}},
     })])?;
     let script = format!(
         r#": >said; "$PLUGIN" pvc move db --to pvc/{claim} -y --skip-rehearsal -n "$NAMESPACE" --pod-timeout=15s >said 2>&1 &
-        until grep -q '] copy' said && job=$(kubectl get job -o name) &&
-          kubectl exec "$job" -- timeout 9 sh -c 'until find /kubectl-mariadb/new -name aria_log_control | grep -q .; do sleep 0.02; done'; do
-          kill -0 $! || {{ cat said; exit 1; }}; sleep 0.1
-        done
+        pause() {{ kill -CONT $! || {{ cat said; exit 1; }}; sleep 0.1; }}
+        until grep -q '] copy' said; do pause; done
         {then}"#
     );
     run_in_shell(stage, &script, &[0]).map(drop)
@@ -63,8 +69,8 @@ fn run_on_volume(stage: &TestStage, claim: &str, script: &str) -> Result<()> {
 /// Runs `commands` when the copy is finished, while a finalizer makes the move wait for the end of its helper pod.
 fn before_switch(commands: &str) -> String {
     format!(
-        r#"helper=$(kubectl get pod -l job-name -o name) &&
-        kubectl patch "$helper" -p '{{"metadata":{{"finalizers":["bed.local/wait"]}}}}' &&
+        r#"until kill -STOP $! && helper=$(kubectl get pod -l job-name -o name | grep .); do pause; done
+        kubectl patch "$helper" -p '{{"metadata":{{"finalizers":["bed.local/wait"]}}}}' && kill -CONT $! &&
         kubectl wait "$helper" --for=jsonpath={{.metadata.deletionTimestamp}} --timeout=2m && {commands} &&
         kubectl patch "$helper" -p '{{"metadata":{{"finalizers":null}}}}'"#
     )
@@ -78,15 +84,11 @@ pub fn changed_copy_is_not_used(stage: &TestStage) -> Result<()> {
         visit("early", OVERWRITE)
     );
     with_writers(stage, || {
-        for (claim, change) in [
-            ("early", unseen),
-            ("late", before_switch(&visit("late", OVERWRITE))),
-        ] {
-            during_copy(
-                stage,
-                claim,
-                &format!("{change}; wait $!; cat said; grep -q 'not moved' said"),
-            )?;
+        let is_cancelled = "wait $!; cat said; grep -q 'not moved' said";
+        during_copy(stage, "early", &format!("{unseen}; {is_cancelled}"))?;
+        let late = before_switch(&visit("late", OVERWRITE));
+        at_copy_step(stage, "late", &format!("{late}; {is_cancelled}"))?;
+        for claim in ["early", "late"] {
             run_on_volume(stage, claim, "grep theirs mysql/db.opt").context("the file is gone")?;
         }
         let unwatched = r#"kubectl create role no-watch --verb=get,list,create,update,patch,delete --resource='*.*' &&
@@ -135,7 +137,7 @@ pub fn files_of_others_stay(stage: &TestStage) -> Result<()> {
 pub fn ended_pod_cancels_rename(stage: &TestStage) -> Result<()> {
     let look = before_switch(&run_other_pod("new", "ls"));
     with_writers(stage, || {
-        during_copy(
+        at_copy_step(
             stage,
             "new",
             &format!("{look} && ! wait $! && grep 'pod other' said"),
