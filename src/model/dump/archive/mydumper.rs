@@ -282,6 +282,8 @@ struct ScannedFile {
     /// trigger, it is its table.
     subject: Option<String>,
     row_count: u64,
+    /// What its only row defines, should the table be a sequence.
+    sequence_options: Option<String>,
     begins_with_rows: bool,
     is_view_placeholder: bool,
     has_only_settings: bool,
@@ -306,6 +308,7 @@ impl ScannedFile {
             role,
             subject: None,
             row_count: 0,
+            sequence_options: None,
             begins_with_rows: false,
             is_view_placeholder: false,
             has_only_settings: true,
@@ -337,6 +340,9 @@ impl ScannedFile {
                 StatementMeaning::ChangeRows { table, .. } => {
                     file.begins_with_rows |= file.has_only_settings;
                     file.row_count += count_rows(&text);
+                    if file.row_count == 1 {
+                        file.sequence_options = parse_sequence_options(&text);
+                    }
                     Some(table.name)
                 }
                 StatementMeaning::LoadFile => {
@@ -381,6 +387,25 @@ fn is_view_placeholder(definition: &[u8]) -> bool {
     })
 }
 
+/// The options of `ALTER SEQUENCE` for the row that `insert` puts into a sequence.
+fn parse_sequence_options(insert: &[u8]) -> Option<String> {
+    let row = insert.rsplit(|it| *it == b'(').next()?;
+    let values = str::from_utf8(row).ok()?.split(',');
+    let numbers: Vec<i128> = values
+        .map(|it| it.trim().trim_matches([')', '"', '\'']).parse().ok())
+        .collect::<Option<_>>()?;
+    let [next, min, max, start, increment, cache, cycles, _] = numbers[..] else {
+        return None;
+    };
+    // Galera rejects any other cache. The row itself sets it afterwards.
+    let cache = if increment == 0 { cache } else { 0 };
+    let cycle = if cycles == 0 { "NOCYCLE" } else { "CYCLE" };
+    let next = next.max(min).min(max);
+    Some(format!(
+        "MINVALUE {min} MAXVALUE {max} START {start} INCREMENT {increment} CACHE {cache} {cycle} RESTART {next}"
+    ))
+}
+
 /// The rows of an `INSERT`. Each one ends a line, because line ends in values are escaped.
 fn count_rows(insert: &[u8]) -> u64 {
     let line_ends = memchr_iter(b'\n', insert).chain([insert.len()]);
@@ -401,6 +426,7 @@ struct FolderPlan {
     row_counts: BTreeMap<(String, String), u64>,
     /// Whether the files with the rows of a table have numbers.
     is_chunked: BTreeMap<(String, String), bool>,
+    sequences: BTreeSet<(String, String)>,
     /// The views of which only the placeholder table was found.
     missing_views: BTreeSet<(String, String)>,
     /// The files for rows that have none, and that no row count vouches for.
@@ -472,6 +498,15 @@ impl FolderPlan {
             self.missing_views.insert(table.clone());
         } else {
             self.missing_views.remove(&table);
+        }
+
+        if role == FileRole::Sequence {
+            self.sequences.insert(table.clone());
+        } else if let Some(options) = file.sequence_options
+            && self.sequences.contains(&table)
+        {
+            // Of the row of a sequence, Galera may replicate only the next value.
+            part.prologue += &format!("ALTER SEQUENCE {} {options};\n", quote_name(&table.1));
         }
 
         let mut sql_mode = metadata.sql_mode.as_deref();
@@ -599,4 +634,30 @@ fn stray_file_error(path: &str) -> DumpError {
     DumpError::Unreadable(format!(
         "{path} is not a file that mydumper writes for a database: move it elsewhere, and name the folder of the dump"
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_row_of_a_sequence_gives_its_options() {
+        for (row, options) in [
+            (
+                "50,1,99,2,0,20,1,3",
+                Some("MINVALUE 1 MAXVALUE 99 START 2 INCREMENT 0 CACHE 20 CYCLE RESTART 50"),
+            ),
+            (
+                "-10,-9,-1,-1,-1,20,0,0",
+                Some("MINVALUE -9 MAXVALUE -1 START -1 INCREMENT -1 CACHE 0 NOCYCLE RESTART -9"),
+            ),
+            ("1,2,3", None),
+        ] {
+            let insert = format!("INSERT INTO `a(b` VALUES\n({row})");
+            assert_eq!(
+                parse_sequence_options(insert.as_bytes()).as_deref(),
+                options
+            );
+        }
+    }
 }
