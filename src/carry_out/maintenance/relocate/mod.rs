@@ -394,7 +394,7 @@ impl Mover<'_> {
                 Ok(None) => witness.unshared_until = Some(self.member.executor.clock.now()),
                 Ok(Some(name)) => results.move_result = Some(shared_with(&name)),
                 Err(error) if witness.has_foreign_files => {
-                    results.move_result = Some(MoveResult::Shared(error.to_string()))
+                    results.move_result = Some(MoveResult::Shared(error.to_string()));
                 }
                 Err(error) => return Err(error),
             }

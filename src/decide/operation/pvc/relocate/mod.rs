@@ -369,8 +369,13 @@ impl MoveProcedure {
             && running_source
                 .as_ref()
                 .is_none_or(|it| it.is_intact(snapshot, self.member));
-        (has_old_files && self.kept_reason.is_some() && claim_spec.is_some()).then(|| format!(
-"Start no server on it: any copy there is outdated, and may be incomplete. It may also have files of other pods; if nobody needs those, run `kubectl delete pvc {claim}`."))
+        (has_old_files && self.kept_reason.is_some() && claim_spec.is_some()).then(|| {
+            format!(
+                "Start no server on it: any copy there is outdated, and may be incomplete. It may \
+                 also have files of other pods; if nobody needs those, run \
+                 `kubectl delete pvc {claim}`."
+            )
+        })
     }
 
     /// For an operation that is given up.
@@ -524,17 +529,20 @@ impl Procedure for MoveProcedure {
         }));
         match &self.plan.switch {
             _ if self.stage != Stage::Switched => {
-                if self.has_tested_copy
-                    && self
-                        .plan
-                        .running_source
-                        .as_ref()
-                        .is_some_and(|it| !it.is_intact(snapshot, self.member))
-                {
+                let source = self.plan.running_source.as_ref();
+                let has_source_ended =
+                    source.is_some_and(|it| !it.is_intact(snapshot, self.member));
+                if has_source_ended && self.has_tested_copy {
                     remarks.push(format!(
                         "The move had completed its copy. If {} has lost its data, mount the PVC at {}.",
                         set.name,
                         self.plan.mount_path()
+                    ));
+                } else if has_source_ended && self.has_begun_copy {
+                    remarks.push(format!(
+                        "If {} has lost its data with its container, keep the PVC, although the \
+                         copy there may be incomplete.",
+                        set.name
                     ));
                 } else if self.failure.is_some()
                     && self.plan.claim_spec.is_none()

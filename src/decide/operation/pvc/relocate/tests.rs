@@ -97,7 +97,10 @@ fn nothing_is_deleted_on_a_pvc_that_another_pod_had_during_the_copy() {
     member.pod.as_mut().unwrap().uid = "replaced".to_owned();
     assert_eq!(
         moving.final_remarks(&snapshot),
-        [format!("The PVC {} stays as it is.", moving.plan.claim)]
+        [
+            &format!("The PVC {} stays as it is.", moving.plan.claim),
+            "If db has lost its data with its container, keep the PVC, although the copy there may be incomplete."
+        ]
     );
 }
 
