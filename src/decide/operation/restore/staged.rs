@@ -64,8 +64,8 @@ impl StagedRestore {
         let mut plan_notes = situation.plan_notes(&job);
         if replaces_data {
             let blockers = if is_galera {
-                "Galera rolls back the transactions that use these tables then. For a moment, writes to a table with triggers fail \
-                 with error 1205."
+                "Galera rolls back the transactions that use these tables then. For a moment, a table with triggers is missing \
+                 (error 1146)."
             } else {
                 "A session that is proven to block the swap for 5 s is ended."
             };
