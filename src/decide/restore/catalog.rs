@@ -19,8 +19,8 @@ pub struct SwapCatalog {
     pub live: BTreeMap<String, LiveDatabaseObjects>,
     /// At least the keys from and to the restored databases and their scratch databases.
     pub foreign_keys: Vec<ForeignKey>,
-    /// The own names of the keys and tables that have, or had, a temporary one.
-    pub own_names: BTreeSet<String>,
+    /// The own names of the keys that have, or had, a temporary one.
+    pub own_key_names: BTreeSet<String>,
     pub sequence_defaults: Vec<SequenceDefault>,
     /// On Galera, a schema change aborts the transactions in its way, and `LOCK TABLES` is unsafe.
     pub is_galera: bool,
@@ -42,21 +42,6 @@ impl SwapCatalog {
             .is_some_and(|objects| objects.contains_key(key))
     }
 
-    /// `table`, and those whose changes cascade into it.
-    pub(super) fn with_cascading_parents(&self, table: &TableName) -> BTreeSet<TableName> {
-        let (mut found, mut pending) = (BTreeSet::new(), vec![table]);
-        while let Some(table) = pending.pop() {
-            if found.insert(table.clone()) {
-                let keys = self
-                    .foreign_keys
-                    .iter()
-                    .filter(|it| it.child == *table && it.changes_child());
-                pending.extend(keys.map(|it| &it.parent));
-            }
-        }
-        found
-    }
-
     /// Names an object or key in use that still bears, or refers to, a name of the restore.
     #[must_use]
     pub fn find_leftover(&self, scope: &RestoreScope) -> Option<&str> {
@@ -66,7 +51,7 @@ impl SwapCatalog {
             .foreign_keys
             .iter()
             .filter(|key| !is_temporary(&&key.child.0));
-        let key_names = keys.flat_map(|key| [&key.name, &key.parent.0, &key.parent.1]);
+        let key_names = keys.flat_map(|key| [&key.name, &key.parent.0]);
         objects
             .chain(key_names)
             .find(is_temporary)

@@ -32,12 +32,6 @@ pub struct ForeignKey {
 }
 
 impl ForeignKey {
-    pub(super) fn changes_child(&self) -> bool {
-        [&self.on_update, &self.on_delete]
-            .iter()
-            .any(|it| ["CASCADE", "SET NULL"].contains(&it.as_str()))
-    }
-
     /// Whether the server renames the key together with its table.
     pub(super) fn has_generated_name(&self) -> bool {
         self.name.starts_with(&format!("{}_ibfk_", self.child.1))

@@ -9,10 +9,6 @@
 //!   to the arriving parent, and loses the first one after the swap.
 //! * A trigger cannot be renamed. While the copies are replaced, the table is locked, and guard
 //!   triggers reject the writes that the lock does not stop.
-//! * Galera has no such lock, and aborts the clients of the table instead. One that is reading the
-//!   triggers then leaves a partial list in the table cache, from which that member makes the
-//!   change. So there the table is hidden under another name meanwhile, with the parents that
-//!   cascade into it.
 //!
 //! Each script is planned from what the server has, so it also completes an interrupted one.
 
@@ -37,7 +33,7 @@ use super::swap::{
 };
 use super::triggers::{ROW_EVENTS, TriggerScript};
 
-/// The table of the control database with the own names of foreign keys and tables that have a temporary one.
+/// The table of the control database with the own names of foreign keys that have a temporary one.
 pub const KEY_NAMES_TABLE: &str = "key_names";
 
 /// Clients queue behind a statement that waits for a lock, so it waits only briefly. `wait_timeout`
@@ -96,64 +92,20 @@ pub fn lock_probe_statement(tables: &BTreeSet<TableName>) -> String {
 }
 
 impl<'a> SwapScript<'a> {
-    /// Begins with the return of any table that an interrupted script has left hidden.
     #[must_use]
-    pub fn new(
+    pub const fn new(
         scope: &'a RestoreScope,
         records: &'a [DatabaseSwapRecord],
         catalog: SwapCatalog,
     ) -> Self {
-        let mut script = Self {
+        Self {
             scope,
             records,
             catalog,
             preparation: Vec::new(),
             statements: Vec::new(),
             locked_tables: BTreeSet::new(),
-        };
-        script.return_hidden_tables();
-        script
-    }
-
-    fn hidden_name(&self, table: &str) -> String {
-        temporary_name(&format!("{}_hidden_", self.scope.control_database), table)
-    }
-
-    /// Renames `table`, and all through which a write reaches it. Returns its new name.
-    fn hide(&mut self, table: &TableName) -> TableName {
-        let mut renames = Renames::new();
-        for it in self.catalog.with_cascading_parents(table) {
-            self.record_own_name(&it.1);
-            let hidden = (it.0.clone(), self.hidden_name(&it.1));
-            renames.insert(it, hidden);
         }
-        self.rename_existing(&renames);
-        renames[table].clone()
-    }
-
-    fn return_hidden_tables(&mut self) {
-        let own_names: BTreeMap<String, &String> = (self.catalog.own_names.iter())
-            .map(|name| (self.hidden_name(name), name))
-            .collect();
-        let parents = self
-            .catalog
-            .foreign_keys
-            .iter()
-            .map(|it| (&it.parent.0, &it.parent.1));
-        let live =
-            self.catalog.live.iter().flat_map(|(database, objects)| {
-                objects.keys().map(move |key| (database, &key.name))
-            });
-        let renames = live.chain(parents).filter_map(|(database, name)| {
-            let own = (*own_names.get(name)?).clone();
-            Some(((database.clone(), name.clone()), (database.clone(), own)))
-        });
-        self.rename_existing(&renames.collect());
-    }
-
-    /// The parent of a key may be missing.
-    fn rename_existing(&mut self, renames: &Renames) {
-        self.rename_with("RENAME TABLE IF EXISTS", &[renames]);
     }
 
     /// Plans the way back to the original tables and `programs`.
@@ -214,7 +166,7 @@ impl<'a> SwapScript<'a> {
         self.drop_second_keys();
         self.move_aliases_out();
 
-        let own_names: BTreeMap<String, String> = (self.catalog.own_names.iter())
+        let own_names: BTreeMap<String, String> = (self.catalog.own_key_names.iter())
             .map(|name| (self.temporary_key_name(name), name.clone()))
             .collect();
         for key in self.catalog.foreign_keys.clone() {
@@ -408,7 +360,7 @@ impl<'a> SwapScript<'a> {
             if self.is_live(&key.child) && !self.is_live(&key.parent) {
                 let database = self.scope.replace_temporary_database_names(&key.parent.0);
                 let parent = (database, key.parent.1.clone());
-                let own_name = (self.catalog.own_names.iter())
+                let own_name = (self.catalog.own_key_names.iter())
                     .find(|name| self.temporary_key_name(name) == key.name);
                 let redirected = match own_name.cloned() {
                     Some(name) => ForeignKey {
@@ -511,8 +463,7 @@ impl<'a> SwapScript<'a> {
         present: &[ObjectKey],
         wanted: &[&TriggerScript],
     ) {
-        let hidden = self.catalog.is_galera.then(|| self.hide(table));
-        let (database, quoted) = (&table.0, quote_table(hidden.as_ref().unwrap_or(table)));
+        let (database, quoted) = (&table.0, quote_table(table));
         let can_lock = !self.catalog.is_galera && !wanted.iter().any(|it| it.alters_database());
         self.locked_tables.insert(table.clone());
         if can_lock {
@@ -535,10 +486,7 @@ impl<'a> SwapScript<'a> {
             self.drop_object(database, trigger);
         }
         for trigger in wanted {
-            self.push_programs(match &hidden {
-                Some(hidden) => trigger.statements_on(&hidden.1),
-                None => trigger.statements.clone(),
-            });
+            self.push_programs(trigger.statements.clone());
         }
         for guard in &guards {
             self.drop_object(database, guard);
@@ -546,9 +494,6 @@ impl<'a> SwapScript<'a> {
 
         if can_lock {
             self.push("UNLOCK TABLES".to_owned());
-        }
-        if hidden.is_some() {
-            self.return_hidden_tables();
         }
     }
 
@@ -564,10 +509,6 @@ impl<'a> SwapScript<'a> {
 
     /// Adds one `RENAME TABLE` with the renames of all `groups`, in that order.
     fn rename(&mut self, groups: &[&Renames]) {
-        self.rename_with("RENAME TABLE", groups);
-    }
-
-    fn rename_with(&mut self, verb: &str, groups: &[&Renames]) {
         let mut clauses = Vec::new();
         for renames in groups {
             for (from, to) in *renames {
@@ -577,7 +518,7 @@ impl<'a> SwapScript<'a> {
             self.catalog.apply_renames(renames);
         }
         if !clauses.is_empty() {
-            self.push_indivisible(&format!("{verb} {}", clauses.join(", ")));
+            self.push_indivisible(&format!("RENAME TABLE {}", clauses.join(", ")));
         }
     }
 
@@ -602,24 +543,20 @@ impl<'a> SwapScript<'a> {
         self.catalog.foreign_keys.extend(added);
     }
 
-    fn record_own_name(&mut self, name: &str) {
+    /// Records the name of `key` on the server, and returns a key to `parent` that stands in for it.
+    fn temporary_key(&mut self, key: &ForeignKey, parent: TableName) -> ForeignKey {
         let table = quote_qualified_name(&self.scope.control_database, KEY_NAMES_TABLE);
-        if self.catalog.own_names.is_empty() {
+        if self.catalog.own_key_names.is_empty() {
             self.push(format!(
                 "CREATE TABLE IF NOT EXISTS {table} (name VARBINARY(256) PRIMARY KEY) ENGINE=InnoDB"
             ));
         }
-        if self.catalog.own_names.insert(name.to_owned()) {
+        if self.catalog.own_key_names.insert(key.name.clone()) {
             self.push(format!(
                 "INSERT IGNORE INTO {table} VALUES ({})",
-                quote_string(name)
+                quote_string(&key.name)
             ));
         }
-    }
-
-    /// Records the name of `key` on the server, and returns a key to `parent` that stands in for it.
-    fn temporary_key(&mut self, key: &ForeignKey, parent: TableName) -> ForeignKey {
-        self.record_own_name(&key.name);
         ForeignKey {
             name: self.temporary_key_name(&key.name),
             parent,

@@ -63,8 +63,10 @@ impl Restorer<'_> {
             }
         }
 
-        let mut keys = catalog.foreign_keys.iter();
-        if (keys.any(|key| key.name.starts_with(control)) || catalog.find_leftover(scope).is_some())
+        if catalog
+            .foreign_keys
+            .iter()
+            .any(|key| key.name.starts_with(control))
             && session
                 .list_tables(control)
                 .await?
@@ -74,7 +76,7 @@ impl Restorer<'_> {
             let table = quote_qualified_name(control, KEY_NAMES_TABLE);
             let query = format!("SELECT CONVERT(name USING utf8mb4) FROM {table}");
             catalog
-                .own_names
+                .own_key_names
                 .extend(session.query_column(&query).await?);
         }
         Ok(catalog)
@@ -90,19 +92,11 @@ impl Restorer<'_> {
             name.starts_with(&scope.control_database) || scope.restored_as(name).is_some()
         };
         let pairs = session.query_rows(RELATED_DATABASES_QUERY).await?;
-        let mut databases: BTreeSet<&String> = pairs
+        let databases: BTreeSet<&String> = pairs
             .iter()
             .filter(|[child, parent]| is_involved(child) || is_involved(parent))
             .map(|[child, _]| child)
             .collect();
-        // On Galera, a swap follows cascades to their beginning.
-        while self.is_galera()
-            && let Some([_, parent]) = pairs
-                .iter()
-                .find(|[child, parent]| databases.contains(child) && !databases.contains(parent))
-        {
-            databases.insert(parent);
-        }
 
         let mut keys = Vec::new();
         for database in databases {

@@ -64,8 +64,9 @@ impl StagedRestore {
         let mut plan_notes = situation.plan_notes(&job);
         if replaces_data {
             let blockers = if is_galera {
-                "Galera rolls back the transactions that use these tables then. For a moment, a table with triggers is missing \
-                 (error 1146)."
+                "Galera rolls back the transactions that use these tables then. For a moment, writes to a table with triggers fail \
+                 with error 1205. If a table has triggers, stop its writers first: they can leave the members with different \
+                 triggers."
             } else {
                 "A session that is proven to block the swap for 5 s is ended."
             };

@@ -22,8 +22,6 @@ use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
 const TABLES: usize = 4;
 /// Lock wait timeout and deadlock, after which applications retry.
 const RETRIED_ERRORS: [u16; 2] = [1205, 1213];
-/// On Galera, a table is hidden while its triggers are replaced.
-const ER_NO_SUCH_TABLE: u16 = 1146;
 const FOREIGN_KEY_ERRORS: [u16; 2] = [1451, 1452];
 
 struct Random(u64);
@@ -114,8 +112,7 @@ fn write_and_check(client: &mut Conn, table: usize) -> Result<()> {
     Ok(client.query_drop("SELECT COUNT(*) FROM shop.t1 JOIN crm.child")?)
 }
 
-fn write_until(mut client: Conn, is_stopped: &AtomicBool, is_galera: bool) -> Result<()> {
-    let is_retried = |code| RETRIED_ERRORS.contains(&code) || is_galera && code == ER_NO_SUCH_TABLE;
+fn write_until(mut client: Conn, is_stopped: &AtomicBool) -> Result<()> {
     let mut successes = 0;
     for table in (0..TABLES)
         .cycle()
@@ -124,7 +121,7 @@ fn write_until(mut client: Conn, is_stopped: &AtomicBool, is_galera: bool) -> Re
         match write_and_check(&mut client, table) {
             Ok(()) => successes += 1,
             Err(error) => match error.downcast_ref() {
-                Some(mysql::Error::MySqlError(it)) if is_retried(it.code) => {
+                Some(mysql::Error::MySqlError(it)) if RETRIED_ERRORS.contains(&it.code) => {
                     // Galera may report to this statement that it has aborted the transaction.
                     client
                         .query_drop("ROLLBACK")
@@ -237,7 +234,7 @@ fn run_round(stage: &TestStage, seed: u64, fault: Fault, command: &str) -> Resul
         )
     };
     thread::scope(|scope| {
-        let writer = scope.spawn(|| write_until(client, &is_stopped, is_galera));
+        let writer = scope.spawn(|| write_until(client, &is_stopped));
         let finished = fail_and_finish();
         is_stopped.store(true, Ordering::SeqCst);
         writer.join().expect("it does not panic").and(finished)

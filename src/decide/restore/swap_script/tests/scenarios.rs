@@ -99,7 +99,7 @@ impl SwapScenario {
             child,
             parent,
         );
-        self.catalog.own_names.insert(name.to_owned());
+        self.catalog.own_key_names.insert(name.to_owned());
     }
 
     /// Plans the rest of the restore, and applies it to the catalog.
@@ -400,45 +400,4 @@ fn a_trigger_is_replaced_by_its_namesake_on_a_table_that_stays() {
             .continue_from(Swapped)
             .contains("CREATE TRIGGER round")
     );
-}
-
-fn galera_with_cascade() -> SwapScenario {
-    let mut scenario = SwapScenario::new(&[ORDERS, &create_trigger("new", "UPDATE", "orders")]);
-    scenario.catalog.is_galera = true;
-    scenario.add_key("cascades", "shop.orders", "crm.people");
-    scenario.catalog.foreign_keys[0].on_delete = "CASCADE".to_owned();
-    scenario.add_key("restricts", "shop.orders", "shop.customers");
-    scenario
-}
-
-#[test]
-fn on_galera_no_client_reaches_a_table_while_its_triggers_change() {
-    let script = galera_with_cascade().continue_from(Swapped);
-    let before = script.split_once("TRIGGER").unwrap().0;
-    let after = script.rsplit_once("TRIGGER").unwrap().1;
-    for table in ["shop.orders", "crm.people"] {
-        assert!(before.contains(&format!("{table} TO")), "{script}");
-        assert!(after.contains(&format!("TO {table}")), "{script}");
-    }
-    assert!(!script.contains("customers"), "{script}");
-}
-
-#[test]
-fn hidden_tables_return_first_after_an_interruption() {
-    let mut scenario = galera_with_cascade();
-    let mut cut = SwapScript::new(
-        &scenario.job.scope,
-        &scenario.records,
-        scenario.catalog.clone(),
-    );
-    cut.hide(&table_name("shop.orders"));
-    scenario.catalog = cut.catalog;
-
-    for script in [scenario.undo_from(Swapped), scenario.continue_from(Swapped)] {
-        let first = script.lines().next().unwrap();
-        assert!(
-            first.contains("TO shop.orders") && first.contains("TO crm.people"),
-            "{script}"
-        );
-    }
 }
