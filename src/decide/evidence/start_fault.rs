@@ -12,8 +12,7 @@ use crate::model::names::Ordinal;
 use crate::model::probe_test::script_for_variables;
 use crate::model::start_failure::{Cure, LoggedFailureCause, StartFailure, redact_log_line};
 use crate::model::storage::disk::ServerProcess;
-use crate::model::version::Version;
-use crate::model::version::image_repository;
+use crate::model::version::{Version, image_repository};
 
 /// How long a start script may run without any server process.
 const SETUP_SECONDS: i64 = 45;

@@ -172,8 +172,13 @@ impl Site {
         wait_until("the new servers run", START_TIMEOUT, || {
             self.ensure_settled()?;
             if self.installation.workload == Workload::Operator {
-// A single server may be empty again after a rotation of root's password.
-match self.cluster.shape.members { 1 => self.cluster.check_operator()?, _ => self.cluster.check_health()?, } } let members = self.members()?;
+                // A single server may be empty again after a rotation of root's password.
+                match self.cluster.shape.members {
+                    1 => self.cluster.check_operator()?,
+                    _ => self.cluster.check_health()?,
+                }
+            }
+            let members = self.members()?;
             let first = members.first().context("no member has a pod")?;
             let address = text(&first["status"]["podIP"]);
             std::net::TcpStream::connect_timeout(

@@ -372,7 +372,7 @@ impl MoveProcedure {
         (has_old_files && self.kept_reason.is_some() && claim_spec.is_some()).then(|| {
             format!(
                 "Start no server on it: any copy there is outdated, and may be incomplete. It may \
-                 also have files of other pods; if nobody needs those, run \
+                 also have files of other pods; if you do not need those, run \
                  `kubectl delete pvc {claim}`."
             )
         })
