@@ -113,6 +113,23 @@ pub fn find_undeclared_root_password(
     })
 }
 
+/// Why it is unknown whether a new container would get the password of root that works now.
+#[must_use]
+pub fn why_root_is_unchecked(checked: &CheckedCredentials) -> Option<&Why> {
+    (checked.credentials.iter())
+        .filter(|it| it.credential.role == CredentialRole::Root)
+        .filter(|it| {
+            !matches!(
+                it.credential.origin,
+                ValueOrigin::Random | ValueOrigin::Container
+            )
+        })
+        .flat_map(|it| it.members.values())
+        .filter(|login| login.running == Fact::Known(LoginOutcome::Accepted))
+        .filter_map(|login| login.declared.as_result().err())
+        .find(|why| **why != Why::NotRequested)
+}
+
 fn find_problem(
     snapshot: &Snapshot,
     checked: &CheckedCredential,

@@ -110,3 +110,19 @@ fn a_restart_is_refused_only_if_it_would_lock_a_probe_or_root_out() {
     changed.credentials[0].credential.role = CredentialRole::Replication;
     assert_eq!(judge(&snapshot, Effect::Replaces, &changed), None);
 }
+
+#[test]
+fn a_restart_warns_if_the_declared_password_of_root_is_unknown() {
+    let snapshot = healthy_replication();
+    let mut impact = Impact::of_steps(&snapshot, &[], &[]);
+    impact.effects.push(Effect::Replaces(Ordinal::new(0)));
+    let mut checked = probed(&[(Accepted, Accepted)]);
+    checked.credentials[0].credential.uses[0].probes.clear();
+    assert_eq!(judge_pod_passwords(&impact, &checked), None);
+
+    for login in checked.credentials[0].members.values_mut() {
+        login.declared = Fact::Unknown(Why::Forbidden("get secrets".to_owned()));
+    }
+    let objection = judge_pod_passwords(&impact, &checked);
+    assert!(matches!(objection, Some(Objection::Warning(it)) if it.contains("of root")));
+}

@@ -2,7 +2,9 @@
 
 use crate::decide::can_stop::{MemberShutdownMode, PodStopRequest, ToleratedLoad};
 use crate::decide::goal::Goal;
-use crate::decide::logins::{find_lockout, find_undeclared_root_password, unchecked_logins};
+use crate::decide::logins::{
+    find_lockout, find_undeclared_root_password, unchecked_logins, why_root_is_unchecked,
+};
 use crate::decide::operation::checks::gates::{reasons_against_removal, reasons_against_stop};
 use crate::decide::operation::checks::writable_replicas::starts_writable;
 use crate::decide::operation::plan::effect::Effect;
@@ -232,7 +234,7 @@ pub fn needs_pod_passwords(goal: Goal, impact: &Impact<'_>) -> bool {
 }
 
 /// Refuses to replace serving pods by ones that deny their probes or the plugin. Other plans, and
-/// an incomplete check for the probes, get a warning.
+/// an incomplete check for the probes or root, get a warning.
 #[must_use]
 pub fn judge_pod_passwords(impact: &Impact<'_>, checked: &CheckedCredentials) -> Option<Objection> {
     let interrupts = impact.interrupted().next().is_some();
@@ -241,14 +243,18 @@ pub fn judge_pod_passwords(impact: &Impact<'_>, checked: &CheckedCredentials) ->
     let Some(finding) = finding else {
         let mut credentials = checked.credentials.iter();
         let is_probed = credentials.any(|it| !it.credential.probes().is_empty());
-        let gap = unchecked_logins(impact.snapshot, checked)
-            .into_iter()
-            .next()
-            .filter(|_| interrupts && is_probed)?;
-        return Some(Objection::Warning(format!(
-            "It is unknown whether the password of the probes has changed since the pods were started: {}.",
-            gap.why
-        )));
+        let (whose, why) = if is_probed {
+            let gaps = unchecked_logins(impact.snapshot, checked);
+            ("the probes", gaps.into_iter().next()?.why)
+        } else {
+            ("root", why_root_is_unchecked(checked)?.clone())
+        };
+        return interrupts.then(|| {
+            Objection::Warning(format!(
+                "It is unknown whether the password of {whose} has changed since the pods were \
+                 started: {why}."
+            ))
+        });
     };
     if interrupts {
         return Some(Objection::Refusal(Refusal::from_finding(&finding)));
