@@ -7,12 +7,15 @@ use crate::model::dump::inventory::DumpedTableDetails;
 
 use super::job::RestoreInputs;
 
+/// Added to the growth of a volume. File systems allocate ahead, and clients keep writing.
+const MARGIN_PERCENT: u64 = 25;
+
 /// A member whose volume is too small for a restore.
 #[derive(Debug)]
 pub struct SpaceShortage {
     pub pod: String,
     pub available: ByteSize,
-    /// What the load writes: tables, indexes and binary log.
+    /// What the load writes: tables, indexes and binary log, with a margin.
     pub required: ByteSize,
     /// The size of the tables that are dropped before the load.
     pub replaced: ByteSize,
@@ -98,10 +101,12 @@ impl RestoreInputs {
                 .into_iter()
                 .find_map(|volume| {
                     let share = |contents, bytes| if volume.holds(contents) { bytes } else { 0 };
-                    let required = share(FolderContents::Data, table_bytes)
+                    let written = share(FolderContents::Data, table_bytes)
                         + share(FolderContents::BinaryLogs, statement_bytes * logged_copies);
+                    let reused = share(FolderContents::Data, reused_bytes);
+                    let required = written + written.saturating_sub(reused) * MARGIN_PERCENT / 100;
                     let space = &volume.usage.space;
-                    let room = space.available_bytes + share(FolderContents::Data, reused_bytes);
+                    let room = space.available_bytes + reused;
 
                     (space.total_bytes > 0 && room < required).then(|| SpaceShortage {
                         pod: snapshot.pod_name(ordinal),

@@ -278,6 +278,8 @@ fn a_dump_whose_indexes_do_not_fit_is_loaded_in_place_or_refused() {
     };
 
     assert_eq!(first_step(50, 0), STAGED_STEP_IDS[0]);
+    // It would just fit, and leave no room for anything else.
+    assert_eq!(first_step(33, 22), IN_PLACE_STEP_IDS[0]);
     assert_eq!(first_step(15, 22), IN_PLACE_STEP_IDS[0]);
     assert_eq!(
         first_step(15, 1),
