@@ -10,7 +10,7 @@ use super::scope::RestoreScope;
 use super::survey::LiveDatabaseObjects;
 
 /// The old and the new name of each table that a statement renames.
-pub(super) type Renames = BTreeMap<TableName, TableName>;
+pub type Renames = BTreeMap<TableName, TableName>;
 
 /// What the server has, as far as a swap depends on it.
 #[derive(Clone, Debug, Default)]
@@ -24,6 +24,14 @@ pub struct SwapCatalog {
     pub sequence_defaults: Vec<SequenceDefault>,
     /// On Galera, a schema change aborts the transactions in its way, and `LOCK TABLES` is unsafe.
     pub is_galera: bool,
+    /// On Galera, the tables of the restored databases and of those that keys connect to them.
+    pub tables: BTreeSet<TableName>,
+    /// The tables that an earlier script has left hidden. All other fields use their own names.
+    pub hidden: Renames,
+    /// A free name for each table that a client has created in the place of a hidden one.
+    pub namesakes: Renames,
+    /// Their keys, which may have names that the hidden tables need.
+    pub keys_of_namesakes: Vec<ForeignKey>,
 }
 
 /// A column default that names a sequence of a staging database. It does not follow a rename.
@@ -42,10 +50,49 @@ impl SwapCatalog {
             .is_some_and(|objects| objects.contains_key(key))
     }
 
+    /// Calls hidden tables by their own names. `hidden` may also list tables that are visible.
+    pub fn recognize_hidden_tables(&mut self, mut hidden: Renames) {
+        hidden.retain(|_, name| self.tables.contains(name));
+        let mut namesakes = Renames::new();
+        for table in hidden.keys() {
+            if self.tables.contains(table) {
+                let stem: String = table.1.chars().take(40).collect();
+                let free = (1..u32::MAX)
+                    .map(|number| (table.0.clone(), format!("{stem}_conflict{number}")))
+                    .find(|name| self.tables.insert(name.clone()));
+                namesakes.extend(free.map(|name| (table.clone(), name)));
+            }
+        }
+        (self.keys_of_namesakes, self.foreign_keys) = self
+            .foreign_keys
+            .drain(..)
+            .partition(|key| namesakes.contains_key(&key.child));
+        self.apply_renames(&namesakes);
+        self.apply_renames(
+            &hidden
+                .iter()
+                .map(|it| (it.1.clone(), it.0.clone()))
+                .collect(),
+        );
+        (self.hidden, self.namesakes) = (hidden, namesakes);
+    }
+
+    /// Tells what the next script does to the namesakes.
+    #[must_use]
+    pub fn describe_namesakes(&self) -> Vec<String> {
+        let describe = |((database, old), (_, new)): (&TableName, &TableName)| {
+            format!(
+                "A client created {database}.{old} during the swap. That table is now {new}, \
+                 without foreign keys."
+            )
+        };
+        self.namesakes.iter().map(describe).collect()
+    }
+
     /// Names an object or key in use that still bears, or refers to, a name of the restore.
     #[must_use]
     pub fn find_leftover(&self, scope: &RestoreScope) -> Option<&str> {
-        let is_temporary = |name: &&String| name.starts_with(&scope.control_database);
+        let is_temporary = |name: &&String| scope.is_temporary(name);
         let objects = self.live.values().flatten().map(|(key, _)| &key.name);
         let keys = self
             .foreign_keys
@@ -54,25 +101,19 @@ impl SwapCatalog {
         let key_names = keys.flat_map(|key| [&key.name, &key.parent.0]);
         objects
             .chain(key_names)
+            .chain(self.hidden.values().map(|it| &it.1))
             .find(is_temporary)
             .map(String::as_str)
     }
 
     pub(super) fn apply_renames(&mut self, renames: &Renames) {
-        let follow = |table: &mut TableName| {
-            if let Some(new_name) = renames.get(table) {
-                table.clone_from(new_name);
-            }
-        };
         for key in &mut self.foreign_keys {
-            if let Some(to) = renames.get(&key.child).filter(|_| key.has_generated_name()) {
-                key.name.replace_range(..key.child.1.len(), &to.1);
-            }
-            follow(&mut key.child);
-            follow(&mut key.parent);
+            key.follow(renames);
         }
         for default in &mut self.sequence_defaults {
-            follow(&mut default.table);
+            if let Some(to) = renames.get(&default.table) {
+                default.table.clone_from(to);
+            }
         }
         for (database, objects) in &mut self.live {
             for table in objects
@@ -86,6 +127,9 @@ impl SwapCatalog {
         }
 
         for (from, to) in renames {
+            if self.tables.remove(from) {
+                self.tables.insert(to.clone());
+            }
             let is_view = self.contains(&from.0, &ObjectKey::new(ObjectKind::View, &from.1));
             let kind = if is_view {
                 ObjectKind::View

@@ -3,6 +3,7 @@
 use crate::model::dump::OutgoingStatement;
 use crate::model::quote::{quote_name, quote_qualified_name};
 
+use super::catalog::Renames;
 use super::scope::RestoredDatabase;
 
 /// The errors with which the server rejects a key whose parent lacks fitting columns or an index.
@@ -35,6 +36,43 @@ impl ForeignKey {
     /// Whether the server renames the key together with its table.
     pub(super) fn has_generated_name(&self) -> bool {
         self.name.starts_with(&format!("{}_ibfk_", self.child.1))
+    }
+
+    #[must_use]
+    pub const fn tables(&self) -> [&TableName; 2] {
+        [&self.child, &self.parent]
+    }
+
+    pub(super) fn follow(&mut self, renames: &Renames) {
+        if let Some(to) = renames
+            .get(&self.child)
+            .filter(|_| self.has_generated_name())
+        {
+            self.name.replace_range(..self.child.1.len(), &to.1);
+        }
+        for table in [&mut self.child, &mut self.parent] {
+            if let Some(to) = renames.get(table) {
+                table.clone_from(to);
+            }
+        }
+    }
+
+    #[must_use]
+    pub fn add_statement(&self) -> String {
+        format!(
+            "ALTER TABLE {} {}",
+            quote_table(&self.child),
+            self.add_clause()
+        )
+    }
+
+    #[must_use]
+    pub fn drop_statement(&self) -> String {
+        format!(
+            "ALTER TABLE {} {}",
+            quote_table(&self.child),
+            self.drop_clause()
+        )
     }
 
     /// Returns statements that add the key, with another `parent`, to an empty copy of its table.
@@ -92,12 +130,11 @@ impl ForeignKey {
             };
         format!(
             "{child} is not restored, and its foreign key {} {problem} in the backup. \
-             Restore beside the database with -D {} --into {}_before, {replace}or first run ALTER TABLE {} {}",
+             Restore beside the database with -D {} --into {}_before, {replace}or first run {}",
             self.name,
             database.name_in_dump,
             database.name_on_cluster,
-            quote_table(&self.child),
-            self.drop_clause()
+            self.drop_statement()
         )
     }
 

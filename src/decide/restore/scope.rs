@@ -9,6 +9,7 @@ use crate::model::dump::inventory::{DumpInventory, DumpedObject, ObjectKey, is_u
 use crate::model::dump::meaning::ObjectKind;
 use crate::model::sql::database_name::SCRATCH_DATABASE_PREFIX;
 
+use super::foreign_keys::TableName;
 use super::survey::{LiveDatabaseObjects, PreRestoreState};
 
 /// The parts of a dump that the user wants to restore, and how.
@@ -259,6 +260,17 @@ impl RestoreScope {
             .map(|it| it.name_on_cluster.as_str())
             .collect();
         join_database_names(&names)
+    }
+
+    /// Whether `name` is one that the restore has made up.
+    #[must_use]
+    pub fn is_temporary(&self, name: &str) -> bool {
+        name.starts_with(&self.control_database)
+    }
+
+    #[must_use]
+    pub fn is_live(&self, (database, table): &TableName) -> bool {
+        !self.is_temporary(database) && !self.is_temporary(table)
     }
 }
 

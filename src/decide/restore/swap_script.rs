@@ -10,7 +10,12 @@
 //! * A trigger cannot be renamed. While the copies are replaced, the table is locked, and guard
 //!   triggers reject the writes that the lock does not stop.
 //!
+//! On Galera, the tables are [hidden](hiding) instead, and need no copies, locks or guards.
+//!
 //! Each script is planned from what the server has, so it also completes an interrupted one.
+
+mod change;
+pub mod hiding;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,6 +37,7 @@ use super::swap::{
     replace_temporary_names_in_sql,
 };
 use super::triggers::{ROW_EVENTS, TriggerScript};
+use change::{Change, indivisible};
 
 /// The table of the control database with the own names of foreign keys that have a temporary one.
 pub const KEY_NAMES_TABLE: &str = "key_names";
@@ -55,11 +61,16 @@ pub const ER_NOT_SUPPORTED_YET: u32 = 1235;
 pub struct SwapScript<'a> {
     scope: &'a RestoreScope,
     records: &'a [DatabaseSwapRecord],
+    before: SwapCatalog,
     /// What the server has after the statements so far.
     catalog: SwapCatalog,
     /// The statements that run first, while the session has the settings that a dump begins with.
     pub preparation: Vec<OutgoingStatement>,
-    statements: Vec<OutgoingStatement>,
+    changes: Vec<Change>,
+    /// The statements that run when no table is hidden any more.
+    epilogue: Vec<OutgoingStatement>,
+    /// The tables that change in a way that is unsafe beside writers on Galera.
+    altered_tables: BTreeSet<TableName>,
     /// The tables and views that the statements lock exclusively.
     pub locked_tables: BTreeSet<TableName>,
 }
@@ -93,7 +104,7 @@ pub fn lock_probe_statement(tables: &BTreeSet<TableName>) -> String {
 
 impl<'a> SwapScript<'a> {
     #[must_use]
-    pub const fn new(
+    pub fn new(
         scope: &'a RestoreScope,
         records: &'a [DatabaseSwapRecord],
         catalog: SwapCatalog,
@@ -101,9 +112,12 @@ impl<'a> SwapScript<'a> {
         Self {
             scope,
             records,
+            before: catalog.clone(),
             catalog,
             preparation: Vec::new(),
-            statements: Vec::new(),
+            changes: Vec::new(),
+            epilogue: Vec::new(),
+            altered_tables: BTreeSet::new(),
             locked_tables: BTreeSet::new(),
         }
     }
@@ -132,10 +146,9 @@ impl<'a> SwapScript<'a> {
 
         if marker == RestoreProgressMarker::Staged {
             script.tidy_tables();
-            script.push_programs(others);
-            for trigger in triggers {
-                script.push_programs(trigger.statements);
-                script.locked_tables.insert(trigger.table);
+            script.create_programs(others);
+            for trigger in &triggers {
+                script.create_trigger(trigger);
             }
             return script;
         }
@@ -147,8 +160,33 @@ impl<'a> SwapScript<'a> {
     }
 
     #[must_use]
-    pub const fn is_empty(&self) -> bool {
-        self.statements.is_empty()
+    pub fn is_empty(&self) -> bool {
+        self.changes.is_empty() && self.epilogue.is_empty() && self.before.hidden.is_empty()
+    }
+
+    #[must_use]
+    pub fn hides_tables(&self) -> bool {
+        !self.tables_to_hide().is_empty()
+    }
+
+    fn tables_to_hide(&self) -> Renames {
+        hiding::choose_tables(
+            self.scope,
+            &self.before,
+            &self.changes,
+            &self.altered_tables,
+        )
+    }
+
+    fn statements(&self) -> Vec<OutgoingStatement> {
+        let mut statements = hiding::render_hidden(
+            self.scope,
+            &self.before,
+            &self.changes,
+            &self.tables_to_hide(),
+        );
+        statements.extend_from_slice(&self.epilogue);
+        statements
     }
 
     /// Returns the statements. They hold a user lock with the name of the control database, because
@@ -158,7 +196,8 @@ impl<'a> SwapScript<'a> {
         let name = quote_string(&self.scope.control_database);
         let lock = ignoring_error(ER_NOT_SUPPORTED_YET, &format!("DO GET_LOCK({name}, 10)"));
         let prologue = [SESSION_SETUP_SQL.to_owned(), lock].map(OutgoingStatement::from);
-        [self.preparation, prologue.into(), self.statements].concat()
+        let statements = self.statements();
+        [self.preparation, prologue.into(), statements].concat()
     }
 
     /// Removes the second keys, the aliases and the temporary names of keys.
@@ -185,13 +224,13 @@ impl<'a> SwapScript<'a> {
     /// Prepares the arriving tables, and swaps them in together with the progress marker.
     pub fn swap(&mut self, direction: SwapDirection, triggers: &[TriggerScript]) {
         self.tidy_tables();
-        let start = self.statements.len();
+        let start = self.changes.len();
         let (leaving, mut arriving) = self.plan_renames(direction);
 
         let with_triggers: BTreeSet<&TableName> = triggers.iter().map(|it| &it.table).collect();
         let aliases: Renames = arriving
             .iter()
-            .filter(|(_, live)| with_triggers.contains(live))
+            .filter(|(_, live)| with_triggers.contains(live) && !self.catalog.is_galera)
             .map(|(staged, live)| {
                 let alias = (live.0.clone(), temporary_name(&staged.0, &staged.1));
                 (staged.clone(), alias)
@@ -200,8 +239,7 @@ impl<'a> SwapScript<'a> {
         self.avoid_equal_key_names(&leaving, &arriving, &aliases);
         for default in self.catalog.sequence_defaults.clone() {
             if arriving.contains_key(&default.table) {
-                let statement = self.live_default_statement(&default);
-                self.push(ignoring_error(ER_NO_SUCH_TABLE, &statement));
+                self.use_live_sequence(&default);
             }
         }
 
@@ -218,7 +256,7 @@ impl<'a> SwapScript<'a> {
             arriving.insert(alias, live);
         }
         self.add_second_keys(&leaving, &arriving);
-        let has_preparation = self.statements.len() > start;
+        let has_preparation = self.changes.len() > start;
 
         let [before, after] = direction.markers().map(|marker| {
             let control = self.scope.control_database.clone();
@@ -229,7 +267,7 @@ impl<'a> SwapScript<'a> {
         // Behind a long transaction, the attempt ends before it has anything to undo.
         if has_preparation && !self.catalog.is_galera {
             let probe = lock_probe_statement(&self.locked_tables);
-            self.statements.insert(start, probe.into());
+            self.changes.insert(start, Change::Sql(probe.into()));
         }
     }
 
@@ -241,24 +279,40 @@ impl<'a> SwapScript<'a> {
         programs: Vec<OutgoingStatement>,
     ) {
         for default in self.catalog.sequence_defaults.clone() {
-            if self.is_live(&default.table) {
-                self.push(self.live_default_statement(&default));
+            if self.scope.is_live(&default.table) {
+                self.use_live_sequence(&default);
                 self.locked_tables.insert(default.table);
             }
         }
         self.drop_second_keys();
         self.drop_obsolete_programs(direction);
-        self.push_programs(programs);
+        self.create_programs(programs);
         self.move_aliases_out();
         self.redirect_keys_to_live_tables();
         self.tidy_tables();
         self.replace_triggers(direction, triggers);
     }
 
+    /// Creates views, routines and events. A view requires its tables under their own names.
+    fn create_programs(&mut self, statements: Vec<OutgoingStatement>) {
+        if self.catalog.is_galera {
+            self.epilogue.extend(statements);
+        } else {
+            self.push_programs(statements);
+        }
+    }
+
+    fn create_trigger(&mut self, trigger: &TriggerScript) {
+        self.changes.push(Change::CreateTrigger(trigger.clone()));
+        self.push(SESSION_SETUP_SQL.to_owned());
+        self.locked_tables.insert(trigger.table.clone());
+        self.altered_tables.insert(trigger.table.clone());
+    }
+
     /// Adds statements that bring their own session settings.
     fn push_programs(&mut self, statements: Vec<OutgoingStatement>) {
         if !statements.is_empty() {
-            self.statements.extend(statements);
+            self.changes.extend(statements.into_iter().map(Change::Sql));
             self.push(SESSION_SETUP_SQL.to_owned());
         }
     }
@@ -321,7 +375,7 @@ impl<'a> SwapScript<'a> {
     fn add_second_keys(&mut self, leaving: &Renames, arriving: &Renames) {
         let successors: BTreeMap<_, _> = arriving.iter().map(|(from, to)| (to, from)).collect();
         for key in self.catalog.foreign_keys.clone() {
-            let stays = self.is_live(&key.child) && !leaving.contains_key(&key.child);
+            let stays = self.scope.is_live(&key.child) && !leaving.contains_key(&key.child);
             if !stays || !leaving.contains_key(&key.parent) {
                 continue;
             }
@@ -343,7 +397,7 @@ impl<'a> SwapScript<'a> {
             if let Some(&second) =
                 by_name.get(&(&first.child, self.temporary_key_name(&first.name)))
             {
-                let unused = if self.is_live(&first.parent) {
+                let unused = if self.scope.is_live(&first.parent) {
                     second
                 } else {
                     first
@@ -357,7 +411,7 @@ impl<'a> SwapScript<'a> {
     /// release made the swap.
     fn redirect_keys_to_live_tables(&mut self) {
         for key in self.catalog.foreign_keys.clone() {
-            if self.is_live(&key.child) && !self.is_live(&key.parent) {
+            if self.scope.is_live(&key.child) && !self.scope.is_live(&key.parent) {
                 let database = self.scope.replace_temporary_database_names(&key.parent.0);
                 let parent = (database, key.parent.1.clone());
                 let own_name = (self.catalog.own_key_names.iter())
@@ -425,7 +479,7 @@ impl<'a> SwapScript<'a> {
                 BTreeMap::new();
             for (key, object) in self.objects_of(database) {
                 if let Some(table) = &object.trigger_table
-                    && (record.involves(key) || self.is_temporary(&key.name))
+                    && (record.involves(key) || self.scope.is_temporary(&key.name))
                 {
                     tables.entry(table.clone()).or_default().0.push(key.clone());
                 }
@@ -472,7 +526,7 @@ impl<'a> SwapScript<'a> {
 
         let mut guards = Vec::new();
         for event in ROW_EVENTS {
-            if wanted.iter().any(|it| it.fires_on(event)) {
+            if !self.catalog.is_galera && wanted.iter().any(|it| it.fires_on(event)) {
                 let prefix = format!("{}_guard_", self.scope.control_database);
                 let name = temporary_name(&prefix, &format!("{event} {}", table.1));
                 self.push(format!(
@@ -486,7 +540,7 @@ impl<'a> SwapScript<'a> {
             self.drop_object(database, trigger);
         }
         for trigger in wanted {
-            self.push_programs(trigger.statements.clone());
+            self.create_trigger(trigger);
         }
         for guard in &guards {
             self.drop_object(database, guard);
@@ -498,27 +552,26 @@ impl<'a> SwapScript<'a> {
     }
 
     fn push(&mut self, statement: String) {
-        self.statements.push(statement.into());
-    }
-
-    /// If the connection breaks in the middle of a statement, the client sends its beginning. The
-    /// version comment makes that a syntax error.
-    fn push_indivisible(&mut self, statement: &str) {
-        self.push(format!("/*! {statement} */"));
+        self.changes.push(Change::Sql(statement.into()));
     }
 
     /// Adds one `RENAME TABLE` with the renames of all `groups`, in that order.
     fn rename(&mut self, groups: &[&Renames]) {
-        let mut clauses = Vec::new();
-        for renames in groups {
-            for (from, to) in *renames {
-                clauses.push(format!("{} TO {}", quote_table(from), quote_table(to)));
-                self.locked_tables.insert(from.clone());
+        let is_renamed = |table| groups.iter().any(|it| it.contains_key(table));
+        for key in &self.catalog.foreign_keys {
+            if is_renamed(&key.child) != is_renamed(&key.parent) {
+                self.altered_tables.extend(key.tables().map(Clone::clone));
             }
+        }
+
+        let mut all = Vec::new();
+        for &renames in groups {
+            all.extend(renames.clone());
+            self.locked_tables.extend(renames.keys().cloned());
             self.catalog.apply_renames(renames);
         }
-        if !clauses.is_empty() {
-            self.push_indivisible(&format!("RENAME TABLE {}", clauses.join(", ")));
+        if !all.is_empty() {
+            self.changes.push(Change::Rename(all));
         }
     }
 
@@ -527,17 +580,12 @@ impl<'a> SwapScript<'a> {
         let Some(table) = dropped.or(added.as_ref()).map(|key| key.child.clone()) else {
             return;
         };
-        let clauses = [
-            dropped.map(ForeignKey::drop_clause),
-            added.as_ref().map(ForeignKey::add_clause),
-        ];
-        let clauses: Vec<String> = clauses.into_iter().flatten().collect();
-        // Not in a version comment: InnoDB would overlook the DROP when it copies the table.
-        self.push(format!(
-            "BEGIN NOT ATOMIC ALTER TABLE {} {}; END",
-            quote_table(&table),
-            clauses.join(", ")
-        ));
+        self.changes.push(Change::AlterKey {
+            table: table.clone(),
+            dropped: dropped.cloned().map(Box::new),
+            added: added.clone().map(Box::new),
+        });
+        self.altered_tables.insert(table.clone());
         self.locked_tables.insert(table);
         self.catalog.foreign_keys.retain(|key| Some(key) != dropped);
         self.catalog.foreign_keys.extend(added);
@@ -568,21 +616,24 @@ impl<'a> SwapScript<'a> {
         temporary_name(&format!("{}_key_", self.scope.control_database), name)
     }
 
-    fn live_default_statement(&self, default: &SequenceDefault) -> String {
+    fn use_live_sequence(&mut self, default: &SequenceDefault) {
         let expression = replace_temporary_names_in_sql(self.scope, default.expression.as_bytes());
-        format!(
-            "ALTER TABLE {} ALTER {} SET DEFAULT ({})",
-            quote_table(&default.table),
-            quote_name(&default.column),
-            decode_text(&expression)
-        )
+        self.changes.push(Change::SetDefault {
+            table: default.table.clone(),
+            column: default.column.clone(),
+            expression: decode_text(&expression),
+            may_lack_sequence: !self.scope.is_live(&default.table),
+        });
+        self.altered_tables.insert(default.table.clone());
     }
 
     fn drop_object(&mut self, database: &str, key: &ObjectKey) {
         let name = quote_qualified_name(database, &key.name);
-        self.push_indivisible(&format!("DROP {} IF EXISTS {name}", key.kind.keyword()));
-        if let Some(objects) = self.catalog.live.get_mut(database) {
-            objects.remove(key);
+        let statement = format!("DROP {} IF EXISTS {name}", key.kind.keyword());
+        self.changes.push(Change::Sql(indivisible(&statement)));
+        let objects = self.catalog.live.get_mut(database);
+        if let Some(table) = objects.and_then(|it| it.remove(key)?.trigger_table) {
+            self.altered_tables.insert((database.to_owned(), table));
         }
     }
 
@@ -611,14 +662,6 @@ impl<'a> SwapScript<'a> {
 
     fn exists(&self, database: &str, key: &ObjectKey) -> bool {
         self.catalog.contains(database, key)
-    }
-
-    fn is_temporary(&self, name: &str) -> bool {
-        name.starts_with(&self.scope.control_database)
-    }
-
-    fn is_live(&self, (database, table): &TableName) -> bool {
-        !self.is_temporary(database) && !self.is_temporary(table)
     }
 }
 

@@ -291,7 +291,7 @@ fn dump_of_many_tables(rest: &str) -> String {
 fn staging_scripts(file: &str, capacity: LoadCapacity) -> Vec<Vec<Vec<String>>> {
     let inputs = build_situation(file, RestoreSelection::default()).unwrap();
     let translate = |task| translate_pass(file, RestoreSelection::default(), task);
-    plan_staging_rounds(&build_job(&inputs), &inputs.inventory, capacity)
+    plan_staging_rounds(&build_job(&inputs), &inputs.inventory, capacity, false)
         .into_iter()
         .map(|round| round.into_iter().map(translate).collect())
         .collect()
@@ -356,7 +356,7 @@ fn the_file_and_the_server_limit_the_number_of_sessions() {
             free_connections,
             free_memory_bytes,
         };
-        let rounds = plan_staging_rounds(&build_job(&inputs), &inputs.inventory, capacity);
+        let rounds = plan_staging_rounds(&build_job(&inputs), &inputs.inventory, capacity, false);
         rounds.iter().map(Vec::len).collect::<Vec<_>>()
     };
 
@@ -672,4 +672,21 @@ fn a_large_blob_is_sent_in_pieces() {
     assert!(texts.contains(&format!(
         "INSERT INTO orders VALUES (1,@kubectl_mariadb_value0),(2,'0x{digits}')"
     )));
+}
+
+#[test]
+fn galera_loads_rows_with_foreign_keys_apart_from_their_definitions() {
+    let file = "SET foreign_key_checks = 0; USE shop; \
+        CREATE TABLE orders (id INT REFERENCES customers (id)); INSERT INTO orders VALUES (1);";
+    let inputs = build_situation(file, RestoreSelection::default()).unwrap();
+    let count_rounds = |is_galera| {
+        plan_staging_rounds(
+            &build_job(&inputs),
+            &inputs.inventory,
+            AMPLE_CAPACITY,
+            is_galera,
+        )
+        .len()
+    };
+    assert_eq!([false, true].map(count_rounds), [1, 2]);
 }

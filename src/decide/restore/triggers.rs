@@ -72,6 +72,19 @@ impl TriggerScript {
             .any(|it| Tokens::new(&it.text, Quoting::default()).consume_if_next(&["ALTER"]))
     }
 
+    /// Returns the statements that create the trigger on `table`, which must need no escaping.
+    pub(super) fn statements_on(&self, table: &str) -> Vec<OutgoingStatement> {
+        let mut statements = self.statements.clone();
+        for statement in &mut statements {
+            if let Some(span) = TriggerHead::parse(&statement.text).map(|it| it.table.span()) {
+                statement
+                    .text
+                    .splice(span, format!("`{table}`").into_bytes());
+            }
+        }
+        statements
+    }
+
     /// Returns the statements that create a copy of the trigger on `table` of the same database.
     /// Neither `table` nor the results of `rename` may need escaping.
     pub(super) fn copy_onto(

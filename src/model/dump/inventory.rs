@@ -85,6 +85,7 @@ pub struct DumpInventory {
     pub largest_statement_bytes: usize,
     /// Whether the restored data depends on the order in which the dump's tables are filled.
     pub depends_on_load_order: bool,
+    pub has_foreign_keys_before_inserts: bool,
     /// Whether an inserted value may depend on earlier statements, as `LAST_INSERT_ID()` does.
     pub has_session_dependent_rows: bool,
     /// The location of the first statement that may change any database. A restore cannot redirect
@@ -218,7 +219,7 @@ impl DumpInventory {
         inventory.archive = reader.archive_summary().cloned();
         inventory.skipped_notices = reader.skipped_notices;
         inventory.depends_on_load_order |=
-            builder.has_foreign_keys_before_inserts && !builder.disables_foreign_key_checks;
+            inventory.has_foreign_keys_before_inserts && !builder.disables_foreign_key_checks;
         inventory
             .accounts
             .retain(|account, _| !INTERNAL_USERS.contains(&account.user.as_str()));
@@ -286,7 +287,7 @@ struct InventoryBuilder {
     /// The tables on which the dump has created a trigger so far, as `(database, table)`.
     tables_with_triggers: BTreeSet<(String, String)>,
     has_foreign_keys: bool,
-    has_foreign_keys_before_inserts: bool,
+
     disables_foreign_key_checks: bool,
 }
 
@@ -413,7 +414,7 @@ impl InventoryBuilder {
         let is_altered_after_rows = object.table_details.is_altered_after_inserts;
         self.inventory.depends_on_load_order |=
             has_trigger || is_altered_after_rows || change == RowChange::Computed;
-        self.has_foreign_keys_before_inserts |= self.has_foreign_keys;
+        self.inventory.has_foreign_keys_before_inserts |= self.has_foreign_keys;
     }
 
     fn add_system_rows(&mut self, statement: &DumpStatement, table: &ObjectName) {

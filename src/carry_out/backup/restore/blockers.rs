@@ -94,7 +94,7 @@ impl Blockers {
             Ok(holders) => {
                 for holder in holders.iter().filter(|it| is_lasting_client(it)) {
                     if kill_lock_holder(&mut session.connection, holder).await? {
-                        session.ended_clients.push(format!("Ended {holder}."));
+                        session.side_notes.push(format!("Ended {holder}."));
                     }
                 }
             }

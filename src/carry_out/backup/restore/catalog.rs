@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::api::writes::ChangeFailure;
-use crate::decide::restore::catalog::{SequenceDefault, SwapCatalog};
+use crate::decide::restore::catalog::{Renames, SequenceDefault, SwapCatalog};
 use crate::decide::restore::foreign_keys::ForeignKey;
 use crate::decide::restore::swap_script::KEY_NAMES_TABLE;
+use crate::decide::restore::swap_script::hiding::{HIDDEN_NAMES_TABLE, connected};
 use crate::model::quote::{quote_qualified_name, quote_string};
 
 use super::Restorer;
@@ -79,24 +80,55 @@ impl Restorer<'_> {
                 .own_key_names
                 .extend(session.query_column(&query).await?);
         }
+        if catalog.is_galera {
+            self.read_hidden_tables(session, &mut catalog).await?;
+        }
         Ok(catalog)
     }
 
-    /// Reads the keys of each database that has one from or to a restored or scratch database.
+    async fn read_hidden_tables(
+        &self,
+        session: &mut RestoreSession,
+        catalog: &mut SwapCatalog,
+    ) -> Result<(), ChangeFailure> {
+        let control = &self.job.scope.control_database;
+        let mut names = Renames::new();
+        if session
+            .list_tables(control)
+            .await?
+            .iter()
+            .any(|it| it == HIDDEN_NAMES_TABLE)
+        {
+            let table = quote_qualified_name(control, HIDDEN_NAMES_TABLE);
+            let query = format!("SELECT db, name, hidden_name FROM {table}");
+            for [database, name, hidden_name] in session.query_rows(&query).await? {
+                names.insert((database.clone(), name), (database, hidden_name));
+            }
+        }
+
+        let related = catalog.foreign_keys.iter().flat_map(ForeignKey::tables);
+        let databases = related.chain(names.keys()).map(|it| &it.0);
+        for database in BTreeSet::from_iter(databases.chain(catalog.live.keys())) {
+            let tables = session.list_tables(database).await?.into_iter();
+            catalog
+                .tables
+                .extend(tables.map(|it| (database.clone(), it)));
+        }
+        catalog.recognize_hidden_tables(names);
+        Ok(())
+    }
+
+    /// Reads the keys of each database that keys connect to a restored or scratch database.
     pub(super) async fn read_foreign_keys(
         &self,
         session: &mut RestoreSession,
     ) -> Result<Vec<ForeignKey>, ChangeFailure> {
         let scope = &self.job.scope;
-        let is_involved = |name: &String| {
-            name.starts_with(&scope.control_database) || scope.restored_as(name).is_some()
-        };
-        let pairs = session.query_rows(RELATED_DATABASES_QUERY).await?;
-        let databases: BTreeSet<&String> = pairs
-            .iter()
-            .filter(|[child, parent]| is_involved(child) || is_involved(parent))
-            .map(|[child, _]| child)
-            .collect();
+        let is_involved =
+            |name: &&String| scope.is_temporary(name) || scope.restored_as(name).is_some();
+        let pairs = session.query_rows::<2>(RELATED_DATABASES_QUERY).await?;
+        let involved = pairs.iter().flatten().filter(is_involved);
+        let databases = connected(involved, pairs.iter().map(<[String; 2]>::each_ref));
 
         let mut keys = Vec::new();
         for database in databases {

@@ -24,12 +24,13 @@ use crate::decide::restore::load_plan::LoadTask;
 use crate::decide::restore::scope::{RestoreScope, RestoreSelection};
 use crate::decide::restore::survey::PreRestoreState;
 use crate::model::backup::BackupFileInfo;
+use crate::model::cluster::member_lookup::galera_state_of;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::dump::DumpReadOptions;
 use crate::model::dump::inventory::{DumpInventory, ObjectKey};
 use crate::model::dump::meaning::ObjectKind;
 use crate::model::names::Ordinal;
-use crate::model::quote::quote_name;
+use crate::model::quote::{quote_name, quote_string};
 use crate::model::sql::database_name::is_database_name;
 
 use super::blockers::free_tables;
@@ -79,6 +80,12 @@ impl StepExecutor<'_> {
             });
         }
 
+        if galera_state_of(snapshot, ordinal).is_some()
+            && matches!(&self.operation_details, Some(Task::InPlaceRestore(it)) if !it.is_partly_loaded())
+        {
+            ensure_no_writer(&mut RestoreSession::open(self.api, &pod).await?, names).await?;
+        }
+
         let names = existing
             .databases
             .iter()
@@ -123,7 +130,7 @@ impl StepExecutor<'_> {
                 databases_to_drop,
             )
             .await;
-        session.report_ended_clients(outcome)
+        session.report_side_notes(outcome)
     }
 
     async fn drop_and_load(
@@ -194,6 +201,41 @@ impl StepExecutor<'_> {
                 pod.name
             ))),
         }
+    }
+}
+
+/// Fails if a client writes to `databases` despite `read_only`, and they have triggers or foreign
+/// keys. Galera cannot safely change those beside a writer: see the swap's module `hiding`.
+async fn ensure_no_writer(
+    session: &mut RestoreSession,
+    databases: &[String],
+) -> Result<(), ChangeFailure> {
+    let names = Vec::from_iter(databases.iter().map(|it| quote_string(it))).join(", ");
+    let with_triggers_or_keys = format!(
+        "SELECT TRIGGER_SCHEMA FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA IN ({names}) \
+         UNION SELECT CONSTRAINT_SCHEMA FROM information_schema.REFERENTIAL_CONSTRAINTS \
+         WHERE CONSTRAINT_SCHEMA IN ({names})"
+    );
+    session.execute("SET SESSION wsrep_sync_wait = 1").await?;
+    if session
+        .query_column(&with_triggers_or_keys)
+        .await?
+        .is_empty()
+    {
+        return Ok(());
+    }
+
+    session.execute("DO @start := NOW(), SLEEP(3)").await?;
+    let written_tables = format!(
+        "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) FROM information_schema.TABLES \
+         WHERE TABLE_SCHEMA IN ({names}) AND UPDATE_TIME > @start LIMIT 1"
+    );
+    match session.query_column(&written_tables).await?.pop() {
+        None => Ok(()),
+        Some(table) => Err(ChangeFailure::Rejected(format!(
+            "a client or event still writes to {table}, as root may despite read_only. A load \
+             beside it can deadlock Galera, so stop it first"
+        ))),
     }
 }
 

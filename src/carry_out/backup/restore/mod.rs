@@ -105,7 +105,7 @@ impl StepExecutor<'_> {
             }
             result => result.map_err(ChangeFailure::from),
         };
-        session.report_ended_clients(outcome)
+        session.report_side_notes(outcome)
     }
 
     fn restorer<'a>(

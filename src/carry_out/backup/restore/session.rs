@@ -8,12 +8,14 @@ use crate::model::quote::quote_string;
 
 /// The session settings for a restore. Foreign key checks are off, so that the restore's temporary
 /// databases can be dropped in any order.
-const SESSION_SETUP_SQL: &str = "SET SESSION foreign_key_checks = 0, lock_wait_timeout = 60";
+const SESSION_SETUP_SQL: &str = "SET SESSION foreign_key_checks = 0, lock_wait_timeout = 60, \
+    innodb_strict_mode = OFF, system_versioning_alter_history = KEEP";
 
 pub(super) struct RestoreSession {
     pub connection: SqlConnection,
-    /// A sentence for each client that this session has ended because it blocked the restore.
-    pub ended_clients: Vec<String>,
+    /// What the user must know however the step ends, such as that a client was disconnected.
+    pub side_notes: Vec<String>,
+    pub may_have_hidden_tables: bool,
 }
 
 impl RestoreSession {
@@ -22,26 +24,31 @@ impl RestoreSession {
         connection.execute(SESSION_SETUP_SQL).await?;
         Ok(Self {
             connection,
-            ended_clients: Vec::new(),
+            side_notes: Vec::new(),
+            may_have_hidden_tables: false,
         })
     }
 
-    /// Adds the clients that were ended to the outcome of a step, whatever that is.
-    pub(super) fn report_ended_clients(
-        self,
+    /// Adds the side notes to the outcome of a step, whatever that is.
+    pub(super) fn report_side_notes(
+        mut self,
         mut outcome: Result<RestoreStepResult, ChangeFailure>,
     ) -> Result<RestoreStepResult, ChangeFailure> {
-        if self.ended_clients.is_empty() {
+        if self.may_have_hidden_tables && matches!(outcome, Err(ChangeFailure::Rejected(_))) {
+            let note = "Clients may not find some tables until you resume or abort: do that now.";
+            self.side_notes.push(note.to_owned());
+        }
+        if self.side_notes.is_empty() {
             return outcome;
         }
 
-        let sentences = self.ended_clients.join(" ");
+        let sentences = self.side_notes.join(" ");
         let suffix = format!(". {}", sentences.trim_end_matches('.'));
         match &mut outcome {
             Ok(
                 RestoreStepResult::Done(remarks) | RestoreStepResult::ContinueAtStep(_, remarks),
             ) => {
-                remarks.extend(self.ended_clients);
+                remarks.extend(self.side_notes);
             }
             Ok(RestoreStepResult::StatementRejected(message)) => message.push_str(&suffix),
             Err(failure) => *failure = ChangeFailure::Rejected(format!("{failure}{suffix}")),
@@ -99,7 +106,7 @@ impl RestoreSession {
     pub(super) async fn end_loaders(&mut self, query: &str) -> Result<(), ChangeFailure> {
         for id in self.query_column(query).await? {
             match self.execute(&format!("KILL {id}")).await {
-                Ok(()) => self.ended_clients.push(format!(
+                Ok(()) => self.side_notes.push(format!(
                     "Ended session {id}, which still used a staging database."
                 )),
                 // The session has ended meanwhile.

@@ -8,7 +8,7 @@ use futures::future::try_join_all;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::backup::loader::LoadError;
 use crate::decide::restore::accounts::system_rows_query;
-use crate::decide::restore::foreign_keys::{MISFIT_ERROR_CODES, NAME_CLASH_ERROR_CODE};
+use crate::decide::restore::foreign_keys::{ForeignKey, MISFIT_ERROR_CODES, NAME_CLASH_ERROR_CODE};
 use crate::decide::restore::load_plan::{
     LoadCapacity, LoadTask, is_large_load, plan_staging_rounds,
 };
@@ -31,6 +31,13 @@ pub(super) const SWAP_RECORDS_TABLE: &str = "records";
 /// The name of the marker table that shows whether a restore has already appended the dump's rows
 /// to existing tables. The marker row is inserted in the same transaction as those rows.
 pub(super) const APPEND_MARKER_TABLE: &str = "appended";
+
+async fn add_keys(session: &mut RestoreSession, keys: &[ForeignKey]) -> Result<(), ChangeFailure> {
+    for key in keys {
+        session.execute(&key.add_statement()).await?;
+    }
+    Ok(())
+}
 
 impl Restorer<'_> {
     /// Loads the dump into the staging databases, and tests its stored programs. Leftovers of an
@@ -55,11 +62,16 @@ impl Restorer<'_> {
         }
         self.with_load_site(&inventory, async |site, encoding| {
             capacity.free_memory_bytes = site.free_memory_bytes;
-            for round in plan_staging_rounds(self.job, &inventory, capacity) {
+            for round in plan_staging_rounds(self.job, &inventory, capacity, self.is_galera()) {
+                let mut detached = Vec::new();
+                if matches!(round[..], [LoadTask::Rows { .. }, ..]) {
+                    detached = self.detach_from_live_parents(session).await?;
+                }
                 let passes = round.into_iter().map(|pass| {
                     self.load_part_of_dump(&inventory, pass, (site, encoding), Vec::new())
                 });
                 try_join_all(passes).await?;
+                add_keys(session, &detached).await?;
             }
             Ok(())
         })
@@ -133,6 +145,10 @@ impl Restorer<'_> {
 
         let script =
             StoredProgramScript::new(scope, inventory, &survey, RestoreDestination::Staging);
+        let mut detached = Vec::new();
+        if !script.triggers.is_empty() {
+            detached = self.detach_from_live_parents(session).await?;
+        }
         if !script.is_empty() {
             self.drop_staged_triggers(session).await?;
             let parts = [
@@ -148,7 +164,26 @@ impl Restorer<'_> {
         }
 
         // A table with a trigger cannot be renamed to another database.
-        Ok(self.drop_staged_triggers(session).await?)
+        self.drop_staged_triggers(session).await?;
+        Ok(add_keys(session, &detached).await?)
+    }
+
+    /// On Galera, drops and returns the keys by which writes to live tables reach scratch databases.
+    /// Those writes abort inserts there, and can deadlock with any schema change but `ALTER TABLE`.
+    async fn detach_from_live_parents(
+        &self,
+        session: &mut RestoreSession,
+    ) -> Result<Vec<ForeignKey>, ChangeFailure> {
+        if !self.is_galera() {
+            return Ok(Vec::new());
+        }
+        let scope = &self.job.scope;
+        let mut keys = self.read_foreign_keys(session).await?;
+        keys.retain(|key| scope.is_temporary(&key.child.0) && scope.is_live(&key.parent));
+        for key in &keys {
+            session.execute(&key.drop_statement()).await?;
+        }
+        Ok(keys)
     }
 
     /// Tests whether the foreign keys of the tables that stay fit their restored parents.
@@ -339,6 +374,7 @@ impl Restorer<'_> {
              AND LOCATE({prefix}, DB) = 1"
         );
         session.end_loaders(&loaders).await?;
+        self.detach_from_live_parents(session).await?;
 
         let data_databases = scope.databases.iter().flat_map(|it| {
             [

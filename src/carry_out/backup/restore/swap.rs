@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::api::PodRef;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::backup::loader::LoadError;
 use crate::decide::operation::plan::staged_restore::{RestoreStep, RestoreStepResult};
@@ -242,22 +243,39 @@ impl Restorer<'_> {
                     "another client has dropped the staging databases".to_owned(),
                 )
             })?;
-            let script = plan(self.read_catalog(session).await?, marker);
+            let catalog = self.read_catalog(session).await?;
+            let notes = catalog.describe_namesakes();
+            let script = plan(catalog, marker);
             if script.is_empty() {
                 return Ok(());
             }
             blockers.end_holders(session, &script.locked_tables).await?;
+            session.may_have_hidden_tables = script.hides_tables();
             let error = match self.run_script(script.finish()).await {
+                Ok(()) => {
+                    session.may_have_hidden_tables = false;
+                    session.side_notes.extend(notes);
+                    return Ok(());
+                }
                 Err(error @ LoadError::Rejected { .. }) => error,
                 // After a lost connection, the script may still be running.
-                other => return Ok(other?),
+                Err(error) => return Err(error.into()),
             };
 
+            let catalog = self.read_catalog(session).await?;
+            if catalog.namesakes.len() > notes.len() {
+                continue;
+            }
+
             // A second foreign key rejects rows that the first one allows, so it goes at once.
-            let mut cleanup =
-                SwapScript::new(&self.job.scope, records, self.read_catalog(session).await?);
+            // Tables that the swap has left hidden may lack triggers, and wait for the next script.
+            let can_tidy = catalog.hidden.is_empty()
+                || notes.is_empty()
+                    && self.read_progress_marker(session).await?
+                        == Some(RestoreProgressMarker::Staged);
+            let mut cleanup = SwapScript::new(&self.job.scope, records, catalog);
             cleanup.tidy_tables();
-            if !cleanup.is_empty() {
+            if can_tidy && !cleanup.is_empty() {
                 match self.run_script(cleanup.finish()).await {
                     // The next script includes it.
                     Err(LoadError::Rejected { .. }) => {}
@@ -308,26 +326,66 @@ impl Restorer<'_> {
             .await
     }
 
-    /// Reads back that the `expected` objects exist, and that nothing temporary is in use.
+    /// Reads back that the `expected` objects exist, and that nothing temporary is in use. A Galera
+    /// member ignores a schema change that fails there, so each one is read.
     async fn verify_objects(
         &self,
         session: &mut RestoreSession,
         expected: Vec<(&str, &ObjectKey)>,
     ) -> Result<(), ChangeFailure> {
+        if let Some(fault) = self.find_fault(session, &expected).await? {
+            return Err(ChangeFailure::Rejected(format!(
+                "{} {fault} after the swap",
+                self.pod.name
+            )));
+        }
+        let marker = self.read_progress_marker(session).await?;
+        for (member, server) in self.snapshot.servers_by_member() {
+            if member == self.ordinal || server.galera.is_none() {
+                continue;
+            }
+            let pod = PodRef::for_member(self.snapshot, member);
+            let reading = async {
+                let mut other = RestoreSession::open(self.api, &pod).await?;
+                other.execute("SET SESSION wsrep_sync_wait = 1").await?;
+                if self.read_progress_marker(&mut other).await? != marker {
+                    return Ok(Some("has other tables".to_owned()));
+                }
+                self.find_fault(&mut other, &expected).await
+            };
+            let name = &pod.name;
+            match reading.await {
+                Ok(None) => {}
+                Ok(Some(fault)) => {
+                    return Err(ChangeFailure::Rejected(format!(
+                        "{name} {fault} after the swap, unlike {}",
+                        self.pod.name
+                    )));
+                }
+                Err(why) => session
+                    .side_notes
+                    .push(format!("The swap was not checked on {name}: {why}.")),
+            }
+        }
+        Ok(())
+    }
+
+    async fn find_fault(
+        &self,
+        session: &mut RestoreSession,
+        expected: &[(&str, &ObjectKey)],
+    ) -> Result<Option<String>, ChangeFailure> {
         let catalog = self.read_catalog(session).await?;
         // The server drops an event whose time has passed.
-        let missing = expected.into_iter().find(|(database, key)| {
+        let missing = expected.iter().find(|(database, key)| {
             key.kind != ObjectKind::Event && !catalog.contains(database, key)
         });
-        let fault = match (missing, catalog.find_leftover(&self.job.scope)) {
-            (Some((database, key)), _) => format!("lacks {database}.{}", key.name),
-            (None, Some(name)) => format!("still uses {name}"),
-            (None, None) => return Ok(()),
-        };
-        Err(ChangeFailure::Rejected(format!(
-            "{} {fault} after the swap",
-            self.pod.name
-        )))
+        Ok(match missing {
+            Some((database, key)) => Some(format!("lacks {database}.{}", key.name)),
+            None => catalog
+                .find_leftover(&self.job.scope)
+                .map(|name| format!("still uses {name}")),
+        })
     }
 
     /// Creates the accounts of the dump. Returns a remark for each account with a statement that

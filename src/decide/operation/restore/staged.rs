@@ -13,6 +13,7 @@ use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision
 use crate::decide::operation::plan::{Decision, StartedStep, Step, StepId, StepText};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::restore::job::{RestoreInputs, RestoreJob};
+use crate::decide::restore::swap_script::hiding::HIDDEN_NAMES_TABLE;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 
@@ -64,9 +65,7 @@ impl StagedRestore {
         let mut plan_notes = situation.plan_notes(&job);
         if replaces_data {
             let blockers = if is_galera {
-                "Galera rolls back the transactions that use these tables then. For a moment, writes to a table with triggers fail \
-                 with error 1205. If a table has triggers, stop its writers first: they can leave the members with different \
-                 triggers."
+                "Galera rolls back the transactions that use these tables then."
             } else {
                 "A session that is proven to block the swap for 5 s is ended."
             };
@@ -74,6 +73,13 @@ impl StagedRestore {
                 "Clients can write meanwhile. What they write to replaced tables before the swap is only in the saved file.".to_owned(),
                 format!("{} {blockers}", situation.swap_pause_note(is_galera)),
             ]);
+        }
+        if is_galera && !situation.is_new_installation {
+            plan_notes.push(
+                "If the swap changes triggers or foreign keys, those tables and all that keys \
+                 connect to them are briefly missing (error 1146)."
+                    .to_owned(),
+            );
         }
 
         Self {
@@ -112,6 +118,10 @@ impl StagedRestore {
             ));
             lines.push(format!(
                 "tables, triggers and foreign keys named {control}*: stand in for those of an unfinished swap; triggers {control}_guard* reject writes"
+            ));
+            lines.push(format!(
+                "tables {control}_hidden*, on Galera: your tables, maybe without triggers; \
+                 {control}.{HIDDEN_NAMES_TABLE} has their names"
             ));
         }
 

@@ -6,7 +6,7 @@ use crate::decide::restore::scope::RestoreSelection;
 use crate::decide::restore::tests::{ONE_TABLE_DUMP, build_situation};
 
 /// The swap of `orders`, which has the trigger `round` and a child that stays.
-fn swap_orders(is_galera: bool) -> String {
+fn swap_orders() -> String {
     let file = format!(
         "{ONE_TABLE_DUMP} CREATE TRIGGER round BEFORE UPDATE ON orders FOR EACH ROW DO 'orders'; \
          /*!50003 CREATE*/ /*!50003 TRIGGER shop.`a b` BEFORE UPDATE ON shop.orders FOR EACH ROW PRECEDES round DO 2 */;"
@@ -29,7 +29,6 @@ fn swap_orders(is_galera: bool) -> String {
             parent: ("shop".to_owned(), "orders".to_owned()),
             ..ForeignKey::default()
         }],
-        is_galera,
         ..SwapCatalog::default()
     };
     let triggers =
@@ -58,7 +57,7 @@ fn swap_orders(is_galera: bool) -> String {
 
 #[test]
 fn nothing_is_dropped_before_its_replacement_works() {
-    let script = swap_orders(false);
+    let script = swap_orders();
     assert!(!script.split_once(".swapped").unwrap().0.contains("DROP"));
 
     let mut rest = script.as_str();
@@ -81,12 +80,6 @@ fn nothing_is_dropped_before_its_replacement_works() {
             .unwrap_or_else(|| panic!("{part}:\n{script}"))
             .1;
     }
-}
-
-#[test]
-fn galera_gets_guards_and_no_table_locks() {
-    let script = swap_orders(true);
-    assert!(script.contains("SIGNAL") && !script.contains("LOCK TABLES"));
 }
 
 #[test]

@@ -66,10 +66,15 @@ pub fn drop_databases(stage: &TestStage) -> Result<()> {
 
 /// Every definition and row of a server, without what differs between servers and between loads.
 pub fn contents(stage: &TestStage, ordinal: u32) -> Result<String> {
+    // The swap renames tables with triggers there, and the server then quotes their names.
+    let unquote = match stage.cluster.shape.kind {
+        ClusterKind::Galera => "/ TRIGGER /s/`//g",
+        _ => "",
+    };
     let script = format!(
         "export MYSQL_PWD=$MARIADB_ROOT_PASSWORD; {CLIENT} -N -e \"{DATABASES}\" | while read -r name; do \
          mariadb-dump -uroot --default-character-set=utf8mb4 --routines --events --hex-blob --skip-comments --skip-lock-tables -B \"$name\"; \
-         done | sed -E 's/ AUTO_INCREMENT=[0-9]+//; s/DISABLE ON SLAVE/ENABLE/' | cut -c 1-2000; \
+         done | sed -E 's/ AUTO_INCREMENT=[0-9]+//; s/DISABLE ON SLAVE/ENABLE/; {unquote}' | cut -c 1-2000; \
          {CLIENT} -e 'SELECT User, Db, Routine_name FROM mysql.procs_priv; SELECT @@log_bin_trust_function_creators'"
     );
     let ended = stage.cluster.exec(ordinal, &script, "")?;

@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::process::Child;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
@@ -22,6 +23,8 @@ use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
 const TABLES: usize = 4;
 /// Lock wait timeout and deadlock, after which applications retry.
 const RETRIED_ERRORS: [u16; 2] = [1205, 1213];
+/// On Galera, tables are hidden while their triggers and keys change.
+const ER_NO_SUCH_TABLE: u16 = 1146;
 const FOREIGN_KEY_ERRORS: [u16; 2] = [1451, 1452];
 
 struct Random(u64);
@@ -112,7 +115,8 @@ fn write_and_check(client: &mut Conn, table: usize) -> Result<()> {
     Ok(client.query_drop("SELECT COUNT(*) FROM shop.t1 JOIN crm.child")?)
 }
 
-fn write_until(mut client: Conn, is_stopped: &AtomicBool) -> Result<()> {
+fn write_until(mut client: Conn, is_stopped: &AtomicBool, is_galera: bool) -> Result<()> {
+    let is_retried = |code| RETRIED_ERRORS.contains(&code) || is_galera && code == ER_NO_SUCH_TABLE;
     let mut successes = 0;
     for table in (0..TABLES)
         .cycle()
@@ -121,7 +125,7 @@ fn write_until(mut client: Conn, is_stopped: &AtomicBool) -> Result<()> {
         match write_and_check(&mut client, table) {
             Ok(()) => successes += 1,
             Err(error) => match error.downcast_ref() {
-                Some(mysql::Error::MySqlError(it)) if RETRIED_ERRORS.contains(&it.code) => {
+                Some(mysql::Error::MySqlError(it)) if is_retried(it.code) => {
                     // Galera may report to this statement that it has aborted the transaction.
                     client
                         .query_drop("ROLLBACK")
@@ -234,7 +238,7 @@ fn run_round(stage: &TestStage, seed: u64, fault: Fault, command: &str) -> Resul
         )
     };
     thread::scope(|scope| {
-        let writer = scope.spawn(|| write_until(client, &is_stopped));
+        let writer = scope.spawn(|| write_until(client, &is_stopped, is_galera));
         let finished = fail_and_finish();
         is_stopped.store(true, Ordering::SeqCst);
         writer.join().expect("it does not panic").and(finished)
@@ -323,5 +327,71 @@ pub fn obstacles(stage: &TestStage) -> Result<()> {
             == "1\n2"
     );
     ensure_every_server_has(stage, &before, "a blocked swap")?;
+    drop_databases(stage)
+}
+
+/// Repeats `statements` on another member while `work` runs. The swap makes some of them fail.
+fn beside_writers(
+    stage: &TestStage,
+    statements: &[&'static str],
+    work: impl FnOnce() -> Result<()>,
+) -> Result<()> {
+    let is_running = Arc::new(());
+    for &statement in statements {
+        let (mut client, is_running) = (connect(stage, 1)?, Arc::downgrade(&is_running));
+        client.query_drop(statement)?;
+        // Not joined: in a deadlocked cluster, it never ends.
+        thread::spawn(move || {
+            while is_running.strong_count() > 0 {
+                client.query_drop(statement).ok();
+                thread::sleep(Duration::from_millis(2));
+            }
+        });
+    }
+    work()
+}
+
+/// Writes to the parents and children of restored tables, which Galera applies beside schema changes.
+pub fn beside_related_writes(stage: &TestStage) -> Result<()> {
+    const SHOP: &str = "SET foreign_key_checks = 0; USE shop; DROP TABLE IF EXISTS orders; \
+        CREATE TABLE orders (id INT PRIMARY KEY, customer INT, stamp INT DEFAULT 0, \
+        FOREIGN KEY (customer) REFERENCES crm.customers (id) ON DELETE CASCADE); \
+        INSERT INTO orders VALUES (1, NULL, 1); \
+        CREATE TRIGGER stamp BEFORE INSERT ON orders FOR EACH ROW SET NEW.stamp = NEW.stamp + 1;\n";
+    const CRM: &str = "CREATE DATABASE shop; CREATE DATABASE crm; SET foreign_key_checks = 0; \
+        CREATE TABLE crm.customers (id INT PRIMARY KEY); INSERT INTO crm.customers VALUES (1); \
+        CREATE TABLE crm.`nö-tes` (id INT PRIMARY KEY, about INT REFERENCES shop.orders (id));";
+    let writes = [
+        "REPLACE INTO crm.customers VALUES (1)",
+        "INSERT IGNORE INTO crm.customers VALUES (2); DELETE FROM crm.customers WHERE id = 2",
+        "REPLACE INTO shop.orders (id) VALUES (1)",
+        "INSERT IGNORE INTO crm.`nö-tes` (id) VALUES (1); DELETE FROM crm.`nö-tes`",
+    ];
+    drop_databases(stage)?;
+    stage
+        .cluster
+        .sql(0, &format!("SET NAMES utf8mb4; {CRM} {SHOP}"))?;
+    let expected = contents(stage, 0)?;
+    ensure_every_server_has(stage, &expected, "the installation")?;
+
+    let file = stage.artifacts_folder.join("orders.sql");
+    fs::write(&file, SHOP)?;
+    beside_writers(stage, &writes, || {
+        for _ in 0..6 {
+            restore(stage, &file, &[], 0)?;
+        }
+        // This needs a load in place, where read_only does not stop these writers.
+        fs::write(&file, format!("{SHOP} CALL shop.migrate();\n"))?;
+        let ended = restore(stage, &file, &[], 1)?;
+        let output = describe_output(&ended);
+        ensure!(output.contains("deadlock"), "{output}");
+        run_expecting_exit(stage, &["operation", "abort", "db", "--yes"], 0).map(drop)
+    })?;
+    thread::sleep(Duration::from_secs(1));
+    stage.cluster.sql(
+        1,
+        "SET NAMES utf8mb4; DELETE FROM crm.`nö-tes`; DELETE FROM crm.customers WHERE id = 2",
+    )?;
+    ensure_every_server_has(stage, &expected, "restores beside writers")?;
     drop_databases(stage)
 }

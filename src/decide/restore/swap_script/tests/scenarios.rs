@@ -81,6 +81,34 @@ impl SwapScenario {
         }
     }
 
+    fn on_galera(dump: &[&str]) -> Self {
+        let mut scenario = Self::new(dump);
+        scenario.catalog.is_galera = true;
+        scenario.catalog.tables = ["shop.orders", "shop.customers", "crm.notes", "crm.totals"]
+            .map(table_name)
+            .into();
+        scenario
+    }
+
+    /// Makes the catalog that of a script that was cut while `table` was hidden.
+    fn leave_hidden(&mut self, table: &str, created_since: &[&str]) {
+        let own = table_name(table);
+        let hidden = (
+            own.0.clone(),
+            temporary_name("kubectl_mariadb_x_hidden_", &own.1),
+        );
+        let names = Renames::from([(own, hidden)]);
+        self.catalog.apply_renames(&names);
+        self.catalog
+            .tables
+            .extend(created_since.iter().map(|it| table_name(it)));
+        if created_since.contains(&table) {
+            self.add_key("fk", table, "crm.totals");
+        }
+        self.catalog.recognize_hidden_tables(names);
+        assert!(self.catalog.find_leftover(&self.job.scope).is_some());
+    }
+
     fn add_key(&mut self, name: &str, child: &str, parent: &str) {
         self.catalog.foreign_keys.push(ForeignKey {
             name: name.to_owned(),
@@ -132,9 +160,16 @@ impl SwapScenario {
 
 /// Asserts that no temporary name stays in use, and renders the script without session settings.
 fn check_and_outline(script: &SwapScript) -> String {
-    assert_eq!(script.catalog.find_leftover(script.scope), None);
+    let revealed = SwapCatalog {
+        hidden: Renames::new(),
+        ..script.catalog.clone()
+    };
+    assert_eq!(revealed.find_leftover(script.scope), None);
 
-    let statements = script.statements.iter().map(|it| decode_text(&it.text));
+    let statements = script
+        .statements()
+        .into_iter()
+        .map(|it| decode_text(&it.text));
     let mut lines: Vec<String> = statements
         .filter(|it| !it.starts_with("SET ") && !it.starts_with("USE "))
         .map(|it| {
@@ -145,7 +180,10 @@ fn check_and_outline(script: &SwapScript) -> String {
             }
         })
         .collect();
-    let locked = script.locked_tables.iter().filter(|it| script.is_live(it));
+    let locked = script
+        .locked_tables
+        .iter()
+        .filter(|it| script.scope.is_live(it));
     lines.extend(locked.map(|table| format!("-- locks {}", quote_table(table))));
 
     let mut text = lines.join("\n").replace(GUARD_BODY_SQL, "SIGNAL");
@@ -234,9 +272,6 @@ fn the_guard_of_an_interrupted_script_stays_until_the_trigger_exists() {
 #[test]
 fn locks_are_left_out_where_the_server_cannot_take_them() {
     let [round, stamp] = ["round", "stamp"].map(|name| create_trigger(name, "UPDATE", "orders"));
-    let mut galera = SwapScenario::new(&[ORDERS, &round]);
-    galera.catalog.is_galera = true;
-    assert!(!galera.continue_from(Staged).contains("lock probe"));
 
     let mut collated = SwapScenario::new(&[ORDERS, &round, &stamp]);
     let alter = "ALTER DATABASE shop COLLATE latin1_bin".to_owned();
@@ -399,5 +434,53 @@ fn a_trigger_is_replaced_by_its_namesake_on_a_table_that_stays() {
         scenario
             .continue_from(Swapped)
             .contains("CREATE TRIGGER round")
+    );
+}
+
+#[test]
+fn galera_hides_all_that_keys_connect_to_a_table_with_triggers() {
+    let round = create_trigger("round", "UPDATE", "orders");
+    let mut scenario = SwapScenario::on_galera(&[ORDERS, CUSTOMERS, &round]);
+    scenario.add_key("notes_ibfk_1", "crm.notes", "shop.orders");
+    scenario.add_key("fk", "crm.notes", "crm.totals");
+    scenario.add_key("fk2", "crm.notes", "crm.dropped");
+    assert_snapshot!("galera", scenario.continue_from(Staged));
+}
+
+#[test]
+fn galera_hides_nothing_unless_a_key_leaves_the_swapped_tables() {
+    for (parent, is_hidden) in [("shop.customers", false), ("crm.notes", true)] {
+        let mut scenario = SwapScenario::on_galera(&[CUSTOMERS]);
+        scenario.add_key("fk", "shop.customers", parent);
+        assert_eq!(scenario.continue_from(Staged).contains("hidden"), is_hidden);
+    }
+}
+
+#[test]
+fn a_table_stays_hidden_until_it_has_all_triggers() {
+    let [round, stamp] = ["round", "stamp"].map(|name| create_trigger(name, "UPDATE", "orders"));
+    let mut scenario = SwapScenario::on_galera(&[ORDERS, &round, &stamp]);
+    scenario.leave_hidden("shop.orders", &[]);
+    let script = scenario.continue_from(Swapped);
+    let (before, after) = script.split_once("RENAME TABLE ").unwrap();
+    assert!(
+        before.contains("stamp BEFORE UPDATE ON hidden_orders"),
+        "{script}"
+    );
+    assert!(
+        after.starts_with("shop.hidden_orders TO shop.orders\n"),
+        "{script}"
+    );
+}
+
+#[test]
+fn an_abort_reveals_a_table_and_keeps_what_a_client_created_in_its_place() {
+    let mut scenario = SwapScenario::on_galera(&[ORDERS]);
+    scenario.leave_hidden("crm.notes", &["crm.notes", "crm.notes_conflict1"]);
+    let script = scenario.undo_from(Staged);
+    assert!(script.starts_with("ALTER TABLE crm.notes DROP FOREIGN KEY fk\n"));
+    assert_eq!(
+        script.lines().last(),
+        Some("RENAME TABLE crm.notes TO crm.notes_conflict2, crm.hidden_notes TO crm.notes")
     );
 }

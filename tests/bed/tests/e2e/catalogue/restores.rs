@@ -38,7 +38,15 @@ pub(super) fn restore_groups() -> Vec<TestGroup> {
             .iter()
             .zip(TRIALS)
             .map(|(name, (_, body))| (name.as_str(), KEEPS, body));
-        group(shape, &trials.collect::<Vec<_>>())
+        let mut trials = Vec::from_iter(trials);
+        if shape.kind == ClusterKind::Galera {
+            trials.push((
+                "dumps::swap_beside_related_writes::galera",
+                KEEPS,
+                swaps::beside_related_writes,
+            ));
+        }
+        group(shape, &trials)
     };
     shapes.map(of_shape).into()
 }
