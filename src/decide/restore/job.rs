@@ -91,6 +91,9 @@ pub enum StagingObstacle {
     LimitedAccount,
     #[error("{} has {} free, and a second copy requires about {}", .0.pod, .0.available, .0.required)]
     InsufficientSpace(SpaceShortage),
+    /// A member cannot move a table with a trigger that the swap does not know.
+    #[error("the members have different triggers in {0}")]
+    DivergedTriggers(String),
 }
 
 /// A dump that was scanned, and what is known about the cluster that it is restored into.
@@ -368,6 +371,13 @@ impl RestoreInputs {
         unconfined
             .map(StagingObstacle::StatementMayChangeAnyDatabase)
             .or_else(|| self.find_statement_preventing_staging())
+            .or_else(|| {
+                let diverged = &self.pre_restore_state.databases_with_diverged_triggers;
+                let database = diverged
+                    .iter()
+                    .find(|it| self.scope.restored_as(it).is_some());
+                database.cloned().map(StagingObstacle::DivergedTriggers)
+            })
             .or_else(|| {
                 let shortage = self.shortage_for_staging(snapshot, table_bytes);
                 shortage.map(StagingObstacle::InsufficientSpace)

@@ -30,6 +30,8 @@ pub struct PreRestoreState {
     pub account_obstacles: BTreeMap<String, Vec<String>>,
     /// Whether the server's binary log filters databases by name.
     pub has_binlog_database_filter: bool,
+    /// The listed databases whose triggers differ between the members of a Galera cluster.
+    pub databases_with_diverged_triggers: BTreeSet<String>,
     /// The settings of every server that responds.
     pub server_settings: BTreeMap<Ordinal, RestoreServerSettings>,
 }

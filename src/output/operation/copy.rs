@@ -15,6 +15,7 @@ use crate::decide::next_start::noticeable_changes;
 use crate::decide::next_start::noticeable_variables;
 use crate::decide::operation::plan::StepId;
 use crate::decide::restore::job::RestoreInputs;
+use crate::decide::restore::swap_script::hiding::HIDING_NOTE;
 use crate::failure::Exit;
 use crate::failure::Failure;
 use crate::model::backup::BackupDescription;
@@ -183,10 +184,11 @@ impl CopyMessages {
         if plan
             .steps
             .iter()
-            .all(|it| it.id != StepId::StageBackup.to_string())
+            .any(|it| it.id == StepId::StageBackup.to_string())
         {
-            notes.append(&mut plan.notes);
+            plan.notes.retain(|it| it == HIDING_NOTE);
         }
+        notes.append(&mut plan.notes);
         PlanOutput { notes, ..plan }
     }
 

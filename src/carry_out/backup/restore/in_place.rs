@@ -83,7 +83,11 @@ impl StepExecutor<'_> {
         if galera_state_of(snapshot, ordinal).is_some()
             && matches!(&self.operation_details, Some(Task::InPlaceRestore(it)) if !it.is_partly_loaded())
         {
-            ensure_no_writer(&mut RestoreSession::open(self.api, &pod).await?, names).await?;
+            ensure_no_writer(
+                &mut RestoreSession::open_caught_up(self.api, &pod).await?,
+                names,
+            )
+            .await?;
         }
 
         let names = existing
@@ -216,7 +220,7 @@ async fn ensure_no_writer(
          UNION SELECT CONSTRAINT_SCHEMA FROM information_schema.REFERENTIAL_CONSTRAINTS \
          WHERE CONSTRAINT_SCHEMA IN ({names})"
     );
-    session.execute("SET SESSION wsrep_sync_wait = 1").await?;
+
     if session
         .query_column(&with_triggers_or_keys)
         .await?

@@ -29,6 +29,13 @@ impl RestoreSession {
         })
     }
 
+    /// Opens a session on a Galera member whose queries see all that the cluster has committed.
+    pub(super) async fn open_caught_up(api: &Api, pod: &PodRef) -> Result<Self, ChangeFailure> {
+        let mut session = Self::open(api, pod).await?;
+        session.execute("SET SESSION wsrep_sync_wait = 1").await?;
+        Ok(session)
+    }
+
     /// Adds the side notes to the outcome of a step, whatever that is.
     pub(super) fn report_side_notes(
         mut self,

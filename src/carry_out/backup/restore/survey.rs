@@ -1,6 +1,6 @@
 //! Reads what the cluster has before a restore changes it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 
@@ -75,11 +75,44 @@ pub async fn survey_cluster(
         ))
     });
 
-    let (contents, settings) = tokio::join!(contents, join_all(settings));
+    let diverged = Box::pin(find_diverged_triggers(api, snapshot, detailed_databases));
+    let (contents, settings, diverged) = tokio::join!(contents, join_all(settings), diverged);
     Ok(PreRestoreState {
+        databases_with_diverged_triggers: diverged,
         server_settings: settings.into_iter().collect::<Result<_, ChangeFailure>>()?,
         ..contents?
     })
+}
+
+/// Returns those of `databases` with a trigger that some Galera members lack. A member that cannot
+/// catch up is left to the check after the swap.
+async fn find_diverged_triggers(
+    api: &Api,
+    snapshot: &Snapshot,
+    databases: &[&str],
+) -> BTreeSet<String> {
+    let members = snapshot
+        .servers_by_member()
+        .filter(|it| it.1.galera.is_some() && !databases.is_empty());
+    let readings = members.map(async |(member, _)| {
+        let mut session =
+            RestoreSession::open_caught_up(api, &PodRef::for_member(snapshot, member)).await?;
+        let mut triggers = BTreeSet::new();
+        for database in databases {
+            let query = format!(
+                "SELECT TRIGGER_SCHEMA, EVENT_OBJECT_TABLE, TRIGGER_NAME \
+                 FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = {}",
+                quote_string(database)
+            );
+            triggers.extend(session.query_rows::<3>(&query).await?);
+        }
+        Ok::<_, ChangeFailure>(triggers)
+    });
+    let lists = Vec::from_iter(join_all(readings).await.into_iter().flatten());
+    (lists.windows(2))
+        .flat_map(|pair| pair[0].symmetric_difference(&pair[1]))
+        .map(|[database, ..]| database.clone())
+        .collect()
 }
 
 async fn read_server_contents(

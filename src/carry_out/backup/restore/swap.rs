@@ -346,8 +346,7 @@ impl Restorer<'_> {
             }
             let pod = PodRef::for_member(self.snapshot, member);
             let reading = async {
-                let mut other = RestoreSession::open(self.api, &pod).await?;
-                other.execute("SET SESSION wsrep_sync_wait = 1").await?;
+                let mut other = RestoreSession::open_caught_up(self.api, &pod).await?;
                 if self.read_progress_marker(&mut other).await? != marker {
                     return Ok(Some("has other tables".to_owned()));
                 }
@@ -358,7 +357,8 @@ impl Restorer<'_> {
                 Ok(None) => {}
                 Ok(Some(fault)) => {
                     return Err(ChangeFailure::Rejected(format!(
-                        "{name} {fault} after the swap, unlike {}",
+                        "{name} {fault} after the swap, unlike {}: give the operation up with \
+                         --give-up, and rebuild {name}",
                         self.pod.name
                     )));
                 }

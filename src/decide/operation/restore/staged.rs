@@ -13,7 +13,7 @@ use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision
 use crate::decide::operation::plan::{Decision, StartedStep, Step, StepId, StepText};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::restore::job::{RestoreInputs, RestoreJob};
-use crate::decide::restore::swap_script::hiding::HIDDEN_NAMES_TABLE;
+use crate::decide::restore::swap_script::hiding::{HIDDEN_NAMES_TABLE, HIDING_NOTE};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 
@@ -74,13 +74,7 @@ impl StagedRestore {
                 format!("{} {blockers}", situation.swap_pause_note(is_galera)),
             ]);
         }
-        if is_galera && !situation.is_new_installation {
-            plan_notes.push(
-                "If the swap changes triggers or foreign keys, those tables and all that keys \
-                 connect to them are briefly missing (error 1146)."
-                    .to_owned(),
-            );
-        }
+        plan_notes.extend(is_galera.then(|| HIDING_NOTE.to_owned()));
 
         Self {
             backup_display_name: describe_backup(&request.backup_source_name, &request.backup_time),

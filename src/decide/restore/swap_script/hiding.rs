@@ -24,6 +24,9 @@ use super::temporary_name;
 /// The table of the control database with both names of each table that is or was hidden.
 pub const HIDDEN_NAMES_TABLE: &str = "hidden_names";
 
+pub const HIDING_NOTE: &str = "If the swap changes triggers or foreign keys, those tables and all \
+    that keys connect to them are briefly missing (error 1146).";
+
 /// Returns `start`, and all that `links` connect to it in either direction.
 pub fn connected<'a, T: Ord>(
     start: impl IntoIterator<Item = &'a T>,

@@ -393,5 +393,13 @@ pub fn beside_related_writes(stage: &TestStage) -> Result<()> {
         "SET NAMES utf8mb4; DELETE FROM crm.`nö-tes`; DELETE FROM crm.customers WHERE id = 2",
     )?;
     ensure_every_server_has(stage, &expected, "restores beside writers")?;
+
+    stage.cluster.sql(
+        1,
+        "SET wsrep_on = 0; CREATE TRIGGER shop.stray AFTER DELETE ON shop.orders FOR EACH ROW DO 1",
+    )?;
+    fs::write(&file, SHOP)?;
+    restore(stage, &file, &[], 0)?;
+    ensure_every_server_has(stage, &expected, "a restore over diverged triggers")?;
     drop_databases(stage)
 }
