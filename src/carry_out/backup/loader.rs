@@ -51,11 +51,14 @@ pub enum InputEncoding {
     Plain,
     /// What `unpack_frames` in `loader.sh` reads.
     ZstdFrames,
+    /// The pod receives all before it runs any, so that they run to their end without the plugin.
+    Whole,
 }
 
 /// Collects the client's input until there is enough to send.
 enum Batch {
     Plain(Vec<u8>),
+    Whole(Vec<u8>),
     Frame(zstd::Encoder<'static, Vec<u8>>),
 }
 
@@ -63,13 +66,14 @@ impl Batch {
     fn new(encoding: InputEncoding) -> io::Result<Self> {
         Ok(match encoding {
             InputEncoding::Plain => Self::Plain(Vec::new()),
+            InputEncoding::Whole => Self::Whole(Vec::new()),
             InputEncoding::ZstdFrames => Self::Frame(zstd::Encoder::new(Vec::new(), 1)?),
         })
     }
 
     fn push(&mut self, pieces: &[&[u8]]) -> io::Result<()> {
         pieces.iter().try_for_each(|piece| match self {
-            Self::Plain(bytes) => bytes.write_all(piece),
+            Self::Plain(bytes) | Self::Whole(bytes) => bytes.write_all(piece),
             Self::Frame(encoder) => encoder.write_all(piece),
         })
     }
@@ -77,6 +81,7 @@ impl Batch {
     fn is_full(&self) -> bool {
         match self {
             Self::Plain(bytes) => bytes.len() >= MIN_BATCH_BYTES,
+            Self::Whole(_) => false,
             Self::Frame(encoder) => encoder.get_ref().len() >= MIN_FRAME_BYTES,
         }
     }
@@ -84,6 +89,9 @@ impl Batch {
     fn finish(self, is_last: bool) -> io::Result<Vec<u8>> {
         let frame = match self {
             Self::Plain(bytes) => return Ok(bytes),
+            Self::Whole(bytes) => {
+                return Ok([format!("{}\n", bytes.len()).into_bytes(), bytes].concat());
+            }
             Self::Frame(encoder) => encoder.finish()?,
         };
         let size = format!("{}\n", frame.len());
@@ -121,6 +129,7 @@ pub async fn load_statements(
 
     let call = match encoding {
         InputEncoding::Plain => "load_statements",
+        InputEncoding::Whole => "load_whole_statements",
         InputEncoding::ZstdFrames => "load_compressed_statements",
     };
     let script = site.build_script(api, &[], &[LOADER_SCRIPT], call);

@@ -15,6 +15,16 @@ load_compressed_statements() {
   ! read -r _ || fail "zstd did not finish"
 }
 
+# They follow a line with their size. tail holds them back until all have arrived.
+load_whole_statements() {
+  begin_load
+  read -r size
+  head -c "$size" | tail -c "$size" | run_client || fail "the client has ended"
+  rest
+  # Waits until stdin is closed, so that the exec loses no output.
+  ! read -r _
+}
+
 begin_load() {
   find_server
   find_socket

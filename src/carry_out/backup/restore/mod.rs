@@ -278,10 +278,16 @@ impl Restorer<'_> {
     }
 
     async fn run_script(&self, script: Vec<OutgoingStatement>) -> Result<(), LoadError> {
+        // On Galera, half a swap would leave tables hidden.
+        let encoding = if self.is_galera() {
+            InputEncoding::Whole
+        } else {
+            InputEncoding::Plain
+        };
         load_statements(
             self.api,
             &ClientSite::beside(&self.pod, None),
-            InputEncoding::Plain,
+            encoding,
             script.into_iter().map(Ok),
         )
         .await

@@ -5,7 +5,7 @@ use std::process::Child;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use bed::testing::shape::ClusterKind;
@@ -401,5 +401,52 @@ pub fn beside_related_writes(stage: &TestStage) -> Result<()> {
     fs::write(&file, SHOP)?;
     restore(stage, &file, &[], 0)?;
     ensure_every_server_has(stage, &expected, "a restore over diverged triggers")?;
+    drop_databases(stage)
+}
+
+/// A swap that is larger than all buffers on its way reveals its tables without the plugin.
+pub fn outlives_the_plugin(stage: &TestStage) -> Result<()> {
+    const TRIGGERS: usize = 100;
+    const HIDDEN: &str = "SHOW TABLES FROM shop LIKE '%hidden%'";
+
+    let padding = "x".repeat(60_000);
+    let tables = (0..TRIGGERS).map(|it| {
+        format!(
+            "CREATE TABLE t{it} (id INT PRIMARY KEY); \
+             CREATE TRIGGER t{it} AFTER INSERT ON t{it} FOR EACH ROW DO '{padding}';\n"
+        )
+    });
+    let dump = format!("USE shop; {}", String::from_iter(tables));
+    fs::write(stage.artifacts_folder.join("large.sql"), dump)?;
+    drop_databases(stage)?;
+    let mut server = connect(stage, 0)?;
+    server.query_drop("CREATE DATABASE shop")?;
+
+    let args = [
+        "restore",
+        "db",
+        "--from=large.sql",
+        "--yes",
+        LONG_POD_TIMEOUT_FLAG,
+    ];
+    let mut plugin = spawn_plugin(stage, &args)?;
+    while server.query_first::<String, _>(HIDDEN)?.is_none() {
+        ensure!(plugin.try_wait()?.is_none(), "no table was hidden");
+        thread::sleep(Duration::from_millis(5));
+    }
+    plugin.kill()?;
+    plugin.wait()?;
+
+    let deadline = Instant::now() + Duration::from_mins(1);
+    while let Some(table) = server.query_first::<String, _>(HIDDEN)? {
+        ensure!(Instant::now() < deadline, "{table} stays");
+        thread::sleep(Duration::from_millis(200));
+    }
+    ensure!(server.query_iter("SHOW TRIGGERS FROM shop")?.count() == TRIGGERS);
+    run_expecting_exit(
+        stage,
+        &["operation", "resume", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
+        0,
+    )?;
     drop_databases(stage)
 }

@@ -45,6 +45,11 @@ pub(super) fn restore_groups() -> Vec<TestGroup> {
                 KEEPS,
                 swaps::beside_related_writes,
             ));
+            trials.push((
+                "dumps::swap_outlives_the_plugin::galera",
+                KEEPS,
+                swaps::outlives_the_plugin,
+            ));
         }
         group(shape, &trials)
     };
