@@ -64,6 +64,13 @@ pub(super) struct BackupJobCredentials {
     pub is_application_account: bool,
 }
 
+impl BackupJobCredentials {
+    fn may_have_password(&self) -> bool {
+        let is_user = |variable: &Value| USER_VARIABLES.iter().any(|it| variable["name"] == *it);
+        !self.env_from.is_empty() || !self.env.iter().all(is_user)
+    }
+}
+
 /// Where the credentials of a Job may come from.
 pub(super) struct CredentialSources<'a> {
     pub request: &'a ScheduleRequest,
@@ -83,8 +90,10 @@ impl CredentialSources<'_> {
     ) -> Result<BackupJobCredentials, ScheduleError> {
         let access = access.filter(|_| self.request.sql_user.is_none());
         let login = match access.map(|it| (it.root, &it.new_password)) {
+            // A Job without a password would fail as soon as root gets one.
             Some((RootAccess::Remote, password)) => self
                 .named_or_root()
+                .filter(BackupJobCredentials::may_have_password)
                 .or_else(|| Some(self.own_account(password))),
             Some((RootAccess::OnlyLocal, password)) => Some(self.own_account(password)),
             Some((RootAccess::Unavailable, _)) if self.request.password_secret.is_none() => {

@@ -51,10 +51,10 @@ fn a_literal_password_is_only_in_the_secret_as_the_container_sees_it() {
 }
 
 #[test]
-fn an_account_is_created_only_if_the_job_cannot_be_root() {
+fn an_account_is_created_only_if_the_job_cannot_be_root_with_a_password() {
     for (name, value, root, is_created) in [
         ("MARIADB_ROOT_PASSWORD", "a", RootAccess::Remote, false),
-        ("MYSQL_ALLOW_EMPTY_PASSWORD", "1", RootAccess::Remote, false),
+        ("MYSQL_ALLOW_EMPTY_PASSWORD", "1", RootAccess::Remote, true),
         ("MARIADB_PASSWORD", "a", RootAccess::Unavailable, false),
         ("MARIADB_ROOT_PASSWORD", "a", RootAccess::OnlyLocal, true),
         ("MARIADB_ROOT_PASSWORD", "$(A)", RootAccess::Remote, true),

@@ -364,6 +364,13 @@ impl PasswordFacts<'_> {
             can_finish && is_in_containers || !self.dependent_clients(it, &[]).is_empty()
         });
         change.accounts.is_reset = true;
+        if root.is_some_and(|it| it.credential.origin == ValueOrigin::Flag) {
+            change.remarks.push(
+                "The pods do not have this password, so later commands need --password-from too. \
+                 Repeat `backup schedule` with it, if its Jobs log in as root."
+                    .to_owned(),
+            );
+        }
         change
             .notes
             .extend(root.map(|_| "If no root account has a password yet, root also gets the login from the network that the image would have created.".to_owned()));

@@ -195,6 +195,21 @@ impl Site {
         .map(drop)
     }
 
+    /// Makes mariadb-operator create its databases and accounts now, not at its next periodic check.
+    pub fn reconcile_sql_objects(&self) -> Result<()> {
+        if self.installation.workload == Workload::Operator {
+            let stamp = format!("bed.local/reconcile={:?}", std::time::UNIX_EPOCH.elapsed()?);
+            self.cluster.kubectl(&[
+                "annotate",
+                "databases,users,grants",
+                "--all",
+                "--overwrite",
+                &stamp,
+            ])?;
+        }
+        Ok(())
+    }
+
     /// The password that root gets when this pod starts on an empty volume.
     fn initial_root_password(&self, pod: &Value) -> Result<String> {
         match self.installation.stock.root {

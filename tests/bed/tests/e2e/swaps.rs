@@ -409,7 +409,7 @@ pub fn outlives_the_plugin(stage: &TestStage) -> Result<()> {
     const TRIGGERS: usize = 100;
     const HIDDEN: &str = "SHOW TABLES FROM shop LIKE '%hidden%'";
 
-    let padding = "x".repeat(60_000);
+    let padding = "x".repeat(250_000);
     let tables = (0..TRIGGERS).map(|it| {
         format!(
             "CREATE TABLE t{it} (id INT PRIMARY KEY); \

@@ -15,6 +15,7 @@ use crate::life::script::Adviser;
 const PLUGIN_PREFIX: &str = "kubectl mariadb ";
 /// The owner answers it by taking back all changes since the installation.
 const EDIT_CONFIG_MAP: &str = "kubectl edit configmap ";
+const PASSWORD_FILE: &str = "PASSWORD_FILE";
 const DIAGNOSES: [&str; 3] = ["doctor", "password check", "verify-data"];
 const MAX_COMMANDS: usize = 10;
 /// How often the owner runs the same line.
@@ -162,6 +163,13 @@ impl Player<'_> {
                 &patch,
             ])?;
             return Ok(Vec::new());
+        }
+        // The advice asks the owner to write it.
+        if line.contains(PASSWORD_FILE) {
+            std::fs::write(
+                self.site.folder.join(PASSWORD_FILE),
+                "chosen-by-the-owner\n",
+            )?;
         }
         let needs_shell = words
             .iter()

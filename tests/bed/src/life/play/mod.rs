@@ -234,6 +234,7 @@ impl Player<'_> {
 
     fn begin_with_empty_database(&mut self) -> Result<()> {
         self.site.adopt_empty_servers()?;
+        self.site.reconcile_sql_objects()?;
         self.application.take_acknowledged();
         self.application.create_tables()?;
         self.expected.clear();
