@@ -245,12 +245,23 @@ fn lose_volume(site: &Site) -> Result<()> {
     delete_and_wait(site, "pod", &pod)?;
     wait_until_gone(site, "pvc", &claim)?;
 
-    let mut claims = site.manifest();
-    claims.retain(|object| object["kind"] == "PersistentVolumeClaim");
-    if claims.is_empty() {
+    let name = name_of(&claim);
+    let is_from_template = name.ends_with(&format!("-{pod}"));
+    if is_from_template {
         return Ok(());
     }
-    site.cluster.apply(&claims)
+
+    let mut manifest = site.manifest().into_iter();
+    let declared = manifest.find(|it| it["kind"] == "PersistentVolumeClaim" && name_of(it) == name);
+    // Otherwise `pvc move` has created it.
+    let empty_claim = declared.unwrap_or_else(|| {
+        let mut copy = claim.clone();
+        copy["metadata"] = json!({"name": name});
+        copy["spec"]["volumeName"].take();
+        copy["status"].take();
+        copy
+    });
+    site.cluster.apply(&[empty_claim])
 }
 
 fn reinstall(site: &Site) -> Result<()> {
