@@ -37,7 +37,7 @@ use super::swap::{
     replace_temporary_names_in_sql,
 };
 use super::triggers::{ROW_EVENTS, TriggerScript};
-use change::{Change, indivisible};
+use change::{Change, indivisible_statement};
 
 /// The table of the control database with the own names of foreign keys that have a temporary one.
 pub const KEY_NAMES_TABLE: &str = "key_names";
@@ -630,7 +630,8 @@ impl<'a> SwapScript<'a> {
     fn drop_object(&mut self, database: &str, key: &ObjectKey) {
         let name = quote_qualified_name(database, &key.name);
         let statement = format!("DROP {} IF EXISTS {name}", key.kind.keyword());
-        self.changes.push(Change::Sql(indivisible(&statement)));
+        self.changes
+            .push(Change::Sql(indivisible_statement(&statement)));
         let objects = self.catalog.live.get_mut(database);
         if let Some(table) = objects.and_then(|it| it.remove(key)?.trigger_table) {
             self.altered_tables.insert((database.to_owned(), table));

@@ -6,7 +6,7 @@ use crate::api::writes::ChangeFailure;
 use crate::decide::restore::catalog::{Renames, SequenceDefault, SwapCatalog};
 use crate::decide::restore::foreign_keys::ForeignKey;
 use crate::decide::restore::swap_script::KEY_NAMES_TABLE;
-use crate::decide::restore::swap_script::hiding::{HIDDEN_NAMES_TABLE, connected};
+use crate::decide::restore::swap_script::hiding::{HIDDEN_NAMES_TABLE, find_connected};
 use crate::model::quote::{quote_qualified_name, quote_string};
 
 use super::Restorer;
@@ -68,11 +68,7 @@ impl Restorer<'_> {
             .foreign_keys
             .iter()
             .any(|key| key.name.starts_with(control))
-            && session
-                .list_tables(control)
-                .await?
-                .iter()
-                .any(|it| it == KEY_NAMES_TABLE)
+            && session.has_table(control, KEY_NAMES_TABLE).await?
         {
             let table = quote_qualified_name(control, KEY_NAMES_TABLE);
             let query = format!("SELECT CONVERT(name USING utf8mb4) FROM {table}");
@@ -93,12 +89,7 @@ impl Restorer<'_> {
     ) -> Result<(), ChangeFailure> {
         let control = &self.job.scope.control_database;
         let mut names = Renames::new();
-        if session
-            .list_tables(control)
-            .await?
-            .iter()
-            .any(|it| it == HIDDEN_NAMES_TABLE)
-        {
+        if session.has_table(control, HIDDEN_NAMES_TABLE).await? {
             let table = quote_qualified_name(control, HIDDEN_NAMES_TABLE);
             let query = format!("SELECT db, name, hidden_name FROM {table}");
             for [database, name, hidden_name] in session.query_rows(&query).await? {
@@ -128,7 +119,7 @@ impl Restorer<'_> {
             |name: &&String| scope.is_temporary(name) || scope.restored_as(name).is_some();
         let pairs = session.query_rows::<2>(RELATED_DATABASES_QUERY).await?;
         let involved = pairs.iter().flatten().filter(is_involved);
-        let databases = connected(involved, pairs.iter().map(<[String; 2]>::each_ref));
+        let databases = find_connected(involved, pairs.iter().map(<[String; 2]>::each_ref));
 
         let mut keys = Vec::new();
         for database in databases {

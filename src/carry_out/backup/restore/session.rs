@@ -137,6 +137,18 @@ impl RestoreSession {
         self.query_column(&query).await
     }
 
+    pub(super) async fn has_table(
+        &mut self,
+        database: &str,
+        table: &str,
+    ) -> Result<bool, ChangeFailure> {
+        Ok(self
+            .list_tables(database)
+            .await?
+            .iter()
+            .any(|it| it == table))
+    }
+
     /// Returns the character set, collation and comment of a database as SQL, or `None` if it does
     /// not exist.
     pub(super) async fn read_database_options(

@@ -29,7 +29,7 @@ pub(super) enum Change {
 
 /// If the connection breaks in the middle of a statement, the client sends its beginning. The
 /// version comment makes that a syntax error.
-pub(super) fn indivisible(statement: &str) -> OutgoingStatement {
+pub(super) fn indivisible_statement(statement: &str) -> OutgoingStatement {
     format!("/*! {statement} */").into()
 }
 
@@ -40,7 +40,8 @@ pub(super) fn rename_statement(
         .into_iter()
         .map(|(from, to)| format!("{} TO {}", quote_table(&from), quote_table(&to)))
         .collect();
-    (!clauses.is_empty()).then(|| indivisible(&format!("RENAME TABLE {}", clauses.join(", "))))
+    (!clauses.is_empty())
+        .then(|| indivisible_statement(&format!("RENAME TABLE {}", clauses.join(", "))))
 }
 
 impl Change {

@@ -28,7 +28,7 @@ pub const HIDING_NOTE: &str = "If the swap changes triggers or foreign keys, tho
     that keys connect to them are briefly missing (error 1146).";
 
 /// Returns `start`, and all that `links` connect to it in either direction.
-pub fn connected<'a, T: Ord>(
+pub fn find_connected<'a, T: Ord>(
     start: impl IntoIterator<Item = &'a T>,
     links: impl IntoIterator<Item = [&'a T; 2]>,
 ) -> BTreeSet<&'a T> {
@@ -66,7 +66,7 @@ pub(super) fn choose_tables(
     }
 
     let prefix = format!("{}_hidden_", scope.control_database);
-    connected(altered.iter().chain(before.hidden.keys()), links)
+    find_connected(altered.iter().chain(before.hidden.keys()), links)
         .into_iter()
         .filter(|table| scope.is_live(table) && !before.namesakes.values().any(|it| it == *table))
         .map(|it| (it.clone(), (it.0.clone(), temporary_name(&prefix, &it.1))))
