@@ -246,7 +246,7 @@ fn lose_volume(site: &Site) -> Result<()> {
     wait_until_gone(site, "pvc", &claim)?;
 
     let name = name_of(&claim);
-    let is_from_template = name.ends_with(&format!("-{pod}"));
+    let is_from_template = name.ends_with(&format!("-{}", name_of(&pod)));
     if is_from_template {
         return Ok(());
     }
