@@ -7,7 +7,7 @@ use crate::decide::can_stop::{MemberShutdownMode, PodStopRequest, ToleratedLoad}
 use crate::decide::evidence::exit::{ServerAvailability, database_container, server_availability};
 use crate::decide::finding::Verb;
 use crate::decide::operation::checks::gates::{
-    reasons_against_stop, why_pod_would_not_be_recreated,
+    reasons_against_removal, reasons_against_stop, why_pod_would_not_be_recreated,
 };
 use crate::decide::recover::find_server_down_proof;
 use crate::decide::refusal::{PreconditionFailure, Refusal};
@@ -289,9 +289,10 @@ pub fn member_stop_refusal(
         .unconfirmed_members
         .iter()
         .any(|other| other.kind == UnconfirmedMemberKind::Unresponsive(member));
-    let is_inside = component.ordinals.contains(&member) || is_still_counted;
 
-    let mut reasons = if is_inside {
+    let mut reasons = if component.ordinals.contains(&member) {
+        reasons_against_removal(snapshot, [member], load)?
+    } else if is_still_counted {
         let mode = MemberShutdownMode::PossiblyAbrupt;
         reasons_against_stop(snapshot, &PodStopRequest::of_members([member], load, mode))?
     } else {
