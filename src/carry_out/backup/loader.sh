@@ -16,10 +16,11 @@ load_compressed_statements() {
 }
 
 # They follow a line with their size. tail holds them back until all have arrived.
+# Only then does it drop the first byte, which makes the beginning of a cut script a syntax error.
 load_whole_statements() {
   begin_load
   read -r size
-  head -c "$size" | tail -c "$size" | run_client || fail "the client has ended"
+  { printf x; head -c "$size"; } | tail -c "$size" | run_client || fail "the client has ended"
   rest
   # Waits until stdin is closed, so that the exec loses no output.
   ! read -r _

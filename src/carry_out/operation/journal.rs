@@ -183,8 +183,8 @@ impl<'a> JournalHandle<'a> {
 
             match load_journal(self.api, self.target).await {
                 // The response was lost, but the journal was written.
-                Ok((resource_version, found)) if found == next => {
-                    (self.resource_version, self.journal) = (resource_version, found);
+                Ok((resource_version, found)) if found == next.to_stored() => {
+                    (self.resource_version, self.journal) = (resource_version, next);
                     self.last_write_instant_and_timestamp = (Instant::now(), self.clock.now());
                     return Ok(());
                 }
@@ -310,14 +310,19 @@ impl<'a> JournalHandle<'a> {
     }
 
     async fn write_config_map(&self, journal: &Journal) -> Result<Value, ChangeFailure> {
+        let journal = journal.to_stored();
         let namespace = self.target.namespace.as_str();
         let name = journal_name(&self.target.name);
         let mut data = in_journal_of(&self.target.name, || {
-            let current = journal.current_operation.as_ref().map(serde_json::to_value);
+            let [current, suspended] = [journal.current_operation.as_ref(), journal.suspended_operation.as_deref()].map(|operation| {
+                let value = operation.map(serde_json::to_value).transpose()?;
+                serde_json::Result::Ok(value.map(|it| stored_form::to_stored_form(it).to_string()))
+            });
             serde_json::Result::Ok(json!({
                 "format": FORMAT_VERSION.to_string(),
                 "setUid": journal.stateful_set_uid,
-                "current": current.transpose()?.map(|it| stored_form::to_stored_form(it).to_string()),
+                "current": current?,
+                "suspended": suspended?,
                 "stopped": journal.stop_record.as_ref().map(serde_json::to_string).transpose()?,
                 "history": (!journal.history.is_empty()).then(|| serde_json::to_string(&journal.history)).transpose()?,
                 "primary": journal.last_promotion_target.map(|ordinal| json!(ordinal).to_string()),
@@ -493,8 +498,12 @@ impl StoredJournal {
         at: jiff::Timestamp,
     ) -> Result<(), Failure> {
         let name = journal_name(&target.name);
-        let mut data =
-            json!({"current": null, GIVEN_UP_OPERATION_KEY: self.config_map["data"]["current"]});
+        let stored = &self.config_map["data"];
+        let mut data = json!({
+            "current": stored["suspended"],
+            "suspended": null,
+            GIVEN_UP_OPERATION_KEY: stored["current"],
+        });
         if let Ok(journal) = &self.journal {
             let mut journal = journal.clone();
             journal.give_up(by, at);
@@ -582,6 +591,10 @@ fn parse_journal_data(data: &Value) -> Result<Journal, JournalParseError> {
         stateful_set_uid: data["setUid"].as_str().unwrap_or_default().to_owned(),
         current_operation: parse_journal_key(data, current)?
             .map(parse_operation)
+            .transpose()?,
+        suspended_operation: parse_journal_key(data, "suspended")?
+            .filter(|_| data[current].is_string())
+            .map(|it| parse_operation(it).map(Box::new))
             .transpose()?,
         stop_record: parse_journal_key(data, stopped)?,
         history: parse_journal_key(data, history)?.unwrap_or_default(),

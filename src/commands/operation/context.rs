@@ -426,6 +426,13 @@ async fn run_steps(
         announce_leftover_file(&operation.task, context.printer);
     }
     if let OperationEnd::Done { snapshot, remarks } = &mut end {
+        if handle.journal.suspended_operation.is_some() {
+            remarks.push(format!(
+                "A restore is unfinished, and some tables may reject clients: run \
+                 `operation resume {}` now.",
+                messages.target.name
+            ));
+        }
         if operation.is_aborting && operation.goal == Goal::Stop {
             for remark in Box::pin(end_permanent_pauses(api, snapshot)).await {
                 context.printer.print_progress(&remark);

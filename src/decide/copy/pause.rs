@@ -1,12 +1,26 @@
 //! The statements with which `copy --final` pauses a server.
 
-use crate::model::sql::session::end_sessions_sql;
+use crate::model::quote::quote_string;
+use crate::model::sql::session::{end_sessions_block, end_sessions_sql};
 
 pub const LOCK_NAME: &str = "kubectl-mariadb-copy";
 pub const RELEASE_SQL: &str = "KILL IS_USED_LOCK('kubectl-mariadb-copy-session')";
 /// For how long the pause outlasts a plugin that sends nothing.
 pub const LEASE_SECONDS: u32 = 60;
 const YEAR_SECONDS: u32 = 365 * 86_400;
+
+/// Sets `tx_read_only` for all clients unless it has that value. That ends their sessions, but not
+/// those of a pause.
+#[must_use]
+pub fn set_read_only_transactions_sql(value: bool) -> String {
+    let block = format!(
+        "IF @@global.tx_read_only <> {value} THEN SET GLOBAL tx_read_only = {value}; {}; END IF",
+        end_sessions_block(&format!(
+            "NOT (ID <=> IS_USED_LOCK('{LOCK_NAME}') OR ID <=> IS_USED_LOCK('{LOCK_NAME}-session'))"
+        ))
+    );
+    format!("EXECUTE IMMEDIATE {}", quote_string(&block))
+}
 
 /// A later stage of a pause, by the suffixes of its locks. The pausing session waits for the plugin's
 /// lock `awaited`. If the plugin then holds `request`, it continues and takes `proof`; otherwise it ends.

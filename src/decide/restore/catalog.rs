@@ -13,7 +13,7 @@ use super::survey::LiveDatabaseObjects;
 pub type Renames = BTreeMap<TableName, TableName>;
 
 /// What the server has, as far as a swap depends on it.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SwapCatalog {
     /// The objects of each restored database.
     pub live: BTreeMap<String, LiveDatabaseObjects>,
@@ -28,14 +28,20 @@ pub struct SwapCatalog {
     pub tables: BTreeSet<TableName>,
     /// The tables that an earlier script has left hidden. All other fields use their own names.
     pub hidden: Renames,
-    /// A free name for each table that a client has created in the place of a hidden one.
-    pub namesakes: Renames,
-    /// Their keys, which may have names that the hidden tables need.
-    pub keys_of_namesakes: Vec<ForeignKey>,
+    /// The views of the same databases, including the placeholders of hidden tables.
+    pub views: BTreeSet<TableName>,
+    /// The placeholders that an earlier script has left unused.
+    pub parked_placeholders: BTreeSet<TableName>,
+}
+
+/// The name of a hidden table's placeholder while that is not in use.
+#[must_use]
+pub fn parked_placeholder((database, hidden_name): &TableName) -> TableName {
+    (database.clone(), format!("{hidden_name}_view"))
 }
 
 /// A column default that names a sequence of a staging database. It does not follow a rename.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SequenceDefault {
     pub table: TableName,
     pub column: String,
@@ -51,42 +57,36 @@ impl SwapCatalog {
     }
 
     /// Calls hidden tables by their own names. `hidden` may also list tables that are visible.
-    pub fn recognize_hidden_tables(&mut self, mut hidden: Renames) {
+    ///
+    /// # Errors
+    /// Returns a table that a client has put in the place of a placeholder.
+    pub fn recognize_hidden_tables(&mut self, mut hidden: Renames) -> Result<(), TableName> {
+        let parked = hidden.values().map(parked_placeholder);
+        self.parked_placeholders = parked.filter(|it| self.views.contains(it)).collect();
         hidden.retain(|_, name| self.tables.contains(name));
-        let mut namesakes = Renames::new();
-        for table in hidden.keys() {
-            if self.tables.contains(table) {
-                let stem: String = table.1.chars().take(40).collect();
-                let free = (1..u32::MAX)
-                    .map(|number| (table.0.clone(), format!("{stem}_conflict{number}")))
-                    .find(|name| self.tables.insert(name.clone()));
-                namesakes.extend(free.map(|name| (table.clone(), name)));
+        if let Some(namesake) = hidden.keys().find(|it| self.tables.contains(it)) {
+            return Err(namesake.clone());
+        }
+
+        for (database, view) in hidden.keys().chain(&self.parked_placeholders) {
+            if let Some(objects) = self.live.get_mut(database) {
+                objects.remove(&ObjectKey::new(ObjectKind::View, view));
             }
         }
-        (self.keys_of_namesakes, self.foreign_keys) = self
-            .foreign_keys
-            .drain(..)
-            .partition(|key| namesakes.contains_key(&key.child));
-        self.apply_renames(&namesakes);
         self.apply_renames(
             &hidden
                 .iter()
                 .map(|it| (it.1.clone(), it.0.clone()))
                 .collect(),
         );
-        (self.hidden, self.namesakes) = (hidden, namesakes);
+        self.hidden = hidden;
+        Ok(())
     }
 
-    /// Tells what the next script does to the namesakes.
+    /// Whether a script has begun to hide tables, and has not ended that.
     #[must_use]
-    pub fn describe_namesakes(&self) -> Vec<String> {
-        let describe = |((database, old), (_, new)): (&TableName, &TableName)| {
-            format!(
-                "A client created {database}.{old} during the swap. That table is now {new}, \
-                 without foreign keys."
-            )
-        };
-        self.namesakes.iter().map(describe).collect()
+    pub fn is_hiding(&self) -> bool {
+        !self.hidden.is_empty() || !self.parked_placeholders.is_empty()
     }
 
     /// Names an object or key in use that still bears, or refers to, a name of the restore.
@@ -102,6 +102,7 @@ impl SwapCatalog {
         objects
             .chain(key_names)
             .chain(self.hidden.values().map(|it| &it.1))
+            .chain(self.parked_placeholders.iter().map(|it| &it.1))
             .find(is_temporary)
             .map(String::as_str)
     }

@@ -161,7 +161,7 @@ impl<'a> SwapScript<'a> {
 
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.changes.is_empty() && self.epilogue.is_empty() && self.before.hidden.is_empty()
+        self.changes.is_empty() && self.epilogue.is_empty() && !self.before.is_hiding()
     }
 
     #[must_use]

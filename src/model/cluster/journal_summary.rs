@@ -27,6 +27,9 @@ pub struct JournalSummary {
     /// Whether the unfinished operation is a restore that has begun to load in place.
     #[serde(skip)]
     pub is_overwriting_databases: bool,
+    /// Whether it is a restore in the middle of its swap.
+    #[serde(skip)]
+    pub is_swapping_tables: bool,
     #[serde(skip)]
     pub gitops_pauses: Vec<GitOpsPauseSummary>,
 }
@@ -51,6 +54,7 @@ impl JournalSummary {
             stop_record: self.stop_record,
             is_overwriting_databases: self.is_overwriting_databases
                 || peer.is_overwriting_databases,
+            is_swapping_tables: self.is_swapping_tables || peer.is_swapping_tables,
             gitops_pauses: [self.gitops_pauses, peer.gitops_pauses].concat(),
             last_backup: backups.max_by_key(|backup| backup.as_of),
         }
@@ -134,3 +138,5 @@ pub fn journal_name(set: &str) -> String {
 
 /// What the stored operation contains while a restore loads in place. `backup.sh` looks for it, too.
 pub const LOADING_IN_PLACE_MARK: &str = r#""loading":true"#;
+/// The same, while a restore swaps tables.
+pub const SWAPPING_MARK: &str = r#""swapping":true"#;

@@ -32,14 +32,17 @@ pub const SESSION_SETUP_SQL: &str = concat!(unlimited_session_sql!(), dialect_as
 /// `tx_read_only` with which it began.
 #[must_use]
 pub fn end_sessions_sql(condition: &str) -> String {
-    let block = format!(
+    let block = crate::model::quote::quote_string(&end_sessions_block(condition));
+    format!("EXECUTE IMMEDIATE {block}")
+}
+
+/// The same, for use inside a compound statement.
+#[must_use]
+pub fn end_sessions_block(condition: &str) -> String {
+    format!(
         "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1094 DO 0; \
  FOR s IN (SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() \
  AND USER <> 'system user' AND COMMAND NOT IN ('Daemon', 'Binlog Dump') AND {condition}) \
  DO KILL s.ID; END FOR; END"
-    );
-    format!(
-        "EXECUTE IMMEDIATE {}",
-        crate::model::quote::quote_string(&block)
     )
 }

@@ -11,7 +11,7 @@ use crate::api::objects::{NamespaceScope, list_journals};
 use crate::api::writes::gitops::has_pause_ended;
 use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::model::cluster::journal_summary::{
-    GitOpsPauseSummary, JournalSummary, LOADING_IN_PLACE_MARK, RecordedPeers,
+    GitOpsPauseSummary, JournalSummary, LOADING_IN_PLACE_MARK, RecordedPeers, SWAPPING_MARK,
 };
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
@@ -182,12 +182,12 @@ fn parse_summary(config_map: &Value, set: &Workload) -> Result<JournalSummary, W
             ..JournalSummary::default()
         });
     }
+    let current = data["current"].as_str().unwrap_or_default();
     Ok(JournalSummary {
         unfinished_operation: parse_journal_key(config_map, "current")?,
         stop_record: parse_journal_key(config_map, "stopped")?,
-        is_overwriting_databases: data["current"]
-            .as_str()
-            .is_some_and(|it| it.contains(LOADING_IN_PLACE_MARK)),
+        is_overwriting_databases: current.contains(LOADING_IN_PLACE_MARK),
+        is_swapping_tables: current.contains(SWAPPING_MARK),
         last_backup,
         gitops_pauses,
     })

@@ -100,13 +100,27 @@ impl Restorer<'_> {
         let related = catalog.foreign_keys.iter().flat_map(ForeignKey::tables);
         let databases = related.chain(names.keys()).map(|it| &it.0);
         for database in BTreeSet::from_iter(databases.chain(catalog.live.keys())) {
-            let tables = session.list_tables(database).await?.into_iter();
-            catalog
-                .tables
-                .extend(tables.map(|it| (database.clone(), it)));
+            let query = format!(
+                "SELECT TABLE_NAME, TABLE_TYPE FROM information_schema.TABLES WHERE TABLE_SCHEMA = {}",
+                quote_string(database)
+            );
+            for [name, kind] in session.query_rows(&query).await? {
+                let list = if kind == "VIEW" {
+                    &mut catalog.views
+                } else {
+                    &mut catalog.tables
+                };
+                list.insert((database.clone(), name));
+            }
         }
-        catalog.recognize_hidden_tables(names);
-        Ok(())
+        catalog
+            .recognize_hidden_tables(names)
+            .map_err(|(database, table)| {
+                ChangeFailure::Rejected(format!(
+                    "a client has created {database}.{table} during the swap, which needs that \
+                 name: rename that table"
+                ))
+            })
     }
 
     /// Reads the keys of each database that keys connect to a restored or scratch database.

@@ -13,8 +13,9 @@ use crate::carry_out::backup::schemas::ServerSchemas;
 use crate::carry_out::backup::{BackupTask, read_enabled_events, read_server_contents};
 use crate::carry_out::client_site::ClientSite;
 use crate::carry_out::executor::StepExecutor;
-use crate::carry_out::executor::server::{make_read_only, make_writable};
+use crate::carry_out::executor::server::{execute_idempotent, make_read_only, make_writable};
 use crate::decide::backup::source::CatchUpTarget;
+use crate::decide::copy::pause::set_read_only_transactions_sql;
 use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::action_results::PreRestoreDump;
 use crate::decide::operation::plan::staged_restore::RestoreStepResult;
@@ -38,7 +39,20 @@ use super::session::RestoreSession;
 use super::survey::{read_database_objects, survey_cluster};
 use super::{RestoreStepError, Restorer, scan_unchanged_dump};
 
+/// Lets a session of the restore write where the restore has set `tx_read_only`.
+pub(super) const ALLOW_WRITES_SQL: &str = "SET SESSION tx_read_only = 0";
+
 impl StepExecutor<'_> {
+    /// The servers on which the operation sets `tx_read_only`, if it does that.
+    pub(super) fn servers_with_tx_read_only(&self) -> Option<&BTreeSet<Ordinal>> {
+        match &self.operation_details {
+            Some(Task::InPlaceRestore(it)) if it.stops_privileged_writers => {
+                Some(&it.originally_writable_servers)
+            }
+            _ => None,
+        }
+    }
+
     /// Makes all `ordinals` read-only or writable, at the same time.
     pub(in crate::carry_out) async fn set_read_only_on_members(
         &self,
@@ -51,6 +65,10 @@ impl StepExecutor<'_> {
             if read_only {
                 make_read_only(self.api, &pod).await
             } else {
+                if self.servers_with_tx_read_only().is_some() {
+                    execute_idempotent(self.api, &pod, &[set_read_only_transactions_sql(false)])
+                        .await?;
+                }
                 make_writable(self.api, &pod).await
             }
         };
@@ -59,7 +77,7 @@ impl StepExecutor<'_> {
             .map(drop)
     }
 
-    /// Dumps the databases in `names` to a local file. Databases that do not exist are skipped.
+    /// Stops the remaining writers, and dumps those of the databases in `names` that exist to a file.
     pub(in crate::carry_out) async fn save_databases(
         &self,
         snapshot: &Snapshot,
@@ -67,6 +85,11 @@ impl StepExecutor<'_> {
         names: &[String],
         file: &str,
     ) -> Result<PreRestoreDump, ChangeFailure> {
+        for member in self.servers_with_tx_read_only().into_iter().flatten() {
+            let pod = PodRef::for_member(snapshot, *member);
+            execute_idempotent(self.api, &pod, &[set_read_only_transactions_sql(true)]).await?;
+        }
+
         let pod = PodRef::for_member(snapshot, ordinal);
         let mut existing = read_server_contents(self.api, &pod, &CatchUpTarget::Nothing).await?;
         existing
@@ -125,6 +148,9 @@ impl StepExecutor<'_> {
     ) -> Result<RestoreStepResult, ChangeFailure> {
         let pod = PodRef::for_member(snapshot, ordinal);
         let mut session = RestoreSession::open(self.api, &pod).await?;
+        if self.servers_with_tx_read_only().is_some() {
+            session.execute(ALLOW_WRITES_SQL).await?;
+        }
         let outcome = self
             .drop_and_load(
                 &mut session,
@@ -208,7 +234,7 @@ impl StepExecutor<'_> {
     }
 }
 
-/// Fails if a client writes to `databases` despite `read_only`, and they have triggers or foreign
+/// Fails if a client writes to `databases` all the same, and they have triggers or foreign
 /// keys. Galera cannot safely change those beside a writer: see the swap's module `hiding`.
 async fn ensure_no_writer(
     session: &mut RestoreSession,
@@ -237,7 +263,7 @@ async fn ensure_no_writer(
     match session.query_column(&written_tables).await?.pop() {
         None => Ok(()),
         Some(table) => Err(ChangeFailure::Rejected(format!(
-            "a client or event still writes to {table}, as root may despite read_only. A load \
+            "a client or event still writes to {table}, although the server is read-only. A load \
              beside it can deadlock Galera, so stop it first"
         ))),
     }

@@ -9,7 +9,9 @@ mod session;
 mod stage;
 pub mod survey;
 mod swap;
+mod swap_checks;
 
+use std::fmt::Display;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -74,6 +76,7 @@ struct Restorer<'a> {
     ordinal: Ordinal,
     pod: PodRef,
     job: &'a RestoreJob,
+    has_set_tx_read_only: bool,
 }
 
 impl StepExecutor<'_> {
@@ -91,8 +94,28 @@ impl StepExecutor<'_> {
         };
         let restorer = self.restorer(snapshot, ordinal, &restore.job);
 
-        let mut session = RestoreSession::open(self.api, &restorer.pod).await?;
+        // Tables may be hidden, so the engine must repeat the step, on another member if necessary.
+        let must_continue = restorer.is_galera() && step.swaps_tables();
+        let as_repeatable = |why: &dyn Display| ChangeFailure::OutcomeUnknown(why.to_string());
+
+        let mut session = if must_continue {
+            let opened = RestoreSession::open_caught_up(self.api, &restorer.pod).await;
+            opened.map_err(|failure| match failure {
+                ChangeFailure::Forbidden(_) | ChangeFailure::OutcomeUnknown(_) => failure,
+                failure => as_repeatable(&failure),
+            })?
+        } else {
+            RestoreSession::open(self.api, &restorer.pod).await?
+        };
         let outcome = match restorer.run_step(&mut session, restore, step).await {
+            Err(RestoreStepError::LoadFailed(LoadError::Interrupted(why))) if must_continue => {
+                Err(as_repeatable(&why))
+            }
+            Err(RestoreStepError::RequestFailed(why @ ChangeFailure::SqlError { .. }))
+                if must_continue =>
+            {
+                Err(as_repeatable(&why))
+            }
             Err(RestoreStepError::LoadFailed(error @ LoadError::Rejected { .. }))
                 if step < RestoreStep::DropStagingAfterSuccess && !swap::is_lock_error(&error) =>
             {
@@ -121,6 +144,7 @@ impl StepExecutor<'_> {
             ordinal,
             pod: PodRef::for_member(snapshot, ordinal),
             job,
+            has_set_tx_read_only: self.servers_with_tx_read_only().is_some(),
         }
     }
 }
@@ -141,7 +165,7 @@ impl Restorer<'_> {
             SaveReplacedTables, SaveRevertedTables, SwapTables, SwapTablesBack,
         };
 
-        if matches!(step, SwapTables | SwapTablesBack) {
+        if step.swaps_tables() {
             self.wait_for_earlier_script(session).await?;
         }
         let marker = self.read_progress_marker(session).await?;
@@ -271,8 +295,12 @@ impl Restorer<'_> {
 
         let statements =
             read_dump(Path::new(&self.job.dump_path))?.with_options(&self.job.read_options);
-        let script = translator
-            .translate_file(statements)
+        let prologue = self
+            .has_set_tx_read_only
+            .then(|| Ok(in_place::ALLOW_WRITES_SQL.to_owned().into()));
+        let script = prologue
+            .into_iter()
+            .chain(translator.translate_file(statements))
             .chain(epilogue.into_iter().map(Ok));
         load_statements(self.api, site, encoding, script).await
     }

@@ -42,7 +42,7 @@ impl RestoreSession {
         mut outcome: Result<RestoreStepResult, ChangeFailure>,
     ) -> Result<RestoreStepResult, ChangeFailure> {
         if self.may_have_hidden_tables && matches!(outcome, Err(ChangeFailure::Rejected(_))) {
-            let note = "Clients may not find some tables until you resume or abort: do that now.";
+            let note = "Some tables may reject clients until you resume or abort: do that now.";
             self.side_notes.push(note.to_owned());
         }
         if self.side_notes.is_empty() {
@@ -57,7 +57,8 @@ impl RestoreSession {
             ) => {
                 remarks.extend(self.side_notes);
             }
-            Ok(RestoreStepResult::StatementRejected(message)) => message.push_str(&suffix),
+            Ok(RestoreStepResult::StatementRejected(message))
+            | Err(ChangeFailure::OutcomeUnknown(message)) => message.push_str(&suffix),
             Err(failure) => *failure = ChangeFailure::Rejected(format!("{failure}{suffix}")),
         }
         outcome

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use futures::future::join_all;
+use futures::future::{join_all, try_join_all};
 
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
@@ -78,22 +78,26 @@ pub async fn survey_cluster(
     let diverged = Box::pin(find_diverged_triggers(api, snapshot, detailed_databases));
     let (contents, settings, diverged) = tokio::join!(contents, join_all(settings), diverged);
     Ok(PreRestoreState {
-        databases_with_diverged_triggers: diverged,
+        databases_with_diverged_triggers: diverged?,
         server_settings: settings.into_iter().collect::<Result<_, ChangeFailure>>()?,
         ..contents?
     })
 }
 
-/// Returns those of `databases` with a trigger that some Galera members lack. A member that cannot
-/// catch up is left to the check after the swap.
+/// Returns those of `databases` with a trigger that some Galera members lack. A member that is not
+/// Synced is left to the check after the swap.
 async fn find_diverged_triggers(
     api: &Api,
     snapshot: &Snapshot,
     databases: &[&str],
-) -> BTreeSet<String> {
-    let members = snapshot
-        .servers_by_member()
-        .filter(|it| it.1.galera.is_some() && !databases.is_empty());
+) -> Result<BTreeSet<String>, ChangeFailure> {
+    let members = snapshot.servers_by_member().filter(|(_, server)| {
+        !databases.is_empty()
+            && server
+                .galera
+                .as_ref()
+                .is_some_and(|it| it.status.is_synced())
+    });
     let readings = members.map(async |(member, _)| {
         let mut session =
             RestoreSession::open_caught_up(api, &PodRef::for_member(snapshot, member)).await?;
@@ -108,11 +112,11 @@ async fn find_diverged_triggers(
         }
         Ok::<_, ChangeFailure>(triggers)
     });
-    let lists = Vec::from_iter(join_all(readings).await.into_iter().flatten());
-    (lists.windows(2))
+    let lists = try_join_all(readings).await?;
+    Ok((lists.windows(2))
         .flat_map(|pair| pair[0].symmetric_difference(&pair[1]))
         .map(|[database, ..]| database.clone())
-        .collect()
+        .collect())
 }
 
 async fn read_server_contents(

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use crate::api::PodRef;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::backup::loader::LoadError;
 use crate::decide::operation::plan::staged_restore::{RestoreStep, RestoreStepResult};
@@ -13,18 +12,15 @@ use crate::decide::restore::survey::PreRestoreState;
 use crate::decide::restore::swap::{
     DatabaseSwapRecord, RestoreProgressMarker, SwapDirection, replaced_programs,
 };
-use crate::decide::restore::swap_script::{ER_NOT_SUPPORTED_YET, SwapScript};
-use crate::model::dump::inventory::{DumpInventory, ObjectKey};
+use crate::decide::restore::swap_script::SwapScript;
+use crate::model::dump::inventory::DumpInventory;
 use crate::model::dump::meaning::ObjectKind;
-use crate::model::quote::{quote_name, quote_string};
+use crate::model::quote::quote_name;
 
 use super::blockers::{Blockers, LOCK_ERROR_CODES};
 use super::session::RestoreSession;
 use super::survey::read_database_objects;
 use super::{RestoreStepError, Restorer};
-
-/// How long to wait for the swap of an interrupted command to end.
-const EARLIER_SCRIPT_TIMEOUT_SECONDS: u32 = 600;
 
 /// Whether a statement failed with a lock wait timeout or a deadlock.
 pub(super) fn is_lock_error(error: &LoadError) -> bool {
@@ -32,29 +28,6 @@ pub(super) fn is_lock_error(error: &LoadError) -> bool {
 }
 
 impl Restorer<'_> {
-    /// Waits for a swap that still runs in the pod although its command has ended.
-    pub(super) async fn wait_for_earlier_script(
-        &self,
-        session: &mut RestoreSession,
-    ) -> Result<(), ChangeFailure> {
-        let name = quote_string(&self.job.scope.control_database);
-        let query = format!(
-            "SELECT 'busy' FROM DUAL WHERE NOT IF(GET_LOCK({name}, {EARLIER_SCRIPT_TIMEOUT_SECONDS}), RELEASE_LOCK({name}), 0)"
-        );
-        match session.query_column(&query).await {
-            Ok(rows) if !rows.is_empty() => Err(ChangeFailure::Rejected(format!(
-                "the swap of an earlier command still runs on {}",
-                self.pod.name
-            ))),
-            Ok(_)
-            | Err(ChangeFailure::SqlError {
-                code: ER_NOT_SUPPORTED_YET,
-                ..
-            }) => Ok(()),
-            Err(failure) => Err(failure),
-        }
-    }
-
     /// Replaces the live tables and programs with the restored ones, and creates the accounts.
     pub(super) async fn swap_tables(
         &self,
@@ -243,9 +216,7 @@ impl Restorer<'_> {
                     "another client has dropped the staging databases".to_owned(),
                 )
             })?;
-            let catalog = self.read_catalog(session).await?;
-            let notes = catalog.describe_namesakes();
-            let script = plan(catalog, marker);
+            let script = plan(self.read_catalog(session).await?, marker);
             if script.is_empty() {
                 return Ok(());
             }
@@ -254,7 +225,7 @@ impl Restorer<'_> {
             let error = match self.run_script(script.finish()).await {
                 Ok(()) => {
                     session.may_have_hidden_tables = false;
-                    session.side_notes.extend(notes);
+
                     return Ok(());
                 }
                 Err(error @ LoadError::Rejected { .. }) => error,
@@ -263,16 +234,11 @@ impl Restorer<'_> {
             };
 
             let catalog = self.read_catalog(session).await?;
-            if catalog.namesakes.len() > notes.len() {
-                continue;
-            }
 
             // A second foreign key rejects rows that the first one allows, so it goes at once.
             // Tables that the swap has left hidden may lack triggers, and wait for the next script.
             let can_tidy = catalog.hidden.is_empty()
-                || notes.is_empty()
-                    && self.read_progress_marker(session).await?
-                        == Some(RestoreProgressMarker::Staged);
+                || self.read_progress_marker(session).await? == Some(RestoreProgressMarker::Staged);
             let mut cleanup = SwapScript::new(&self.job.scope, records, catalog);
             cleanup.tidy_tables();
             if can_tidy && !cleanup.is_empty() {
@@ -324,68 +290,6 @@ impl Restorer<'_> {
                 quote_name(database)
             ))
             .await
-    }
-
-    /// Reads back that the `expected` objects exist, and that nothing temporary is in use. A Galera
-    /// member ignores a schema change that fails there, so each one is read.
-    async fn verify_objects(
-        &self,
-        session: &mut RestoreSession,
-        expected: Vec<(&str, &ObjectKey)>,
-    ) -> Result<(), ChangeFailure> {
-        if let Some(fault) = self.find_fault(session, &expected).await? {
-            return Err(ChangeFailure::Rejected(format!(
-                "{} {fault} after the swap",
-                self.pod.name
-            )));
-        }
-        let marker = self.read_progress_marker(session).await?;
-        for (member, server) in self.snapshot.servers_by_member() {
-            if member == self.ordinal || server.galera.is_none() {
-                continue;
-            }
-            let pod = PodRef::for_member(self.snapshot, member);
-            let reading = async {
-                let mut other = RestoreSession::open_caught_up(self.api, &pod).await?;
-                if self.read_progress_marker(&mut other).await? != marker {
-                    return Ok(Some("has other tables".to_owned()));
-                }
-                self.find_fault(&mut other, &expected).await
-            };
-            let name = &pod.name;
-            match reading.await {
-                Ok(None) => {}
-                Ok(Some(fault)) => {
-                    return Err(ChangeFailure::Rejected(format!(
-                        "{name} {fault} after the swap, unlike {}: give the operation up with \
-                         --give-up, and rebuild {name}",
-                        self.pod.name
-                    )));
-                }
-                Err(why) => session
-                    .side_notes
-                    .push(format!("The swap was not checked on {name}: {why}.")),
-            }
-        }
-        Ok(())
-    }
-
-    async fn find_fault(
-        &self,
-        session: &mut RestoreSession,
-        expected: &[(&str, &ObjectKey)],
-    ) -> Result<Option<String>, ChangeFailure> {
-        let catalog = self.read_catalog(session).await?;
-        // The server drops an event whose time has passed.
-        let missing = expected.iter().find(|(database, key)| {
-            key.kind != ObjectKind::Event && !catalog.contains(database, key)
-        });
-        Ok(match missing {
-            Some((database, key)) => Some(format!("lacks {database}.{}", key.name)),
-            None => catalog
-                .find_leftover(&self.job.scope)
-                .map(|name| format!("still uses {name}")),
-        })
     }
 
     /// Creates the accounts of the dump. Returns a remark for each account with a statement that

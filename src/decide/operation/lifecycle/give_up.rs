@@ -31,6 +31,8 @@ use crate::decide::operation::galera::init_containers::requires_template_change;
 use crate::decide::operation::galera::progress::RecoveryProgress;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::rebuild::replica::ReplicaRebuild;
+use crate::decide::operation::restore::in_place::InPlaceRestore;
+use crate::model::sql::session::end_sessions_sql;
 
 /// What the user needs after abandoning an operation with `--give-up`: the current state of the
 /// cluster, and the commands that finish the operation manually.
@@ -445,6 +447,27 @@ impl ManualCommandList<'_> {
         }
     }
 
+    fn push_in_place_commands(&mut self, restore: &InPlaceRestore) {
+        let name = self.snapshot.target.name.as_str();
+        let pods = self
+            .snapshot
+            .pod_names(restore.servers_still_read_only(self.snapshot));
+        let on_each =
+            |sql: &str| Vec::from_iter(pods.iter().map(|it| NextCommand::sql_write(name, it, sql)));
+
+        if restore.stops_privileged_writers {
+            self.commands.extend(on_each("SET GLOBAL tx_read_only=OFF"));
+        }
+        let saved = restore.pre_restore_dump.as_ref();
+        if restore.is_partly_loaded() && saved.is_some_and(|it| it.file_info.is_some()) {
+            self.push_plugin_command(&["restore", name, "--from", &restore.pre_restore_dump_path]);
+        }
+        self.commands.extend(on_each("SET GLOBAL read_only=OFF"));
+        if restore.stops_privileged_writers {
+            self.commands.extend(on_each(&end_sessions_sql("TRUE")));
+        }
+    }
+
     /// Adds the commands that finish the operation's own work, and restore changed settings other
     /// than `replicas` and `ordinals.start`.
     fn push_commands_to_restore_settings(&mut self, operation: &Operation) {
@@ -469,32 +492,7 @@ impl ManualCommandList<'_> {
             }
             Task::MovePvc(moving) => self.commands.extend(moving.manual_release(snapshot)),
             Task::RebuildReplica(renewed) => self.push_rebuild_commands(renewed, operation),
-            Task::InPlaceRestore(restoring) => {
-                if restoring.is_partly_loaded()
-                    && restoring
-                        .pre_restore_dump
-                        .as_ref()
-                        .is_some_and(|saved| saved.file_info.is_some())
-                {
-                    self.push_plugin_command(&[
-                        "restore",
-                        name,
-                        "--from",
-                        &restoring.pre_restore_dump_path,
-                    ]);
-                }
-                for ordinal in restoring.servers_still_read_only(snapshot) {
-                    self.push_plugin_command(&[
-                        "sql",
-                        name,
-                        "--on",
-                        &snapshot.pod_name(ordinal),
-                        "--write",
-                        "-e",
-                        "SET GLOBAL read_only=OFF",
-                    ]);
-                }
-            }
+            Task::InPlaceRestore(restoring) => self.push_in_place_commands(restoring),
             Task::StagedRestore(restore) => {
                 let query = format!(
                     "SHOW DATABASES LIKE '{}%'",

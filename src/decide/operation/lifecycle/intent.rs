@@ -197,6 +197,7 @@ impl Intent {
             || unfinished.lock_holder.is_none();
         (unfinished.goal.is_preemptible() && has_priority)
             || (self.goal() == Goal::Failover && unfinished.yields_to_failover())
+            || unfinished.can_be_suspended_for(self.goal())
             || (supersedes && unfinished.lock_holder.is_none() && !unfinished.is_aborting)
     }
 

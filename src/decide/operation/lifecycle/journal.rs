@@ -40,6 +40,9 @@ pub struct Journal {
     pub stateful_set_uid: String,
     #[serde(rename = "current")]
     pub current_operation: Option<Operation>,
+    /// An operation that waits for the current one to repair the cluster.
+    #[serde(skip)]
+    pub suspended_operation: Option<Box<Operation>>,
     /// What `stop` saved about the cluster, so that `start` can bring it back.
     #[serde(rename = "stopped")]
     pub stop_record: Option<ClusterStopRecord>,
@@ -248,6 +251,18 @@ impl Operation {
         self.goal.effect() == GoalEffect::StopsOrStartsPods && !may_be_promoting
     }
 
+    /// Whether an operation with `goal` may run first. Only its own journal can complete half a swap,
+    /// so that must not be given up. A cluster that needs a bootstrap runs no step of it.
+    #[must_use]
+    pub fn can_be_suspended_for(&self, goal: Goal) -> bool {
+        matches!(&self.task, Task::StagedRestore(restore) if restore.is_swapping)
+            && match goal {
+                Goal::Recover | Goal::Bootstrap => true,
+                Goal::Rebuild => self.lock_holder.is_none(),
+                _ => false,
+            }
+    }
+
     /// Whether the operation can still be aborted.
     #[must_use]
     pub fn can_abort(&self) -> bool {
@@ -379,6 +394,12 @@ impl Journal {
             .as_ref()
             .map_or("", |holder| &holder.user_at_host);
         if self.stateful_set_uid == set_uid {
+            let current = &mut self.current_operation;
+            if let Some(mut waiting) = current.take_if(|it| it.can_be_suspended_for(operation.goal))
+            {
+                waiting.lock_holder = None;
+                self.suspended_operation = Some(Box::new(waiting));
+            }
             self.end_operation(Outcome::Replaced, user_at_host, operation.started_at);
         } else {
             // The unfinished operation belongs to a deleted StatefulSet with the same name.
@@ -392,9 +413,20 @@ impl Journal {
                 self.stop_record,
                 self.last_promotion_target,
             ) = (set_uid.to_owned(), None, None);
+            self.suspended_operation = None;
         }
 
         self.current_operation = Some(operation);
+    }
+
+    /// The journal for later commands: a suspended operation is current again once the other has ended.
+    #[must_use]
+    pub fn to_stored(&self) -> Self {
+        let mut stored = self.clone();
+        if stored.current_operation.is_none() {
+            stored.current_operation = stored.suspended_operation.take().map(|it| *it);
+        }
+        stored
     }
 
     /// Makes a new operation responsible for restoring the settings that an earlier upgrade, or the
@@ -451,6 +483,7 @@ impl Journal {
         self.current_operation.as_ref().is_none_or(|operation| {
             operation.goal.is_preemptible()
                 || (goal == Goal::Failover && operation.yields_to_failover())
+                || operation.can_be_suspended_for(goal)
         }) && self.history == earlier.history
     }
 

@@ -48,6 +48,11 @@ pub enum RestoreStepResult {
 }
 
 impl RestoreStep {
+    #[must_use]
+    pub const fn swaps_tables(self) -> bool {
+        matches!(self, Self::SwapTables | Self::SwapTablesBack)
+    }
+
     /// Returns the restore step that normally follows this one, or `None` if this is the last.
     pub const fn successor(self) -> Option<Self> {
         match self {

@@ -17,11 +17,13 @@ use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision
 use crate::decide::operation::plan::{Decision, StartedStep, Step, StepId};
 use crate::decide::operation::procedure::undo::plan_revert;
 use crate::decide::operation::procedure::{OperationSummary, PreflightQuery, Procedure};
+use crate::decide::pod_loss::may_lose_data_to_probe;
 use crate::decide::restore::job::{RestoreInputs, RestoreJob, StagingObstacle};
 use crate::model::backup::{BackupFileInfo, join_database_names};
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
+use crate::model::kubernetes::ProbeHandler;
 use crate::model::names::Ordinal;
 
 use super::{RestoreRequest, describe_backup, server_to_load_into};
@@ -65,6 +67,9 @@ pub struct InPlaceRestore {
     /// Whether the account may not make servers read-only, so that clients can always write.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stays_writable: bool,
+    /// Whether the restore also sets `tx_read_only`, because root may write despite `read_only`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stops_privileged_writers: bool,
     /// Whether a load has begun, so that the databases may be incomplete.
     #[serde(default)]
     #[serde(rename = "loading")]
@@ -104,10 +109,17 @@ impl InPlaceRestore {
         snapshot: &Snapshot,
     ) -> Self {
         let can_block_writes = situation.pre_restore_state.limited_account.is_none();
+        let stops_privileged_writers = can_block_writes
+            && currently_writable_servers(snapshot).all(|it| {
+                !has_read_only_transactions(snapshot, it) && !has_writing_probe(snapshot, it)
+            });
         let mut plan_notes = situation.plan_notes(&job);
         plan_notes.extend([
             format!("It is loaded in place, because {reason}. Nothing is tried first, not even the foreign keys of tables that stay. If the server rejects a statement, the saved databases are loaded again, unless that would lose something."),
-            if can_block_writes {
+            if stops_privileged_writers {
+                "Stop your applications first, if you can: until the end they cannot write to any database. \
+                 All sessions are ended before and after the load, and so is one that blocks it for 5 s."
+            } else if can_block_writes {
                 "Stop your applications first, if you can: until the end they cannot write to any database, and a session that is \
              proven to block the load for 5 s is ended. \
              Accounts that may write on a read-only server (root, or ALL PRIVILEGES) must not do so: that would be lost."
@@ -137,6 +149,7 @@ impl InPlaceRestore {
                 .filter(|_| can_block_writes)
                 .collect(),
             stays_writable: !can_block_writes,
+            stops_privileged_writers,
             has_load_begun: false,
             is_rolled_back_for_retry: false,
             is_backup_loaded: false,
@@ -261,6 +274,23 @@ fn currently_writable_servers(snapshot: &Snapshot) -> impl Iterator<Item = Ordin
     snapshot.expected_ordinals().filter(|ordinal| {
         responding_server(snapshot, *ordinal).is_some_and(|server| !server.read_only)
     })
+}
+
+fn has_read_only_transactions(snapshot: &Snapshot, member: Ordinal) -> bool {
+    responding_server(snapshot, member).is_some_and(|it| it.client_access.tx_read_only)
+}
+
+/// Such a liveness probe would restart the server during the load, if root could not write.
+fn has_writing_probe(snapshot: &Snapshot, member: Ordinal) -> bool {
+    let probe = snapshot.layout_of(member).liveness_probe.as_ref();
+    let Some(ProbeHandler::Exec(command)) = probe.map(|it| &it.handler) else {
+        return false;
+    };
+    let command = command.to_uppercase();
+    ["INSERT ", "REPLACE ", "UPDATE ", "DELETE ", "CREATE "]
+        .iter()
+        .any(|it| command.contains(it))
+        || may_lose_data_to_probe(snapshot, member)
 }
 
 impl Procedure for InPlaceRestore {
@@ -616,6 +646,8 @@ fn servers_to_make_writable(
         .copied()
         .filter(|ordinal| {
             responding_server(snapshot, *ordinal).is_some_and(|server| server.read_only)
+                || restore.stops_privileged_writers
+                    && has_read_only_transactions(snapshot, *ordinal)
         })
 }
 

@@ -46,6 +46,13 @@ pub struct StagedRestore {
     /// the staging databases.
     #[serde(rename = "repeatsFinish")]
     pub is_retrying_final_step: bool,
+    /// Whether a swap has begun and not ended, so that tables may reject clients.
+    #[serde(
+        default,
+        rename = "swapping",
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    pub is_swapping: bool,
     /// The error with which the server rejected the dump, if it did. The restore then rolls itself
     /// back.
     #[serde(rename = "rejection")]
@@ -86,6 +93,7 @@ impl StagedRestore {
             next_step: Some(RestoreStep::LoadIntoStaging),
             last_begun_step: None,
             is_retrying_final_step: false,
+            is_swapping: false,
             rejection_error: None,
             closing_remarks: Vec::new(),
         }
@@ -115,7 +123,7 @@ impl StagedRestore {
             ));
             lines.push(format!(
                 "tables {control}_hidden*, on Galera: your tables, maybe without triggers; \
-                 {control}.{HIDDEN_NAMES_TABLE} has their names"
+                 {control}.{HIDDEN_NAMES_TABLE} has their names, which invalid views hold"
             ));
         }
 
@@ -331,6 +339,8 @@ impl Procedure for StagedRestore {
     }
 
     fn record_step_start(&mut self, step: &Step, _at: Timestamp) {
+        self.is_swapping |=
+            matches!(step.action, Action::StagedRestoreStep { step, .. } if step.swaps_tables());
         if let Action::StagedRestoreStep { step, .. } = step.action
             && step <= RestoreStep::DropStagingAfterSuccess
         {
@@ -347,6 +357,7 @@ impl Procedure for StagedRestore {
             return;
         };
 
+        self.is_swapping &= matches!(result, RestoreStepResult::StatementRejected(_));
         match result {
             RestoreStepResult::Done(remarks) => {
                 self.next_step = step.successor();

@@ -1,4 +1,6 @@
+use crate::decide::goal::Goal;
 use crate::decide::operation::lifecycle::intent::Intent;
+use crate::decide::operation::lifecycle::journal::{Journal, Outcome};
 use crate::decide::operation::plan::Decision;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::action_results::{ActionResults, PreRestoreDump};
@@ -7,6 +9,7 @@ use crate::decide::operation::testing::{self, NewOperation};
 use crate::decide::restore::scope::RestoreSelection;
 use crate::decide::restore::tests::{ONE_TABLE_DUMP, build_situation};
 use crate::model::backup::{BackupCreationMethod, BackupDescription, Database};
+use crate::model::cluster::journal_summary::SWAPPING_MARK;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::dump::inventory::ObjectKey;
 use crate::model::fact::Fact;
@@ -401,4 +404,49 @@ fn a_renamed_table_does_not_lose_its_trigger_to_the_restored_one() {
         begin("former_name").unwrap_err().unwrap().summary,
         "shop.orders is not restored, and would lose its trigger round"
     );
+}
+
+#[test]
+fn only_half_a_swap_waits_for_a_recovery() {
+    let snapshot = healthy_galera();
+    let done = || RestoreStepResult::Done(Vec::new());
+    let rejected = RestoreStepResult::StatementRejected("error 1064".to_owned());
+    for (end_of_swap, is_kept) in [(rejected, true), (done(), false)] {
+        let mut restore = begin_test_restore(&snapshot, ONE_TABLE_DUMP, "10.11.6");
+        complete_next_step(&mut restore, &snapshot, done());
+        complete_next_step(&mut restore, &snapshot, end_of_swap);
+        let restore = restore.into_operation();
+        let stored = serde_json::to_string(&restore).unwrap();
+        assert_eq!(stored.contains(SWAPPING_MARK), is_kept);
+        assert_eq!(
+            testing::default_intent(Goal::Recover).can_replace(&restore),
+            is_kept
+        );
+        assert!(!testing::default_intent(Goal::Restart).can_replace(&restore));
+
+        let mut journal = Journal::default();
+        let stored_task = |it: &Journal| it.to_stored().current_operation.map(|it| it.task);
+        let recovery = NewOperation::recovery(&snapshot).into_operation();
+        journal.begin_operation("uid", restore.clone());
+        journal.begin_operation("uid", recovery.clone());
+        assert_eq!(stored_task(&journal), Some(recovery.task));
+        journal.end_operation(Outcome::Done, "", snapshot.taken_at);
+        assert_eq!(stored_task(&journal), is_kept.then_some(restore.task));
+    }
+}
+
+#[test]
+fn in_place_resets_tx_read_only_unless_it_was_set_before() {
+    for was_set in [false, true] {
+        let mut snapshot = healthy_replication();
+        server_report_mut(&mut snapshot, 0)
+            .client_access
+            .tx_read_only = was_set;
+        let mut restore = begin_test_restore(&snapshot, UNSTAGEABLE_SCRIPT, "10.11.6");
+        restore.restoring().is_backup_loaded = true;
+        server_report_mut(&mut snapshot, 0)
+            .client_access
+            .tx_read_only = true;
+        assert_eq!(next_step_ids(&restore, &snapshot).is_empty(), was_set);
+    }
 }

@@ -1,6 +1,6 @@
 //! The changes of a swap, and their SQL.
 
-use crate::decide::restore::catalog::Renames;
+use crate::decide::restore::catalog::{Renames, parked_placeholder};
 use crate::decide::restore::foreign_keys::{ForeignKey, TableName, quote_table};
 use crate::decide::restore::triggers::TriggerScript;
 use crate::model::dump::OutgoingStatement;
@@ -52,12 +52,7 @@ impl Change {
         match self {
             Self::Sql(statement) => vec![statement.clone()],
             Self::Rename(renames) => {
-                Vec::from_iter(rename_statement(renames.iter().map(|(from, to)| {
-                    let from = hidden.remove(from).unwrap_or_else(|| from.clone());
-                    let hidden_name = to_hide.get(to);
-                    hidden.extend(hidden_name.map(|name| (to.clone(), name.clone())));
-                    (from, hidden_name.unwrap_or(to).clone())
-                })))
+                Vec::from_iter(rename_statement(rename_hidden(renames, to_hide, hidden)))
             }
             Self::AlterKey {
                 table,
@@ -103,6 +98,31 @@ impl Change {
             },
         }
     }
+}
+
+/// Returns the renames with hidden names. Placeholders move along, so that exactly the hidden tables
+/// have one.
+fn rename_hidden(
+    renames: &[(TableName, TableName)],
+    to_hide: &Renames,
+    hidden: &mut Renames,
+) -> Vec<(TableName, TableName)> {
+    let before = hidden.clone();
+    let mut all = Vec::new();
+    for (from, to) in renames {
+        let from = hidden.remove(from).unwrap_or_else(|| from.clone());
+        let hidden_name = to_hide.get(to);
+        hidden.extend(hidden_name.map(|name| (to.clone(), name.clone())));
+        all.push((from, hidden_name.unwrap_or(to).clone()));
+    }
+    for (own, name) in to_hide {
+        match (before.contains_key(own), hidden.contains_key(own)) {
+            (true, false) => all.push((own.clone(), parked_placeholder(name))),
+            (false, true) => all.push((parked_placeholder(name), own.clone())),
+            _ => {}
+        }
+    }
+    all
 }
 
 /// A generated name has followed its hidden table, unless the key was added since.

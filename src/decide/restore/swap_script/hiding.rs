@@ -9,23 +9,26 @@
 //!
 //! One `RENAME TABLE` of all tables that foreign keys connect is safe from both. So one such
 //! statement hides them, and another reveals them. A script that is cut leaves them hidden.
+//!
+//! An invalid view holds the name of each hidden table. Otherwise a client could create the table
+//! anew, and write to that one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::decide::restore::catalog::{Renames, SwapCatalog};
-use crate::decide::restore::foreign_keys::{ForeignKey, TableName};
+use crate::decide::restore::catalog::{Renames, SwapCatalog, parked_placeholder};
+use crate::decide::restore::foreign_keys::{ForeignKey, TableName, quote_table};
 use crate::decide::restore::scope::RestoreScope;
 use crate::model::dump::OutgoingStatement;
 use crate::model::quote::{quote_qualified_name, quote_string};
 
-use super::change::{Change, rename_statement};
+use super::change::{Change, indivisible_statement, rename_statement};
 use super::temporary_name;
 
 /// The table of the control database with both names of each table that is or was hidden.
 pub const HIDDEN_NAMES_TABLE: &str = "hidden_names";
 
 pub const HIDING_NOTE: &str = "If the swap changes triggers or foreign keys, those tables and all \
-    that keys connect to them are briefly missing (error 1146).";
+    that keys connect to them briefly reject clients (error 1356).";
 
 /// Returns `start`, and all that `links` connect to it in either direction.
 pub fn find_connected<'a, T: Ord>(
@@ -68,7 +71,7 @@ pub(super) fn choose_tables(
     let prefix = format!("{}_hidden_", scope.control_database);
     find_connected(altered.iter().chain(before.hidden.keys()), links)
         .into_iter()
-        .filter(|table| scope.is_live(table) && !before.namesakes.values().any(|it| it == *table))
+        .filter(|table| scope.is_live(table))
         .map(|it| (it.clone(), (it.0.clone(), temporary_name(&prefix, &it.1))))
         .collect()
 }
@@ -80,30 +83,64 @@ pub(super) fn render_hidden(
     changes: &[Change],
     to_hide: &Renames,
 ) -> Vec<OutgoingStatement> {
-    let drops = before
-        .keys_of_namesakes
-        .iter()
-        .map(ForeignKey::drop_statement);
-    let mut statements = Vec::from_iter(drops.map(OutgoingStatement::from));
+    let mut statements = Vec::new();
     if !to_hide.is_empty() {
         statements.extend(record_names(scope, to_hide));
     }
+    let has_placeholder =
+        |it: &TableName| before.hidden.contains_key(it) && before.views.contains(it);
+    let missing = to_hide.iter().filter(|it| !has_placeholder(it.0));
+    let missing = Vec::from_iter(missing.map(|it| parked_placeholder(it.1)));
+    statements.extend(create_invalid_views(scope, &missing));
+
     let mut hidden = to_hide.clone();
     hidden.retain(|table, _| before.tables.contains(table));
-    let visible = (hidden.clone().into_iter()).filter(|it| !before.hidden.contains_key(&it.0));
-    statements.extend(rename_statement(visible));
+    let mut renames = Vec::new();
+    for (own, name) in &hidden {
+        if !before.hidden.contains_key(own) {
+            renames.push((own.clone(), name.clone()));
+        }
+        if !has_placeholder(own) {
+            renames.push((parked_placeholder(name), own.clone()));
+        }
+    }
+    statements.extend(rename_statement(renames));
 
-    statements.extend(
-        changes
-            .iter()
-            .flat_map(|it| it.render(to_hide, &mut hidden)),
-    );
+    for change in changes {
+        statements.extend(change.render(to_hide, &mut hidden));
+    }
 
-    let revealed = hidden.into_iter().map(|(own, hidden)| (hidden, own));
-    statements.extend(rename_statement(
-        before.namesakes.clone().into_iter().chain(revealed),
-    ));
+    statements.extend(rename_statement(hidden.into_iter().flat_map(
+        |(own, name)| [(own.clone(), parked_placeholder(&name)), (name, own)],
+    )));
+    let mut parked = before.parked_placeholders.clone();
+    parked.extend(to_hide.values().map(parked_placeholder));
+    if !parked.is_empty() {
+        let names = Vec::from_iter(parked.iter().map(quote_table)).join(", ");
+        statements.push(indivisible_statement(&format!(
+            "DROP VIEW IF EXISTS {names}"
+        )));
+    }
     statements
+}
+
+/// Their base has a name of its own, so that the views of an earlier script stay invalid.
+fn create_invalid_views(scope: &RestoreScope, views: &[TableName]) -> Vec<OutgoingStatement> {
+    if views.is_empty() {
+        return Vec::new();
+    }
+    let views = Vec::from_iter(views.iter().map(quote_table));
+    let base = temporary_name("restore_in_progress_", &views.concat());
+    let base = quote_qualified_name(&scope.control_database, &base);
+
+    let mut statements = vec![format!("CREATE OR REPLACE VIEW {base} AS SELECT 1")];
+    statements.extend(
+        views
+            .iter()
+            .map(|it| format!("CREATE OR REPLACE VIEW {it} AS SELECT 1 FROM {base}")),
+    );
+    statements.push(format!("DROP VIEW {base}"));
+    statements.into_iter().map(Into::into).collect()
 }
 
 fn record_names(scope: &RestoreScope, to_hide: &Renames) -> [OutgoingStatement; 2] {

@@ -24,6 +24,8 @@ pub(super) fn put_operation_command_first(context: &VerdictContext, findings: &m
 
     let first_command = match findings.iter().find_map(hung_pod_delete_command) {
         Some(deletion) => deletion.clone(),
+        // The recovery suspends such a restore.
+        None if context.is_swapping_tables() && findings.iter().any(needs_bootstrap) => return,
         None if command == resume && would_resume_wait_forever(context, findings) => {
             Verb::GiveUp.command(name)
         }
@@ -33,6 +35,10 @@ pub(super) fn put_operation_command_first(context: &VerdictContext, findings: &m
         .next_commands
         .retain(|other| *other != first_command);
     findings[0].next_commands.insert(0, first_command);
+}
+
+fn needs_bootstrap(finding: &Finding) -> bool {
+    matches!(*finding.rule, galera::NO_PRIMARY | galera::ALL_DOWN)
 }
 
 /// Returns the `kubectl delete` command if `finding` is about a hung server. The command is

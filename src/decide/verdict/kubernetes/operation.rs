@@ -130,6 +130,8 @@ fn describe_operation(context: &VerdictContext, operation: &UnfinishedOperation)
 
     let state = if operation.is_running(context.snapshot.taken_at) {
         "running"
+    } else if context.is_swapping_tables() {
+        "unfinished, and some tables may reject clients"
     } else {
         "unfinished"
     };

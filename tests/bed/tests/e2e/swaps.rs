@@ -24,7 +24,7 @@ const TABLES: usize = 4;
 /// Lock wait timeout and deadlock, after which applications retry.
 const RETRIED_ERRORS: [u16; 2] = [1205, 1213];
 /// On Galera, tables are hidden while their triggers and keys change.
-const ER_NO_SUCH_TABLE: u16 = 1146;
+const ER_VIEW_INVALID: u16 = 1356;
 const FOREIGN_KEY_ERRORS: [u16; 2] = [1451, 1452];
 
 struct Random(u64);
@@ -116,7 +116,7 @@ fn write_and_check(client: &mut Conn, table: usize) -> Result<()> {
 }
 
 fn write_until(mut client: Conn, is_stopped: &AtomicBool, is_galera: bool) -> Result<()> {
-    let is_retried = |code| RETRIED_ERRORS.contains(&code) || is_galera && code == ER_NO_SUCH_TABLE;
+    let is_retried = |code| RETRIED_ERRORS.contains(&code) || is_galera && code == ER_VIEW_INVALID;
     let mut successes = 0;
     for table in (0..TABLES)
         .cycle()
@@ -380,12 +380,12 @@ pub fn beside_related_writes(stage: &TestStage) -> Result<()> {
         for _ in 0..6 {
             restore(stage, &file, &[], 0)?;
         }
-        // This needs a load in place, where read_only does not stop these writers.
-        fs::write(&file, format!("{SHOP} CALL shop.migrate();\n"))?;
-        let ended = restore(stage, &file, &[], 1)?;
-        let output = describe_output(&ended);
-        ensure!(output.contains("deadlock"), "{output}");
-        run_expecting_exit(stage, &["operation", "abort", "db", "--yes"], 0).map(drop)
+        // This needs a load in place, which stops these writers although they are root.
+        fs::write(
+            &file,
+            format!("{SHOP} CALL sys.table_exists('shop', 'orders', @kind);\n"),
+        )?;
+        restore(stage, &file, &[], 0).map(drop)
     })?;
     thread::sleep(Duration::from_secs(1));
     stage.cluster.sql(
@@ -404,13 +404,14 @@ pub fn beside_related_writes(stage: &TestStage) -> Result<()> {
     drop_databases(stage)
 }
 
-/// A swap that is larger than all buffers on its way reveals its tables without the plugin.
-pub fn outlives_the_plugin(stage: &TestStage) -> Result<()> {
-    const TRIGGERS: usize = 100;
-    const HIDDEN: &str = "SHOW TABLES FROM shop LIKE '%hidden%'";
+const LONG_SWAP_TRIGGERS: usize = 100;
+const HIDDEN_TABLES_QUERY: &str = "SELECT TABLE_NAME FROM information_schema.TABLES \
+    WHERE TABLE_SCHEMA = 'shop' AND TABLE_NAME LIKE '%hidden%' AND TABLE_NAME NOT LIKE '%view'";
 
+/// Starts a restore whose swap is larger than all buffers on its way, and waits for hidden tables.
+fn begin_long_swap(stage: &TestStage) -> Result<Child> {
     let padding = "x".repeat(250_000);
-    let tables = (0..TRIGGERS).map(|it| {
+    let tables = (0..LONG_SWAP_TRIGGERS).map(|it| {
         format!(
             "CREATE TABLE t{it} (id INT PRIMARY KEY); \
              CREATE TRIGGER t{it} AFTER INSERT ON t{it} FOR EACH ROW DO '{padding}';\n"
@@ -430,23 +431,133 @@ pub fn outlives_the_plugin(stage: &TestStage) -> Result<()> {
         LONG_POD_TIMEOUT_FLAG,
     ];
     let mut plugin = spawn_plugin(stage, &args)?;
-    while server.query_first::<String, _>(HIDDEN)?.is_none() {
+    while server
+        .query_first::<String, _>(HIDDEN_TABLES_QUERY)?
+        .is_none()
+    {
         ensure!(plugin.try_wait()?.is_none(), "no table was hidden");
         thread::sleep(Duration::from_millis(5));
     }
+    Ok(plugin)
+}
+
+fn ensure_long_swap_is_complete(stage: &TestStage) -> Result<()> {
+    stage.cluster.wait_healthy(Duration::from_mins(5))?;
+    for member in 0..stage.cluster.shape.members {
+        let mut server = connect(stage, member)?;
+        server.query_drop("SET wsrep_sync_wait = 15")?;
+        for list in ["TABLES", "TRIGGERS"] {
+            let count = server.query_iter(format!("SHOW {list} FROM shop"))?.count();
+            ensure!(
+                count == LONG_SWAP_TRIGGERS,
+                "db-{member} has {count} {list}"
+            );
+        }
+    }
+    drop_databases(stage)
+}
+
+fn resume(stage: &TestStage) -> Result<()> {
+    let args = ["operation", "resume", "db", "--yes", LONG_POD_TIMEOUT_FLAG];
+    run_expecting_exit(stage, &args, 0).map(drop)
+}
+
+/// The tables return without the plugin, and a client cannot take their names meanwhile.
+pub fn outlives_the_plugin(stage: &TestStage) -> Result<()> {
+    let mut server = connect(stage, 0)?;
+    let mut plugin = begin_long_swap(stage)?;
+    server.query_drop("CREATE TABLE IF NOT EXISTS shop.t0 (id INT PRIMARY KEY)")?;
     plugin.kill()?;
     plugin.wait()?;
 
     let deadline = Instant::now() + Duration::from_mins(1);
-    while let Some(table) = server.query_first::<String, _>(HIDDEN)? {
+    while let Some(table) = server.query_first::<String, _>(HIDDEN_TABLES_QUERY)? {
         ensure!(Instant::now() < deadline, "{table} stays");
         thread::sleep(Duration::from_millis(200));
     }
-    ensure!(server.query_iter("SHOW TRIGGERS FROM shop")?.count() == TRIGGERS);
-    run_expecting_exit(
-        stage,
-        &["operation", "resume", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
-        0,
+    ensure!(server.query_iter("SHOW TRIGGERS FROM shop")?.count() == LONG_SWAP_TRIGGERS);
+    resume(stage)?;
+    ensure_long_swap_is_complete(stage)
+}
+
+/// Another member completes the swap of one that crashes or shuts down.
+pub fn outlives_its_member(stage: &TestStage) -> Result<()> {
+    for is_crash in [true, false] {
+        let (pod, mut server) = (stage.cluster.pod(0)?, connect(stage, 0)?);
+        let plugin = begin_long_swap(stage)?;
+        if is_crash {
+            stage.faults.kill_server(&pod)?;
+        } else {
+            server.query_drop("SHUTDOWN")?;
+        }
+        let ended = plugin.wait_with_output()?;
+        ensure!(ended.status.success(), "{ended:?}");
+        ensure_long_swap_is_complete(stage)?;
+    }
+    Ok(())
+}
+
+/// After a crash of all members, the recovery keeps the journal that completes the swap.
+pub fn outlives_the_cluster(stage: &TestStage) -> Result<()> {
+    let pods = stage.cluster.pods()?;
+    let mut plugin = begin_long_swap(stage)?;
+    stage.faults.kill_servers(&pods)?;
+    plugin.kill()?;
+    plugin.wait()?;
+
+    let args = ["galera", "recover", "db", "--yes", LONG_POD_TIMEOUT_FLAG];
+    let ended = run_expecting_exit(stage, &args, 0)?;
+    ensure!(
+        stdout_contains(&ended, "A restore is unfinished"),
+        "{}",
+        describe_output(&ended)
+    );
+    resume(stage)?;
+    ensure_long_swap_is_complete(stage)
+}
+
+/// A client that logs in as root during a load in place cannot write, and afterwards it can.
+pub fn root_during_load_in_place(stage: &TestStage) -> Result<()> {
+    const ER_READ_ONLY_TRANSACTION: u16 = 1792;
+    const IS_LOADING: &str =
+        "SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO = 'DO SLEEP(8)'";
+    const INSERT: &str = "INSERT INTO shop.t VALUES (1)";
+
+    let primary = writable_ordinal(stage)?;
+    drop_databases(stage)?;
+    let mut early = connect(stage, primary)?;
+    early.query_drop(
+        "CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY); \
+         CREATE PROCEDURE shop.migrate() DO SLEEP(8)",
     )?;
+    let dump = "USE shop; CALL migrate(); CREATE OR REPLACE TABLE t (id INT PRIMARY KEY);\n";
+    fs::write(stage.artifacts_folder.join("migrate.sql"), dump)?;
+
+    let args = [
+        "restore",
+        "db",
+        "--from=migrate.sql",
+        "--yes",
+        LONG_POD_TIMEOUT_FLAG,
+    ];
+    let mut plugin = spawn_plugin(stage, &args)?;
+    while !stage
+        .cluster
+        .sql(primary, IS_LOADING)
+        .is_ok_and(|it| it == "1")
+    {
+        ensure!(plugin.try_wait()?.is_none(), "the load was not seen");
+        thread::sleep(Duration::from_millis(100));
+    }
+    let mut late = connect(stage, primary)?;
+    let writes = [&mut early, &mut late].map(|it| it.query_drop(INSERT));
+    let ended = plugin.wait_with_output()?;
+    ensure!(ended.status.success(), "{ended:?}");
+    ensure!(
+        matches!(&writes, [Err(_), Err(mysql::Error::MySqlError(it))] if it.code == ER_READ_ONLY_TRANSACTION),
+        "{writes:?}"
+    );
+    ensure!(late.ping().is_err(), "a read-only session stays");
+    stage.cluster.sql(primary, INSERT)?;
     drop_databases(stage)
 }

@@ -91,7 +91,7 @@ impl SwapScenario {
     }
 
     /// Makes the catalog that of a script that was cut while `table` was hidden.
-    fn leave_hidden(&mut self, table: &str, created_since: &[&str]) {
+    fn leave_hidden(&mut self, table: &str) {
         let own = table_name(table);
         let hidden = (
             own.0.clone(),
@@ -99,13 +99,8 @@ impl SwapScenario {
         );
         let names = Renames::from([(own, hidden)]);
         self.catalog.apply_renames(&names);
-        self.catalog
-            .tables
-            .extend(created_since.iter().map(|it| table_name(it)));
-        if created_since.contains(&table) {
-            self.add_key("fk", table, "crm.totals");
-        }
-        self.catalog.recognize_hidden_tables(names);
+        self.catalog.views.insert(table_name(table));
+        self.catalog.recognize_hidden_tables(names).unwrap();
         assert!(self.catalog.find_leftover(&self.job.scope).is_some());
     }
 
@@ -162,6 +157,7 @@ impl SwapScenario {
 fn check_and_outline(script: &SwapScript) -> String {
     let revealed = SwapCatalog {
         hidden: Renames::new(),
+        parked_placeholders: BTreeSet::new(),
         ..script.catalog.clone()
     };
     assert_eq!(revealed.find_leftover(script.scope), None);
@@ -460,7 +456,7 @@ fn galera_hides_nothing_unless_a_key_leaves_the_swapped_tables() {
 fn a_table_stays_hidden_until_it_has_all_triggers() {
     let [round, stamp] = ["round", "stamp"].map(|name| create_trigger(name, "UPDATE", "orders"));
     let mut scenario = SwapScenario::on_galera(&[ORDERS, &round, &stamp]);
-    scenario.leave_hidden("shop.orders", &[]);
+    scenario.leave_hidden("shop.orders");
     let script = scenario.continue_from(Swapped);
     let (before, after) = script.split_once("RENAME TABLE ").unwrap();
     assert!(
@@ -468,19 +464,51 @@ fn a_table_stays_hidden_until_it_has_all_triggers() {
         "{script}"
     );
     assert!(
-        after.starts_with("shop.hidden_orders TO shop.orders\n"),
+        after.starts_with(
+            "shop.orders TO shop.hidden_orders_view, shop.hidden_orders TO shop.orders\n"
+        ),
         "{script}"
     );
 }
 
 #[test]
-fn an_abort_reveals_a_table_and_keeps_what_a_client_created_in_its_place() {
+fn an_abort_reveals_a_table_with_or_without_its_placeholder() {
+    const END: &str = "RENAME TABLE crm.notes TO crm.hidden_notes_view, crm.hidden_notes TO crm.notes\n\
+        DROP VIEW IF EXISTS crm.hidden_notes_view";
+
     let mut scenario = SwapScenario::on_galera(&[ORDERS]);
-    scenario.leave_hidden("crm.notes", &["crm.notes", "crm.notes_conflict1"]);
+    scenario.leave_hidden("crm.notes");
     let script = scenario.undo_from(Staged);
-    assert!(script.starts_with("ALTER TABLE crm.notes DROP FOREIGN KEY fk\n"));
+    assert!(
+        script.contains(END) && !script.contains("REPLACE VIEW"),
+        "{script}"
+    );
+
+    scenario.catalog.views.clear();
+    let script = scenario.undo_from(Staged);
+    assert!(
+        script.contains(&format!("crm.hidden_notes_view TO crm.notes\n{END}")),
+        "{script}"
+    );
+}
+
+#[test]
+fn what_a_cut_script_has_left_is_recognized() {
+    let mut scenario = SwapScenario::on_galera(&[ORDERS]);
+    let names = Renames::from([(table_name("crm.notes"), table_name("crm.h"))]);
+    scenario.catalog.views.insert(table_name("crm.h_view"));
+    scenario
+        .catalog
+        .recognize_hidden_tables(names.clone())
+        .unwrap();
     assert_eq!(
-        script.lines().last(),
-        Some("RENAME TABLE crm.notes TO crm.notes_conflict2, crm.hidden_notes TO crm.notes")
+        scenario.undo_from(Staged).trim(),
+        "DROP VIEW IF EXISTS crm.h_view"
+    );
+
+    scenario.catalog.tables.insert(table_name("crm.h"));
+    assert_eq!(
+        scenario.catalog.recognize_hidden_tables(names),
+        Err(table_name("crm.notes"))
     );
 }

@@ -6,13 +6,14 @@ use super::{Body, KEEPS, group};
 use crate::groups::TestGroup;
 use crate::{dumps, swaps};
 
-const TRIALS: [(&str, Body); 8] = [
+const TRIALS: [(&str, Body); 9] = [
     ("rejected", dumps::rejected),
     ("interrupted", dumps::interrupted),
     ("parts_of_a_backup", dumps::parts_of_a_backup),
     ("as_the_client_loads_them", dumps::as_the_client_loads_them),
     ("of_mydumper", dumps::of_mydumper),
     ("under_writers", dumps::under_writers),
+    ("root_in_place", swaps::root_during_load_in_place),
     ("swap_obstacles", swaps::obstacles),
     ("swap_interrupted_anywhere", swaps::interrupted_anywhere),
 ];
@@ -49,6 +50,16 @@ pub(super) fn restore_groups() -> Vec<TestGroup> {
                 "dumps::swap_outlives_the_plugin::galera",
                 KEEPS,
                 swaps::outlives_the_plugin,
+            ));
+            trials.push((
+                "dumps::swap_outlives_its_member::galera",
+                KEEPS,
+                swaps::outlives_its_member,
+            ));
+            trials.push((
+                "dumps::swap_outlives_the_cluster::galera",
+                KEEPS,
+                swaps::outlives_the_cluster,
             ));
         }
         group(shape, &trials)
