@@ -433,7 +433,11 @@ impl<'a> ClientDiagnosis<'a> {
             ),
             (None, Some(denial)) if signs.is_still_denied && is_application => (
                 format!("{client} is denied as {} again and again", denial.user),
-                "Correct the password in its configuration file; no variable has a wrong one.",
+                if facts.servers.values().all(|it| it.known().is_some()) {
+                    "Correct the password in its configuration file; no variable has a wrong one."
+                } else {
+                    "Correct the password in its variables or its configuration file."
+                },
             ),
             _ => return None,
         };

@@ -358,6 +358,22 @@ pub(super) fn check_password(attempt: &LoginAttempt) -> StepResult {
     Ok(remedy.for_fault(finding))
 }
 
+/// Takes the place of [`check_password`] where the accounts cannot be read.
+pub(super) fn check_tried_password(context: &ClientContext) -> Option<CheckOutcome> {
+    let tried = context.facts.tried_password.as_ref()?;
+    let pod = context.snapshot.pod_name(tried.member);
+    if tried.is_accepted {
+        return Some(CheckOutcome::Passed(format!("{pod} accepts it")));
+    }
+
+    let summary = format!("{pod} rejects the password of {}", context.facts.name);
+    let remedy = match &tried.working_origin {
+        Some(origin) => context.take_password_from(origin),
+        None => context.edit_field(SettingField::Password, "set the password of the account"),
+    };
+    Some(remedy.for_fault(Finding::new(&CLIENT_LOGIN, summary).with_pods([pod])))
+}
+
 pub(super) fn check_limits(attempt: &LoginAttempt) -> StepResult {
     let LoginAttempt {
         context,

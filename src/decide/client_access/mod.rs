@@ -74,6 +74,11 @@ fn check_on_route(
         )
     };
 
+    let password = on_all(login::check_password).or_else(|why| {
+        let tried = login::check_tried_password(&context);
+        tried.filter(|_| route.leads_here).ok_or(why)
+    });
+
     [
         ("settings", Ok(variables::check_declared(&context))),
         (
@@ -96,7 +101,7 @@ fn check_on_route(
             ),
         ),
         ("account", on_all(login::check_account)),
-        ("password", on_all(login::check_password)),
+        ("password", password),
         ("limits", on_all(login::check_limits)),
         ("tls", on_all(login::check_tls)),
         ("database", on_all(login::check_database)),

@@ -124,6 +124,7 @@ fn observe(change: impl Fn(&mut ClientScene)) -> (Snapshot, ClientFacts) {
             .map(|it| (*it, Fact::Known(scene.access.clone())))
             .collect(),
         cluster_credentials: Vec::new(),
+        tried_password: None,
         users_of_password: Vec::new(),
         operator_users: Fact::Known(Vec::new()),
     };

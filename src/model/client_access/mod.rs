@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use self::accounts::ServerAccess;
 use self::settings::{ClientSettings, RunningValues};
-use super::credentials::Credential;
+use super::credentials::{Credential, ValueOrigin};
 use super::fact::Fact;
 use super::names::Ordinal;
 use crate::model::target_name::is_valid_object_name;
@@ -154,6 +154,7 @@ pub struct ClientFacts {
     pub cluster_credentials: Vec<Credential>,
     /// The users for whom the cluster declares the client's password.
     pub users_of_password: Vec<String>,
+    pub tried_password: Option<TriedPassword>,
     /// The `User` objects of mariadb-operator in the cluster's namespace, if they can be read.
     pub operator_users: Fact<Vec<Value>>,
 }
@@ -185,4 +186,13 @@ pub fn selects_labels(selector: &Value, labels: &Value) -> bool {
 pub fn service_selects(service: &Value, labels: &Value) -> bool {
     let selector = service["spec"]["selector"].as_object();
     selector.is_some_and(|it| it.iter().all(|(key, value)| labels[key] == *value))
+}
+
+/// A login with the client's password, where the plugin has only that account and cannot read hashes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TriedPassword {
+    pub member: Ordinal,
+    pub is_accepted: bool,
+    /// Where the cluster declares a password of that account that the server accepts.
+    pub working_origin: Option<ValueOrigin>,
 }

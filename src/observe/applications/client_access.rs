@@ -23,12 +23,13 @@ use crate::model::client_access::settings::{
     ClientSettings, RunningValues, SettingField, find_connections,
 };
 use crate::model::client_access::{
-    ClientFacts, ClientInstance, ClientKind, ClientName, NamespaceObjects, selects_labels,
+    ClientFacts, ClientInstance, ClientKind, ClientName, NamespaceObjects, TriedPassword,
+    selects_labels,
 };
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::credentials::SecretText;
-use crate::model::credentials::account::ServerAccount;
+use crate::model::credentials::account::{LoginOutcome, ServerAccount};
 use crate::model::credentials::environment::{ContainerEnvironment, ReferencedData};
+use crate::model::credentials::{Credential, SecretText};
 use crate::model::fact::{Fact, Why};
 use crate::model::json::items;
 use crate::model::names::Ordinal;
@@ -128,6 +129,7 @@ pub async fn observe_client(
         server_objects,
         servers: BTreeMap::new(),
         cluster_credentials: Vec::new(),
+        tried_password: None,
         users_of_password: Vec::new(),
         operator_users: Fact::Unknown(Why::NotRequested),
     };
@@ -156,6 +158,7 @@ async fn add_server_facts(
     let mut servers = BTreeMap::new();
     let mut cluster_credentials = Vec::new();
     let mut users_of_password = Vec::new();
+    let mut tried_password = None;
     if let Fact::Known(settings) = &facts.settings {
         let reads = snapshot.members.keys().map(async |member| {
             (
@@ -183,14 +186,59 @@ async fn add_server_facts(
                 .as_result()
                 .is_ok_and(|user| settings.text(SettingField::User) == Ok(user))
         });
+        tried_password = Box::pin(try_password(
+            api,
+            snapshot,
+            settings,
+            &cluster_credentials,
+            limit,
+        ))
+        .await;
     }
     ClientFacts {
+        tried_password,
         servers,
         cluster_credentials,
         users_of_password,
         operator_users: read_operator_users(api, snapshot).await.into(),
         ..facts
     }
+}
+
+async fn try_password(
+    api: &Api,
+    snapshot: &Snapshot,
+    settings: &ClientSettings,
+    declared: &[Credential],
+    limit: Duration,
+) -> Option<TriedPassword> {
+    let user = settings.text(SettingField::User).ok()?;
+    let (member, _) =
+        (snapshot.servers_by_member()).find(|it| it.1.limited_account.as_deref() == Some(user))?;
+    let accepts = async |password: &Fact<SecretText>| match check_login(
+        api, snapshot, member, user, password, limit,
+    )
+    .await
+    .outcome
+    {
+        Fact::Known(LoginOutcome::Accepted) => Some(true),
+        Fact::Known(LoginOutcome::Denied) => Some(false),
+        _ => None,
+    };
+
+    let password = SecretText::new(settings.text(SettingField::Password).ok()?);
+    let is_accepted = accepts(&Fact::Known(password)).await?;
+    let mut working_origin = None;
+    for credential in declared.iter().filter(|_| !is_accepted) {
+        if accepts(&credential.password).await == Some(true) {
+            working_origin = Some(credential.origin.clone());
+        }
+    }
+    Some(TriedPassword {
+        member,
+        is_accepted,
+        working_origin,
+    })
 }
 
 /// The `User` objects of the cluster.

@@ -374,6 +374,7 @@ impl Surveyor<'_> {
             server_objects: Arc::clone(&self.clients.objects),
             servers: BTreeMap::new(),
             cluster_credentials: Vec::new(),
+            tried_password: None,
             users_of_password: Vec::new(),
             operator_users: Fact::Unknown(Why::NotRequested),
         };
@@ -420,7 +421,10 @@ impl Surveyor<'_> {
             .accounts
             .known_items()
             .map(|it| it.changed_at.unwrap_or(0) + 1);
-        let Some(Ok(changed_at)) = changes.max().map(Timestamp::from_second) else {
+        // An account that is no administrator cannot see when a password has changed.
+        let unknown_change = login.accounts.known().is_none().then_some(0);
+        let Some(Ok(changed_at)) = changes.max().or(unknown_change).map(Timestamp::from_second)
+        else {
             return false;
         };
         let logs = self
