@@ -86,6 +86,13 @@ fn ignoring_error(code: u32, statement: &str) -> String {
     format!("BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR {code} BEGIN END; {statement}; END")
 }
 
+/// Takes the user lock by which other sessions find that of a script.
+#[must_use]
+pub fn script_lock_statement(scope: &RestoreScope) -> String {
+    let name = quote_string(&scope.control_database);
+    ignoring_error(ER_NOT_SUPPORTED_YET, &format!("DO GET_LOCK({name}, 10)"))
+}
+
 /// Returns a statement that changes nothing, and fails unless it can lock all `tables` exclusively.
 #[must_use]
 pub fn lock_probe_statement(tables: &BTreeSet<TableName>) -> String {
@@ -193,8 +200,7 @@ impl<'a> SwapScript<'a> {
     /// they run on in the pod if the plugin dies.
     #[must_use]
     pub fn finish(self) -> Vec<OutgoingStatement> {
-        let name = quote_string(&self.scope.control_database);
-        let lock = ignoring_error(ER_NOT_SUPPORTED_YET, &format!("DO GET_LOCK({name}, 10)"));
+        let lock = script_lock_statement(self.scope);
         let prologue = [SESSION_SETUP_SQL.to_owned(), lock].map(OutgoingStatement::from);
         let statements = self.statements();
         [self.preparation, prologue.into(), statements].concat()
@@ -224,6 +230,9 @@ impl<'a> SwapScript<'a> {
     /// Prepares the arriving tables, and swaps them in together with the progress marker.
     pub fn swap(&mut self, direction: SwapDirection, triggers: &[TriggerScript]) {
         self.tidy_tables();
+        if matches!(direction, SwapDirection::Back) {
+            self.drop_staged_namesakes();
+        }
         let start = self.changes.len();
         let (leaving, mut arriving) = self.plan_renames(direction);
 
@@ -314,6 +323,19 @@ impl<'a> SwapScript<'a> {
         if !statements.is_empty() {
             self.changes.extend(statements.into_iter().map(Change::Sql));
             self.push(SESSION_SETUP_SQL.to_owned());
+        }
+    }
+
+    /// A client may have created a table where the dump has a view. It leaves for the staging
+    /// database, which has that view.
+    fn drop_staged_namesakes(&mut self) {
+        for record in self.records {
+            let live = &record.database.name_on_cluster;
+            for key in &record.restored_objects {
+                if key.kind == ObjectKind::View && self.exists(live, &ObjectKey::table(&key.name)) {
+                    self.drop_object(&self.scope.staging_database_name(&record.database), key);
+                }
+            }
         }
     }
 

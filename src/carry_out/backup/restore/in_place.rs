@@ -19,6 +19,7 @@ use crate::decide::copy::pause::set_read_only_transactions_sql;
 use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::action_results::PreRestoreDump;
 use crate::decide::operation::plan::staged_restore::RestoreStepResult;
+use crate::decide::operation::restore::in_place::InPlaceRestore;
 use crate::decide::restore::foreign_keys::TableName;
 use crate::decide::restore::job::{RestoreInputs, RestoreJob};
 use crate::decide::restore::load_plan::LoadTask;
@@ -31,24 +32,27 @@ use crate::model::dump::DumpReadOptions;
 use crate::model::dump::inventory::{DumpInventory, ObjectKey};
 use crate::model::dump::meaning::ObjectKind;
 use crate::model::names::Ordinal;
-use crate::model::quote::{quote_name, quote_string};
+use crate::model::quote::quote_name;
 use crate::model::sql::database_name::is_database_name;
 
 use super::blockers::free_tables;
 use super::session::RestoreSession;
 use super::survey::{read_database_objects, survey_cluster};
+use super::writers::{ALLOW_WRITES_SQL, ensure_no_writer};
 use super::{RestoreStepError, Restorer, scan_unchanged_dump};
-
-/// Lets a session of the restore write where the restore has set `tx_read_only`.
-pub(super) const ALLOW_WRITES_SQL: &str = "SET SESSION tx_read_only = 0";
 
 impl StepExecutor<'_> {
     /// The servers on which the operation sets `tx_read_only`, if it does that.
-    pub(super) fn servers_with_tx_read_only(&self) -> Option<&BTreeSet<Ordinal>> {
+    fn servers_with_tx_read_only(&self) -> Option<&BTreeSet<Ordinal>> {
+        let restore = self.in_place_restore()?;
+        restore
+            .stops_privileged_writers
+            .then_some(&restore.originally_writable_servers)
+    }
+
+    pub(super) fn in_place_restore(&self) -> Option<&InPlaceRestore> {
         match &self.operation_details {
-            Some(Task::InPlaceRestore(it)) if it.stops_privileged_writers => {
-                Some(&it.originally_writable_servers)
-            }
+            Some(Task::InPlaceRestore(restore)) => Some(restore),
             _ => None,
         }
     }
@@ -104,7 +108,9 @@ impl StepExecutor<'_> {
         }
 
         if galera_state_of(snapshot, ordinal).is_some()
-            && matches!(&self.operation_details, Some(Task::InPlaceRestore(it)) if !it.is_partly_loaded())
+            && self
+                .in_place_restore()
+                .is_some_and(|it| !it.is_partly_loaded())
         {
             ensure_no_writer(
                 &mut RestoreSession::open_caught_up(self.api, &pod).await?,
@@ -196,12 +202,10 @@ impl StepExecutor<'_> {
             return Ok(RestoreStepResult::Done(Vec::new()));
         };
 
-        let planned_job = match &self.operation_details {
-            Some(Task::InPlaceRestore(restoring)) => {
-                restoring.job.as_ref().filter(|job| job.dump_path == file)
-            }
-            _ => None,
-        };
+        let planned_job = self
+            .in_place_restore()
+            .and_then(|it| it.job.as_ref())
+            .filter(|job| job.dump_path == file);
         let job = match planned_job {
             Some(job) => job.clone(),
             None => build_full_restore_job(snapshot, ordinal, (file, dump), survey).await?,
@@ -211,7 +215,9 @@ impl StepExecutor<'_> {
         let remarks = match restorer.load_in_place(session).await {
             Err(RestoreStepError::LoadFailed(error @ LoadError::Rejected { .. }))
                 if planned_job.is_some()
-                    && matches!(&self.operation_details, Some(Task::InPlaceRestore(it)) if it.can_revert_without_loss()) =>
+                    && self
+                        .in_place_restore()
+                        .is_some_and(InPlaceRestore::can_revert_without_loss) =>
             {
                 return Ok(RestoreStepResult::StatementRejected(error.to_string()));
             }
@@ -231,41 +237,6 @@ impl StepExecutor<'_> {
                 pod.name
             ))),
         }
-    }
-}
-
-/// Fails if a client writes to `databases` all the same, and they have triggers or foreign
-/// keys. Galera cannot safely change those beside a writer: see the swap's module `hiding`.
-async fn ensure_no_writer(
-    session: &mut RestoreSession,
-    databases: &[String],
-) -> Result<(), ChangeFailure> {
-    let names = Vec::from_iter(databases.iter().map(|it| quote_string(it))).join(", ");
-    let with_triggers_or_keys = format!(
-        "SELECT TRIGGER_SCHEMA FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA IN ({names}) \
-         UNION SELECT CONSTRAINT_SCHEMA FROM information_schema.REFERENTIAL_CONSTRAINTS \
-         WHERE CONSTRAINT_SCHEMA IN ({names})"
-    );
-
-    if session
-        .query_column(&with_triggers_or_keys)
-        .await?
-        .is_empty()
-    {
-        return Ok(());
-    }
-
-    session.execute("DO @start := NOW(), SLEEP(3)").await?;
-    let written_tables = format!(
-        "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) FROM information_schema.TABLES \
-         WHERE TABLE_SCHEMA IN ({names}) AND UPDATE_TIME > @start LIMIT 1"
-    );
-    match session.query_column(&written_tables).await?.pop() {
-        None => Ok(()),
-        Some(table) => Err(ChangeFailure::Rejected(format!(
-            "a client or event still writes to {table}, although the server is read-only. A load \
-             beside it can deadlock Galera, so stop it first"
-        ))),
     }
 }
 
@@ -373,7 +344,8 @@ impl Restorer<'_> {
         }
 
         let loaded = async {
-            self.load_part_of_dump(inventory, LoadTask::InPlace, route, Vec::new())
+            let load = self.load_part_of_dump(inventory, LoadTask::InPlace, route, Vec::new());
+            self.while_others_are_read_only(session, Box::pin(load))
                 .await?;
             let remarks = self.create_accounts(session, inventory).await?;
             Ok([remarks, self.copy_system_tables(session, inventory).await?].concat())

@@ -10,6 +10,7 @@ mod stage;
 pub mod survey;
 mod swap;
 mod swap_checks;
+mod writers;
 
 use std::fmt::Display;
 use std::path::Path;
@@ -22,6 +23,7 @@ use crate::carry_out::executor::StepExecutor;
 use crate::carry_out::executor::server::execute_idempotent;
 use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::staged_restore::{RestoreStep, RestoreStepResult};
+use crate::decide::operation::restore::in_place::InPlaceRestore;
 use crate::decide::operation::restore::staged::StagedRestore;
 use crate::decide::restore::job::{RestoreJob, TemporarySetting};
 use crate::decide::restore::load_plan::{LoadTask, is_large_load, load_program};
@@ -76,7 +78,7 @@ struct Restorer<'a> {
     ordinal: Ordinal,
     pod: PodRef,
     job: &'a RestoreJob,
-    has_set_tx_read_only: bool,
+    in_place: Option<&'a InPlaceRestore>,
 }
 
 impl StepExecutor<'_> {
@@ -144,7 +146,7 @@ impl StepExecutor<'_> {
             ordinal,
             pod: PodRef::for_member(snapshot, ordinal),
             job,
-            has_set_tx_read_only: self.servers_with_tx_read_only().is_some(),
+            in_place: self.in_place_restore(),
         }
     }
 }
@@ -295,11 +297,10 @@ impl Restorer<'_> {
 
         let statements =
             read_dump(Path::new(&self.job.dump_path))?.with_options(&self.job.read_options);
-        let prologue = self
-            .has_set_tx_read_only
-            .then(|| Ok(in_place::ALLOW_WRITES_SQL.to_owned().into()));
-        let script = prologue
+        let script = self
+            .loader_prologue()
             .into_iter()
+            .map(Ok)
             .chain(translator.translate_file(statements))
             .chain(epilogue.into_iter().map(Ok));
         load_statements(self.api, site, encoding, script).await

@@ -3,6 +3,7 @@
 use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
+use crate::carry_out::executor::server::with_statements_timeout;
 use crate::decide::operation::plan::staged_restore::RestoreStepResult;
 use crate::model::quote::quote_string;
 
@@ -33,6 +34,8 @@ impl RestoreSession {
     pub(super) async fn open_caught_up(api: &Api, pod: &PodRef) -> Result<Self, ChangeFailure> {
         let mut session = Self::open(api, pod).await?;
         session.execute("SET SESSION wsrep_sync_wait = 1").await?;
+        // If the member loses the quorum meanwhile, it never answers.
+        with_statements_timeout(session.execute("SELECT 1")).await?;
         Ok(session)
     }
 

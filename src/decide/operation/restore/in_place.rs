@@ -588,7 +588,7 @@ fn read_only_warning(snapshot: &Snapshot, restore: &InPlaceRestore) -> Option<St
     if restore.is_partly_loaded() {
         let writable_now: Vec<Ordinal> = currently_writable_servers(snapshot).collect();
         let clients = join_pod_names(snapshot, &writable_now).map_or_else(
-            || "clients cannot write".to_owned(),
+            || "clients cannot write unless a server restarts".to_owned(),
             |pod_names| format!("{pod_names} accepts writes"),
         );
         return Some(format!(

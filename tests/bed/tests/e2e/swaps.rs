@@ -516,27 +516,30 @@ pub fn outlives_the_cluster(stage: &TestStage) -> Result<()> {
     ensure_long_swap_is_complete(stage)
 }
 
-/// A client that logs in as root during a load in place cannot write, and afterwards it can.
-pub fn root_during_load_in_place(stage: &TestStage) -> Result<()> {
-    const ER_READ_ONLY_TRANSACTION: u16 = 1792;
-    const IS_LOADING: &str =
-        "SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO = 'DO SLEEP(8)'";
-    const INSERT: &str = "INSERT INTO shop.t VALUES (1)";
+const INSERT: &str = "INSERT INTO shop.t VALUES (424242)";
 
-    let primary = writable_ordinal(stage)?;
+/// Starts a load in place that takes `seconds` before it empties `shop.t`.
+fn begin_load_in_place(stage: &TestStage, primary: u32, seconds: u32) -> Result<Child> {
+    const IS_LOADING: &str =
+        "SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO LIKE 'DO SLEEP%'";
+
     drop_databases(stage)?;
-    let mut early = connect(stage, primary)?;
-    early.query_drop(
-        "CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY); \
-         CREATE PROCEDURE shop.migrate() DO SLEEP(8)",
+    stage.cluster.sql(
+        primary,
+        &format!(
+            "CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY); \
+         CREATE PROCEDURE shop.migrate() DO SLEEP({seconds})"
+        ),
     )?;
     let dump = "USE shop; CALL migrate(); CREATE OR REPLACE TABLE t (id INT PRIMARY KEY);\n";
     fs::write(stage.artifacts_folder.join("migrate.sql"), dump)?;
 
+    let save_to = format!("--save-to=saved-{seconds}");
     let args = [
         "restore",
         "db",
         "--from=migrate.sql",
+        &save_to,
         "--yes",
         LONG_POD_TIMEOUT_FLAG,
     ];
@@ -549,6 +552,16 @@ pub fn root_during_load_in_place(stage: &TestStage) -> Result<()> {
         ensure!(plugin.try_wait()?.is_none(), "the load was not seen");
         thread::sleep(Duration::from_millis(100));
     }
+    Ok(plugin)
+}
+
+/// A client that logs in as root cannot write during a load in place, and afterwards it can.
+pub fn root_during_load_in_place(stage: &TestStage) -> Result<()> {
+    const ER_READ_ONLY_TRANSACTION: u16 = 1792;
+
+    let primary = writable_ordinal(stage)?;
+    let mut early = connect(stage, primary)?;
+    let plugin = begin_load_in_place(stage, primary, 8)?;
     let mut late = connect(stage, primary)?;
     let writes = [&mut early, &mut late].map(|it| it.query_drop(INSERT));
     let ended = plugin.wait_with_output()?;
@@ -559,5 +572,30 @@ pub fn root_during_load_in_place(stage: &TestStage) -> Result<()> {
     );
     ensure!(late.ping().is_err(), "a read-only session stays");
     stage.cluster.sql(primary, INSERT)?;
+    drop_databases(stage)
+}
+
+/// A member that restarts is writable. The load must not overwrite what it acknowledges.
+pub fn restart_during_load_in_place(stage: &TestStage) -> Result<()> {
+    let plugin = begin_load_in_place(stage, 0, 90)?;
+    connect(stage, 1)?.query_drop("SHUTDOWN")?;
+    let deadline = Instant::now() + Duration::from_mins(3);
+    while let Err(error) = stage.cluster.sql(1, INSERT) {
+        ensure!(Instant::now() < deadline, error);
+        thread::sleep(Duration::from_secs(1));
+    }
+    let ended = plugin.wait_with_output()?;
+    let rows = || {
+        stage
+            .cluster
+            .sql(1, "SET wsrep_sync_wait = 1; SELECT * FROM shop.t")
+    };
+    ensure!(rows()? == "424242", "the row is lost: {ended:?}");
+
+    let args = ["operation", "abort", "db", "--yes", LONG_POD_TIMEOUT_FLAG];
+    run_expecting_exit(stage, &args, 0)?;
+    ensure!(rows()?.is_empty());
+    restore(stage, &stage.artifacts_folder.join("saved-90.2"), &[], 0)?;
+    ensure!(rows()? == "424242", "the row was not saved");
     drop_databases(stage)
 }

@@ -512,3 +512,18 @@ fn what_a_cut_script_has_left_is_recognized() {
         Err(table_name("crm.notes"))
     );
 }
+
+#[test]
+fn an_abort_makes_room_for_a_table_that_took_the_name_of_a_restored_view() {
+    let scenario = SwapScenario::new(&["CREATE VIEW customers AS SELECT 1;"]);
+    let script = scenario.undo_from(Swapped);
+    let (before, after) = script.split_once("RENAME TABLE").unwrap();
+    assert!(
+        before.contains("DROP VIEW IF EXISTS new0_.customers"),
+        "{script}"
+    );
+    assert!(
+        after.contains("shop.customers TO new0_.customers"),
+        "{script}"
+    );
+}

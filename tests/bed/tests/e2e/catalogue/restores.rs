@@ -18,6 +18,14 @@ const TRIALS: [(&str, Body); 9] = [
     ("swap_interrupted_anywhere", swaps::interrupted_anywhere),
 ];
 
+const GALERA_TRIALS: [(&str, Body); 5] = [
+    ("swap_beside_related_writes", swaps::beside_related_writes),
+    ("swap_outlives_the_plugin", swaps::outlives_the_plugin),
+    ("swap_outlives_its_member", swaps::outlives_its_member),
+    ("swap_outlives_the_cluster", swaps::outlives_the_cluster),
+    ("restart_in_place", swaps::restart_during_load_in_place),
+];
+
 pub(super) fn restore_groups() -> Vec<TestGroup> {
     use MariadbSeries::{V10_11, V11_8};
 
@@ -34,34 +42,19 @@ pub(super) fn restore_groups() -> Vec<TestGroup> {
         ),
     ];
     let of_shape = |(kind, shape): (&str, ClusterShape)| {
-        let names = TRIALS.map(|(name, _)| format!("dumps::{name}::{kind}"));
-        let trials = names
+        let of_galera = GALERA_TRIALS
             .iter()
-            .zip(TRIALS)
-            .map(|(name, (_, body))| (name.as_str(), KEEPS, body));
-        let mut trials = Vec::from_iter(trials);
-        if shape.kind == ClusterKind::Galera {
-            trials.push((
-                "dumps::swap_beside_related_writes::galera",
-                KEEPS,
-                swaps::beside_related_writes,
-            ));
-            trials.push((
-                "dumps::swap_outlives_the_plugin::galera",
-                KEEPS,
-                swaps::outlives_the_plugin,
-            ));
-            trials.push((
-                "dumps::swap_outlives_its_member::galera",
-                KEEPS,
-                swaps::outlives_its_member,
-            ));
-            trials.push((
-                "dumps::swap_outlives_the_cluster::galera",
-                KEEPS,
-                swaps::outlives_the_cluster,
-            ));
-        }
+            .filter(|_| shape.kind == ClusterKind::Galera);
+        let named = TRIALS
+            .iter()
+            .chain(of_galera)
+            .map(|(name, body)| (format!("dumps::{name}::{kind}"), *body));
+        let named = Vec::from_iter(named);
+        let trials = Vec::from_iter(
+            named
+                .iter()
+                .map(|(name, body)| (name.as_str(), KEEPS, *body)),
+        );
         group(shape, &trials)
     };
     shapes.map(of_shape).into()

@@ -1,0 +1,132 @@
+//! Keeps a load in place from overwriting what clients write.
+
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use tokio::time::{sleep, timeout};
+
+use crate::api::writes::ChangeFailure;
+use crate::api::{Api, PodRef};
+use crate::carry_out::backup::loader::LoadError;
+use crate::decide::restore::swap_script::script_lock_statement;
+use crate::model::dump::OutgoingStatement;
+use crate::model::quote::quote_string;
+use crate::model::sql::session::end_sessions_sql;
+
+use super::session::RestoreSession;
+use super::{RestoreStepError, Restorer};
+
+/// Lets a session of the restore write where the restore has set `tx_read_only`.
+pub(super) const ALLOW_WRITES_SQL: &str = "SET SESSION tx_read_only = 0";
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Galera completes a killed schema change on the other members only.
+const IS_SAFE_TO_KILL_SQL: &str = "TIME_MS > 200 \
+    AND IFNULL(INFO, '') NOT REGEXP '^[^a-z]*(create|alter|drop|rename|truncate)'";
+
+impl Restorer<'_> {
+    /// The statements with which the session of a load in place begins.
+    pub(super) fn loader_prologue(&self) -> Vec<OutgoingStatement> {
+        let Some(restore) = self.in_place else {
+            return Vec::new();
+        };
+        let mut statements = vec![script_lock_statement(&self.job.scope).into()];
+        if restore.stops_privileged_writers {
+            statements.push(ALLOW_WRITES_SQL.to_owned().into());
+        }
+        statements
+    }
+
+    /// Stops `load` as soon as another server goes down, because that returns writable. The next
+    /// attempt saves what clients have written.
+    pub(super) async fn while_others_are_read_only(
+        &self,
+        session: &mut RestoreSession,
+        load: impl Future<Output = Result<(), LoadError>>,
+    ) -> Result<(), RestoreStepError> {
+        let mut watches: FuturesUnordered<_> = (self.in_place.iter())
+            .flat_map(|it| &it.originally_writable_servers)
+            .filter(|member| **member != self.ordinal)
+            .map(|member| {
+                await_end_of_read_only(self.api, PodRef::for_member(self.snapshot, *member))
+            })
+            .collect();
+        let pod = tokio::select! {
+            loaded = load => return Ok(loaded?),
+            Some(pod) = watches.next() => pod,
+        };
+
+        // The pod's client still runs the statements that it has received.
+        let loader = format!(
+            "IS_USED_LOCK({})",
+            quote_string(&self.job.scope.control_database)
+        );
+        let kill = end_sessions_sql(&format!("ID = {loader} AND {IS_SAFE_TO_KILL_SQL}"));
+        while session
+            .query_value(&format!("SELECT {loader} IS NULL"))
+            .await?
+            != "1"
+        {
+            session.execute(&kill).await?;
+            sleep(POLL_INTERVAL).await;
+        }
+        Err(ChangeFailure::Rejected(format!(
+            "{} is down or no longer read-only, and the load would overwrite what clients write there",
+            pod.name
+        )).into())
+    }
+}
+
+/// Returns `pod` when its server is writable, or does not answer even in a new session.
+async fn await_end_of_read_only(api: &Api, pod: PodRef) -> PodRef {
+    let is_read_only = async |session: &mut RestoreSession| {
+        let value = timeout(ANSWER_TIMEOUT, session.query_value("SELECT @@read_only")).await;
+        matches!(value, Ok(Ok(it)) if it != "0" && it != "OFF")
+    };
+    while let Ok(mut session) = RestoreSession::open(api, &pod).await
+        && is_read_only(&mut session).await
+    {
+        while is_read_only(&mut session).await {
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+    pod
+}
+
+/// Fails if a client writes to `databases` all the same, and they have triggers or foreign
+/// keys. Galera cannot safely change those beside a writer: see the swap's module `hiding`.
+pub(super) async fn ensure_no_writer(
+    session: &mut RestoreSession,
+    databases: &[String],
+) -> Result<(), ChangeFailure> {
+    let names = Vec::from_iter(databases.iter().map(|it| quote_string(it))).join(", ");
+    let with_triggers_or_keys = format!(
+        "SELECT TRIGGER_SCHEMA FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA IN ({names}) \
+         UNION SELECT CONSTRAINT_SCHEMA FROM information_schema.REFERENTIAL_CONSTRAINTS \
+         WHERE CONSTRAINT_SCHEMA IN ({names})"
+    );
+
+    if session
+        .query_column(&with_triggers_or_keys)
+        .await?
+        .is_empty()
+    {
+        return Ok(());
+    }
+
+    session.execute("DO @start := NOW(), SLEEP(3)").await?;
+    let written_tables = format!(
+        "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) FROM information_schema.TABLES \
+         WHERE TABLE_SCHEMA IN ({names}) AND UPDATE_TIME > @start LIMIT 1"
+    );
+    match session.query_column(&written_tables).await?.pop() {
+        None => Ok(()),
+        Some(table) => Err(ChangeFailure::Rejected(format!(
+            "a client or event still writes to {table}, although the server is read-only. A load \
+             beside it can deadlock Galera, so stop it first"
+        ))),
+    }
+}
