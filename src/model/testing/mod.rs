@@ -305,6 +305,20 @@ pub(crate) fn replication_in_two_sets() -> Snapshot {
     primary.join_peers(vec![replicas])
 }
 
+/// db-2 has left, and its volume is there.
+pub(crate) fn galera_of_two() -> Snapshot {
+    let mut snapshot = healthy_galera();
+    let gone = galera_state_mut(&mut snapshot, 2).status.gcomm_uuid;
+    snapshot.members.remove(&Ordinal::new(2));
+    snapshot.target_workload_mut().replicas = 2;
+    for ordinal in 0..2 {
+        galera_state_mut(&mut snapshot, ordinal)
+            .last_primary_view_members
+            .retain(|row| Some(row.uuid) != gone);
+    }
+    snapshot
+}
+
 /// A cluster whose ordinals 0, 1 … are these servers.
 pub(crate) fn snapshot_from_servers(servers: impl IntoIterator<Item = Server>) -> Snapshot {
     let members: BTreeMap<Ordinal, Member> = (0..)

@@ -252,13 +252,13 @@ impl Operation {
     }
 
     /// Whether an operation with `goal` may run first. Only its own journal can complete half a swap,
-    /// so that must not be given up. A cluster that needs a bootstrap runs no step of it.
+    /// so that must not be given up. A cluster that is down runs no step of it.
     #[must_use]
     pub fn can_be_suspended_for(&self, goal: Goal) -> bool {
         matches!(&self.task, Task::StagedRestore(restore) if restore.is_swapping)
             && match goal {
-                Goal::Recover | Goal::Bootstrap => true,
-                Goal::Rebuild => self.lock_holder.is_none(),
+                Goal::Start | Goal::Recover | Goal::Bootstrap => true,
+                Goal::Rebuild | Goal::Repair => self.lock_holder.is_none(),
                 _ => false,
             }
     }

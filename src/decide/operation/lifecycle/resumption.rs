@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use crate::decide::age::format_age;
-use crate::decide::finding::Verb;
+use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::journal_summary::is_heartbeat_recent;
@@ -88,8 +88,13 @@ impl Operation {
                 let (name, verb) = (&snapshot.target.name, self.goal.command_name());
                 let summary =
                     format!("another client has scaled {name} to 0, so the {verb} cannot end");
+                let way_out = if self.can_be_suspended_for(Goal::Start) {
+                    NextCommand::plugin(&format!("start {name}"))
+                } else {
+                    Verb::GiveUp.command(name)
+                };
                 Err(Refusal::new(&rules::CHANGED_OUTSIDE, summary)
-                    .suggest(Verb::GiveUp, name)
+                    .with_command(way_out)
                     .suggest_plugin_command(&format!("status {name}"))
                     .into())
             }

@@ -21,9 +21,9 @@ use crate::model::kubernetes::PodManagement;
 use crate::model::names::Ordinal;
 use crate::model::storage::disk::StateFile;
 use crate::model::testing::{
-    galera_state_mut, healthy_galera, healthy_replication, make_unresponsive, member_files_mut,
-    noon, operator_managed_replication, operator_view_mut, partitioned_galera, recorded_galera,
-    server_report_mut, split_brain_galera, zero_uuid_galera,
+    galera_of_two, galera_state_mut, healthy_galera, healthy_replication, make_unresponsive,
+    member_files_mut, noon, operator_managed_replication, operator_view_mut, partitioned_galera,
+    recorded_galera, server_report_mut, split_brain_galera, zero_uuid_galera,
 };
 
 fn rebuild_request(ordinal: u32) -> RebuildRequest {
@@ -207,6 +207,20 @@ fn a_member_is_marked_and_restarted_and_must_be_synced_again() {
             Err("db-2 is Joined".to_owned())
         );
     }
+}
+
+#[test]
+fn one_of_two_members_can_be_rebuilt() {
+    let mut snapshot = galera_of_two();
+    for ordinal in 0..2 {
+        galera_state_mut(&mut snapshot, ordinal)
+            .status
+            .cluster_weight = Some(2);
+    }
+    assert_eq!(
+        try_begin_rebuild(&rebuild_request(1), &snapshot).err(),
+        None
+    );
 }
 
 /// Seen on 10.11: db-1 has noticed that the crashed member is gone, and db-0 has not yet.

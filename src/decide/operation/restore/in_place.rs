@@ -110,6 +110,7 @@ impl InPlaceRestore {
     ) -> Self {
         let can_block_writes = situation.pre_restore_state.limited_account.is_none();
         let stops_privileged_writers = can_block_writes
+            && currently_writable_servers(snapshot).next().is_some()
             && currently_writable_servers(snapshot).all(|it| {
                 !has_read_only_transactions(snapshot, it) && !has_writing_probe(snapshot, it)
             });

@@ -24,8 +24,11 @@ pub(super) fn put_operation_command_first(context: &VerdictContext, findings: &m
 
     let first_command = match findings.iter().find_map(hung_pod_delete_command) {
         Some(deletion) => deletion.clone(),
-        // The recovery suspends such a restore.
+        // A recovery or start suspends such a restore.
         None if context.is_swapping_tables() && findings.iter().any(needs_bootstrap) => return,
+        None if context.is_swapping_tables() && context.snapshot.is_scaled_to_zero() => {
+            NextCommand::plugin(&format!("start {name}"))
+        }
         None if command == resume && would_resume_wait_forever(context, findings) => {
             Verb::GiveUp.command(name)
         }

@@ -25,8 +25,8 @@ use crate::model::kubernetes::Claim;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
 use crate::model::testing::{
-    galera_state_mut, healthy_galera, healthy_replication, noon, partitioned_galera, running_pod,
-    server_report_mut, single_server_snapshot, zero_uuid_galera,
+    galera_of_two, galera_state_mut, healthy_galera, healthy_replication, noon, partitioned_galera,
+    running_pod, server_report_mut, single_server_snapshot, zero_uuid_galera,
 };
 
 fn scale_to(replicas: u32) -> Intent {
@@ -177,7 +177,7 @@ fn fault_tolerance_counts_weights_and_members_without_data() {
 
 #[test]
 fn one_of_two_members_is_removed_only_by_a_graceful_shutdown() {
-    let snapshot = two_members();
+    let snapshot = galera_of_two();
     let stop = |shutdown_mode| PodStopRequest {
         ordinals: BTreeSet::from([Ordinal::new(1)]),
         stops_nodes_too: false,
@@ -239,7 +239,7 @@ fn a_set_that_deletes_volumes_keeps_them_meanwhile() {
         Err("db-2 is stopping".to_owned())
     );
 
-    let mut after_removal = two_members();
+    let mut after_removal = galera_of_two();
     assert_eq!(
         step_ids(&next_plan(&after_removal, &new_scale).unwrap()),
         ["restore whenScaled"]
@@ -259,20 +259,6 @@ fn a_set_that_deletes_volumes_keeps_them_meanwhile() {
             .unwrap_err()
             .starts_with("MDB712")
     );
-}
-
-/// db-2 has left, and its volume is there.
-fn two_members() -> Snapshot {
-    let mut snapshot = healthy_galera();
-    let gone = galera_state_mut(&mut snapshot, 2).status.gcomm_uuid;
-    snapshot.members.remove(&Ordinal::new(2));
-    snapshot.target_workload_mut().replicas = 2;
-    for ordinal in 0..2 {
-        galera_state_mut(&mut snapshot, ordinal)
-            .last_primary_view_members
-            .retain(|row| Some(row.uuid) != gone);
-    }
-    snapshot
 }
 
 #[test]
