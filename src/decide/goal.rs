@@ -79,7 +79,12 @@ impl Goal {
     pub const fn requires_running_cluster(self) -> bool {
         matches!(
             self,
-            Self::Restart | Self::Upgrade | Self::Scale | Self::Rebuild | Self::Switchover
+            Self::Restart
+                | Self::Upgrade
+                | Self::Scale
+                | Self::Rebuild
+                | Self::Switchover
+                | Self::LogicalRestore
         )
     }
 
