@@ -325,6 +325,15 @@ impl<'a> ClientDiagnosis<'a> {
         match check {
             "settings" => signs.is_failing,
             "database" if signs.is_database_denied => self.arrives_here(),
+            // Open connections outlive a change of the Service, and new ones fail.
+            "service"
+                if self
+                    .context
+                    .as_ref()
+                    .is_some_and(ClientContext::names_service) =>
+            {
+                true
+            }
             "service" => !self.is_connected() || signs.is_failing || signs.logged_error.is_some(),
             "account" | "limits" | "tls" | "database" => {
                 self.is_refused()

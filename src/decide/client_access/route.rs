@@ -79,6 +79,18 @@ fn uses_cluster_dns(pod_spec: &Value) -> bool {
 }
 
 impl ClientContext<'_> {
+    /// Whether the host is an existing Service that offers the client's port.
+    pub(super) fn names_service(&self) -> bool {
+        self.settings.address().is_ok_and(|(host, port)| {
+            let Ok(HostTarget::Service(service)) = self.resolve(&host, MAX_ALIASES) else {
+                return false;
+            };
+            items(&service["spec"]["ports"])
+                .iter()
+                .any(|it| it["port"] == port)
+        })
+    }
+
     /// Whether the host is a Service of other pods, or stands for a DNS name outside of Kubernetes.
     pub(super) fn names_other_server(&self) -> bool {
         self.settings.address().is_ok_and(|(host, _)| {
