@@ -107,16 +107,17 @@ impl StepExecutor<'_> {
             });
         }
 
-        if galera_state_of(snapshot, ordinal).is_some()
-            && self
-                .in_place_restore()
-                .is_some_and(|it| !it.is_partly_loaded())
+        let is_galera = galera_state_of(snapshot, ordinal).is_some();
+        if let Some(restore) = self.in_place_restore()
+            && !restore.has_load_begun
+            && (is_galera || restore.stops_privileged_writers)
         {
-            ensure_no_writer(
-                &mut RestoreSession::open_caught_up(self.api, &pod).await?,
-                names,
-            )
-            .await?;
+            let mut session = if is_galera {
+                RestoreSession::open_caught_up(self.api, &pod).await?
+            } else {
+                RestoreSession::open(self.api, &pod).await?
+            };
+            ensure_no_writer(&mut session, names).await?;
         }
 
         let names = existing

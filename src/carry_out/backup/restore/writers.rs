@@ -96,37 +96,23 @@ async fn await_end_of_read_only(api: &Api, pod: PodRef) -> PodRef {
     pod
 }
 
-/// Fails if a client writes to `databases` all the same, and they have triggers or foreign
-/// keys. Galera cannot safely change those beside a writer: see the swap's module `hiding`.
+/// Fails if a client still writes to `databases`. Aria is left out: its time is that of a checkpoint.
 pub(super) async fn ensure_no_writer(
     session: &mut RestoreSession,
     databases: &[String],
 ) -> Result<(), ChangeFailure> {
     let names = Vec::from_iter(databases.iter().map(|it| quote_string(it))).join(", ");
-    let with_triggers_or_keys = format!(
-        "SELECT TRIGGER_SCHEMA FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA IN ({names}) \
-         UNION SELECT CONSTRAINT_SCHEMA FROM information_schema.REFERENTIAL_CONSTRAINTS \
-         WHERE CONSTRAINT_SCHEMA IN ({names})"
-    );
-
-    if session
-        .query_column(&with_triggers_or_keys)
-        .await?
-        .is_empty()
-    {
-        return Ok(());
-    }
 
     session.execute("DO @start := NOW(), SLEEP(3)").await?;
     let written_tables = format!(
         "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) FROM information_schema.TABLES \
-         WHERE TABLE_SCHEMA IN ({names}) AND UPDATE_TIME > @start LIMIT 1"
+         WHERE TABLE_SCHEMA IN ({names}) AND ENGINE <> 'Aria' AND UPDATE_TIME > @start LIMIT 1"
     );
     match session.query_column(&written_tables).await?.pop() {
         None => Ok(()),
         Some(table) => Err(ChangeFailure::Rejected(format!(
-            "a client or event still writes to {table}, although the server is read-only. A load \
-             beside it can deadlock Galera, so stop it first"
+            "a client or event still writes to {table}. The load would lose its rows, and can \
+             deadlock Galera, so stop it first"
         ))),
     }
 }

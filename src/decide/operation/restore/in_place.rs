@@ -119,7 +119,8 @@ impl InPlaceRestore {
             format!("It is loaded in place, because {reason}. Nothing is tried first, not even the foreign keys of tables that stay. If the server rejects a statement, the saved databases are loaded again, unless that would lose something."),
             if stops_privileged_writers {
                 "Stop your applications first, if you can: until the end they cannot write to any database. \
-                 All sessions are ended before and after the load, and so is one that blocks it for 5 s."
+                 All sessions are ended before and after the load, and so is one that blocks it for 5 s. \
+                 A root client that asks for READ WRITE, as Java pools can, would lose its rows."
             } else if can_block_writes {
                 "Stop your applications first, if you can: until the end they cannot write to any database, and a session that is \
              proven to block the load for 5 s is ended. \

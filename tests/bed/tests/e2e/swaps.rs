@@ -572,6 +572,23 @@ pub fn root_during_load_in_place(stage: &TestStage) -> Result<()> {
     );
     ensure!(late.ping().is_err(), "a read-only session stays");
     stage.cluster.sql(primary, INSERT)?;
+
+    let args = [
+        "restore",
+        "db",
+        "--from=migrate.sql",
+        "--yes",
+        LONG_POD_TIMEOUT_FLAG,
+    ];
+    let mut plugin = spawn_plugin(stage, &args)?;
+    while plugin.try_wait()?.is_none() {
+        let overriding = "SET SESSION TRANSACTION READ WRITE; UPDATE shop.t SET id = id + 1";
+        stage.cluster.sql(primary, overriding).ok();
+        thread::sleep(Duration::from_millis(100));
+    }
+    ensure!(!plugin.wait()?.success(), "it has loaded beside a writer");
+    run_expecting_exit(stage, &["operation", "abort", "db", "--yes"], 0)?;
+    ensure!(stage.cluster.sql(primary, "SELECT COUNT(*) FROM shop.t")? == "1");
     drop_databases(stage)
 }
 
