@@ -152,6 +152,8 @@ impl SimDatabases {
                     "SELECT TABLE_NAME, COLUMN_NAME, COLUMN_DEFAULT",
                     "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_VARIABLES WHERE VARIABLE_NAME = 'wsrep_mode'",
                     "SELECT 'busy' FROM DUAL",
+                    "DO @start := NOW()",
+                    "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME)",
                     "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1146",
                     "SHOW MASTER STATUS",
                     "START TRANSACTION",
