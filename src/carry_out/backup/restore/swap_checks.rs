@@ -44,7 +44,7 @@ impl Restorer<'_> {
         }
         for pod in self.other_galera_members() {
             if let Ok(mut other) = RestoreSession::open_caught_up(self.api, &pod).await {
-                idle_count += u32::from(self.wait_for_script_lock(&mut other).await == Ok(true));
+                idle_count += u32::from(self.wait_for_script_lock(&mut other).await?);
             }
         }
         if session.query_value(CLUSTER_SIZE_QUERY).await? == idle_count.to_string() {

@@ -120,7 +120,7 @@ impl InPlaceRestore {
             if stops_privileged_writers {
                 "Stop your applications first, if you can: until the end they cannot write to any database. \
                  All sessions are ended before and after the load, and so is one that blocks it for 5 s. \
-                 A root client that asks for READ WRITE, as Java pools can, would lose its rows."
+                 A root client that asks for READ WRITE would lose its rows."
             } else if can_block_writes {
                 "Stop your applications first, if you can: until the end they cannot write to any database, and a session that is \
              proven to block the load for 5 s is ended. \
