@@ -6,4 +6,5 @@ pub mod client_access;
 pub mod clients;
 pub mod password_holders;
 pub mod probe_tests;
+mod server_access;
 pub mod survey;

@@ -8,10 +8,9 @@ use futures::future::join_all;
 use serde_json::Value;
 
 use super::client_access::oldest_pods_of;
-use super::client_access::{
-    ClientReader, list_in, query_connected_hosts, read_failure, read_workload,
-};
+use super::client_access::{ClientReader, list_in, read_failure, read_workload};
 use super::clients::locate_hosts;
+use super::server_access::query_connected_hosts;
 use crate::api::Api;
 use crate::api::PodRef;
 use crate::api::client_pods::list_pod_objects;
