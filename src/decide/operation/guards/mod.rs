@@ -105,6 +105,23 @@ const GUARDS: &[Guard] = &[
         )],
     },
     Guard {
+        name: "operator",
+        promise: "mariadb-operator is not resumed while a member's PVC is known to be deleted with its pod.",
+        check: Check::EachStep(volumes::keep_data_from_operator),
+        waivers: &[
+            CLUSTER_IS_DOWN,
+            (
+                &[
+                    Rebuild,
+                    Goal::Restart,
+                    Goal::Switchover,
+                    Goal::LogicalRestore,
+                ],
+                "it has suspended the operator itself, and leaves it nothing to roll out",
+            ),
+        ],
+    },
+    Guard {
         name: "join",
         promise: "No Galera member is restarted that would then bootstrap a cluster of its own.",
         check: Check::EachStep(servers::require_join),

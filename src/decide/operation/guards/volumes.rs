@@ -44,7 +44,10 @@ pub(super) fn keep_data(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
                 members.push(it);
             }
             Effect::Mounts(it) => mounted.push(it),
-            Effect::Copies { .. } | Effect::BlocksWrites(_) | Effect::Relocates(_) => {}
+            Effect::Copies { .. }
+            | Effect::BlocksWrites(_)
+            | Effect::Relocates(_)
+            | Effect::ResumesOperator => {}
         }
     }
 
@@ -55,6 +58,23 @@ pub(super) fn keep_data(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
     claims.extend(others.filter(|it| !returns_with_next_pod(snapshot, it)));
     claims.retain(|it| !impact.deleted_pvc_uids.contains(&it.uid));
     Ok(doomed_claims_refusal(snapshot, &claims).map(Objection::Refusal))
+}
+
+pub(super) fn keep_data_from_operator(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
+    let snapshot = impact.snapshot;
+    // A user who may not list PVCs must still be able to resume the operator.
+    if !impact.has(Effect::ResumesOperator) || snapshot.objects.claims.known().is_none() {
+        return Ok(None);
+    }
+    let mut claims = doomed_claims(snapshot, &Vec::from_iter(snapshot.desired_ordinals()))?;
+    claims.retain(|it| {
+        !returns_with_next_pod(snapshot, it)
+            && !snapshot.is_node_down(it)
+            && !impact.deleted_pvc_uids.contains(&it.uid)
+    });
+    let reason = "mariadb-operator may replace the pod as soon as it is resumed".to_owned();
+    Ok(doomed_claims_refusal(snapshot, &claims)
+        .map(|it| Objection::Refusal(it.with_evidence([reason]))))
 }
 
 fn other_node_refusal(snapshot: &Snapshot, member: Ordinal) -> Option<Refusal> {

@@ -32,6 +32,8 @@ pub enum Effect {
     BlocksWrites(Ordinal),
     /// The next pod gets a tested copy of the data.
     Relocates(Ordinal),
+    /// mariadb-operator applies what has changed while it was suspended, which can replace pods.
+    ResumesOperator,
 }
 
 impl Action {
@@ -58,6 +60,9 @@ impl Action {
                 effects
             }
             Self::SetImageAndPartition { to, .. } => rollout_effects(snapshot, to),
+            Self::SetOperatorSettings { from, to } if from.is_suspended && !to.is_suspended => {
+                vec![Effect::ResumesOperator]
+            }
             Self::DeletePods { ordinals } => ordinals.iter().copied().map(Replaces).collect(),
             Self::EvictPod { ordinal } | Self::FencePod { ordinal } => vec![Replaces(*ordinal)],
             Self::RecreatePod => vec![Replaces(range.first)],

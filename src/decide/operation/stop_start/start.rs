@@ -295,7 +295,14 @@ fn missing_pvc_refusal(
 
 impl Procedure for StartServers {
     fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
-        if let Some(decision) = check_external_changes(snapshot, memo)
+        // Once it is resumed, the operator applies what was changed during the stop.
+        let mut expected = memo.clone();
+        if manager::operator_settings(snapshot).is_some_and(|it| !it.is_suspended) {
+            expected
+                .update_revision
+                .clone_from(&snapshot.target_workload().update_revision);
+        }
+        if let Some(decision) = check_external_changes(snapshot, &expected)
             .or_else(|| wait_for_controller(snapshot))
             .or_else(|| self.volume_refusal(snapshot, memo).map(Decision::Refuse))
         {
