@@ -228,7 +228,7 @@ impl BinlogCollection {
 
         let live = match LiveBinlogs::list(api, snapshot, backup, &stored_coverage.history).await {
             Ok(live) => live,
-            Err(error @ BinlogError::Discontinuity(_)) => {
+            Err(error @ (BinlogError::Discontinuity(_) | BinlogError::NoPrivilege(_))) => {
                 return Err(self
                     .build_restore_window(backup, &stored_coverage, Some(error.to_string()))
                     .target_time_too_late_failure(until));

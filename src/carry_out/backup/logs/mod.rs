@@ -14,6 +14,7 @@ use std::io;
 use crate::api::permission::MayBeForbidden;
 use crate::decide::backup::logs::BinlogReplayError;
 use crate::decide::backup::logs::history::UnusableBackupError;
+use crate::decide::limited_account::ADMINISTRATOR_HINT;
 use crate::failure::{Failure, FailureKind};
 
 use super::storage::StorageError;
@@ -38,6 +39,8 @@ pub enum BinlogError {
         pod: String,
         source: ServerBinlogError,
     },
+    #[error("the account may not read the binary logs of {0}; {ADMINISTRATOR_HINT}")]
+    NoPrivilege(String),
     #[error("{name} cannot be used: {source}")]
     UnusableFile {
         name: String,
@@ -53,7 +56,9 @@ impl From<BinlogError> for Failure {
         match error {
             BinlogError::Discontinuity(error) => error.into(),
             BinlogError::Storage(error) => error.into(),
-            BinlogError::UnusableBaseBackup(_) => Self::new(FailureKind::Refused, message),
+            BinlogError::UnusableBaseBackup(_) | BinlogError::NoPrivilege(_) => {
+                Self::new(FailureKind::Refused, message)
+            }
             BinlogError::UnreadableOnServer { source, .. }
                 if source.missing_permission().is_some() =>
             {

@@ -80,7 +80,13 @@ impl BinlogServer<'_> {
         );
         let output =
             in_pod::run_script_for_text(self.api, &self.pod, &script, LISTING_TIMEOUT).await;
-        let output = output.map_err(|error| self.server_error(error.into()))?;
+        let output = output.map_err(|error| {
+            if error.to_string().contains("ERROR 1227 ") {
+                BinlogError::NoPrivilege(self.pod.name.clone())
+            } else {
+                self.server_error(error.into())
+            }
+        })?;
         parse_listing(&output)
             .ok_or_else(|| self.server_error(ServerBinlogError::IncompleteListing))
     }

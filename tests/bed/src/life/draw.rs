@@ -403,6 +403,10 @@ impl Author {
         if !self.installation.is_single() {
             return self.add("lose-volume; follow status");
         }
+        // The new server would reject the application, which could not create its tables.
+        if self.lines.iter().any(|it| it == "change-app-password") {
+            return;
+        }
         self.add_one_of(&[
             (1, "lose-volume"),
             (only_if(self.has_schedule, 1), "lose-volume; jobs"),
