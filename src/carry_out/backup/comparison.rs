@@ -50,7 +50,7 @@ impl ComparedServer {
                 contents.insert(name, (properties, wording));
             }
         }
-        for table in self.list_tables(&list).await? {
+        for table in self.list_tables(databases, true).await? {
             for [count, sum] in self
                 .select(&table.range_checksum_query(&KeyRange::default()))
                 .await?
@@ -65,10 +65,12 @@ impl ComparedServer {
     }
 
     /// The tables that store rows of their own, with the columns that no expression fills.
-    async fn list_tables(
+    pub(super) async fn list_tables(
         &mut self,
-        databases: &str,
+        databases: &[Database],
+        with_sequences: bool,
     ) -> Result<Vec<ComparableTable>, ChangeFailure> {
+        let databases = sql_list(databases);
         let query = format!(
             "SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE FROM information_schema.TABLES WHERE BINARY TABLE_SCHEMA IN ({databases}) \
  AND ENGINE NOT IN ('MRG_MyISAM', 'FEDERATED', 'SPIDER', 'CONNECT')"
@@ -97,6 +99,7 @@ impl ComparedServer {
         }
         Ok(tables
             .into_iter()
+            .filter(|(_, (kind, _))| with_sequences || kind != "SEQUENCE")
             .map(|((database, name), (_, columns))| ComparableTable {
                 database,
                 name,

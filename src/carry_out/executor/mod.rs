@@ -14,12 +14,14 @@ pub mod start_hook;
 mod state_files;
 mod trials;
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use serde_json::Value;
 
 use crate::api::writes::{ChangeFailure, ResourceKind, delete_object};
 use crate::api::{Api, PodRef};
+use crate::carry_out::backup::restore::saved_tables::SavedTables;
 use crate::decide::helper::{Helper, HelperBuilder};
 use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::action::Action;
@@ -57,6 +59,7 @@ pub struct StepExecutor<'a> {
     pub can_skip_helper_removal_wait: bool,
     /// The details of the running operation; `None` if the operation has not begun yet.
     pub operation_details: Option<Task>,
+    pub saved_tables: &'a Cell<SavedTables>,
 }
 
 impl StepExecutor<'_> {

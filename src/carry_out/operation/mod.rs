@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::api::Api;
+use crate::carry_out::backup::restore::saved_tables::SavedTables;
 use crate::decide::galera::component::has_arbitrator;
 use crate::decide::goal::Goal;
 use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
@@ -62,6 +63,7 @@ pub struct OperationRunner<'a> {
     pub stall_timeout: Duration,
     pub step_counter: Cell<StepCounter>,
     pub sleep_detector: SleepDetector,
+    pub saved_tables: Cell<SavedTables>,
 }
 
 /// Takes a snapshot of the cluster. If `bootstrap_node` is given, the temporary bootstrap pod is

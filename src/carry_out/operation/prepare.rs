@@ -315,6 +315,7 @@ impl OperationPreparer<'_> {
             original_spec: ready.memo.original_spec_details.clone(),
             can_skip_helper_removal_wait: false,
             operation_details: None,
+            saved_tables: &std::cell::Cell::default(),
         };
 
         let mut results = Vec::new();

@@ -259,6 +259,7 @@ impl OperationRunner<'_> {
             workload_json: self.workload_json,
             original_spec: original_spec_form,
             can_skip_helper_removal_wait: bootstraps,
+            saved_tables: &self.saved_tables,
             operation_details: handle
                 .current_or_last_operation()
                 .map(|operation| operation.task.clone()),

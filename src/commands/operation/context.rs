@@ -331,6 +331,7 @@ async fn run_steps(
         stall_timeout: context.stall_timeout,
         step_counter: Cell::new(StepCounter::after(context.last_step_number)),
         sleep_detector: SleepDetector::new(context.process.clock),
+        saved_tables: Cell::default(),
     };
     let wait_indicator = WaitIndicator::new(context.process.terminal, "running");
 

@@ -9,7 +9,7 @@ use crate::cli::CommandLine;
 use crate::cli::operation::ResumeArgs;
 use crate::cli::write::DryRun;
 use crate::decide::goal::Goal;
-use crate::decide::operation::lifecycle::give_up::plan_manual_completion;
+use crate::decide::operation::lifecycle::give_up::{plan_manual_completion, refusal_to_give_up};
 use crate::decide::operation::lifecycle::journal::Operation;
 use crate::decide::operation::lifecycle::resumption::lock_held_refusal;
 use crate::decide::operation::switchover::outcome::describe_writable_servers;
@@ -88,6 +88,9 @@ async fn give_up_operation(
     )
     .await
     .map_err(add_nothing_changed_note)?;
+    if let Some(refusal) = operation.and_then(|it| refusal_to_give_up(&snapshot, it)) {
+        return Ok(messages.refusal_output(&refusal, true));
+    }
     let manual_completion = plan_manual_completion(&snapshot, stored_journal.journal.as_ref().ok());
 
     if context.change_flags.dry_run != DryRun::None {

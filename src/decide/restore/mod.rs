@@ -6,6 +6,7 @@
 //! in the live ones.
 
 pub mod accounts;
+pub mod affected_tables;
 pub mod catalog;
 mod enum_keys;
 pub mod forecast;

@@ -151,6 +151,8 @@ pub struct DumpedObject {
     /// Whether the dump replaces an existing object of this name: it drops the object, or creates
     /// it without `IF NOT EXISTS`.
     pub replaces_existing_object: bool,
+    /// Whether it does so before any statement that may need an existing table.
+    pub is_replaced_unread: bool,
     /// Whether the dump creates the object, and does not drop it afterwards.
     pub is_created: bool,
     /// For a trigger, the table that it is defined on.
@@ -287,12 +289,44 @@ struct InventoryBuilder {
     /// The tables on which the dump has created a trigger so far, as `(database, table)`.
     tables_with_triggers: BTreeSet<(String, String)>,
     has_foreign_keys: bool,
-
+    /// Whether a statement so far may have used a table that the dump had not created.
+    may_need_existing_tables: bool,
     disables_foreign_key_checks: bool,
 }
 
 impl InventoryBuilder {
+    fn may_use_existing_table(&self, statement: &DumpStatement) -> bool {
+        let has = |word| contains_token(statement, word);
+        let is_existing = |table: &ObjectName| {
+            let database = statement.database_of(table);
+            let object = self
+                .inventory
+                .object(database, &ObjectKey::table(&table.name));
+            is_user_database(database) && !object.is_some_and(|it| it.replaces_existing_object)
+        };
+        let needs_parent = || !self.disables_foreign_key_checks && has("REFERENCES");
+        match &statement.meaning {
+            StatementMeaning::ChangeRows { table, change } => {
+                is_existing(table)
+                    || *change == RowChange::Computed
+                    || self.inventory.has_session_dependent_rows
+            }
+            StatementMeaning::AlterTable(table) => is_existing(table) || needs_parent(),
+            StatementMeaning::Create(creation) => match creation.kind {
+                ObjectKind::Table => has("SELECT") || has("LIKE") || needs_parent(),
+                ObjectKind::View => has("FROM"),
+                _ => creation.trigger_table.as_ref().is_some_and(is_existing),
+            },
+            StatementMeaning::Set(_) | StatementMeaning::Query => has("FROM"),
+            StatementMeaning::Other => !is_builtin_database(&statement.database),
+            _ => false,
+        }
+    }
+
     fn add_statement(&mut self, statement: DumpStatement) {
+        self.may_need_existing_tables = self.may_need_existing_tables
+            || self.inventory.depends_on_load_order
+            || self.may_use_existing_table(&statement);
         let largest = &mut self.inventory.largest_statement_bytes;
         *largest = statement.text.len().max(*largest);
 
@@ -452,12 +486,14 @@ impl InventoryBuilder {
             self.tables_with_triggers
                 .insert((database, table.name.clone()));
         }
+        let is_unread = !self.may_need_existing_tables;
         let Some(object) = self.object_entry(statement, creation.kind, &creation.name) else {
             return;
         };
 
         let is_repeated = object.table_details.insert_bytes > 0;
         object.replaces_existing_object |= !creation.if_not_exists;
+        object.is_replaced_unread |= is_unread && !creation.if_not_exists;
         object.is_created = true;
         object.trigger_table = creation
             .trigger_table
@@ -484,7 +520,9 @@ impl InventoryBuilder {
     }
 
     fn add_drop(&mut self, statement: &DumpStatement, kind: ObjectKind, name: &ObjectName) {
+        let is_unread = !self.may_need_existing_tables;
         if let Some(object) = self.object_entry(statement, kind, name) {
+            object.is_replaced_unread |= is_unread;
             object.replaces_existing_object = true;
             object.is_created = false;
             self.inventory.depends_on_load_order |= object.table_details.insert_bytes > 0;

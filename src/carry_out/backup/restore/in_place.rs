@@ -20,7 +20,7 @@ use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::action_results::PreRestoreDump;
 use crate::decide::operation::plan::staged_restore::RestoreStepResult;
 use crate::decide::operation::restore::in_place::InPlaceRestore;
-use crate::decide::restore::foreign_keys::TableName;
+use crate::decide::restore::affected_tables::AffectedTables;
 use crate::decide::restore::job::{RestoreInputs, RestoreJob};
 use crate::decide::restore::load_plan::LoadTask;
 use crate::decide::restore::scope::{RestoreScope, RestoreSelection};
@@ -29,13 +29,13 @@ use crate::model::backup::BackupFileInfo;
 use crate::model::cluster::member_lookup::galera_state_of;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::dump::DumpReadOptions;
-use crate::model::dump::inventory::{DumpInventory, ObjectKey};
-use crate::model::dump::meaning::ObjectKind;
+use crate::model::dump::inventory::DumpInventory;
 use crate::model::names::Ordinal;
 use crate::model::quote::quote_name;
 use crate::model::sql::database_name::is_database_name;
 
 use super::blockers::free_tables;
+use super::saved_tables::SavedTables;
 use super::session::RestoreSession;
 use super::survey::{read_database_objects, survey_cluster};
 use super::writers::{ALLOW_WRITES_SQL, ensure_no_writer};
@@ -55,6 +55,16 @@ impl StepExecutor<'_> {
             Some(Task::InPlaceRestore(restore)) => Some(restore),
             _ => None,
         }
+    }
+
+    pub(super) async fn allow_writes(
+        &self,
+        session: &mut RestoreSession,
+    ) -> Result<(), ChangeFailure> {
+        if self.servers_with_tx_read_only().is_some() {
+            session.execute(ALLOW_WRITES_SQL).await?;
+        }
+        Ok(())
     }
 
     /// Makes all `ordinals` read-only or writable, at the same time.
@@ -89,6 +99,7 @@ impl StepExecutor<'_> {
         names: &[String],
         file: &str,
     ) -> Result<PreRestoreDump, ChangeFailure> {
+        self.saved_tables.take();
         for member in self.servers_with_tx_read_only().into_iter().flatten() {
             let pod = PodRef::for_member(snapshot, *member);
             execute_idempotent(self.api, &pod, &[set_read_only_transactions_sql(true)]).await?;
@@ -108,18 +119,19 @@ impl StepExecutor<'_> {
         }
 
         let is_galera = galera_state_of(snapshot, ordinal).is_some();
-        if let Some(restore) = self.in_place_restore()
-            && !restore.has_load_begun
-            && (is_galera || restore.stops_privileged_writers)
-        {
-            let mut session = if is_galera {
-                RestoreSession::open_caught_up(self.api, &pod).await?
-            } else {
-                RestoreSession::open(self.api, &pod).await?
-            };
+        let mut session = if is_galera {
+            RestoreSession::open_caught_up(self.api, &pod).await?
+        } else {
+            RestoreSession::open(self.api, &pod).await?
+        };
+        let restore = self.in_place_restore();
+        if restore.is_some_and(|it| it.should_watch_for_writers(is_galera)) {
             ensure_no_writer(&mut session, names).await?;
         }
+        let should_lock =
+            !is_galera && restore.is_some_and(InPlaceRestore::should_lock_during_save);
 
+        let databases = existing.databases.clone();
         let names = existing
             .databases
             .iter()
@@ -132,10 +144,19 @@ impl StepExecutor<'_> {
         task.contents.has_only_replaced_tables = true;
         task.options.has_no_concurrent_writes = true;
 
-        let backup = task
-            .create_local_file(Path::new(file), |_| {})
-            .await
-            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
+        let save = async {
+            let created = task.create_local_file(Path::new(file), |_| {}).await;
+            created.map_err(|error| ChangeFailure::Rejected(error.to_string()))
+        };
+        let (saved, backup) = SavedTables::around(
+            (self.api, &pod),
+            &mut session,
+            &databases,
+            should_lock,
+            Box::pin(save),
+        )
+        .await?;
+        self.saved_tables.set(saved);
         Ok(PreRestoreDump {
             file_info: Some(backup.file),
             databases: names,
@@ -155,9 +176,7 @@ impl StepExecutor<'_> {
     ) -> Result<RestoreStepResult, ChangeFailure> {
         let pod = PodRef::for_member(snapshot, ordinal);
         let mut session = RestoreSession::open(self.api, &pod).await?;
-        if self.servers_with_tx_read_only().is_some() {
-            session.execute(ALLOW_WRITES_SQL).await?;
-        }
+        self.allow_writes(&mut session).await?;
         let outcome = self
             .drop_and_load(
                 &mut session,
@@ -167,7 +186,16 @@ impl StepExecutor<'_> {
                 databases_to_drop,
             )
             .await;
-        session.report_side_notes(outcome)
+        session.report_side_notes(match outcome {
+            Err(error @ RestoreStepError::UnsavedWrite(_))
+                if self
+                    .in_place_restore()
+                    .is_some_and(InPlaceRestore::can_handle_outdated_save) =>
+            {
+                Ok(RestoreStepResult::SaveOutdated(error.to_string()))
+            }
+            other => other.map_err(ChangeFailure::from),
+        })
     }
 
     async fn drop_and_load(
@@ -177,7 +205,8 @@ impl StepExecutor<'_> {
         (file, dump): (&str, Option<&BackupFileInfo>),
         expected_databases: &[String],
         databases_to_drop: &[String],
-    ) -> Result<RestoreStepResult, ChangeFailure> {
+    ) -> Result<RestoreStepResult, RestoreStepError> {
+        let mut saved = self.saved_tables.take();
         let pod = PodRef::for_member(snapshot, ordinal);
         let survey = survey_cluster(self.api, snapshot, ordinal, &[], false).await?;
 
@@ -186,14 +215,11 @@ impl StepExecutor<'_> {
             .iter()
             .filter(|name| survey.databases.contains_key(*name))
         {
-            let objects = read_database_objects(session, name).await?.into_keys();
-            free_tables(
-                session,
-                snapshot,
-                ordinal,
-                &tables_and_views(name, objects).collect(),
-            )
-            .await?;
+            let mut tables = AffectedTables::default();
+            tables.add_all(name, &read_database_objects(session, name).await?);
+            self.drop_saved_tables(session, (snapshot, ordinal), &mut saved, &tables)
+                .await?;
+            free_tables(session, snapshot, ordinal, &tables.with_views()).await?;
             session
                 .execute(&format!("DROP DATABASE {}", quote_name(name)))
                 .await?;
@@ -213,7 +239,11 @@ impl StepExecutor<'_> {
         };
 
         let restorer = self.restorer(snapshot, ordinal, &job);
-        let remarks = match restorer.load_in_place(session).await {
+        let drop_tables = async |session: &mut RestoreSession, tables: &AffectedTables| {
+            self.drop_saved_tables(session, (snapshot, ordinal), &mut saved, tables)
+                .await
+        };
+        let remarks = match restorer.load_in_place(session, drop_tables).await {
             Err(RestoreStepError::LoadFailed(error @ LoadError::Rejected { .. }))
                 if planned_job.is_some()
                     && self
@@ -236,19 +266,10 @@ impl StepExecutor<'_> {
             Some(missing) => Err(ChangeFailure::Rejected(format!(
                 "{} has no database {missing} after the dump was loaded",
                 pod.name
-            ))),
+            ))
+            .into()),
         }
     }
-}
-
-fn tables_and_views(
-    database: &str,
-    objects: impl IntoIterator<Item = ObjectKey>,
-) -> impl Iterator<Item = TableName> {
-    objects
-        .into_iter()
-        .filter(|key| matches!(key.kind, ObjectKind::Table | ObjectKind::View))
-        .map(move |key| (database.to_owned(), key.name))
 }
 
 /// Builds a restore job that loads a whole dump made by this plugin, without selecting or renaming
@@ -286,25 +307,23 @@ impl Restorer<'_> {
     async fn load_in_place(
         &self,
         session: &mut RestoreSession,
+        drop_tables: impl AsyncFnOnce(
+            &mut RestoreSession,
+            &AffectedTables,
+        ) -> Result<(), RestoreStepError>,
     ) -> Result<Vec<String>, RestoreStepError> {
         let inventory = self.load_inventory().await?;
-        let mut tables = BTreeSet::new();
-        for database in &self.job.scope.databases {
-            let name = &database.name_on_cluster;
-            let live = read_database_objects(session, name).await?;
-            let mut changed = database.objects_to_replace_or_drop(&inventory, &live);
-            let modified = database
-                .selected_objects(&inventory)
-                .filter(|(_, object)| object.table_details.is_modified);
-            changed.extend(modified.map(|(key, _)| key.clone()));
-            tables.extend(tables_and_views(name, changed));
-        }
-        free_tables(session, self.snapshot, self.ordinal, &tables).await?;
-
         self.set_temporary_settings(|setting| &setting.temporary_value)
             .await?;
         let loaded = self
             .with_load_site(&inventory, async |site, encoding| {
+                let mut tables = AffectedTables::default();
+                for database in &self.job.scope.databases {
+                    let live = read_database_objects(session, &database.name_on_cluster).await?;
+                    tables.add(database, &inventory, &live);
+                }
+                drop_tables(session, &tables).await?;
+                free_tables(session, self.snapshot, self.ordinal, &tables.with_views()).await?;
                 self.load_with_accounts(session, &inventory, (site, encoding))
                     .await
             })

@@ -5,6 +5,7 @@ mod capture;
 mod catalog;
 mod in_place;
 mod save;
+pub mod saved_tables;
 mod session;
 mod stage;
 pub mod survey;
@@ -53,6 +54,10 @@ enum RestoreStepError {
     LoadFailed(#[from] LoadError),
     #[error("a request has failed")]
     RequestFailed(ChangeFailure),
+    #[error(
+        "a client or event keeps writing to {0}, and the load would lose its rows: stop it first"
+    )]
+    UnsavedWrite(String),
 }
 
 impl From<ChangeFailure> for RestoreStepError {
@@ -65,7 +70,7 @@ impl From<RestoreStepError> for ChangeFailure {
     fn from(error: RestoreStepError) -> Self {
         match error {
             RestoreStepError::RequestFailed(denied) => denied,
-            RestoreStepError::LoadFailed(error) => Self::Rejected(error.to_string()),
+            error => Self::Rejected(error.to_string()),
         }
     }
 }

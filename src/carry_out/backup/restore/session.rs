@@ -60,7 +60,10 @@ impl RestoreSession {
             ) => {
                 remarks.extend(self.side_notes);
             }
-            Ok(RestoreStepResult::StatementRejected(message))
+            Ok(
+                RestoreStepResult::StatementRejected(message)
+                | RestoreStepResult::SaveOutdated(message),
+            )
             | Err(ChangeFailure::OutcomeUnknown(message)) => message.push_str(&suffix),
             Err(failure) => *failure = ChangeFailure::Rejected(format!("{failure}{suffix}")),
         }

@@ -6,11 +6,15 @@ use std::collections::BTreeSet;
 use serde_json::json;
 
 use crate::decide::advice::SpecChange;
-use crate::decide::finding::NextCommand;
+use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::helper::{BootstrapTestResult, GrastateChange};
 use crate::decide::manager::rollout::RolloutSettings;
 use crate::decide::operation::hold::{is_hold_requested, release_command};
+use crate::decide::operation::restore::server_to_load_into;
 use crate::decide::pod_loss::{commands_to_keep_volumes, doomed_claims};
+use crate::decide::refusal::Refusal;
+use crate::decide::restore::swap_script::hiding::manual_reveal_sql;
+use crate::decide::rules::operations as rules;
 use crate::model::cluster::galera::GaleraComponents;
 use crate::model::cluster::member_lookup::member_pod;
 use crate::model::cluster::snapshot::{Member, Snapshot};
@@ -42,6 +46,22 @@ pub struct ManualCompletion {
     pub state_lines: Vec<String>,
     /// The commands to run, in order.
     pub commands: Vec<NextCommand>,
+}
+
+/// Only the journal can give the tables of half a swap their triggers and keys back. So it is kept
+/// until an abort has failed, unless no server could run one.
+#[must_use]
+pub fn refusal_to_give_up(snapshot: &Snapshot, operation: &Operation) -> Option<Refusal> {
+    let is_swapping = matches!(&operation.task, Task::StagedRestore(it) if it.is_swapping);
+    (is_swapping && !operation.is_aborting && server_to_load_into(snapshot).is_ok()).then(|| {
+        let summary = "the restore is in the middle of its swap, so tables may reject clients";
+        Refusal::new(&rules::UNFINISHED, summary)
+            .with_evidence([
+                "an abort brings them back without the dump; if it fails, you can give up"
+                    .to_owned(),
+            ])
+            .suggest(Verb::Abort, &snapshot.target.name)
+    })
 }
 
 /// Describes how to finish an operation manually. `journal` is `None` if it cannot be read; the
@@ -494,6 +514,14 @@ impl ManualCommandList<'_> {
             Task::RebuildReplica(renewed) => self.push_rebuild_commands(renewed, operation),
             Task::InPlaceRestore(restoring) => self.push_in_place_commands(restoring),
             Task::StagedRestore(restore) => {
+                let may_be_galera = matches!(
+                    Topology::from_snapshot(snapshot),
+                    Topology::Galera | Topology::Unknown { .. }
+                );
+                if restore.is_swapping && may_be_galera {
+                    let reveal = manual_reveal_sql(&restore.job.scope);
+                    self.push_plugin_command(&["sql", name, "--write", "-e", &reveal]);
+                }
                 let query = format!(
                     "SHOW DATABASES LIKE '{}%'",
                     restore.job.scope.control_database

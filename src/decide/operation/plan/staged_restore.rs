@@ -45,6 +45,8 @@ pub enum RestoreStepResult {
     ContinueAtStep(Option<RestoreStep>, Vec<String>),
     /// The server rejected a statement in the dump file. Holds the error message.
     StatementRejected(String),
+    /// A load in place has not begun, because a client wrote after the save. Holds that as a message.
+    SaveOutdated(String),
 }
 
 impl RestoreStep {

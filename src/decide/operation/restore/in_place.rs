@@ -1,7 +1,7 @@
 //! A restore into the databases in use, for a dump or a cluster that allows no staging.
 //!
-//! Clients cannot write meanwhile, so no acknowledged write is lost. The contents of the databases
-//! are saved to a local file first, which an abort loads again.
+//! The servers are read-only meanwhile. The databases are saved to a local file before each load,
+//! and an abort loads the first of these files again.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision
 use crate::decide::operation::plan::{Decision, StartedStep, Step, StepId};
 use crate::decide::operation::procedure::undo::plan_revert;
 use crate::decide::operation::procedure::{OperationSummary, PreflightQuery, Procedure};
-use crate::decide::pod_loss::may_lose_data_to_probe;
+use crate::decide::restore::affected_tables::AffectedTables;
 use crate::decide::restore::job::{RestoreInputs, RestoreJob, StagingObstacle};
 use crate::model::backup::{BackupFileInfo, join_database_names};
 use crate::model::cluster::member_lookup::responding_server;
@@ -25,8 +25,12 @@ use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::kubernetes::ProbeHandler;
 use crate::model::names::Ordinal;
+use crate::model::probe_test::only_reads;
 
 use super::{RestoreRequest, describe_backup, server_to_load_into};
+
+/// How often the databases are saved in a row, if clients keep changing them.
+const MAX_SAVES: u8 = 4;
 
 /// The state of a restore that loads a dump directly into the live databases, as the journal stores
 /// it.
@@ -70,6 +74,9 @@ pub struct InPlaceRestore {
     /// Whether the restore also sets `tx_read_only`, because root may write despite `read_only`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stops_privileged_writers: bool,
+    /// Whether all tables that the dump is known to change can be dropped before its first statement.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub drops_tables_first: bool,
     /// Whether a load has begun, so that the databases may be incomplete.
     #[serde(default)]
     #[serde(rename = "loading")]
@@ -86,8 +93,8 @@ pub struct InPlaceRestore {
     #[serde(default)]
     #[serde(rename = "reverted")]
     pub is_reverted_by_abort: bool,
-    /// Whether clients may have written to the half-loaded databases, which is possible if a server
-    /// restarted and became writable. Those writes are saved to a file before the next load.
+    /// Whether the databases were not saved since a load last began. Clients may have written to them,
+    /// so they are saved before the next load.
     #[serde(default)]
     #[serde(rename = "written")]
     pub may_have_unsaved_client_writes: bool,
@@ -95,9 +102,15 @@ pub struct InPlaceRestore {
     #[serde(default)]
     #[serde(rename = "later")]
     pub files_with_writes_during_load: Vec<String>,
-    /// The error with which the server rejected the dump. The restore then reverts itself.
+    /// Why the server rejected the dump, or why no load could begin. The restore then reverts itself.
     #[serde(default, rename = "rejection", skip_serializing_if = "Option::is_none")]
     rejection_error: Option<String>,
+    /// Whether the databases were untouched when the current load began.
+    #[serde(skip)]
+    is_first_load: bool,
+    /// How many saves of this run a client has outdated.
+    #[serde(skip)]
+    outdated_saves: u8,
 }
 
 impl InPlaceRestore {
@@ -112,21 +125,40 @@ impl InPlaceRestore {
         let stops_privileged_writers = can_block_writes
             && currently_writable_servers(snapshot).next().is_some()
             && currently_writable_servers(snapshot).all(|it| {
-                !has_read_only_transactions(snapshot, it) && !has_writing_probe(snapshot, it)
+                !has_read_only_transactions(snapshot, it) && !may_have_writing_probe(snapshot, it)
             });
+        let mut tables = AffectedTables::default();
+        for database in &job.scope.databases {
+            if let Some(live) = situation
+                .pre_restore_state
+                .databases
+                .get(&database.name_on_cluster)
+            {
+                tables.add(database, &situation.inventory, live);
+            }
+        }
+
         let mut plan_notes = situation.plan_notes(&job);
+        let kept = tables.changed.difference(&tables.dropped);
+        let kept = Vec::from_iter(kept.map(|(database, name)| format!("{database}.{name}")));
+        if !kept.is_empty() {
+            plan_notes.push(format!(
+                "The statements of the file change or delete what is then in {}.",
+                join_database_names(&Vec::from_iter(kept.iter().map(String::as_str)))
+            ));
+        }
         plan_notes.extend([
             format!("It is loaded in place, because {reason}. Nothing is tried first, not even the foreign keys of tables that stay. If the server rejects a statement, the saved databases are loaded again, unless that would lose something."),
             if stops_privileged_writers {
                 "Stop your applications first, if you can: until the end they cannot write to any database. \
-                 All sessions are ended before and after the load, and so is one that blocks it for 5 s. \
-                 A root client that asks for READ WRITE would lose its rows."
+                 All sessions are ended before and after the load, and so is one that blocks it for 5 s."
             } else if can_block_writes {
                 "Stop your applications first, if you can: until the end they cannot write to any database, and a session that is \
              proven to block the load for 5 s is ended. \
-             Accounts that may write on a read-only server (root, or ALL PRIVILEGES) must not do so: that would be lost."
+             Root can still write; if it does, the restore may fail."
             } else {
-                "Stop your applications first: the account may not make the server read-only, so what they write during the restore may be lost."
+                "Stop your applications first, if you can: the account may not make the server read-only. \
+                 Sessions that write during the save are ended, and writes during the load can make it fail."
             }
             .to_owned(),
         ]);
@@ -151,6 +183,7 @@ impl InPlaceRestore {
                 .filter(|_| can_block_writes)
                 .collect(),
             stays_writable: !can_block_writes,
+            drops_tables_first: kept.is_empty() && !tables.dropped.is_empty(),
             stops_privileged_writers,
             has_load_begun: false,
             is_rolled_back_for_retry: false,
@@ -159,6 +192,8 @@ impl InPlaceRestore {
             may_have_unsaved_client_writes: false,
             files_with_writes_during_load: Vec::new(),
             rejection_error: None,
+            is_first_load: false,
+            outdated_saves: 0,
         }
     }
 
@@ -204,7 +239,7 @@ impl InPlaceRestore {
     fn later_write_remarks(&self) -> Vec<String> {
         let files = self.files_with_writes_during_load.iter();
         files
-            .map(|file| format!("What clients wrote after the load began is in {file}."))
+            .map(|file| format!("If clients wrote after the load began, that is in {file}."))
             .collect()
     }
 
@@ -214,6 +249,35 @@ impl InPlaceRestore {
         self.pre_restore_dump
             .as_ref()
             .is_some_and(|saved| saved.omissions.is_empty())
+    }
+
+    /// Whether the settings of the servers do not stop all clients, and the load is safe beside them.
+    #[must_use]
+    pub const fn should_lock_during_save(&self) -> bool {
+        (self.stays_writable || self.outdated_saves > 0)
+            && (self.drops_tables_first || self.has_load_begun)
+    }
+
+    /// Whether a client that overrides `tx_read_only` must be stopped before the first load.
+    #[must_use]
+    pub const fn should_watch_for_writers(&self, is_galera: bool) -> bool {
+        !self.has_load_begun && (is_galera || !self.stays_writable && !self.drops_tables_first)
+    }
+
+    /// Whether the restore can save once more, or else end without having changed data.
+    #[must_use]
+    pub const fn can_handle_outdated_save(&self) -> bool {
+        self.is_first_load || self.outdated_saves + 1 < MAX_SAVES
+    }
+
+    fn record_outdated_save(&mut self, reason: &str) {
+        self.outdated_saves += 1;
+        if self.is_first_load {
+            self.has_load_begun = false;
+            self.may_have_unsaved_client_writes = false;
+            self.pre_restore_dump = None;
+            self.rejection_error = (self.outdated_saves >= MAX_SAVES).then(|| reason.to_owned());
+        }
     }
 
     /// Whether a partial load can simply be repeated, which is the case if the dump replaces every
@@ -256,18 +320,21 @@ impl InPlaceRestore {
                 self.files_with_writes_during_load.len() + 2
             );
             let description = format!(
-                "save what clients have written to {} since the load began to {file}",
+                "save what clients may have written to {} since the load began to {file}",
                 self.format_database_names()
             );
-            Step::new(
-                StepId::SaveLaterWrites,
-                description,
-                Action::DumpDatabases {
-                    ordinal: target,
-                    databases,
-                    file,
-                },
-            )
+            Step {
+                skips_confirmation: true,
+                ..Step::new(
+                    StepId::SaveLaterWrites,
+                    description,
+                    Action::DumpDatabases {
+                        ordinal: target,
+                        databases,
+                        file,
+                    },
+                )
+            }
         })
     }
 }
@@ -283,16 +350,11 @@ fn has_read_only_transactions(snapshot: &Snapshot, member: Ordinal) -> bool {
 }
 
 /// Such a liveness probe would restart the server during the load, if root could not write.
-fn has_writing_probe(snapshot: &Snapshot, member: Ordinal) -> bool {
+fn may_have_writing_probe(snapshot: &Snapshot, member: Ordinal) -> bool {
     let probe = snapshot.layout_of(member).liveness_probe.as_ref();
-    let Some(ProbeHandler::Exec(command)) = probe.map(|it| &it.handler) else {
-        return false;
-    };
-    let command = command.to_uppercase();
-    ["INSERT ", "REPLACE ", "UPDATE ", "DELETE ", "CREATE "]
-        .iter()
-        .any(|it| command.contains(it))
-        || may_lose_data_to_probe(snapshot, member)
+    probe.is_some_and(
+        |it| matches!(&it.handler, ProbeHandler::Exec(command) if !only_reads(command)),
+    )
 }
 
 impl Procedure for InPlaceRestore {
@@ -312,9 +374,14 @@ impl Procedure for InPlaceRestore {
 
     fn failure_message(&self) -> Option<String> {
         let rejection = self.rejection_error.as_ref()?;
+        if !self.has_load_begun {
+            return Some(format!(
+                "{rejection}; no data was changed, and clients can write again"
+            ));
+        }
         let later_writes = self.files_with_writes_during_load.iter();
         let later_writes: String = later_writes
-            .map(|file| format!(". What clients wrote during the load is in {file}"))
+            .map(|file| format!(". If clients wrote during the load, that is in {file}"))
             .collect();
         Some(format!(
             "the server rejects the backup: {rejection}; the restore of {} was reverted, and clients can write again. \
@@ -426,8 +493,9 @@ impl Procedure for InPlaceRestore {
 
     fn record_step_start(&mut self, step: &Step, _at: Timestamp) {
         if matches!(step.action, Action::LoadDump { .. }) {
+            self.is_first_load = !self.has_load_begun;
             self.has_load_begun = true;
-            self.may_have_unsaved_client_writes |= self.stays_writable;
+            self.may_have_unsaved_client_writes = true;
             self.is_backup_loaded = false;
             self.is_rolled_back_for_retry = false;
         }
@@ -437,20 +505,16 @@ impl Procedure for InPlaceRestore {
         }
     }
 
-    fn adopt_external_changes(
-        &mut self,
-        _snapshot: &Snapshot,
-        _started_steps: &[StartedStep],
-    ) -> bool {
+    fn forget_failures(&mut self) {
         // What was saved before the interruption may be outdated.
-        if self.stays_writable {
-            self.may_have_unsaved_client_writes = self.has_load_begun;
-            self.pre_restore_dump.take_if(|_| !self.has_load_begun);
-        }
-        false
+        self.may_have_unsaved_client_writes = self.has_load_begun;
+        self.pre_restore_dump.take_if(|_| !self.has_load_begun);
     }
 
     fn record_result(&mut self, action: &Action, results: &ActionResults, aborting: bool) {
+        if let Some(RestoreStepResult::SaveOutdated(reason)) = &results.restore_step_result {
+            return self.record_outdated_save(reason);
+        }
         if let Some(RestoreStepResult::StatementRejected(error)) = &results.restore_step_result {
             self.rejection_error = Some(error.clone());
             return;

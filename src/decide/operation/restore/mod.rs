@@ -173,7 +173,7 @@ pub fn choose_restore_server(snapshot: &Snapshot) -> Result<Ordinal, Refusal> {
 
 /// The server to load a dump into. This is the primary, so that all other servers get the data by
 /// replication.
-fn server_to_load_into(snapshot: &Snapshot) -> Result<Ordinal, Failure> {
+pub(super) fn server_to_load_into(snapshot: &Snapshot) -> Result<Ordinal, Failure> {
     choose_server(snapshot, &ServerSelector::Primary, SqlEffect::ReadsOnly)
         .map(|choice| choice.ordinal)
 }

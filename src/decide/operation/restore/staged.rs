@@ -13,7 +13,7 @@ use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision
 use crate::decide::operation::plan::{Decision, StartedStep, Step, StepId, StepText};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::restore::job::{RestoreInputs, RestoreJob};
-use crate::decide::restore::swap_script::hiding::{HIDDEN_NAMES_TABLE, HIDING_NOTE};
+use crate::decide::restore::swap_script::hiding::HIDING_NOTE;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 
@@ -123,7 +123,7 @@ impl StagedRestore {
             ));
             lines.push(format!(
                 "tables {control}_hidden*, on Galera: your tables, maybe without triggers; \
-                 {control}.{HIDDEN_NAMES_TABLE} has their names, which invalid views hold"
+                 a command below renames them, and repeating the restore then adds the triggers"
             ));
         }
 
@@ -370,6 +370,7 @@ impl Procedure for StagedRestore {
             RestoreStepResult::StatementRejected(error) => {
                 self.rejection_error = Some(error.clone());
             }
+            RestoreStepResult::SaveOutdated(_) => {}
         }
     }
 }

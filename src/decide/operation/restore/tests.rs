@@ -221,6 +221,8 @@ fn a_script_that_has_stopped_halfway_runs_again_on_what_was_saved() {
 
     assert_eq!(next_step_ids(&restore, &snapshot)[0], "load what was saved");
     complete_next_step(&mut restore, &snapshot, RestoreStepResult::Done(Vec::new()));
+    assert_eq!(next_step_ids(&restore, &snapshot)[0], "save later writes");
+    complete_next_step(&mut restore, &snapshot, RestoreStepResult::Done(Vec::new()));
     assert_eq!(next_step_ids(&restore, &snapshot), IN_PLACE_STEP_IDS[2..]);
 }
 
@@ -305,8 +307,13 @@ fn a_script_that_is_rejected_in_place_is_reverted_and_writes_return() {
     complete_next_step(&mut restore, &snapshot, rejection);
     assert_eq!(
         next_step_ids(&restore, &snapshot),
-        ["load what was saved", "open for writes"]
+        [
+            "save later writes",
+            "load what was saved",
+            "open for writes"
+        ]
     );
+    complete_next_step(&mut restore, &snapshot, RestoreStepResult::Done(Vec::new()));
     complete_next_step(&mut restore, &snapshot, RestoreStepResult::Done(Vec::new()));
     assert_eq!(next_step_ids(&restore, &snapshot), ["open for writes"]);
     assert!(
@@ -449,4 +456,62 @@ fn in_place_resets_tx_read_only_unless_it_was_set_before() {
             .tx_read_only = true;
         assert_eq!(next_step_ids(&restore, &snapshot).is_empty(), was_set);
     }
+}
+
+#[test]
+fn a_table_is_dropped_first_only_if_no_earlier_statement_may_need_it() {
+    for (earlier, is_dropped_first) in [
+        ("SET NAMES utf8mb4", true),
+        ("CREATE TABLE a (id INT); INSERT INTO a VALUES (1)", true),
+        ("CREATE TABLE a SELECT * FROM orders", false),
+        ("CREATE TABLE a LIKE orders", false),
+        (
+            "CREATE TABLE a (id INT); INSERT INTO a SELECT id FROM orders",
+            false,
+        ),
+        (
+            "CREATE TABLE a (id INT); INSERT INTO a VALUES ((SELECT 1 FROM orders))",
+            false,
+        ),
+        ("ALTER TABLE orders DROP FOREIGN KEY k", false),
+        ("ALTER TABLE orders RENAME TO a", false),
+        ("RENAME TABLE orders TO a", false),
+        ("CALL archive()", false),
+    ] {
+        let file = format!("USE shop; {earlier}; DROP TABLE IF EXISTS orders; CALL finish();");
+        let mut restore = begin_test_restore(&healthy_replication(), &file, "10.11.6");
+        assert_eq!(
+            restore.restoring().drops_tables_first,
+            is_dropped_first,
+            "{earlier}"
+        );
+    }
+}
+
+#[test]
+fn an_outdated_save_is_repeated_and_at_last_ends_the_restore_without_a_load() {
+    let mut snapshot = healthy_replication();
+    let mut restore = begin_test_restore(&snapshot, UNSTAGEABLE_SCRIPT, "10.11.6");
+    server_report_mut(&mut snapshot, 0).read_only = true;
+    for _ in 0..4 {
+        assert_eq!(next_step_ids(&restore, &snapshot), IN_PLACE_STEP_IDS[1..]);
+        restore.restoring().pre_restore_dump = Some(PreRestoreDump {
+            file_info: None,
+            databases: Vec::new(),
+            omissions: Vec::new(),
+        });
+        complete_next_step(
+            &mut restore,
+            &snapshot,
+            RestoreStepResult::SaveOutdated("a client writes".to_owned()),
+        );
+    }
+    assert_eq!(next_step_ids(&restore, &snapshot), IN_PLACE_STEP_IDS[3..]);
+    assert!(
+        restore
+            .task
+            .failure_message()
+            .unwrap()
+            .contains("no data was changed")
+    );
 }

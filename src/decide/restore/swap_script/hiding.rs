@@ -22,7 +22,7 @@ use crate::model::dump::OutgoingStatement;
 use crate::model::quote::{quote_qualified_name, quote_string};
 
 use super::change::{Change, indivisible_statement, rename_statement};
-use super::temporary_name;
+use super::{ER_NO_SUCH_TABLE, temporary_name};
 
 /// The table of the control database with both names of each table that is or was hidden.
 pub const HIDDEN_NAMES_TABLE: &str = "hidden_names";
@@ -122,6 +122,25 @@ pub(super) fn render_hidden(
         )));
     }
     statements
+}
+
+/// One statement for the user, which gives all hidden tables their names back. It does nothing if
+/// none is hidden.
+#[must_use]
+pub fn manual_reveal_sql(scope: &RestoreScope) -> String {
+    let names = quote_qualified_name(&scope.control_database, HIDDEN_NAMES_TABLE);
+    let quoted =
+        |column| format!("'`', REPLACE(db, '`', '``'), '`.`', REPLACE({column}, '`', '``'), '`'");
+    let [own, hidden, parked] = ["name", "hidden_name", "CONCAT(hidden_name, '_view')"].map(quoted);
+    let block = format!(
+        "BEGIN NOT ATOMIC DECLARE EXIT HANDLER FOR {ER_NO_SUCH_TABLE} DO 0; \
+         SELECT GROUP_CONCAT({own}, ' TO ', {parked}, ',', {hidden}, ' TO ', {own}), \
+         GROUP_CONCAT({parked}) INTO @names, @views FROM {names} JOIN information_schema.TABLES \
+         ON BINARY TABLE_SCHEMA = db AND BINARY TABLE_NAME = hidden_name; \
+         IF @names IS NOT NULL THEN EXECUTE IMMEDIATE CONCAT('RENAME TABLE ', @names); \
+         EXECUTE IMMEDIATE CONCAT('DROP VIEW ', @views); END IF; END"
+    );
+    format!("EXECUTE IMMEDIATE {}", quote_string(&block))
 }
 
 /// Their base has a name of its own, so that the views of an earlier script stay invalid.

@@ -31,6 +31,7 @@ mod formats;
 mod gitops;
 mod grastate;
 mod groups;
+mod in_place;
 mod krew;
 mod logs;
 mod mixes;

@@ -11,7 +11,9 @@ use anyhow::{Context, Result, bail, ensure};
 use bed::testing::shape::ClusterKind;
 use mysql::Conn;
 use mysql::prelude::Queryable as _;
+use serde_json::Value;
 
+use crate::documents::split_shell_words;
 use crate::dumps::{contents, drop_databases, ensure_every_server_has, restore};
 use crate::operations::{
     describe_output, run_expecting_exit, send_signal, spawn_plugin, stdout_contains,
@@ -140,7 +142,7 @@ fn write_until(mut client: Conn, is_stopped: &AtomicBool, is_galera: bool) -> Re
     Ok(())
 }
 
-fn connect(stage: &TestStage, ordinal: u32) -> Result<Conn> {
+pub fn connect(stage: &TestStage, ordinal: u32) -> Result<Conn> {
     stage.cluster.connect(&stage.cluster.pod(ordinal)?)
 }
 
@@ -497,13 +499,18 @@ pub fn outlives_its_member(stage: &TestStage) -> Result<()> {
     Ok(())
 }
 
-/// After a crash of all members, the recovery keeps the journal that completes the swap.
-pub fn outlives_the_cluster(stage: &TestStage) -> Result<()> {
+fn crash_cluster_in_swap(stage: &TestStage) -> Result<()> {
     let pods = stage.cluster.pods()?;
     let mut plugin = begin_long_swap(stage)?;
     stage.faults.kill_servers(&pods)?;
     plugin.kill()?;
     plugin.wait()?;
+    Ok(())
+}
+
+/// After a crash of all members, the recovery keeps the journal that completes the swap.
+pub fn outlives_the_cluster(stage: &TestStage) -> Result<()> {
+    crash_cluster_in_swap(stage)?;
 
     let args = ["galera", "recover", "db", "--yes", LONG_POD_TIMEOUT_FLAG];
     let ended = run_expecting_exit(stage, &args, 0)?;
@@ -512,107 +519,60 @@ pub fn outlives_the_cluster(stage: &TestStage) -> Result<()> {
         "{}",
         describe_output(&ended)
     );
+    run_expecting_exit(
+        stage,
+        &["operation", "abort", "db", "--give-up", "--yes"],
+        5,
+    )?;
     resume(stage)?;
     ensure_long_swap_is_complete(stage)
 }
 
-const INSERT: &str = "INSERT INTO shop.t VALUES (424242)";
-
-/// Starts a load in place that takes `seconds` before it empties `shop.t`.
-fn begin_load_in_place(stage: &TestStage, primary: u32, seconds: u32) -> Result<Child> {
-    const IS_LOADING: &str =
-        "SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO LIKE 'DO SLEEP%'";
-
-    drop_databases(stage)?;
-    stage.cluster.sql(
-        primary,
-        &format!(
-            "CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY); \
-         CREATE PROCEDURE shop.migrate() DO SLEEP({seconds})"
-        ),
-    )?;
-    let dump = "USE shop; CALL migrate(); CREATE OR REPLACE TABLE t (id INT PRIMARY KEY);\n";
-    fs::write(stage.artifacts_folder.join("migrate.sql"), dump)?;
-
-    let save_to = format!("--save-to=saved-{seconds}");
-    let args = [
-        "restore",
-        "db",
-        "--from=migrate.sql",
-        &save_to,
-        "--yes",
-        LONG_POD_TIMEOUT_FLAG,
-    ];
-    let mut plugin = spawn_plugin(stage, &args)?;
-    while !stage
-        .cluster
-        .sql(primary, IS_LOADING)
-        .is_ok_and(|it| it == "1")
-    {
-        ensure!(plugin.try_wait()?.is_none(), "the load was not seen");
-        thread::sleep(Duration::from_millis(100));
-    }
-    Ok(plugin)
-}
-
-/// A client that logs in as root cannot write during a load in place, and afterwards it can.
-pub fn root_during_load_in_place(stage: &TestStage) -> Result<()> {
-    const ER_READ_ONLY_TRANSACTION: u16 = 1792;
-
-    let primary = writable_ordinal(stage)?;
-    let mut early = connect(stage, primary)?;
-    let plugin = begin_load_in_place(stage, primary, 8)?;
-    let mut late = connect(stage, primary)?;
-    let writes = [&mut early, &mut late].map(|it| it.query_drop(INSERT));
+/// Another member completes the swap of one whose node loses its power.
+pub fn outlives_its_node(stage: &TestStage) -> Result<()> {
+    let pod = stage.cluster.pod(0)?;
+    let plugin = begin_long_swap(stage)?;
+    let off = stage.faults.power_off(pod.node()?)?;
     let ended = plugin.wait_with_output()?;
-    ensure!(ended.status.success(), "{ended:?}");
+    let triggers = connect(stage, 1)?
+        .query_iter("SHOW TRIGGERS FROM shop")?
+        .count();
+    drop(off);
     ensure!(
-        matches!(&writes, [Err(_), Err(mysql::Error::MySqlError(it))] if it.code == ER_READ_ONLY_TRANSACTION),
-        "{writes:?}"
+        ended.status.success() && triggers == LONG_SWAP_TRIGGERS,
+        "{triggers}: {ended:?}"
     );
-    ensure!(late.ping().is_err(), "a read-only session stays");
-    stage.cluster.sql(primary, INSERT)?;
-
-    let args = [
-        "restore",
-        "db",
-        "--from=migrate.sql",
-        "--yes",
-        LONG_POD_TIMEOUT_FLAG,
-    ];
-    let mut plugin = spawn_plugin(stage, &args)?;
-    while plugin.try_wait()?.is_none() {
-        let overriding = "SET SESSION TRANSACTION READ WRITE; UPDATE shop.t SET id = id + 1";
-        stage.cluster.sql(primary, overriding).ok();
-        thread::sleep(Duration::from_millis(100));
-    }
-    ensure!(!plugin.wait()?.success(), "it has loaded beside a writer");
-    run_expecting_exit(stage, &["operation", "abort", "db", "--yes"], 0)?;
-    ensure!(stage.cluster.sql(primary, "SELECT COUNT(*) FROM shop.t")? == "1");
-    drop_databases(stage)
+    ensure_long_swap_is_complete(stage)
 }
 
-/// A member that restarts is writable. The load must not overwrite what it acknowledges.
-pub fn restart_during_load_in_place(stage: &TestStage) -> Result<()> {
-    let plugin = begin_load_in_place(stage, 0, 90)?;
-    connect(stage, 1)?.query_drop("SHUTDOWN")?;
-    let deadline = Instant::now() + Duration::from_mins(3);
-    while let Err(error) = stage.cluster.sql(1, INSERT) {
-        ensure!(Instant::now() < deadline, error);
-        thread::sleep(Duration::from_secs(1));
-    }
-    let ended = plugin.wait_with_output()?;
-    let rows = || {
-        stage
-            .cluster
-            .sql(1, "SET wsrep_sync_wait = 1; SELECT * FROM shop.t")
-    };
-    ensure!(rows()? == "424242", "the row is lost: {ended:?}");
-
-    let args = ["operation", "abort", "db", "--yes", LONG_POD_TIMEOUT_FLAG];
+/// Half a swap is given up while no member runs. The printed commands bring its tables back.
+pub fn given_up(stage: &TestStage) -> Result<()> {
+    crash_cluster_in_swap(stage)?;
+    let args = ["operation", "abort", "db", "--give-up", "--yes", "-ojson"];
+    let result: Value = serde_json::from_str(&run_expecting_exit(stage, &args, 0)?.stdout)?;
+    let args = ["galera", "recover", "db", "--yes", LONG_POD_TIMEOUT_FLAG];
     run_expecting_exit(stage, &args, 0)?;
-    ensure!(rows()?.is_empty());
-    restore(stage, &stage.artifacts_folder.join("saved-90.2"), &[], 0)?;
-    ensure!(rows()? == "424242", "the row was not saved");
-    drop_databases(stage)
+    let commands = result["next"]
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str);
+    for command in commands.filter(|it| it.contains(" sql ")) {
+        let words = split_shell_words(command);
+        let args = Vec::from_iter(words[2..words.len() - 2].iter().map(String::as_str));
+        run_expecting_exit(stage, &args, 0)?;
+    }
+    stage.cluster.sql(
+        0,
+        "SET wsrep_sync_wait = 15; INSERT INTO shop.t99 VALUES (1)",
+    )?;
+    restore(stage, &stage.artifacts_folder.join("large.sql"), &[], 0)?;
+    for name in stage
+        .cluster
+        .sql(0, "SHOW DATABASES LIKE 'kubectl%'")?
+        .lines()
+    {
+        stage.cluster.sql(0, &format!("DROP DATABASE {name}"))?;
+    }
+    ensure_long_swap_is_complete(stage)
 }

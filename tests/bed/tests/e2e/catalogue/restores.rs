@@ -4,26 +4,29 @@ use bed::testing::shape::{ClusterKind, ClusterShape, MariadbSeries};
 
 use super::{Body, KEEPS, group};
 use crate::groups::TestGroup;
-use crate::{dumps, swaps};
+use crate::{dumps, in_place, swaps};
 
-const TRIALS: [(&str, Body); 9] = [
+const TRIALS: [(&str, Body); 10] = [
     ("rejected", dumps::rejected),
     ("interrupted", dumps::interrupted),
     ("parts_of_a_backup", dumps::parts_of_a_backup),
     ("as_the_client_loads_them", dumps::as_the_client_loads_them),
     ("of_mydumper", dumps::of_mydumper),
     ("under_writers", dumps::under_writers),
-    ("root_in_place", swaps::root_during_load_in_place),
+    ("root_in_place", in_place::root_during_load_in_place),
+    ("late_writer_in_place", in_place::late_writer),
     ("swap_obstacles", swaps::obstacles),
     ("swap_interrupted_anywhere", swaps::interrupted_anywhere),
 ];
 
-const GALERA_TRIALS: [(&str, Body); 5] = [
+const GALERA_TRIALS: [(&str, Body); 7] = [
     ("swap_beside_related_writes", swaps::beside_related_writes),
     ("swap_outlives_the_plugin", swaps::outlives_the_plugin),
     ("swap_outlives_its_member", swaps::outlives_its_member),
     ("swap_outlives_the_cluster", swaps::outlives_the_cluster),
-    ("restart_in_place", swaps::restart_during_load_in_place),
+    ("restart_in_place", in_place::restart_during_load_in_place),
+    ("swap_outlives_its_node", swaps::outlives_its_node),
+    ("swap_given_up", swaps::given_up),
 ];
 
 pub(super) fn restore_groups() -> Vec<TestGroup> {

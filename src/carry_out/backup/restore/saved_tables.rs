@@ -1,0 +1,270 @@
+//! Lets a load in place replace only rows that are in a saved file.
+//!
+//! No setting stops every writer: root can override them, and a limited account cannot change them.
+//! So each table gets a checksum before it is saved. The load compares that under a lock, and drops
+//! the table before it releases the lock. A later write fails, or reaches the restored table.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::time::Duration;
+
+use tokio::time::{sleep, timeout};
+
+use crate::api::sql::xml::SqlValue;
+use crate::api::writes::ChangeFailure;
+use crate::api::{Api, PodRef};
+use crate::carry_out::backup::comparison::ComparedServer;
+use crate::carry_out::executor::StepExecutor;
+use crate::decide::restore::affected_tables::AffectedTables;
+use crate::decide::restore::foreign_keys::{TableName, quote_table};
+use crate::decide::restore::swap_script::ER_NO_SUCH_TABLE;
+use crate::model::backup::Database;
+use crate::model::cluster::member_lookup::galera_state_of;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::comparison::table::{ComparableTable, KeyRange};
+use crate::model::names::Ordinal;
+use crate::model::quote::quote_name;
+use crate::model::sql::session::end_sessions_sql;
+
+use super::RestoreStepError;
+use super::blockers::{LOCK_ERROR_CODES, free_tables};
+use super::session::RestoreSession;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Some versions of Galera let a schema change wait for `LOCK TABLES`. It has its place in the order
+/// of the cluster by then, so that later writes fail.
+const ORDERING_TIME: Duration = Duration::from_secs(5);
+
+/// The plugin's own reads may wait, too: behind a writer of a MyISAM table.
+const IS_WAITING_WRITER_SQL: &str = "STATE LIKE 'Waiting for table % lock' \
+    AND INFO NOT REGEXP '(?s)^[^a-z]*(select|show)(?!.*for +update)'";
+
+/// What a save hands over to the next load. It is not stored, so a resumed restore saves again.
+#[derive(Default)]
+pub struct SavedTables {
+    /// `None` for a sequence, and for a table that is unreadable or stores no rows itself.
+    checksums: BTreeMap<TableName, Option<Checksum>>,
+    /// The session whose read lock has kept writers out since then.
+    lock_holder: Option<RestoreSession>,
+}
+
+struct Checksum {
+    query: String,
+    result: Vec<Vec<SqlValue>>,
+}
+
+impl SavedTables {
+    /// Takes the checksums of `databases`, and then runs `save`. With `should_lock`, no client can
+    /// write to them from now until the load.
+    pub(super) async fn around<T>(
+        (api, pod): (&Api, &PodRef),
+        session: &mut RestoreSession,
+        databases: &[Database],
+        should_lock: bool,
+        save: impl Future<Output = Result<T, ChangeFailure>>,
+    ) -> Result<(Self, T), ChangeFailure> {
+        let mut saved = Self::default();
+        for Database { name, .. } in databases {
+            for table in session.list_tables(name).await? {
+                saved.checksums.insert((name.clone(), table), None);
+            }
+        }
+        let tables = (ComparedServer::connect(api, pod).await?)
+            .list_tables(databases, false)
+            .await?;
+        let name_of = |it: &ComparableTable| (it.database.clone(), it.name.clone());
+
+        if should_lock && !tables.is_empty() {
+            let mut holder = RestoreSession::open(api, pod).await?;
+            // The lock must not outlast a plugin that has lost its connection.
+            holder.execute("SET SESSION wait_timeout = 60").await?;
+            let lock = lock_sql(&tables.iter().map(name_of).collect(), "READ", 5);
+            saved.lock_holder = unless_rejected(holder.execute(&lock).await)?.map(|()| holder);
+        }
+
+        let work = async {
+            for table in &tables {
+                let query = table.range_checksum_query(&KeyRange::default());
+                let result = unless_rejected(session.connection.execute(&query).await)?;
+                let checksum = result.map(|result| Checksum { query, result });
+                saved.checksums.insert(name_of(table), checksum);
+            }
+            save.await
+        };
+        let output = reject_writers_during(saved.lock_holder.as_mut(), Box::pin(work)).await?;
+        Ok((saved, output))
+    }
+
+    async fn ensure_unchanged(
+        &self,
+        session: &mut RestoreSession,
+        tables: &BTreeSet<TableName>,
+    ) -> Result<(), RestoreStepError> {
+        for table in tables {
+            let is_saved = match self.checksums.get(table) {
+                None => false,
+                Some(None) => true,
+                Some(Some(Checksum { query, result })) => {
+                    session.connection.execute(query).await? == *result
+                }
+            };
+            if !is_saved {
+                let (database, name) = table;
+                return Err(RestoreStepError::UnsavedWrite(format!("{database}.{name}")));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Ends the sessions that wait for the lock of `holder`, which would use up all connections.
+async fn reject_writers_during<T>(
+    holder: Option<&mut RestoreSession>,
+    mut work: impl Future<Output = Result<T, ChangeFailure>> + Unpin,
+) -> Result<T, ChangeFailure> {
+    let Some(holder) = holder else {
+        return work.await;
+    };
+    loop {
+        if let Ok(output) = timeout(POLL_INTERVAL, &mut work).await {
+            return output;
+        }
+        holder.execute(&end_waiting_writers_sql()).await?;
+    }
+}
+
+fn end_waiting_writers_sql() -> String {
+    end_sessions_sql(IS_WAITING_WRITER_SQL)
+}
+
+fn lock_sql(tables: &BTreeSet<TableName>, mode: &str, seconds: u32) -> String {
+    let locks = tables
+        .iter()
+        .map(|it| format!("{} {mode}", quote_table(it)));
+    format!(
+        "LOCK TABLES {} WAIT {seconds}",
+        Vec::from_iter(locks).join(", ")
+    )
+}
+
+fn unless_rejected<T>(outcome: Result<T, ChangeFailure>) -> Result<Option<T>, ChangeFailure> {
+    match outcome {
+        Err(ChangeFailure::SqlError { .. }) => Ok(None),
+        other => other.map(Some),
+    }
+}
+
+/// An account without the privilege to lock still has the comparison.
+fn allow_missing_privilege(locked: Result<(), ChangeFailure>) -> Result<(), ChangeFailure> {
+    locked.or_else(|it| it.is_missing_privilege().then_some(()).ok_or(it))
+}
+
+impl StepExecutor<'_> {
+    /// Drops what the load replaces, unless a client has changed one of `tables` since the save.
+    pub(super) async fn drop_saved_tables(
+        &self,
+        session: &mut RestoreSession,
+        (snapshot, ordinal): (&Snapshot, Ordinal),
+        saved: &mut SavedTables,
+        tables: &AffectedTables,
+    ) -> Result<(), RestoreStepError> {
+        let mut holder = saved.lock_holder.take();
+        let mut locked = tables.changed.clone();
+        locked.retain(|it| matches!(saved.checksums.get(it), Some(Some(_))));
+        if locked.is_empty() {
+            return saved.ensure_unchanged(session, &tables.changed).await;
+        }
+        let dropped = Vec::from_iter(locked.intersection(&tables.dropped));
+
+        if galera_state_of(snapshot, ordinal).is_some() {
+            let mut holders = self.lock_on_all_members(snapshot, &locked).await?;
+            let pod = PodRef::for_member(snapshot, ordinal);
+            let mut reader = RestoreSession::open_caught_up(self.api, &pod).await?;
+            saved.ensure_unchanged(&mut reader, &tables.changed).await?;
+            for holder in &mut holders {
+                // The comparison counts only if no lock has ended.
+                holder.execute("DO 0").await?;
+            }
+            return Ok(drop_on_galera(session, &dropped, holders).await?);
+        }
+
+        // Writers would pass between the two locks, so one request ends them and takes the second.
+        let mut lock = lock_sql(&locked, "WRITE", 1);
+        if let Some(it) = &mut holder
+            && it.execute("DO 0").await.is_ok()
+        {
+            lock = format!("{}; {lock}", end_waiting_writers_sql());
+        } else {
+            holder = None;
+        }
+        let mut holder = match holder {
+            Some(it) => it,
+            None => RestoreSession::open(self.api, &PodRef::for_member(snapshot, ordinal)).await?,
+        };
+        self.allow_writes(&mut holder).await?;
+        match holder.execute(&lock).await {
+            Err(ChangeFailure::SqlError { code, .. }) if LOCK_ERROR_CODES.contains(&code) => {
+                free_tables(session, snapshot, ordinal, &locked).await?;
+                holder.execute(&lock_sql(&locked, "WRITE", 60)).await?;
+            }
+            other => allow_missing_privilege(other)?,
+        }
+
+        saved.ensure_unchanged(&mut holder, &tables.changed).await?;
+        for table in dropped {
+            // Replication filters judge a whole statement, some by its default database.
+            holder
+                .execute(&format!("USE {}", quote_name(&table.0)))
+                .await?;
+            holder.execute(&drop_sql(&[table])).await?;
+        }
+        Ok(holder.execute("UNLOCK TABLES").await?)
+    }
+
+    async fn lock_on_all_members(
+        &self,
+        snapshot: &Snapshot,
+        tables: &BTreeSet<TableName>,
+    ) -> Result<Vec<RestoreSession>, ChangeFailure> {
+        let mut holders = Vec::new();
+        for (member, _) in snapshot.servers_by_member() {
+            let pod = PodRef::for_member(snapshot, member);
+            holders.push(RestoreSession::open_caught_up(self.api, &pod).await?);
+        }
+        let lock = lock_sql(tables, "READ", 10);
+        for holder in &mut holders {
+            // A member that has diverged may lack a table, and a restore is what repairs it.
+            match holder.execute(&lock).await {
+                Err(ChangeFailure::SqlError { code, .. }) if code == ER_NO_SUCH_TABLE => {}
+                other => allow_missing_privilege(other)?,
+            }
+        }
+        Ok(holders)
+    }
+}
+
+fn drop_sql(tables: &[&TableName]) -> String {
+    let names = Vec::from_iter(tables.iter().copied().map(quote_table));
+    format!("DROP TABLE IF EXISTS {}", names.join(", "))
+}
+
+/// It is one statement, because that ends the locks of `holders`.
+async fn drop_on_galera(
+    session: &mut RestoreSession,
+    tables: &[&TableName],
+    holders: Vec<RestoreSession>,
+) -> Result<(), ChangeFailure> {
+    if tables.is_empty() {
+        return Ok(());
+    }
+    let release = async {
+        sleep(ORDERING_TIME).await;
+        drop(holders);
+        std::future::pending::<Infallible>().await
+    };
+    let statement = drop_sql(tables);
+    tokio::select! {
+        dropped = session.execute(&statement) => dropped,
+        never = release => match never {},
+    }
+}

@@ -1,0 +1,65 @@
+//! What a load in place does to the tables that exist.
+
+use std::collections::BTreeSet;
+
+use crate::model::dump::inventory::DumpInventory;
+use crate::model::dump::meaning::ObjectKind;
+
+use super::foreign_keys::TableName;
+use super::scope::RestoredDatabase;
+use super::survey::LiveDatabaseObjects;
+
+#[derive(Debug, Default)]
+pub struct AffectedTables {
+    /// The tables that may lose rows or values.
+    pub changed: BTreeSet<TableName>,
+    /// Those of them that the dump replaces without reading them, so that they can be dropped first.
+    pub dropped: BTreeSet<TableName>,
+    pub replaced_views: BTreeSet<TableName>,
+}
+
+impl AffectedTables {
+    pub fn add(
+        &mut self,
+        database: &RestoredDatabase,
+        inventory: &DumpInventory,
+        live: &LiveDatabaseObjects,
+    ) {
+        let name_of = |name: &String| (database.name_on_cluster.clone(), name.clone());
+        for key in database.objects_to_replace_or_drop(inventory, live) {
+            if key.kind == ObjectKind::View {
+                self.replaced_views.insert(name_of(&key.name));
+            } else if key.kind == ObjectKind::Table {
+                self.changed.insert(name_of(&key.name));
+                let dumped = inventory.object(&database.name_in_dump, &key);
+                if database.is_replaced_entirely || dumped.is_some_and(|it| it.is_replaced_unread) {
+                    self.dropped.insert(name_of(&key.name));
+                }
+            }
+        }
+        for (key, object) in database.selected_objects(inventory) {
+            if object.table_details.is_modified && live.contains_key(key) {
+                self.changed.insert(name_of(&key.name));
+            }
+        }
+    }
+
+    /// Adds a database that is dropped.
+    pub fn add_all(&mut self, database: &str, live: &LiveDatabaseObjects) {
+        for key in live.keys() {
+            let name = (database.to_owned(), key.name.clone());
+            if key.kind == ObjectKind::View {
+                self.replaced_views.insert(name);
+            } else if key.kind == ObjectKind::Table {
+                self.changed.insert(name.clone());
+                self.dropped.insert(name);
+            }
+        }
+    }
+
+    /// The tables and views that the load locks exclusively.
+    #[must_use]
+    pub fn with_views(&self) -> BTreeSet<TableName> {
+        &self.changed | &self.replaced_views
+    }
+}
