@@ -4,6 +4,7 @@ use super::finding::Finding;
 use super::refusal::Refusal;
 use super::rules::unreadable::LIMITED_ACCOUNT;
 use crate::decide::advice::SpecChange;
+use crate::decide::evidence::start_fault::system_tables_version;
 use crate::decide::finding::{NextCommand, Verb};
 use crate::model::cluster::snapshot::Snapshot;
 
@@ -36,9 +37,12 @@ pub fn refuse_unconverted_upgrade(snapshot: &Snapshot, image: &str) -> Option<Re
     let user = limited_account(snapshot)?;
     let workload = snapshot.target_workload();
     let layout = &workload.pod_layout;
-    let mut servers = snapshot.servers();
-    let keeps_series = servers.all(|server| {
-        let series = format!(":{}.{}", server.version.major, server.version.minor);
+    let keeps_series = snapshot.servers_by_member().all(|(member, server)| {
+        // After a downgrade, the way back to the series of the data converts nothing.
+        let data = system_tables_version(snapshot, member)
+            .filter(|it| it.is_of_later_series(&server.version));
+        let version = data.as_ref().unwrap_or(&server.version);
+        let series = format!(":{}.{}", version.major, version.minor);
         image
             .split_once(&series)
             .is_some_and(|(_, rest)| !rest.starts_with(|c: char| c.is_ascii_digit()))

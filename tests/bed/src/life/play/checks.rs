@@ -151,6 +151,13 @@ impl Player<'_> {
                 Ok(())
             })
             .ok();
+            // After the owner's downgrade, a server ignores privileges that a newer one has stored.
+            if self.knows_manifest_is_old
+                && let Err(why) = &comparison
+                && why.root_cause().to_string().contains("ERROR 1142")
+            {
+                return Ok(comparison.map(drop));
+            }
             let unreadable =
                 |why: anyhow::Error| Some(format!("the data cannot be read: {}", why.root_cause()));
             if let Some(difference) = comparison.unwrap_or_else(unreadable) {
