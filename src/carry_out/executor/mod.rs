@@ -4,6 +4,7 @@
 mod bootstrap;
 pub mod drain;
 pub mod events;
+pub mod handover;
 mod operator;
 pub mod pods;
 pub mod safe_to_bootstrap;
@@ -21,7 +22,7 @@ use serde_json::Value;
 
 use crate::api::writes::{ChangeFailure, ResourceKind, delete_object};
 use crate::api::{Api, PodRef};
-use crate::carry_out::backup::restore::saved_tables::SavedTables;
+use crate::carry_out::executor::handover::SavedTables;
 use crate::decide::helper::{Helper, HelperBuilder};
 use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::action::Action;

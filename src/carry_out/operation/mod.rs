@@ -17,7 +17,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::api::Api;
-use crate::carry_out::backup::restore::saved_tables::SavedTables;
+use crate::carry_out::executor::handover::SavedTables;
 use crate::decide::galera::component::has_arbitrator;
 use crate::decide::goal::Goal;
 use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;

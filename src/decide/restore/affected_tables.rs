@@ -15,6 +15,8 @@ pub struct AffectedTables {
     pub changed: BTreeSet<TableName>,
     /// Those of them that the dump replaces without reading them, so that they can be dropped first.
     pub dropped: BTreeSet<TableName>,
+    /// Those of them whose rows a statement of the dump deletes, overwrites or gives way to.
+    overridden: BTreeSet<TableName>,
     pub replaced_views: BTreeSet<TableName>,
 }
 
@@ -38,8 +40,12 @@ impl AffectedTables {
             }
         }
         for (key, object) in database.selected_objects(inventory) {
-            if object.table_details.is_modified && live.contains_key(key) {
-                self.changed.insert(name_of(&key.name));
+            let (details, table) = (&object.table_details, name_of(&key.name));
+            if details.is_modified && live.contains_key(key) {
+                self.changed.insert(table.clone());
+            }
+            if (details.overrides_rows || details.is_truncated) && self.changed.contains(&table) {
+                self.overridden.insert(table);
             }
         }
     }
@@ -55,6 +61,12 @@ impl AffectedTables {
                 self.dropped.insert(name);
             }
         }
+    }
+
+    /// The tables that no client may write to during the load, even after the others were dropped.
+    #[must_use]
+    pub fn unsafe_beside_writers(&self) -> BTreeSet<TableName> {
+        &(&self.changed - &self.dropped) | &self.overridden
     }
 
     /// The tables and views that the load locks exclusively.

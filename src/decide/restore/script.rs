@@ -443,6 +443,19 @@ impl LoadTaskTranslator {
                 for (at, member) in object.table_details.enum_columns.additions(statement) {
                     rewrite = rewrite.replace(at..at, member);
                 }
+                // Rows that a client writes to the stand-in of a view would be dropped with it.
+                let dumped = self
+                    .inventory
+                    .databases
+                    .get(statement.database_of(&creation.name));
+                if self.task == LoadTask::InPlace
+                    && object.table_details.insert_bytes == 0
+                    && dumped.is_some_and(|it| it.has_view(&creation.name.name))
+                    && statement.tokens().skip_past(&["SELECT", "LIKE"]).is_none()
+                    && let Some(opening) = statement.tokens().skip_past(&["("])
+                {
+                    rewrite = rewrite.replace(opening.span(), "(CHECK (FALSE), ");
+                }
                 rewrite
             }
             (_, RestoreDestination::Staging) => StatementRewrite::new(statement)

@@ -174,6 +174,8 @@ pub struct DumpedTableDetails {
     pub is_modified: bool,
     pub is_altered: bool,
     pub is_truncated: bool,
+    /// Whether a row that the dump has not inserted may be overwritten, or take the place of one.
+    pub overrides_rows: bool,
     /// Whether the name is that of a view when the dump changes its rows.
     pub is_written_as_view: bool,
     is_altered_after_inserts: bool,
@@ -445,6 +447,7 @@ impl InventoryBuilder {
         *largest = (effective_size(statement) as u64).max(*largest);
         object.table_details.is_modified |= change != RowChange::Insert;
         object.table_details.is_written_as_view |= is_view;
+        object.table_details.overrides_rows |= overrides_rows(statement, table, change);
         let is_altered_after_rows = object.table_details.is_altered_after_inserts;
         self.inventory.depends_on_load_order |=
             has_trigger || is_altered_after_rows || change == RowChange::Computed;
@@ -606,6 +609,15 @@ fn lacks_delimiter(statement: &DumpStatement) -> bool {
         }
     }
     false
+}
+
+fn overrides_rows(statement: &DumpStatement, table: &ObjectName, change: RowChange) -> bool {
+    let mut verbs = statement
+        .tokens()
+        .take_while(|it| it.start < table.span.start);
+    change == RowChange::Computed
+        || verbs.any(|it| it.is_one_of(&["REPLACE", "IGNORE"]))
+        || change == RowChange::Overwrite && contains_token(statement, "DUPLICATE")
 }
 
 fn defines_default_from_sequence(statement: &DumpStatement) -> bool {

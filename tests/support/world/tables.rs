@@ -126,7 +126,11 @@ impl SimDatabases {
         let row = |values: &[&str]| vec![values.iter().map(|value| (*value).to_owned()).collect()];
 
         Some(
-            if starts_with("SELECT TABLE_NAME FROM information_schema.TABLES") {
+            if starts_with(
+                "SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_SCHEMA = 'shop'",
+            ) {
+                row(&["t"])
+            } else if starts_with("SELECT TABLE_NAME FROM information_schema.TABLES") {
                 let tables = self
                     .scratch
                     .tables

@@ -7,12 +7,14 @@ use std::sync::Arc;
 use futures::future::try_join_all;
 
 use crate::api::PodRef;
+use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::backup::loader::{InputEncoding, LoadError};
 use crate::carry_out::backup::schemas::ServerSchemas;
 use crate::carry_out::backup::{BackupTask, read_enabled_events, read_server_contents};
 use crate::carry_out::client_site::ClientSite;
 use crate::carry_out::executor::StepExecutor;
+use crate::carry_out::executor::handover::SavedTables;
 use crate::carry_out::executor::server::{execute_idempotent, make_read_only, make_writable};
 use crate::decide::backup::source::CatchUpTarget;
 use crate::decide::copy::pause::set_read_only_transactions_sql;
@@ -35,7 +37,6 @@ use crate::model::quote::quote_name;
 use crate::model::sql::database_name::is_database_name;
 
 use super::blockers::free_tables;
-use super::saved_tables::SavedTables;
 use super::session::RestoreSession;
 use super::survey::{read_database_objects, survey_cluster};
 use super::writers::{ALLOW_WRITES_SQL, ensure_no_writer};
@@ -59,7 +60,7 @@ impl StepExecutor<'_> {
 
     pub(super) async fn allow_writes(
         &self,
-        session: &mut RestoreSession,
+        session: &mut SqlConnection,
     ) -> Result<(), ChangeFailure> {
         if self.servers_with_tx_read_only().is_some() {
             session.execute(ALLOW_WRITES_SQL).await?;
@@ -176,7 +177,7 @@ impl StepExecutor<'_> {
     ) -> Result<RestoreStepResult, ChangeFailure> {
         let pod = PodRef::for_member(snapshot, ordinal);
         let mut session = RestoreSession::open(self.api, &pod).await?;
-        self.allow_writes(&mut session).await?;
+        self.allow_writes(&mut session.connection).await?;
         let outcome = self
             .drop_and_load(
                 &mut session,

@@ -5,7 +5,7 @@ mod capture;
 mod catalog;
 mod in_place;
 mod save;
-pub mod saved_tables;
+mod saved_tables;
 mod session;
 mod stage;
 pub mod survey;
@@ -55,7 +55,7 @@ enum RestoreStepError {
     #[error("a request has failed")]
     RequestFailed(ChangeFailure),
     #[error(
-        "a client or event keeps writing to {0}, and the load would lose its rows: stop it first"
+        "a client or event has written to {0} since the save, and the load would lose its rows: stop it first"
     )]
     UnsavedWrite(String),
 }

@@ -4,17 +4,18 @@
 //! So each table gets a checksum before it is saved. The load compares that under a lock, and drops
 //! the table before it releases the lock. A later write fails, or reaches the restored table.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
 use tokio::time::{sleep, timeout};
 
-use crate::api::sql::xml::SqlValue;
+use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::carry_out::backup::comparison::ComparedServer;
 use crate::carry_out::executor::StepExecutor;
+use crate::carry_out::executor::handover::{Checksum, SavedTables};
 use crate::decide::restore::affected_tables::AffectedTables;
 use crate::decide::restore::foreign_keys::{TableName, quote_table};
 use crate::decide::restore::swap_script::ER_NO_SUCH_TABLE;
@@ -38,20 +39,6 @@ const ORDERING_TIME: Duration = Duration::from_secs(5);
 /// The plugin's own reads may wait, too: behind a writer of a MyISAM table.
 const IS_WAITING_WRITER_SQL: &str = "STATE LIKE 'Waiting for table % lock' \
     AND INFO NOT REGEXP '(?s)^[^a-z]*(select|show)(?!.*for +update)'";
-
-/// What a save hands over to the next load. It is not stored, so a resumed restore saves again.
-#[derive(Default)]
-pub struct SavedTables {
-    /// `None` for a sequence, and for a table that is unreadable or stores no rows itself.
-    checksums: BTreeMap<TableName, Option<Checksum>>,
-    /// The session whose read lock has kept writers out since then.
-    lock_holder: Option<RestoreSession>,
-}
-
-struct Checksum {
-    query: String,
-    result: Vec<Vec<SqlValue>>,
-}
 
 impl SavedTables {
     /// Takes the checksums of `databases`, and then runs `save`. With `should_lock`, no client can
@@ -79,7 +66,8 @@ impl SavedTables {
             // The lock must not outlast a plugin that has lost its connection.
             holder.execute("SET SESSION wait_timeout = 60").await?;
             let lock = lock_sql(&tables.iter().map(name_of).collect(), "READ", 5);
-            saved.lock_holder = unless_rejected(holder.execute(&lock).await)?.map(|()| holder);
+            saved.lock_holder =
+                unless_rejected(holder.execute(&lock).await)?.map(|()| holder.connection);
         }
 
         let work = async {
@@ -97,16 +85,14 @@ impl SavedTables {
 
     async fn ensure_unchanged(
         &self,
-        session: &mut RestoreSession,
+        session: &mut SqlConnection,
         tables: &BTreeSet<TableName>,
     ) -> Result<(), RestoreStepError> {
         for table in tables {
             let is_saved = match self.checksums.get(table) {
                 None => false,
                 Some(None) => true,
-                Some(Some(Checksum { query, result })) => {
-                    session.connection.execute(query).await? == *result
-                }
+                Some(Some(Checksum { query, result })) => session.execute(query).await? == *result,
             };
             if !is_saved {
                 let (database, name) = table;
@@ -119,7 +105,7 @@ impl SavedTables {
 
 /// Ends the sessions that wait for the lock of `holder`, which would use up all connections.
 async fn reject_writers_during<T>(
-    holder: Option<&mut RestoreSession>,
+    holder: Option<&mut SqlConnection>,
     mut work: impl Future<Output = Result<T, ChangeFailure>> + Unpin,
 ) -> Result<T, ChangeFailure> {
     let Some(holder) = holder else {
@@ -155,8 +141,10 @@ fn unless_rejected<T>(outcome: Result<T, ChangeFailure>) -> Result<Option<T>, Ch
 }
 
 /// An account without the privilege to lock still has the comparison.
-fn allow_missing_privilege(locked: Result<(), ChangeFailure>) -> Result<(), ChangeFailure> {
-    locked.or_else(|it| it.is_missing_privilege().then_some(()).ok_or(it))
+fn allow_missing_privilege<T>(locked: Result<T, ChangeFailure>) -> Result<(), ChangeFailure> {
+    locked
+        .map(drop)
+        .or_else(|it| it.is_missing_privilege().then_some(()).ok_or(it))
 }
 
 impl StepExecutor<'_> {
@@ -172,7 +160,9 @@ impl StepExecutor<'_> {
         let mut locked = tables.changed.clone();
         locked.retain(|it| matches!(saved.checksums.get(it), Some(Some(_))));
         if locked.is_empty() {
-            return saved.ensure_unchanged(session, &tables.changed).await;
+            return saved
+                .ensure_unchanged(&mut session.connection, &tables.changed)
+                .await;
         }
         let dropped = Vec::from_iter(locked.intersection(&tables.dropped));
 
@@ -180,7 +170,9 @@ impl StepExecutor<'_> {
             let mut holders = self.lock_on_all_members(snapshot, &locked).await?;
             let pod = PodRef::for_member(snapshot, ordinal);
             let mut reader = RestoreSession::open_caught_up(self.api, &pod).await?;
-            saved.ensure_unchanged(&mut reader, &tables.changed).await?;
+            saved
+                .ensure_unchanged(&mut reader.connection, &tables.changed)
+                .await?;
             for holder in &mut holders {
                 // The comparison counts only if no lock has ended.
                 holder.execute("DO 0").await?;
@@ -199,7 +191,11 @@ impl StepExecutor<'_> {
         }
         let mut holder = match holder {
             Some(it) => it,
-            None => RestoreSession::open(self.api, &PodRef::for_member(snapshot, ordinal)).await?,
+            None => {
+                RestoreSession::open(self.api, &PodRef::for_member(snapshot, ordinal))
+                    .await?
+                    .connection
+            }
         };
         self.allow_writes(&mut holder).await?;
         match holder.execute(&lock).await {
@@ -218,7 +214,8 @@ impl StepExecutor<'_> {
                 .await?;
             holder.execute(&drop_sql(&[table])).await?;
         }
-        Ok(holder.execute("UNLOCK TABLES").await?)
+        holder.execute("UNLOCK TABLES").await?;
+        Ok(())
     }
 
     async fn lock_on_all_members(

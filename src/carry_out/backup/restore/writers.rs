@@ -111,8 +111,7 @@ pub(super) async fn ensure_no_writer(
     match session.query_column(&written_tables).await?.pop() {
         None => Ok(()),
         Some(table) => Err(ChangeFailure::Rejected(format!(
-            "a client or event still writes to {table}. The load would lose its rows, and can \
-             deadlock Galera, so stop it first"
+            "a client or event still writes to {table}, which is not safe beside this load: stop it first"
         ))),
     }
 }

@@ -74,9 +74,9 @@ pub struct InPlaceRestore {
     /// Whether the restore also sets `tx_read_only`, because root may write despite `read_only`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stops_privileged_writers: bool,
-    /// Whether all tables that the dump is known to change can be dropped before its first statement.
+    /// Whether the tables that the dump is known to change are dropped first, and then only filled.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub drops_tables_first: bool,
+    pub tolerates_writers: bool,
     /// Whether a load has begun, so that the databases may be incomplete.
     #[serde(default)]
     #[serde(rename = "loading")]
@@ -139,12 +139,13 @@ impl InPlaceRestore {
         }
 
         let mut plan_notes = situation.plan_notes(&job);
-        let kept = tables.changed.difference(&tables.dropped);
-        let kept = Vec::from_iter(kept.map(|(database, name)| format!("{database}.{name}")));
-        if !kept.is_empty() {
+        let at_risk = tables.unsafe_beside_writers().into_iter();
+        let at_risk = Vec::from_iter(at_risk.map(|(database, name)| format!("{database}.{name}")));
+        let tolerates_writers = at_risk.is_empty() && !tables.dropped.is_empty();
+        if !at_risk.is_empty() {
             plan_notes.push(format!(
                 "The statements of the file change or delete what is then in {}.",
-                join_database_names(&Vec::from_iter(kept.iter().map(String::as_str)))
+                join_database_names(&Vec::from_iter(at_risk.iter().map(String::as_str)))
             ));
         }
         plan_notes.extend([
@@ -156,9 +157,11 @@ impl InPlaceRestore {
                 "Stop your applications first, if you can: until the end they cannot write to any database, and a session that is \
              proven to block the load for 5 s is ended. \
              Root can still write; if it does, the restore may fail."
-            } else {
+            } else if tolerates_writers {
                 "Stop your applications first, if you can: the account may not make the server read-only. \
                  Sessions that write during the save are ended, and writes during the load can make it fail."
+            } else {
+                "Stop your applications first: the account may not make the server read-only, and the file may overwrite what they write."
             }
             .to_owned(),
         ]);
@@ -183,7 +186,7 @@ impl InPlaceRestore {
                 .filter(|_| can_block_writes)
                 .collect(),
             stays_writable: !can_block_writes,
-            drops_tables_first: kept.is_empty() && !tables.dropped.is_empty(),
+            tolerates_writers,
             stops_privileged_writers,
             has_load_begun: false,
             is_rolled_back_for_retry: false,
@@ -255,13 +258,13 @@ impl InPlaceRestore {
     #[must_use]
     pub const fn should_lock_during_save(&self) -> bool {
         (self.stays_writable || self.outdated_saves > 0)
-            && (self.drops_tables_first || self.has_load_begun)
+            && (self.tolerates_writers || self.has_load_begun)
     }
 
     /// Whether a client that overrides `tx_read_only` must be stopped before the first load.
     #[must_use]
     pub const fn should_watch_for_writers(&self, is_galera: bool) -> bool {
-        !self.has_load_begun && (is_galera || !self.stays_writable && !self.drops_tables_first)
+        !self.has_load_begun && (is_galera || !self.stays_writable && !self.tolerates_writers)
     }
 
     /// Whether the restore can save once more, or else end without having changed data.
@@ -276,7 +279,8 @@ impl InPlaceRestore {
             self.has_load_begun = false;
             self.may_have_unsaved_client_writes = false;
             self.pre_restore_dump = None;
-            self.rejection_error = (self.outdated_saves >= MAX_SAVES).then(|| reason.to_owned());
+            let can_retry = self.tolerates_writers && self.outdated_saves < MAX_SAVES;
+            self.rejection_error = (!can_retry).then(|| reason.to_owned());
         }
     }
 
@@ -375,9 +379,7 @@ impl Procedure for InPlaceRestore {
     fn failure_message(&self) -> Option<String> {
         let rejection = self.rejection_error.as_ref()?;
         if !self.has_load_begun {
-            return Some(format!(
-                "{rejection}; no data was changed, and clients can write again"
-            ));
+            return Some(format!("{rejection}; no data was changed"));
         }
         let later_writes = self.files_with_writes_during_load.iter();
         let later_writes: String = later_writes
@@ -654,7 +656,14 @@ fn read_only_warning(snapshot: &Snapshot, restore: &InPlaceRestore) -> Option<St
     if restore.is_partly_loaded() {
         let writable_now: Vec<Ordinal> = currently_writable_servers(snapshot).collect();
         let clients = join_pod_names(snapshot, &writable_now).map_or_else(
-            || "clients cannot write unless a server restarts".to_owned(),
+            || {
+                if restore.stays_writable {
+                    "clients can write whenever the server runs"
+                } else {
+                    "clients cannot write unless a server restarts"
+                }
+                .to_owned()
+            },
             |pod_names| format!("{pod_names} accepts writes"),
         );
         return Some(format!(

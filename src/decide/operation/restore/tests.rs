@@ -459,8 +459,8 @@ fn in_place_resets_tx_read_only_unless_it_was_set_before() {
 }
 
 #[test]
-fn a_table_is_dropped_first_only_if_no_earlier_statement_may_need_it() {
-    for (earlier, is_dropped_first) in [
+fn a_load_tolerates_writers_only_if_it_neither_needs_nor_overwrites_rows() {
+    for (earlier, expected) in [
         ("SET NAMES utf8mb4", true),
         ("CREATE TABLE a (id INT); INSERT INTO a VALUES (1)", true),
         ("CREATE TABLE a SELECT * FROM orders", false),
@@ -477,14 +477,18 @@ fn a_table_is_dropped_first_only_if_no_earlier_statement_may_need_it() {
         ("ALTER TABLE orders RENAME TO a", false),
         ("RENAME TABLE orders TO a", false),
         ("CALL archive()", false),
+        (
+            "CREATE TABLE orders (id INT); REPLACE orders VALUES (1)",
+            false,
+        ),
+        (
+            "CREATE TABLE orders (id INT); INSERT IGNORE orders VALUES (1)",
+            false,
+        ),
     ] {
         let file = format!("USE shop; {earlier}; DROP TABLE IF EXISTS orders; CALL finish();");
         let mut restore = begin_test_restore(&healthy_replication(), &file, "10.11.6");
-        assert_eq!(
-            restore.restoring().drops_tables_first,
-            is_dropped_first,
-            "{earlier}"
-        );
+        assert_eq!(restore.restoring().tolerates_writers, expected, "{earlier}");
     }
 }
 
@@ -493,6 +497,7 @@ fn an_outdated_save_is_repeated_and_at_last_ends_the_restore_without_a_load() {
     let mut snapshot = healthy_replication();
     let mut restore = begin_test_restore(&snapshot, UNSTAGEABLE_SCRIPT, "10.11.6");
     server_report_mut(&mut snapshot, 0).read_only = true;
+    restore.restoring().tolerates_writers = true;
     for _ in 0..4 {
         assert_eq!(next_step_ids(&restore, &snapshot), IN_PLACE_STEP_IDS[1..]);
         restore.restoring().pre_restore_dump = Some(PreRestoreDump {

@@ -128,14 +128,20 @@ pub fn late_writer(stage: &TestStage) -> Result<()> {
     let is_galera = stage.cluster.shape.kind == ClusterKind::Galera;
     let member = if is_galera { 1 } else { primary };
     let table = "CREATE TABLE t (id INT PRIMARY KEY, twice INT AS (id * 2))";
-    let dump = format!("USE shop; SELECT SLEEP(4); DROP TABLE t; {table}; CALL migrate();\n");
+    let view = "CREATE VIEW v AS SELECT id FROM t";
+    let dump = format!(
+        "USE shop; DROP VIEW v; CREATE TABLE v (id INT); SELECT SLEEP(4); DROP TABLE t; {table}; \
+         DROP TABLE v; {view}; CALL migrate();\n"
+    );
     fs::write(stage.artifacts_folder.join("late.sql"), dump)?;
 
     for waits_for_load in [false, true] {
         drop_databases(stage)?;
         stage.cluster.sql(
             primary,
-            &format!("CREATE DATABASE shop; USE shop; {table}; CREATE PROCEDURE migrate() DO 1"),
+            &format!(
+                "CREATE DATABASE shop; USE shop; {table}; {view}; CREATE PROCEDURE migrate() DO 1"
+            ),
         )?;
         let saved = stage
             .artifacts_folder
@@ -168,8 +174,9 @@ pub fn late_writer(stage: &TestStage) -> Result<()> {
         let (mut acknowledged, mut id) = (Vec::new(), FIRST_ID);
         while plugin.try_wait()?.is_none() {
             id += 1;
+            let target = if id % 2 == 0 { "t" } else { "v" };
             let insert = format!(
-                "SET SESSION TRANSACTION READ WRITE; INSERT INTO shop.t (id) VALUES ({id})"
+                "SET SESSION TRANSACTION READ WRITE; INSERT shop.{target} (id) VALUES ({id})"
             );
             // Galera refuses to begin beside a writer that never pauses.
             let is_paused = is_galera && !waits_for_load && !acknowledged.is_empty();

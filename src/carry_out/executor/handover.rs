@@ -1,0 +1,21 @@
+//! What one step passes to the next outside the journal.
+
+use std::collections::BTreeMap;
+
+use crate::api::sql::connection::SqlConnection;
+use crate::api::sql::xml::SqlValue;
+use crate::decide::restore::foreign_keys::TableName;
+
+/// What the save of a restore in place passes to its load. A resumed restore lacks it, and saves again.
+#[derive(Default)]
+pub struct SavedTables {
+    /// `None` for a sequence, and for a table that is unreadable or stores no rows itself.
+    pub checksums: BTreeMap<TableName, Option<Checksum>>,
+    /// The session whose read lock has kept writers out since then.
+    pub lock_holder: Option<SqlConnection>,
+}
+
+pub struct Checksum {
+    pub query: String,
+    pub result: Vec<Vec<SqlValue>>,
+}
