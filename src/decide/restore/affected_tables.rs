@@ -2,10 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use crate::model::dump::OutgoingStatement;
 use crate::model::dump::inventory::DumpInventory;
 use crate::model::dump::meaning::ObjectKind;
+use crate::model::quote::to_hex;
 
-use super::foreign_keys::TableName;
+use super::foreign_keys::{TableName, quote_table};
 use super::scope::RestoredDatabase;
 use super::survey::LiveDatabaseObjects;
 
@@ -74,4 +76,16 @@ impl AffectedTables {
     pub fn with_views(&self) -> BTreeSet<TableName> {
         &self.changed | &self.replaced_views
     }
+}
+
+/// A statement that fails if `table` exists and has a row, whatever `sql_mode` the dump has set.
+pub(super) fn require_no_rows(table: &TableName) -> OutgoingStatement {
+    let block = format!(
+        "BEGIN NOT ATOMIC DECLARE EXIT HANDLER FOR 1146, 1049, 1100 DO 0; \
+         IF EXISTS (SELECT 1 FROM {}) THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = \
+         'a client has created and filled a table that the load would drop: stop that client'; END IF; END",
+        quote_table(table)
+    );
+    let hex = to_hex(block.as_bytes());
+    format!("SET STATEMENT sql_mode = 0 FOR EXECUTE IMMEDIATE _utf8mb4 X'{hex}'").into()
 }

@@ -14,6 +14,7 @@ use crate::model::dump::meaning::{
 use crate::model::dump::{DumpError, DumpStatement, OutgoingStatement, with_utf8_charset};
 use crate::model::quote::{quote_name, quote_qualified_name};
 
+use super::affected_tables::require_no_rows;
 use super::foreign_keys::TableName;
 use super::idle_settings::IdleSettingsFilter;
 use super::inert_copy::edits_to_detach;
@@ -42,6 +43,8 @@ pub struct LoadTaskTranslator {
     current_database: Option<String>,
     created_databases: Vec<String>,
     created_tables: BTreeSet<TableName>,
+    /// The live tables that were dropped before the load, and that it has not created again.
+    pub dropped_tables: BTreeSet<TableName>,
     /// The position of each table that [`LoadTask::IndependentTables`] creates.
     independent_tables: BTreeMap<TableName, u64>,
     /// Whether the dump may not turn `unique_checks` off, which would start bulk inserts.
@@ -75,6 +78,7 @@ impl LoadTaskTranslator {
             current_database: None,
             created_databases: Vec::new(),
             created_tables: BTreeSet::new(),
+            dropped_tables: BTreeSet::new(),
             independent_tables: independent_tables.into_iter().zip(0..).collect(),
             keeps_unique_checks: has_many_small_tables(job, inventory),
             idle_settings: IdleSettingsFilter::default(),
@@ -96,7 +100,8 @@ impl LoadTaskTranslator {
         let translated = statements.map_while(move |statement| match statement {
             _ if self.has_passed_own_rows() => None,
             Ok(statement) => {
-                let script = self.translate_statement(&statement, false);
+                let mut script = self.checks_of_dropped_tables(&statement);
+                script.extend(self.translate_statement(&statement, false));
                 Some(
                     self.idle_settings
                         .filter(script)
@@ -127,6 +132,52 @@ impl LoadTaskTranslator {
             script.push(commit);
         }
         self.idle_settings.filter(script)
+    }
+
+    /// An application may create a missing table, and write to it. `statement` must not drop that one.
+    fn checks_of_dropped_tables(&mut self, statement: &DumpStatement) -> Vec<OutgoingStatement> {
+        let names = match &statement.meaning {
+            StatementMeaning::Drop {
+                kind: ObjectKind::Table,
+                names,
+            } => &names[..],
+            StatementMeaning::Create(it)
+                if matches!(it.kind, ObjectKind::Table | ObjectKind::View) =>
+            {
+                std::slice::from_ref(&it.name)
+            }
+            // The file itself may create a table in this way, as by RENAME TABLE.
+            StatementMeaning::Other if self.runs_unclassified_statement(statement) => {
+                self.dropped_tables.clear();
+                return Vec::new();
+            }
+            StatementMeaning::CreateDatabase { name, .. }
+            | StatementMeaning::DropDatabase(name) => {
+                let database = self.database_name_map().map_database(name);
+                let tables = self
+                    .dropped_tables
+                    .iter()
+                    .filter(|it| Some(&it.0) == database.as_ref());
+                return tables.map(require_no_rows).collect();
+            }
+            _ => return Vec::new(),
+        };
+        let is_creation = matches!(statement.meaning, StatementMeaning::Create(_));
+        let mut checks = Vec::new();
+        for name in names {
+            let database = self
+                .database_name_map()
+                .map_database(statement.database_of(name));
+            if let Some(table) = database.map(|it| (it, name.name.clone()))
+                && self.dropped_tables.contains(&table)
+            {
+                checks.push(require_no_rows(&table));
+                if is_creation {
+                    self.dropped_tables.remove(&table);
+                }
+            }
+        }
+        checks
     }
 
     fn opening_statements(&self) -> Vec<OutgoingStatement> {

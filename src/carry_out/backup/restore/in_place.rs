@@ -23,9 +23,11 @@ use crate::decide::operation::plan::action_results::PreRestoreDump;
 use crate::decide::operation::plan::staged_restore::RestoreStepResult;
 use crate::decide::operation::restore::in_place::InPlaceRestore;
 use crate::decide::restore::affected_tables::AffectedTables;
+use crate::decide::restore::foreign_keys::TableName;
 use crate::decide::restore::job::{RestoreInputs, RestoreJob};
 use crate::decide::restore::load_plan::LoadTask;
 use crate::decide::restore::scope::{RestoreScope, RestoreSelection};
+use crate::decide::restore::script::LoadTaskTranslator;
 use crate::decide::restore::survey::PreRestoreState;
 use crate::model::backup::BackupFileInfo;
 use crate::model::cluster::member_lookup::galera_state_of;
@@ -239,6 +241,13 @@ impl StepExecutor<'_> {
             None => build_full_restore_job(snapshot, ordinal, (file, dump), survey).await?,
         };
 
+        if planned_job.is_some()
+            && self
+                .in_place_restore()
+                .is_some_and(|it| !it.tolerates_writers)
+        {
+            saved.admit_writers().await;
+        }
         let restorer = self.restorer(snapshot, ordinal, &job);
         let drop_tables = async |session: &mut RestoreSession, tables: &AffectedTables| {
             self.drop_saved_tables(session, (snapshot, ordinal), &mut saved, tables)
@@ -311,7 +320,7 @@ impl Restorer<'_> {
         drop_tables: impl AsyncFnOnce(
             &mut RestoreSession,
             &AffectedTables,
-        ) -> Result<(), RestoreStepError>,
+        ) -> Result<BTreeSet<TableName>, RestoreStepError>,
     ) -> Result<Vec<String>, RestoreStepError> {
         let inventory = self.load_inventory().await?;
         self.set_temporary_settings(|setting| &setting.temporary_value)
@@ -323,9 +332,9 @@ impl Restorer<'_> {
                     let live = read_database_objects(session, &database.name_on_cluster).await?;
                     tables.add(database, &inventory, &live);
                 }
-                drop_tables(session, &tables).await?;
+                let dropped = drop_tables(session, &tables).await?;
                 free_tables(session, self.snapshot, self.ordinal, &tables.with_views()).await?;
-                self.load_with_accounts(session, &inventory, (site, encoding))
+                self.load_with_accounts(session, &inventory, (site, encoding), dropped)
                     .await
             })
             .await;
@@ -338,6 +347,7 @@ impl Restorer<'_> {
         session: &mut RestoreSession,
         inventory: &Arc<DumpInventory>,
         route: (&ClientSite, InputEncoding),
+        dropped: BTreeSet<TableName>,
     ) -> Result<Vec<String>, RestoreStepError> {
         for database in &self.job.scope.databases {
             let name = quote_name(&database.name_on_cluster);
@@ -365,7 +375,9 @@ impl Restorer<'_> {
         }
 
         let loaded = async {
-            let load = self.load_part_of_dump(inventory, LoadTask::InPlace, route, Vec::new());
+            let mut translator = LoadTaskTranslator::new(self.job, inventory, LoadTask::InPlace);
+            translator.dropped_tables = dropped;
+            let load = self.load_file(translator, route, Vec::new());
             self.while_others_are_read_only(session, Box::pin(load))
                 .await?;
             let remarks = self.create_accounts(session, inventory).await?;

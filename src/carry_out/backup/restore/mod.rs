@@ -290,7 +290,7 @@ impl Restorer<'_> {
         &self,
         inventory: &Arc<DumpInventory>,
         pass: LoadTask,
-        (site, encoding): (&ClientSite, InputEncoding),
+        route: (&ClientSite, InputEncoding),
         epilogue: Vec<OutgoingStatement>,
     ) -> Result<(), LoadError> {
         let translator = LoadTaskTranslator::new(self.job, inventory, pass);
@@ -299,7 +299,15 @@ impl Restorer<'_> {
             script.extend(epilogue);
             return self.run_script(script).await;
         }
+        self.load_file(translator, route, epilogue).await
+    }
 
+    async fn load_file(
+        &self,
+        translator: LoadTaskTranslator,
+        (site, encoding): (&ClientSite, InputEncoding),
+        epilogue: Vec<OutgoingStatement>,
+    ) -> Result<(), LoadError> {
         let statements =
             read_dump(Path::new(&self.job.dump_path))?.with_options(&self.job.read_options);
         let script = self

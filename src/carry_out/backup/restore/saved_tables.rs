@@ -36,6 +36,11 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// of the cluster by then, so that later writes fail.
 const ORDERING_TIME: Duration = Duration::from_secs(5);
 
+/// A lock must not outlast a plugin that has lost its connection.
+const LEASE_SQL: &str = "SET SESSION wait_timeout = 60";
+/// How long writers get to show themselves.
+const WATCH_TIME: Duration = Duration::from_secs(3);
+
 /// The plugin's own reads may wait, too: behind a writer of a MyISAM table.
 const IS_WAITING_WRITER_SQL: &str = "STATE LIKE 'Waiting for table % lock' \
     AND INFO NOT REGEXP '(?s)^[^a-z]*(select|show)(?!.*for +update)'";
@@ -63,8 +68,7 @@ impl SavedTables {
 
         if should_lock && !tables.is_empty() {
             let mut holder = RestoreSession::open(api, pod).await?;
-            // The lock must not outlast a plugin that has lost its connection.
-            holder.execute("SET SESSION wait_timeout = 60").await?;
+            holder.execute(LEASE_SQL).await?;
             let lock = lock_sql(&tables.iter().map(name_of).collect(), "READ", 5);
             saved.lock_holder =
                 unless_rejected(holder.execute(&lock).await)?.map(|()| holder.connection);
@@ -79,8 +83,18 @@ impl SavedTables {
             }
             save.await
         };
-        let output = reject_writers_during(saved.lock_holder.as_mut(), Box::pin(work)).await?;
+        // Waiting writers would use up all connections.
+        let holders = saved.lock_holder.as_mut_slice();
+        let output = repeat_during(holders, &end_waiting_writers_sql(), Box::pin(work)).await??;
         Ok((saved, output))
+    }
+
+    /// Lets the comparison find the writers that the lock has kept out.
+    pub(super) async fn admit_writers(&mut self) {
+        if let Some(holder) = self.lock_holder.take() {
+            holder.close();
+            sleep(WATCH_TIME).await;
+        }
     }
 
     async fn ensure_unchanged(
@@ -103,19 +117,20 @@ impl SavedTables {
     }
 }
 
-/// Ends the sessions that wait for the lock of `holder`, which would use up all connections.
-async fn reject_writers_during<T>(
-    holder: Option<&mut SqlConnection>,
-    mut work: impl Future<Output = Result<T, ChangeFailure>> + Unpin,
+/// Repeats `statement` in all `sessions` until `work` is done.
+async fn repeat_during<T>(
+    sessions: &mut [SqlConnection],
+    statement: &str,
+    mut work: impl Future<Output = T> + Unpin,
 ) -> Result<T, ChangeFailure> {
-    let Some(holder) = holder else {
-        return work.await;
-    };
     loop {
-        if let Ok(output) = timeout(POLL_INTERVAL, &mut work).await {
-            return output;
+        let output = timeout(POLL_INTERVAL, &mut work).await;
+        for session in &mut *sessions {
+            session.execute(statement).await?;
         }
-        holder.execute(&end_waiting_writers_sql()).await?;
+        if let Ok(output) = output {
+            return Ok(output);
+        }
     }
 }
 
@@ -149,35 +164,34 @@ fn allow_missing_privilege<T>(locked: Result<T, ChangeFailure>) -> Result<(), Ch
 
 impl StepExecutor<'_> {
     /// Drops what the load replaces, unless a client has changed one of `tables` since the save.
+    /// Returns the dropped tables.
     pub(super) async fn drop_saved_tables(
         &self,
         session: &mut RestoreSession,
         (snapshot, ordinal): (&Snapshot, Ordinal),
         saved: &mut SavedTables,
         tables: &AffectedTables,
-    ) -> Result<(), RestoreStepError> {
+    ) -> Result<BTreeSet<TableName>, RestoreStepError> {
         let mut holder = saved.lock_holder.take();
         let mut locked = tables.changed.clone();
         locked.retain(|it| matches!(saved.checksums.get(it), Some(Some(_))));
+        let dropped = &locked & &tables.dropped;
         if locked.is_empty() {
-            return saved
+            saved
                 .ensure_unchanged(&mut session.connection, &tables.changed)
-                .await;
+                .await?;
+            return Ok(dropped);
         }
-        let dropped = Vec::from_iter(locked.intersection(&tables.dropped));
 
         if galera_state_of(snapshot, ordinal).is_some() {
             let mut holders = self.lock_on_all_members(snapshot, &locked).await?;
             let pod = PodRef::for_member(snapshot, ordinal);
             let mut reader = RestoreSession::open_caught_up(self.api, &pod).await?;
-            saved
-                .ensure_unchanged(&mut reader.connection, &tables.changed)
-                .await?;
-            for holder in &mut holders {
-                // The comparison counts only if no lock has ended.
-                holder.execute("DO 0").await?;
-            }
-            return Ok(drop_on_galera(session, &dropped, holders).await?);
+            let comparison = saved.ensure_unchanged(&mut reader.connection, &tables.changed);
+            // It counts only if all locks have lasted until its end.
+            repeat_during(&mut holders, LEASE_SQL, Box::pin(comparison)).await??;
+            drop_on_galera(session, &Vec::from_iter(&dropped), holders).await?;
+            return Ok(dropped);
         }
 
         // Writers would pass between the two locks, so one request ends them and takes the second.
@@ -198,6 +212,7 @@ impl StepExecutor<'_> {
             }
         };
         self.allow_writes(&mut holder).await?;
+        holder.execute(LEASE_SQL).await?;
         match holder.execute(&lock).await {
             Err(ChangeFailure::SqlError { code, .. }) if LOCK_ERROR_CODES.contains(&code) => {
                 free_tables(session, snapshot, ordinal, &locked).await?;
@@ -207,7 +222,7 @@ impl StepExecutor<'_> {
         }
 
         saved.ensure_unchanged(&mut holder, &tables.changed).await?;
-        for table in dropped {
+        for table in &dropped {
             // Replication filters judge a whole statement, some by its default database.
             holder
                 .execute(&format!("USE {}", quote_name(&table.0)))
@@ -215,18 +230,20 @@ impl StepExecutor<'_> {
             holder.execute(&drop_sql(&[table])).await?;
         }
         holder.execute("UNLOCK TABLES").await?;
-        Ok(())
+        Ok(dropped)
     }
 
     async fn lock_on_all_members(
         &self,
         snapshot: &Snapshot,
         tables: &BTreeSet<TableName>,
-    ) -> Result<Vec<RestoreSession>, ChangeFailure> {
+    ) -> Result<Vec<SqlConnection>, ChangeFailure> {
         let mut holders = Vec::new();
         for (member, _) in snapshot.servers_by_member() {
             let pod = PodRef::for_member(snapshot, member);
-            holders.push(RestoreSession::open_caught_up(self.api, &pod).await?);
+            let mut holder = RestoreSession::open_caught_up(self.api, &pod).await?;
+            holder.execute(LEASE_SQL).await?;
+            holders.push(holder.connection);
         }
         let lock = lock_sql(tables, "READ", 10);
         for holder in &mut holders {
@@ -249,7 +266,7 @@ fn drop_sql(tables: &[&TableName]) -> String {
 async fn drop_on_galera(
     session: &mut RestoreSession,
     tables: &[&TableName],
-    holders: Vec<RestoreSession>,
+    holders: Vec<SqlConnection>,
 ) -> Result<(), ChangeFailure> {
     if tables.is_empty() {
         return Ok(());

@@ -368,6 +368,8 @@ impl ManualCommandList<'_> {
             Topology::Galera => true,
             Topology::Unknown { .. } => operation.is_none_or(|operation| match &operation.task {
                 Task::PhysicalRestore(replacing) => replacing.is_galera(),
+                Task::StagedRestore(restore) => restore.is_galera,
+                Task::InPlaceRestore(restore) => restore.originally_writable_servers.len() > 1,
                 _ => operation.goal.is_galera_only(),
             }),
             _ => false,
@@ -514,11 +516,7 @@ impl ManualCommandList<'_> {
             Task::RebuildReplica(renewed) => self.push_rebuild_commands(renewed, operation),
             Task::InPlaceRestore(restoring) => self.push_in_place_commands(restoring),
             Task::StagedRestore(restore) => {
-                let may_be_galera = matches!(
-                    Topology::from_snapshot(snapshot),
-                    Topology::Galera | Topology::Unknown { .. }
-                );
-                if restore.is_swapping && may_be_galera {
+                if restore.is_swapping && restore.is_galera {
                     let reveal = manual_reveal_sql(&restore.job.scope);
                     self.push_plugin_command(&["sql", name, "--write", "-e", &reveal]);
                 }

@@ -53,6 +53,8 @@ pub struct StagedRestore {
         skip_serializing_if = "std::ops::Not::not"
     )]
     pub is_swapping: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_galera: bool,
     /// The error with which the server rejected the dump, if it did. The restore then rolls itself
     /// back.
     #[serde(rename = "rejection")]
@@ -94,6 +96,7 @@ impl StagedRestore {
             last_begun_step: None,
             is_retrying_final_step: false,
             is_swapping: false,
+            is_galera,
             rejection_error: None,
             closing_remarks: Vec::new(),
         }

@@ -129,13 +129,10 @@ pub(super) fn render_hidden(
 #[must_use]
 pub fn manual_reveal_sql(scope: &RestoreScope) -> String {
     let names = quote_qualified_name(&scope.control_database, HIDDEN_NAMES_TABLE);
-    let quoted =
-        |column| format!("'`', REPLACE(db, '`', '``'), '`.`', REPLACE({column}, '`', '``'), '`'");
-    let [own, hidden, parked] = ["name", "hidden_name", "CONCAT(hidden_name, '_view')"].map(quoted);
     let block = format!(
         "BEGIN NOT ATOMIC DECLARE EXIT HANDLER FOR {ER_NO_SUCH_TABLE} DO 0; \
-         SELECT GROUP_CONCAT({own}, ' TO ', {parked}, ',', {hidden}, ' TO ', {own}), \
-         GROUP_CONCAT({parked}) INTO @names, @views FROM {names} JOIN information_schema.TABLES \
+         SELECT GROUP_CONCAT(renames), GROUP_CONCAT(parked) INTO @names, @views \
+         FROM {names} JOIN information_schema.TABLES \
          ON BINARY TABLE_SCHEMA = db AND BINARY TABLE_NAME = hidden_name; \
          IF @names IS NOT NULL THEN EXECUTE IMMEDIATE CONCAT('RENAME TABLE ', @names); \
          EXECUTE IMMEDIATE CONCAT('DROP VIEW ', @views); END IF; END"
@@ -164,8 +161,11 @@ fn create_invalid_views(scope: &RestoreScope, views: &[TableName]) -> Vec<Outgoi
 
 fn record_names(scope: &RestoreScope, to_hide: &Renames) -> [OutgoingStatement; 2] {
     let table = quote_qualified_name(&scope.control_database, HIDDEN_NAMES_TABLE);
-    let rows = to_hide.iter().map(|((database, name), (_, hidden_name))| {
-        [database, name, hidden_name]
+    let rows = to_hide.iter().map(|(own, hidden)| {
+        let [name, hidden_name, parked] =
+            [own, hidden, &parked_placeholder(hidden)].map(quote_table);
+        let renames = format!("{name} TO {parked}, {hidden_name} TO {name}");
+        [&own.0, &own.1, &hidden.1, &renames, &parked]
             .map(|it| quote_string(it))
             .join(", ")
     });
@@ -173,7 +173,8 @@ fn record_names(scope: &RestoreScope, to_hide: &Renames) -> [OutgoingStatement; 
     [
         format!(
             "CREATE TABLE IF NOT EXISTS {table} (db VARCHAR(64), name VARCHAR(64), \
-             hidden_name VARCHAR(64), PRIMARY KEY (db, name)) ENGINE=InnoDB COLLATE=utf8mb4_bin"
+             hidden_name VARCHAR(64), renames TEXT, parked TEXT, PRIMARY KEY (db, name)) \
+             ENGINE=InnoDB COLLATE=utf8mb4_bin"
         ),
         format!("INSERT IGNORE INTO {table} VALUES ({rows})"),
     ]

@@ -135,6 +135,12 @@ pub fn late_writer(stage: &TestStage) -> Result<()> {
     );
     fs::write(stage.artifacts_folder.join("late.sql"), dump)?;
 
+    let is_loading = || {
+        stage
+            .cluster
+            .sql(primary, IS_LOADING)
+            .is_ok_and(|it| it == "1")
+    };
     for waits_for_load in [false, true] {
         drop_databases(stage)?;
         stage.cluster.sql(
@@ -156,12 +162,6 @@ pub fn late_writer(stage: &TestStage) -> Result<()> {
             LONG_POD_TIMEOUT_FLAG,
         ];
         let mut plugin = spawn_plugin(stage, &args)?;
-        let is_loading = || {
-            stage
-                .cluster
-                .sql(primary, IS_LOADING)
-                .is_ok_and(|it| it == "1")
-        };
         while !saved.exists() || waits_for_load && !is_loading() {
             ensure!(
                 plugin.try_wait()?.is_none(),
@@ -195,5 +195,27 @@ pub fn late_writer(stage: &TestStage) -> Result<()> {
         acknowledged.retain(|id| !kept.contains(id));
         ensure!(acknowledged.is_empty(), "lost: {acknowledged:?}");
     }
+
+    // An application creates the table that it misses.
+    let args = [
+        "restore",
+        "db",
+        "--from=late.sql",
+        "--save-to=again",
+        "--yes",
+        LONG_POD_TIMEOUT_FLAG,
+    ];
+    let mut plugin = spawn_plugin(stage, &args)?;
+    while !is_loading() {
+        ensure!(plugin.try_wait()?.is_none(), "the load was not seen");
+        thread::sleep(Duration::from_millis(50));
+    }
+    let creation =
+        format!("SET SESSION TRANSACTION READ WRITE; USE shop; {table}; INSERT t (id) VALUES (5)");
+    stage.cluster.sql(member, &creation)?;
+    let ended = plugin.wait_with_output()?;
+    ensure!(ended.status.code() == Some(1), "{ended:?}");
+    restore(stage, &stage.artifacts_folder.join("again.2"), &[], 0)?;
+    ensure!(stage.cluster.sql(primary, "SELECT id FROM shop.t")? == "5");
     drop_databases(stage)
 }

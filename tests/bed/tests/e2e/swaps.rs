@@ -1,7 +1,7 @@
 //! Staged restores of generated schemas fail at seeded points, while clients read and write.
 
 use std::fs;
-use std::process::Child;
+use std::process::{Child, Command};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -13,7 +13,6 @@ use mysql::Conn;
 use mysql::prelude::Queryable as _;
 use serde_json::Value;
 
-use crate::documents::split_shell_words;
 use crate::dumps::{contents, drop_databases, ensure_every_server_has, restore};
 use crate::operations::{
     describe_output, run_expecting_exit, send_signal, spawn_plugin, stdout_contains,
@@ -501,7 +500,22 @@ pub fn outlives_its_member(stage: &TestStage) -> Result<()> {
 
 fn crash_cluster_in_swap(stage: &TestStage) -> Result<()> {
     let pods = stage.cluster.pods()?;
+    // Otherwise the members may form a cluster with a zero UUID, which has trials of its own.
+    for member in 0..stage.cluster.shape.members {
+        stage.cluster.kubectl(&[
+            "exec",
+            &format!("db-{member}"),
+            "--",
+            "rm",
+            "/var/lib/mysql/gvwstate.dat",
+        ])?;
+    }
     let mut plugin = begin_long_swap(stage)?;
+    // A crash during the RENAME would undo it.
+    let mut server = connect(stage, 0)?;
+    while server.query_iter("SHOW TRIGGERS FROM shop")?.count() < 2 {
+        ensure!(plugin.try_wait()?.is_none(), "no trigger was created");
+    }
     stage.faults.kill_servers(&pods)?;
     plugin.kill()?;
     plugin.wait()?;
@@ -548,18 +562,30 @@ pub fn outlives_its_node(stage: &TestStage) -> Result<()> {
 /// Half a swap is given up while no member runs. The printed commands bring its tables back.
 pub fn given_up(stage: &TestStage) -> Result<()> {
     crash_cluster_in_swap(stage)?;
+    stage
+        .cluster
+        .kubectl(&["scale", "sts/db", "--replicas=0"])?;
+    stage
+        .cluster
+        .kubectl(&["delete", "pod", "--all", "--grace-period=1"])?;
     let args = ["operation", "abort", "db", "--give-up", "--yes", "-ojson"];
     let result: Value = serde_json::from_str(&run_expecting_exit(stage, &args, 0)?.stdout)?;
-    let args = ["galera", "recover", "db", "--yes", LONG_POD_TIMEOUT_FLAG];
-    run_expecting_exit(stage, &args, 0)?;
     let commands = result["next"]
         .as_array()
         .into_iter()
         .flatten()
         .filter_map(Value::as_str);
-    for command in commands.filter(|it| it.contains(" sql ")) {
-        let words = split_shell_words(command);
-        let args = Vec::from_iter(words[2..words.len() - 2].iter().map(String::as_str));
+    for command in commands.filter(|it| !it.contains(" status ")) {
+        let printing = format!("printf '%s\\n' {command}");
+        let words = String::from_utf8(Command::new("sh").args(["-c", &printing]).output()?.stdout)?;
+        let mut args = Vec::from_iter(words.lines().skip(2).take_while(|it| *it != "-n"));
+        if command.contains("RENAME") {
+            ensure!(
+                !stage.cluster.sql(0, HIDDEN_TABLES_QUERY)?.is_empty(),
+                "no table is hidden"
+            );
+        }
+        args.extend((args[0] != "sql").then_some("--yes"));
         run_expecting_exit(stage, &args, 0)?;
     }
     stage.cluster.sql(
