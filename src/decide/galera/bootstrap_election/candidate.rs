@@ -311,6 +311,22 @@ fn most_reliable_position(
     }
 }
 
+const ZERO_UUID_IN_DATA: &str = "its data has a zero UUID, so its position cannot be compared";
+
+impl ElectionCandidate {
+    /// Whether only a zero UUID, in `grastate.dat` or in the data, keeps it from being compared.
+    #[must_use]
+    pub fn has_only_zero_uuid(&self) -> bool {
+        match &self.eligibility {
+            BootstrapEligibility::Disqualified(reasons) => *reasons == [Disqualification::ZeroUuid],
+            BootstrapEligibility::Eligible => {
+                matches!(&self.position, ReportedPosition::Unknown(why) if why == ZERO_UUID_IN_DATA)
+            }
+            BootstrapEligibility::FilesUnreadable(_) => false,
+        }
+    }
+}
+
 fn position_from_recovery(
     recovered: &RecoveredPosition,
     origin: GaleraPositionOrigin,
@@ -324,9 +340,7 @@ fn position_from_recovery(
                 origin,
             }),
             (None, None) => ReportedPosition::NeverHadPosition,
-            (None, Some(_)) => ReportedPosition::Unknown(
-                "its data has a zero UUID, so its position cannot be compared".to_owned(),
-            ),
+            (None, Some(_)) => ReportedPosition::Unknown(ZERO_UUID_IN_DATA.to_owned()),
         },
     }
 }

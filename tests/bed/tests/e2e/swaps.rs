@@ -500,16 +500,6 @@ pub fn outlives_its_member(stage: &TestStage) -> Result<()> {
 
 fn crash_cluster_in_swap(stage: &TestStage) -> Result<()> {
     let pods = stage.cluster.pods()?;
-    // Otherwise the members may form a cluster with a zero UUID, which has trials of its own.
-    for member in 0..stage.cluster.shape.members {
-        stage.cluster.kubectl(&[
-            "exec",
-            &format!("db-{member}"),
-            "--",
-            "rm",
-            "/var/lib/mysql/gvwstate.dat",
-        ])?;
-    }
     let mut plugin = begin_long_swap(stage)?;
     // A crash during the RENAME would undo it.
     let mut server = connect(stage, 0)?;
@@ -526,13 +516,12 @@ fn crash_cluster_in_swap(stage: &TestStage) -> Result<()> {
 pub fn outlives_the_cluster(stage: &TestStage) -> Result<()> {
     crash_cluster_in_swap(stage)?;
 
-    let args = ["galera", "recover", "db", "--yes", LONG_POD_TIMEOUT_FLAG];
-    let ended = run_expecting_exit(stage, &args, 0)?;
-    ensure!(
-        stdout_contains(&ended, "A restore is unfinished"),
-        "{}",
-        describe_output(&ended)
-    );
+    let namespace = &stage.cluster.namespace;
+    let result = follow(
+        stage,
+        &format!("kubectl mariadb galera recover db {LONG_POD_TIMEOUT_FLAG} -n {namespace}"),
+    )?;
+    ensure!(result.contains("A restore is unfinished"), "{result}");
     run_expecting_exit(
         stage,
         &["operation", "abort", "db", "--give-up", "--yes"],
@@ -559,9 +548,32 @@ pub fn outlives_its_node(stage: &TestStage) -> Result<()> {
     ensure_long_swap_is_complete(stage)
 }
 
+fn next_commands(result: &str) -> Result<Vec<String>> {
+    Ok(serde_json::from_value(
+        serde_json::from_str::<Value>(result)?["next"].take(),
+    )?)
+}
+
+/// Runs a printed command, and returns its result. Members that crash in a schema change may restart
+/// with a zero UUID: then it chooses the first one, as the refusal offers.
+fn follow(stage: &TestStage, command: &str) -> Result<String> {
+    let printing = format!("printf '%s\\n' {command}");
+    let words = String::from_utf8(Command::new("sh").args(["-c", &printing]).output()?.stdout)?;
+    let mut args = Vec::from_iter(words.lines().skip(2).chain(["-ojson"]));
+    args.extend((args[0] != "sql").then_some("--yes"));
+    let ended = stage.plugin.run_within(&args, Duration::from_mins(10))?;
+    if ended.code == Some(0) {
+        return Ok(ended.stdout);
+    }
+    let mut offered = next_commands(&ended.stdout).unwrap_or_default().into_iter();
+    let choice = offered.find(|it| it.contains("all-but-db-0:zero-uuid") && it != command);
+    follow(stage, &choice.with_context(|| describe_output(&ended))?)
+}
+
 /// Half a swap is given up while no member runs. The printed commands bring its tables back.
 pub fn given_up(stage: &TestStage) -> Result<()> {
     crash_cluster_in_swap(stage)?;
+
     stage
         .cluster
         .kubectl(&["scale", "sts/db", "--replicas=0"])?;
@@ -569,24 +581,15 @@ pub fn given_up(stage: &TestStage) -> Result<()> {
         .cluster
         .kubectl(&["delete", "pod", "--all", "--grace-period=1"])?;
     let args = ["operation", "abort", "db", "--give-up", "--yes", "-ojson"];
-    let result: Value = serde_json::from_str(&run_expecting_exit(stage, &args, 0)?.stdout)?;
-    let commands = result["next"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(Value::as_str);
-    for command in commands.filter(|it| !it.contains(" status ")) {
-        let printing = format!("printf '%s\\n' {command}");
-        let words = String::from_utf8(Command::new("sh").args(["-c", &printing]).output()?.stdout)?;
-        let mut args = Vec::from_iter(words.lines().skip(2).take_while(|it| *it != "-n"));
+    let commands = next_commands(&run_expecting_exit(stage, &args, 0)?.stdout)?;
+    for command in commands.iter().filter(|it| !it.contains(" status ")) {
         if command.contains("RENAME") {
             ensure!(
                 !stage.cluster.sql(0, HIDDEN_TABLES_QUERY)?.is_empty(),
                 "no table is hidden"
             );
         }
-        args.extend((args[0] != "sql").then_some("--yes"));
-        run_expecting_exit(stage, &args, 0)?;
+        follow(stage, command)?;
     }
     stage.cluster.sql(
         0,

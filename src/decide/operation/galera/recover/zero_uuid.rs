@@ -10,7 +10,7 @@ mod tests;
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-use crate::decide::galera::bootstrap_election::{BootstrapEligibility, Disqualification, Election};
+use crate::decide::galera::bootstrap_election::Election;
 use crate::decide::operation::galera::chosen_bootstrap_node::{
     RecoveryRequest, bootstrap_command_line,
 };
@@ -87,11 +87,10 @@ pub(super) fn choice_required_refusal(request: &RecoveryRequest, snapshot: &Snap
 
 /// The commands to choose from if all members have stopped with a zero UUID.
 pub(super) fn choices_after_stop(election: &Election, member_count: Option<u32>) -> Vec<String> {
-    let zero_uuid = BootstrapEligibility::Disqualified(vec![Disqualification::ZeroUuid]);
     if election
         .candidates
         .values()
-        .any(|it| it.eligibility != zero_uuid)
+        .any(|it| !it.has_only_zero_uuid())
     {
         return Vec::new();
     }
