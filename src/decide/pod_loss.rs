@@ -474,11 +474,17 @@ pub fn rescuing_move(snapshot: &Snapshot) -> Option<NextCommand> {
 #[must_use]
 pub fn may_lose_data_to_probe(snapshot: &Snapshot, member: Ordinal) -> bool {
     snapshot.server_folders(member)[0].medium == StorageMedium::ContainerLayer
-        && snapshot
-            .layout_of(member)
-            .liveness_probe
-            .as_ref()
-            .is_some_and(
-                |it| matches!(&it.handler, ProbeHandler::Exec(command) if !only_reads(command)),
-            )
+        && may_have_writing_probe(snapshot, member)
+}
+
+/// Whether the liveness probe runs a command that is not known to only read.
+#[must_use]
+pub fn may_have_writing_probe(snapshot: &Snapshot, member: Ordinal) -> bool {
+    snapshot
+        .layout_of(member)
+        .liveness_probe
+        .as_ref()
+        .is_some_and(
+            |it| matches!(&it.handler, ProbeHandler::Exec(command) if !only_reads(command)),
+        )
 }

@@ -9,7 +9,7 @@ use crate::decide::restore::foreign_keys::TableName;
 /// What the save of a restore in place passes to its load. A resumed restore lacks it, and saves again.
 #[derive(Default)]
 pub struct SavedTables {
-    /// `None` for a sequence, and for a table that is unreadable or stores no rows itself.
+    /// `None` for a sequence, and for a table that the server cannot open or that stores no rows itself.
     pub checksums: BTreeMap<TableName, Option<Checksum>>,
     /// The session whose read lock has kept writers out since then.
     pub lock_holder: Option<SqlConnection>,

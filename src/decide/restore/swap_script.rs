@@ -53,7 +53,7 @@ const SESSION_SETUP_SQL: &str = "SET SESSION sql_mode = 0, character_set_client 
 const GUARD_BODY_SQL: &str = "SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1205, MESSAGE_TEXT = \
     'kubectl mariadb restore is replacing the triggers of this table; try restarting transaction'";
 
-pub const ER_NO_SUCH_TABLE: u32 = 1146;
+const ER_NO_SUCH_TABLE: u32 = 1146;
 /// Some versions refuse `GET_LOCK` with this error on Galera.
 pub const ER_NOT_SUPPORTED_YET: u32 = 1235;
 

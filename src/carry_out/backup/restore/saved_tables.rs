@@ -18,13 +18,12 @@ use crate::carry_out::executor::StepExecutor;
 use crate::carry_out::executor::handover::{Checksum, SavedTables};
 use crate::decide::restore::affected_tables::AffectedTables;
 use crate::decide::restore::foreign_keys::{TableName, quote_table};
-use crate::decide::restore::swap_script::ER_NO_SUCH_TABLE;
 use crate::model::backup::Database;
 use crate::model::cluster::member_lookup::galera_state_of;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::comparison::table::{ComparableTable, KeyRange};
 use crate::model::names::Ordinal;
-use crate::model::quote::quote_name;
+use crate::model::quote::{quote_name, quote_string};
 use crate::model::sql::session::end_sessions_sql;
 
 use super::RestoreStepError;
@@ -61,32 +60,55 @@ impl SavedTables {
                 saved.checksums.insert((name.clone(), table), None);
             }
         }
-        let tables = (ComparedServer::connect(api, pod).await?)
+        let mut tables = (ComparedServer::connect(api, pod).await?)
             .list_tables(databases, false)
             .await?;
+        tables.retain(|it| !it.columns.is_empty());
         let name_of = |it: &ComparableTable| (it.database.clone(), it.name.clone());
 
         if should_lock && !tables.is_empty() {
             let mut holder = RestoreSession::open(api, pod).await?;
             holder.execute(LEASE_SQL).await?;
             let lock = lock_sql(&tables.iter().map(name_of).collect(), "READ", 5);
-            saved.lock_holder =
-                unless_rejected(holder.execute(&lock).await)?.map(|()| holder.connection);
+            match holder.execute(&lock).await {
+                Ok(()) => saved.lock_holder = Some(holder.connection),
+                // The comparison does not depend on this lock.
+                Err(ChangeFailure::SqlError { .. }) => {}
+                Err(failure) => return Err(failure),
+            }
         }
 
+        let end_writers = saved.end_waiting_writers_sql();
         let work = async {
             for table in &tables {
                 let query = table.range_checksum_query(&KeyRange::default());
-                let result = unless_rejected(session.connection.execute(&query).await)?;
-                let checksum = result.map(|result| Checksum { query, result });
-                saved.checksums.insert(name_of(table), checksum);
+                let result = session.connection.execute(&query).await?;
+                saved
+                    .checksums
+                    .insert(name_of(table), Some(Checksum { query, result }));
             }
             save.await
         };
         // Waiting writers would use up all connections.
         let holders = saved.lock_holder.as_mut_slice();
-        let output = repeat_during(holders, &end_waiting_writers_sql(), Box::pin(work)).await??;
+        let output = repeat_during(holders, &end_writers, Box::pin(work)).await??;
         Ok((saved, output))
+    }
+
+    /// Spares the sessions that neither use nor name a saved database.
+    fn end_waiting_writers_sql(&self) -> String {
+        let databases = BTreeSet::from_iter(self.checksums.keys().map(|it| &it.0));
+        let uses = databases.into_iter().map(|name| {
+            let [name, plain, quoted] = [
+                name.clone(),
+                format!(" {name}."),
+                format!("{}.", quote_name(name)),
+            ]
+            .map(|it| quote_string(&it));
+            format!("DB = {name} OR LOCATE({plain}, INFO) OR LOCATE({quoted}, INFO)")
+        });
+        let uses = Vec::from_iter(uses).join(" OR ");
+        end_sessions_sql(&format!("{IS_WAITING_WRITER_SQL} AND ({uses})"))
     }
 
     /// Lets the comparison find the writers that the lock has kept out.
@@ -134,10 +156,6 @@ async fn repeat_during<T>(
     }
 }
 
-fn end_waiting_writers_sql() -> String {
-    end_sessions_sql(IS_WAITING_WRITER_SQL)
-}
-
 fn lock_sql(tables: &BTreeSet<TableName>, mode: &str, seconds: u32) -> String {
     let locks = tables
         .iter()
@@ -146,13 +164,6 @@ fn lock_sql(tables: &BTreeSet<TableName>, mode: &str, seconds: u32) -> String {
         "LOCK TABLES {} WAIT {seconds}",
         Vec::from_iter(locks).join(", ")
     )
-}
-
-fn unless_rejected<T>(outcome: Result<T, ChangeFailure>) -> Result<Option<T>, ChangeFailure> {
-    match outcome {
-        Err(ChangeFailure::SqlError { .. }) => Ok(None),
-        other => other.map(Some),
-    }
 }
 
 /// An account without the privilege to lock still has the comparison.
@@ -199,7 +210,7 @@ impl StepExecutor<'_> {
         if let Some(it) = &mut holder
             && it.execute("DO 0").await.is_ok()
         {
-            lock = format!("{}; {lock}", end_waiting_writers_sql());
+            lock = format!("{}; {lock}", saved.end_waiting_writers_sql());
         } else {
             holder = None;
         }
@@ -243,17 +254,18 @@ impl StepExecutor<'_> {
             let pod = PodRef::for_member(snapshot, member);
             let mut holder = RestoreSession::open_caught_up(self.api, &pod).await?;
             holder.execute(LEASE_SQL).await?;
-            holders.push(holder.connection);
-        }
-        let lock = lock_sql(tables, "READ", 10);
-        for holder in &mut holders {
             // A member that has diverged may lack a table, and a restore is what repairs it.
-            match holder.execute(&lock).await {
-                Err(ChangeFailure::SqlError { code, .. }) if code == ER_NO_SUCH_TABLE => {}
-                other => allow_missing_privilege(other)?,
+            let mut present = BTreeSet::new();
+            for database in BTreeSet::from_iter(tables.iter().map(|it| &it.0)) {
+                let names = holder.list_tables(database).await?.into_iter();
+                present.extend(names.map(|it| (database.clone(), it)));
             }
+            holders.push((holder.connection, &present & tables));
         }
-        Ok(holders)
+        for (holder, tables) in holders.iter_mut().filter(|it| !it.1.is_empty()) {
+            allow_missing_privilege(holder.execute(&lock_sql(tables, "READ", 10)).await)?;
+        }
+        Ok(holders.into_iter().map(|it| it.0).collect())
     }
 }
 

@@ -63,7 +63,12 @@ pub(super) fn keep_data(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
 pub(super) fn keep_data_from_operator(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
     let snapshot = impact.snapshot;
     // A user who may not list PVCs must still be able to resume the operator.
-    if !impact.has(Effect::ResumesOperator) || snapshot.objects.claims.known().is_none() {
+    if !impact.has(Effect::ResumesOperator)
+        || matches!(
+            snapshot.objects.claims.required(),
+            Err(Why::Forbidden { .. })
+        )
+    {
         return Ok(None);
     }
     let mut claims = doomed_claims(snapshot, &Vec::from_iter(snapshot.desired_ordinals()))?;

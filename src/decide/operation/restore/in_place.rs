@@ -17,15 +17,14 @@ use crate::decide::operation::plan::waiting::{CONVERGENCE_TIMEOUT, wait_decision
 use crate::decide::operation::plan::{Decision, StartedStep, Step, StepId};
 use crate::decide::operation::procedure::undo::plan_revert;
 use crate::decide::operation::procedure::{OperationSummary, PreflightQuery, Procedure};
+use crate::decide::pod_loss::may_have_writing_probe;
 use crate::decide::restore::affected_tables::AffectedTables;
 use crate::decide::restore::job::{RestoreInputs, RestoreJob, StagingObstacle};
 use crate::model::backup::{BackupFileInfo, join_database_names};
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
-use crate::model::kubernetes::ProbeHandler;
 use crate::model::names::Ordinal;
-use crate::model::probe_test::only_reads;
 
 use super::{RestoreRequest, describe_backup, server_to_load_into};
 
@@ -122,6 +121,7 @@ impl InPlaceRestore {
         snapshot: &Snapshot,
     ) -> Self {
         let can_block_writes = situation.pre_restore_state.limited_account.is_none();
+        // A probe that writes would restart the server during the load.
         let stops_privileged_writers = can_block_writes
             && currently_writable_servers(snapshot).next().is_some()
             && currently_writable_servers(snapshot).all(|it| {
@@ -144,7 +144,7 @@ impl InPlaceRestore {
         let tolerates_writers = at_risk.is_empty() && !tables.dropped.is_empty();
         if !at_risk.is_empty() {
             plan_notes.push(format!(
-                "The statements of the file change or delete what is then in {}.",
+                "The file changes or deletes rows of {}, also those that a client adds during the load.",
                 join_database_names(&Vec::from_iter(at_risk.iter().map(String::as_str)))
             ));
         }
@@ -156,7 +156,7 @@ impl InPlaceRestore {
             } else if can_block_writes {
                 "Stop your applications first, if you can: until the end they cannot write to any database, and a session that is \
              proven to block the load for 5 s is ended. \
-             Root can still write; if it does, the restore may fail."
+             Root can still write; if it does, the restore may fail, or the file may overwrite its rows."
             } else if tolerates_writers {
                 "Stop your applications first, if you can: the account may not make the server read-only. \
                  Sessions that write during the save are ended, and writes during the load can make it fail."
@@ -351,14 +351,6 @@ fn currently_writable_servers(snapshot: &Snapshot) -> impl Iterator<Item = Ordin
 
 fn has_read_only_transactions(snapshot: &Snapshot, member: Ordinal) -> bool {
     responding_server(snapshot, member).is_some_and(|it| it.client_access.tx_read_only)
-}
-
-/// Such a liveness probe would restart the server during the load, if root could not write.
-fn may_have_writing_probe(snapshot: &Snapshot, member: Ordinal) -> bool {
-    let probe = snapshot.layout_of(member).liveness_probe.as_ref();
-    probe.is_some_and(
-        |it| matches!(&it.handler, ProbeHandler::Exec(command) if !only_reads(command)),
-    )
 }
 
 impl Procedure for InPlaceRestore {
