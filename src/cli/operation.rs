@@ -232,6 +232,9 @@ pub struct RestoreArgs {
     /// only definers]
     #[arg(long, help_heading = "Changes")]
     pub accounts: bool,
+    /// Load a script in place although clients write, because they only use other tables
+    #[arg(long, help_heading = "Changes")]
+    pub ignore_writers: bool,
     /// Local file for what is replaced [default: beside a local backup, else in the current folder]
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, help_heading = "Changes")]
     pub save_to: Option<PathBuf>,
@@ -260,6 +263,7 @@ impl RestoreArgs {
             target_database: self.into.clone(),
             replaces_databases: self.replace,
             creates_accounts: self.accounts,
+            ignores_writers: self.ignore_writers,
         }
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::api::sql::connection::SqlConnection;
 use crate::api::sql::xml::SqlValue;
 use crate::decide::restore::foreign_keys::TableName;
+use crate::decide::restore::write_counts::WriteCounts;
 
 /// What the save of a restore in place passes to its load. A resumed restore lacks it, and saves again.
 #[derive(Default)]
@@ -13,6 +14,8 @@ pub struct SavedTables {
     pub checksums: BTreeMap<TableName, Option<Checksum>>,
     /// The session whose read lock has kept writers out since then.
     pub lock_holder: Option<SqlConnection>,
+    /// The counts of the server before the save, plus those of the session that drops the tables.
+    pub write_counts: Option<WriteCounts>,
 }
 
 pub struct Checksum {

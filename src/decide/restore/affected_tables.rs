@@ -2,12 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::model::dump::OutgoingStatement;
 use crate::model::dump::inventory::DumpInventory;
 use crate::model::dump::meaning::ObjectKind;
-use crate::model::quote::to_hex;
 
-use super::foreign_keys::{TableName, quote_table};
+use super::foreign_keys::TableName;
 use super::scope::RestoredDatabase;
 use super::survey::LiveDatabaseObjects;
 
@@ -17,7 +15,7 @@ pub struct AffectedTables {
     pub changed: BTreeSet<TableName>,
     /// Those of them that the dump replaces without reading them, so that they can be dropped first.
     pub dropped: BTreeSet<TableName>,
-    /// Those of them whose rows a statement of the dump deletes, overwrites or gives way to.
+    /// The tables whose rows a statement of the dump deletes, overwrites or gives way to.
     overridden: BTreeSet<TableName>,
     pub replaced_views: BTreeSet<TableName>,
 }
@@ -46,7 +44,23 @@ impl AffectedTables {
             if details.is_modified && live.contains_key(key) {
                 self.changed.insert(table.clone());
             }
-            if (details.overrides_rows || details.is_truncated) && self.changed.contains(&table) {
+            if details.overrides_rows {
+                self.overridden.insert(table);
+            }
+        }
+    }
+
+    /// Adds all tables of a database, if the dump has a statement that may change any of them.
+    pub fn add_unnamed(
+        &mut self,
+        database: &RestoredDatabase,
+        inventory: &DumpInventory,
+        live: &LiveDatabaseObjects,
+    ) {
+        if inventory.may_overwrite_any_table && database.selected_tables.is_empty() {
+            for key in live.keys().filter(|it| it.kind == ObjectKind::Table) {
+                let table = (database.name_on_cluster.clone(), key.name.clone());
+                self.changed.insert(table.clone());
                 self.overridden.insert(table);
             }
         }
@@ -76,16 +90,4 @@ impl AffectedTables {
     pub fn with_views(&self) -> BTreeSet<TableName> {
         &self.changed | &self.replaced_views
     }
-}
-
-/// A statement that fails if `table` exists and has a row, whatever `sql_mode` the dump has set.
-pub(super) fn require_no_rows(table: &TableName) -> OutgoingStatement {
-    let block = format!(
-        "BEGIN NOT ATOMIC DECLARE EXIT HANDLER FOR 1146, 1049, 1100 DO 0; \
-         IF EXISTS (SELECT 1 FROM {}) THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = \
-         'a client has created and filled a table that the load would drop: stop that client'; END IF; END",
-        quote_table(table)
-    );
-    let hex = to_hex(block.as_bytes());
-    format!("SET STATEMENT sql_mode = 0 FOR EXECUTE IMMEDIATE _utf8mb4 X'{hex}'").into()
 }

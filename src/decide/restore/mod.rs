@@ -26,6 +26,7 @@ pub mod survey;
 pub mod swap;
 pub mod swap_script;
 pub mod triggers;
+pub mod write_counts;
 
 #[cfg(test)]
 pub(crate) mod tests;

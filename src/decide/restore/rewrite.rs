@@ -194,6 +194,18 @@ impl<'a> StatementRewrite<'a> {
         self
     }
 
+    /// Removes `OR REPLACE` and `IF NOT EXISTS` from a `CREATE` of the object whose name is at `name`.
+    pub(super) fn without_conditions(mut self, name: &Range<usize>) -> Self {
+        let head = self
+            .statement
+            .tokens()
+            .take_while(|it| it.start < name.start);
+        let conditions = head.filter(|it| it.is_one_of(&["OR", "REPLACE", "IF", "NOT", "EXISTS"]));
+        self.edits
+            .extend(conditions.map(|it| (it.span(), String::new())));
+        self
+    }
+
     /// Removes the DEFINER clause, because the definer has no privileges on a staging database.
     pub(super) fn remove_definer(self, creation: &CreateStatement) -> Self {
         match &creation.definer_and_clause_span {

@@ -23,6 +23,8 @@ pub struct RestoreSelection {
     /// Whether objects that the dump does not contain are dropped from its databases.
     pub replaces_databases: bool,
     pub creates_accounts: bool,
+    /// Whether the user vouches that clients write only to tables that the dump leaves alone.
+    pub ignores_writers: bool,
 }
 
 impl RestoreSelection {
@@ -65,6 +67,9 @@ impl RestoreSelection {
         }
         if self.creates_accounts {
             words.push(" --accounts".to_owned());
+        }
+        if self.ignores_writers {
+            words.push(" --ignore-writers".to_owned());
         }
 
         words.concat()

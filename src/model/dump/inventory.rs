@@ -15,6 +15,7 @@ use super::large_values::effective_size;
 use super::meaning::{
     Account, CreateStatement, ObjectKind, ObjectName, RowChange, StatementMeaning,
 };
+use super::overwrites::may_overwrite_rows;
 use super::references::{ColumnName, ColumnReference, find_references, linked_groups};
 use super::table_size::TableSize;
 use super::tokens::{Token, Tokens};
@@ -91,6 +92,8 @@ pub struct DumpInventory {
     /// The location of the first statement that may change any database. A restore cannot redirect
     /// such a statement to a temporary database.
     pub first_statement_with_unknown_target: Option<DumpLocation>,
+    /// Whether one of those statements may destroy rows, as `CALL` does.
+    pub may_overwrite_any_table: bool,
     /// The location of the first `LOAD DATA` statement.
     pub first_load_data: Option<DumpLocation>,
     /// The first change of a transaction that the file does not commit.
@@ -369,6 +372,7 @@ impl InventoryBuilder {
                     object.table_details.is_altered_after_inserts |= follows_rows;
                     object.table_details.is_modified = true;
                     object.table_details.is_altered = true;
+                    object.table_details.overrides_rows |= may_overwrite_rows(&statement);
                     object.table_details.is_truncated |= contains_token(&statement, "TRUNCATE");
                     // The rows must not be loaded in another engine than the file expects.
                     if contains_token(&statement, "ENGINE") {
@@ -391,6 +395,7 @@ impl InventoryBuilder {
                     .get_or_insert(statement.location.clone());
             }
             StatementMeaning::Other if is_user_database(&statement.database) => {
+                self.inventory.may_overwrite_any_table |= may_overwrite_rows(&statement);
                 self.record_statement_with_unknown_target(&statement);
             }
             StatementMeaning::Other => return,
@@ -447,7 +452,7 @@ impl InventoryBuilder {
         *largest = (effective_size(statement) as u64).max(*largest);
         object.table_details.is_modified |= change != RowChange::Insert;
         object.table_details.is_written_as_view |= is_view;
-        object.table_details.overrides_rows |= overrides_rows(statement, table, change);
+        object.table_details.overrides_rows |= may_overwrite_rows(statement);
         let is_altered_after_rows = object.table_details.is_altered_after_inserts;
         self.inventory.depends_on_load_order |=
             has_trigger || is_altered_after_rows || change == RowChange::Computed;
@@ -609,15 +614,6 @@ fn lacks_delimiter(statement: &DumpStatement) -> bool {
         }
     }
     false
-}
-
-fn overrides_rows(statement: &DumpStatement, table: &ObjectName, change: RowChange) -> bool {
-    let mut verbs = statement
-        .tokens()
-        .take_while(|it| it.start < table.span.start);
-    change == RowChange::Computed
-        || verbs.any(|it| it.is_one_of(&["REPLACE", "IGNORE"]))
-        || change == RowChange::Overwrite && contains_token(statement, "DUPLICATE")
 }
 
 fn defines_default_from_sequence(statement: &DumpStatement) -> bool {

@@ -127,6 +127,14 @@ pub enum ObjectKind {
 
 impl ObjectKind {
     #[must_use]
+    pub const fn is_routine(self) -> bool {
+        matches!(
+            self,
+            Self::Function | Self::Procedure | Self::Package | Self::PackageBody
+        )
+    }
+
+    #[must_use]
     pub const fn keyword(self) -> &'static str {
         match self {
             Self::Table => "TABLE",

@@ -8,6 +8,7 @@ pub mod foreign_text;
 pub mod inventory;
 pub mod large_values;
 pub mod meaning;
+pub mod overwrites;
 pub mod qualified_names;
 mod reader;
 pub mod references;

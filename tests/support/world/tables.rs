@@ -112,7 +112,7 @@ impl SimDatabases {
             let byte =
                 |digits: &[u8]| u8::from_str_radix(str::from_utf8(digits).unwrap(), 16).unwrap();
             self.scratch.records = texts[0].as_bytes().chunks(2).map(byte).collect();
-        } else if starts_with("CREATE OR REPLACE DATABASE `shop`") {
+        } else if starts_with("DROP TABLE IF EXISTS `shop`.`t`") {
             self.content.clear();
         } else if !(starts_with("DELETE FROM") && is_ours) {
             return self.query(statement, texts.last().copied().unwrap_or(""));
@@ -143,6 +143,8 @@ impl SimDatabases {
                 row(&["CHARACTER SET utf8mb4"])
             } else if starts_with("SELECT @@GLOBAL.max_allowed_packet,") {
                 row(&["16777216", "1", "0"])
+            } else if starts_with("SELECT (SELECT SUM(IF(VARIABLE_NAME") {
+                row(&["0", "0"])
             } else if starts_with("SELECT TO_BASE64(text)") {
                 row(&[&base64::engine::general_purpose::STANDARD.encode(&self.scratch.records)])
             } else if starts_with("SELECT COUNT(*) FROM `kubectl_mariadb_") {
@@ -160,6 +162,7 @@ impl SimDatabases {
                     "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME)",
                     "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1146",
                     "SHOW MASTER STATUS",
+                    "USE `shop`",
                     "START TRANSACTION",
                     "COMMIT",
                 ];

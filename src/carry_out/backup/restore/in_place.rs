@@ -2,17 +2,15 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::Arc;
 
 use futures::future::try_join_all;
 
 use crate::api::PodRef;
 use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::ChangeFailure;
-use crate::carry_out::backup::loader::{InputEncoding, LoadError};
+use crate::carry_out::backup::loader::LoadError;
 use crate::carry_out::backup::schemas::ServerSchemas;
 use crate::carry_out::backup::{BackupTask, read_enabled_events, read_server_contents};
-use crate::carry_out::client_site::ClientSite;
 use crate::carry_out::executor::StepExecutor;
 use crate::carry_out::executor::handover::SavedTables;
 use crate::carry_out::executor::server::{execute_idempotent, make_read_only, make_writable};
@@ -23,26 +21,23 @@ use crate::decide::operation::plan::action_results::PreRestoreDump;
 use crate::decide::operation::plan::staged_restore::RestoreStepResult;
 use crate::decide::operation::restore::in_place::InPlaceRestore;
 use crate::decide::restore::affected_tables::AffectedTables;
-use crate::decide::restore::foreign_keys::TableName;
 use crate::decide::restore::job::{RestoreInputs, RestoreJob};
-use crate::decide::restore::load_plan::LoadTask;
 use crate::decide::restore::scope::{RestoreScope, RestoreSelection};
-use crate::decide::restore::script::LoadTaskTranslator;
 use crate::decide::restore::survey::PreRestoreState;
+use crate::decide::restore::write_counts::CountedSessions;
 use crate::model::backup::BackupFileInfo;
 use crate::model::cluster::member_lookup::galera_state_of;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::dump::DumpReadOptions;
-use crate::model::dump::inventory::DumpInventory;
 use crate::model::names::Ordinal;
-use crate::model::quote::quote_name;
+use crate::model::quote::{quote_name, quote_string};
 use crate::model::sql::database_name::is_database_name;
 
 use super::blockers::free_tables;
 use super::session::RestoreSession;
 use super::survey::{read_database_objects, survey_cluster};
-use super::writers::{ALLOW_WRITES_SQL, ensure_no_writer};
-use super::{RestoreStepError, Restorer, scan_unchanged_dump};
+use super::writers::{ALLOW_WRITES_SQL, ensure_no_writer, read_write_counts};
+use super::{RestoreStepError, scan_unchanged_dump};
 
 impl StepExecutor<'_> {
     /// The servers on which the operation sets `tx_read_only`, if it does that.
@@ -113,7 +108,19 @@ impl StepExecutor<'_> {
         existing
             .databases
             .retain(|database| names.contains(&database.name));
+        let is_galera = galera_state_of(snapshot, ordinal).is_some();
+        let mut session = if is_galera {
+            RestoreSession::open_caught_up(self.api, &pod).await?
+        } else {
+            RestoreSession::open(self.api, &pod).await?
+        };
+        let write_counts =
+            Some(read_write_counts(&mut session.connection, CountedSessions::All).await?);
         if existing.databases.is_empty() {
+            self.saved_tables.set(SavedTables {
+                write_counts,
+                ..SavedTables::default()
+            });
             return Ok(PreRestoreDump {
                 file_info: None,
                 databases: Vec::new(),
@@ -121,12 +128,6 @@ impl StepExecutor<'_> {
             });
         }
 
-        let is_galera = galera_state_of(snapshot, ordinal).is_some();
-        let mut session = if is_galera {
-            RestoreSession::open_caught_up(self.api, &pod).await?
-        } else {
-            RestoreSession::open(self.api, &pod).await?
-        };
         let restore = self.in_place_restore();
         if restore.is_some_and(|it| it.should_watch_for_writers(is_galera)) {
             ensure_no_writer(&mut session, names).await?;
@@ -159,7 +160,10 @@ impl StepExecutor<'_> {
             Box::pin(save),
         )
         .await?;
-        self.saved_tables.set(saved);
+        self.saved_tables.set(SavedTables {
+            write_counts,
+            ..saved
+        });
         Ok(PreRestoreDump {
             file_info: Some(backup.file),
             databases: names,
@@ -190,7 +194,7 @@ impl StepExecutor<'_> {
             )
             .await;
         session.report_side_notes(match outcome {
-            Err(error @ RestoreStepError::UnsavedWrite(_))
+            Err(error @ (RestoreStepError::UnsavedWrite(_) | RestoreStepError::OtherWriter))
                 if self
                     .in_place_restore()
                     .is_some_and(InPlaceRestore::can_handle_outdated_save) =>
@@ -224,8 +228,11 @@ impl StepExecutor<'_> {
                 .await?;
             free_tables(session, snapshot, ordinal, &tables.with_views()).await?;
             session
-                .execute(&format!("DROP DATABASE {}", quote_name(name)))
+                .execute(&drop_database_without_tables_sql(name))
                 .await?;
+            if let Some(table) = session.list_tables(name).await?.pop() {
+                return Err(RestoreStepError::UnsavedWrite(format!("{name}.{table}")));
+            }
         }
 
         let Some(dump) = dump else {
@@ -249,11 +256,13 @@ impl StepExecutor<'_> {
             saved.admit_writers().await;
         }
         let restorer = self.restorer(snapshot, ordinal, &job);
-        let drop_tables = async |session: &mut RestoreSession, tables: &AffectedTables| {
-            self.drop_saved_tables(session, (snapshot, ordinal), &mut saved, tables)
-                .await
-        };
-        let remarks = match restorer.load_in_place(session, drop_tables).await {
+        // The plugin's own dumps overwrite nothing.
+        let is_guarded = planned_job.is_some()
+            && self
+                .in_place_restore()
+                .is_some_and(|it| !it.ignores_writers);
+        saved.write_counts.take_if(|_| !is_guarded);
+        let remarks = match restorer.load_in_place(self, session, saved).await {
             Err(RestoreStepError::LoadFailed(error @ LoadError::Rejected { .. }))
                 if planned_job.is_some()
                     && self
@@ -313,80 +322,11 @@ async fn build_full_restore_job(
     Ok(job)
 }
 
-impl Restorer<'_> {
-    async fn load_in_place(
-        &self,
-        session: &mut RestoreSession,
-        drop_tables: impl AsyncFnOnce(
-            &mut RestoreSession,
-            &AffectedTables,
-        ) -> Result<BTreeSet<TableName>, RestoreStepError>,
-    ) -> Result<Vec<String>, RestoreStepError> {
-        let inventory = self.load_inventory().await?;
-        self.set_temporary_settings(|setting| &setting.temporary_value)
-            .await?;
-        let loaded = self
-            .with_load_site(&inventory, async |site, encoding| {
-                let mut tables = AffectedTables::default();
-                for database in &self.job.scope.databases {
-                    let live = read_database_objects(session, &database.name_on_cluster).await?;
-                    tables.add(database, &inventory, &live);
-                }
-                let dropped = drop_tables(session, &tables).await?;
-                free_tables(session, self.snapshot, self.ordinal, &tables.with_views()).await?;
-                self.load_with_accounts(session, &inventory, (site, encoding), dropped)
-                    .await
-            })
-            .await;
-        let reverted = self.revert_settings(session).await;
-        Ok([loaded?, reverted?].concat())
-    }
-
-    async fn load_with_accounts(
-        &self,
-        session: &mut RestoreSession,
-        inventory: &Arc<DumpInventory>,
-        route: (&ClientSite, InputEncoding),
-        dropped: BTreeSet<TableName>,
-    ) -> Result<Vec<String>, RestoreStepError> {
-        for database in &self.job.scope.databases {
-            let name = quote_name(&database.name_on_cluster);
-            match session
-                .read_database_options(&database.name_on_cluster)
-                .await?
-            {
-                Some(options) if database.is_replaced_entirely => {
-                    session
-                        .execute(&format!("CREATE OR REPLACE DATABASE {name} {options}"))
-                        .await?;
-                }
-                Some(_) => {}
-                None => session.execute(&format!("CREATE DATABASE {name}")).await?,
-            }
-        }
-
-        // A view on a view requires its definer. Grants on tables fail now, and are repeated.
-        self.create_accounts(session, inventory).await?;
-        let control = quote_name(&self.job.scope.control_database);
-        if self.job.copies_system_tables {
-            session
-                .execute(&format!("CREATE OR REPLACE DATABASE {control}"))
-                .await?;
-        }
-
-        let loaded = async {
-            let mut translator = LoadTaskTranslator::new(self.job, inventory, LoadTask::InPlace);
-            translator.dropped_tables = dropped;
-            let load = self.load_file(translator, route, Vec::new());
-            self.while_others_are_read_only(session, Box::pin(load))
-                .await?;
-            let remarks = self.create_accounts(session, inventory).await?;
-            Ok([remarks, self.copy_system_tables(session, inventory).await?].concat())
-        }
-        .await;
-        if self.job.copies_system_tables {
-            session.execute(&format!("DROP DATABASE {control}")).await?;
-        }
-        loaded
-    }
+fn drop_database_without_tables_sql(name: &str) -> String {
+    format!(
+        "BEGIN NOT ATOMIC IF NOT EXISTS (SELECT 1 FROM information_schema.TABLES \
+         WHERE TABLE_SCHEMA = {} AND TABLE_TYPE <> 'VIEW') THEN DROP DATABASE {}; END IF; END",
+        quote_string(name),
+        quote_name(name)
+    )
 }

@@ -4,6 +4,7 @@ mod blockers;
 mod capture;
 mod catalog;
 mod in_place;
+mod live_load;
 mod save;
 mod saved_tables;
 mod session;
@@ -30,6 +31,7 @@ use crate::decide::restore::job::{RestoreJob, TemporarySetting};
 use crate::decide::restore::load_plan::{LoadTask, is_large_load, load_program};
 use crate::decide::restore::script::LoadTaskTranslator;
 use crate::decide::restore::swap::RestoreProgressMarker;
+use crate::decide::restore::write_counts::OTHER_WRITER_ADVICE;
 use crate::model::backup::BackupFileInfo;
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
@@ -58,6 +60,10 @@ enum RestoreStepError {
         "a client or event has written to {0} since the save, and the load would lose its rows: stop it first"
     )]
     UnsavedWrite(String),
+    #[error(
+        "a client or event writes to the server, and the file could overwrite its rows: {OTHER_WRITER_ADVICE}"
+    )]
+    OtherWriter,
 }
 
 impl From<ChangeFailure> for RestoreStepError {

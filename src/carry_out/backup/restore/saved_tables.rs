@@ -18,6 +18,7 @@ use crate::carry_out::executor::StepExecutor;
 use crate::carry_out::executor::handover::{Checksum, SavedTables};
 use crate::decide::restore::affected_tables::AffectedTables;
 use crate::decide::restore::foreign_keys::{TableName, quote_table};
+use crate::decide::restore::write_counts::CountedSessions;
 use crate::model::backup::Database;
 use crate::model::cluster::member_lookup::galera_state_of;
 use crate::model::cluster::snapshot::Snapshot;
@@ -29,6 +30,7 @@ use crate::model::sql::session::end_sessions_sql;
 use super::RestoreStepError;
 use super::blockers::{LOCK_ERROR_CODES, free_tables};
 use super::session::RestoreSession;
+use super::writers::read_write_counts;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Some versions of Galera let a schema change wait for `LOCK TABLES`. It has its place in the order
@@ -175,8 +177,23 @@ fn allow_missing_privilege<T>(locked: Result<T, ChangeFailure>) -> Result<(), Ch
 
 impl StepExecutor<'_> {
     /// Drops what the load replaces, unless a client has changed one of `tables` since the save.
-    /// Returns the dropped tables.
     pub(super) async fn drop_saved_tables(
+        &self,
+        session: &mut RestoreSession,
+        server: (&Snapshot, Ordinal),
+        saved: &mut SavedTables,
+        tables: &AffectedTables,
+    ) -> Result<(), RestoreStepError> {
+        let dropped = self
+            .drop_compared_tables(session, server, saved, tables)
+            .await?;
+        let rest = &tables.dropped - &dropped;
+        free_tables(session, server.0, server.1, &rest).await?;
+        Ok(drop_one_by_one(&mut session.connection, &rest).await?)
+    }
+
+    /// Returns the dropped tables: those that have a checksum.
+    async fn drop_compared_tables(
         &self,
         session: &mut RestoreSession,
         (snapshot, ordinal): (&Snapshot, Ordinal),
@@ -233,14 +250,11 @@ impl StepExecutor<'_> {
         }
 
         saved.ensure_unchanged(&mut holder, &tables.changed).await?;
-        for table in &dropped {
-            // Replication filters judge a whole statement, some by its default database.
-            holder
-                .execute(&format!("USE {}", quote_name(&table.0)))
-                .await?;
-            holder.execute(&drop_sql(&[table])).await?;
-        }
+        drop_one_by_one(&mut holder, &dropped).await?;
         holder.execute("UNLOCK TABLES").await?;
+        // A `DROP` deletes rows of statistics.
+        let own = read_write_counts(&mut holder, CountedSessions::Own).await?;
+        saved.write_counts = saved.write_counts.map(|it| it + own);
         Ok(dropped)
     }
 
@@ -267,6 +281,20 @@ impl StepExecutor<'_> {
         }
         Ok(holders.into_iter().map(|it| it.0).collect())
     }
+}
+
+/// Replication filters judge a whole statement, some by its default database.
+pub(super) async fn drop_one_by_one(
+    session: &mut SqlConnection,
+    tables: &BTreeSet<TableName>,
+) -> Result<(), ChangeFailure> {
+    for table in tables {
+        session
+            .execute(&format!("USE {}", quote_name(&table.0)))
+            .await?;
+        session.execute(&drop_sql(&[table])).await?;
+    }
+    Ok(())
 }
 
 fn drop_sql(tables: &[&TableName]) -> String {

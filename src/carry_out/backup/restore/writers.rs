@@ -6,15 +6,17 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use tokio::time::{sleep, timeout};
 
+use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::carry_out::backup::loader::LoadError;
 use crate::decide::restore::swap_script::script_lock_statement;
+use crate::decide::restore::write_counts::{CountedSessions, OTHER_WRITER_ERROR, WriteCounts};
 use crate::model::dump::OutgoingStatement;
 use crate::model::quote::quote_string;
 use crate::model::sql::session::end_sessions_sql;
 
-use super::session::RestoreSession;
+use super::session::{RestoreSession, unreadable_result_error};
 use super::{RestoreStepError, Restorer};
 
 /// Lets a session of the restore write where the restore has set `tx_read_only`.
@@ -113,5 +115,31 @@ pub(super) async fn ensure_no_writer(
         Some(table) => Err(ChangeFailure::Rejected(format!(
             "a client or event still writes to {table}, which is not safe beside this load: stop it first"
         ))),
+    }
+}
+
+pub(super) async fn read_write_counts(
+    connection: &mut SqlConnection,
+    sessions: CountedSessions,
+) -> Result<WriteCounts, ChangeFailure> {
+    let query = format!("SELECT {}", sessions.expressions().join(", "));
+    let values = connection.execute(&query).await?.into_iter().flatten();
+    match Vec::from_iter(values.filter_map(|it| it?.parse().ok()))[..] {
+        [rows, statements] => Ok(WriteCounts { rows, statements }),
+        _ => Err(unreadable_result_error(&query)),
+    }
+}
+
+/// Fails if another session has written to the server since it had these `counts`.
+pub(super) async fn ensure_no_write_since(
+    session: &mut RestoreSession,
+    counts: WriteCounts,
+) -> Result<(), RestoreStepError> {
+    match session.execute(&counts.check_sql("it has changed")).await {
+        Err(ChangeFailure::SqlError {
+            code: OTHER_WRITER_ERROR,
+            ..
+        }) => Err(RestoreStepError::OtherWriter),
+        other => Ok(other?),
     }
 }

@@ -171,6 +171,7 @@ impl<'a> CopyRun<'a> {
             into: args.into.clone(),
             replace: false,
             accounts: true,
+            ignore_writers: false,
             save_to: args.save_to.clone(),
             replicas: None,
             skip_rehearsal: false,

@@ -131,7 +131,7 @@ pub fn late_writer(stage: &TestStage) -> Result<()> {
     let view = "CREATE VIEW v AS SELECT id FROM t";
     let dump = format!(
         "USE shop; DROP VIEW v; CREATE TABLE v (id INT); SELECT SLEEP(4); DROP TABLE t; {table}; \
-         DROP TABLE v; {view}; CALL migrate();\n"
+         DROP TABLE v; {view}; DO 1;\n"
     );
     fs::write(stage.artifacts_folder.join("late.sql"), dump)?;
 
@@ -145,9 +145,7 @@ pub fn late_writer(stage: &TestStage) -> Result<()> {
         drop_databases(stage)?;
         stage.cluster.sql(
             primary,
-            &format!(
-                "CREATE DATABASE shop; USE shop; {table}; {view}; CREATE PROCEDURE migrate() DO 1"
-            ),
+            &format!("CREATE DATABASE shop; USE shop; {table}; {view}"),
         )?;
         let saved = stage
             .artifacts_folder
@@ -196,26 +194,146 @@ pub fn late_writer(stage: &TestStage) -> Result<()> {
         ensure!(acknowledged.is_empty(), "lost: {acknowledged:?}");
     }
 
-    // An application creates the table that it misses.
-    let args = [
-        "restore",
-        "db",
-        "--from=late.sql",
-        "--save-to=again",
-        "--yes",
-        LONG_POD_TIMEOUT_FLAG,
-    ];
-    let mut plugin = spawn_plugin(stage, &args)?;
-    while !is_loading() {
-        ensure!(plugin.try_wait()?.is_none(), "the load was not seen");
-        thread::sleep(Duration::from_millis(50));
+    drop_databases(stage)
+}
+
+/// What a script does after a pause, and what a client does during that pause.
+struct Race {
+    script: &'static str,
+    client: &'static str,
+    flag: Option<&'static str>,
+    /// A query and its result after a success. Without it, the load must stop and save the client's row.
+    expected: Option<(&'static str, &'static str)>,
+}
+
+const STOPS: Race = Race {
+    script: "",
+    client: INSERT,
+    flag: None,
+    expected: None,
+};
+
+const RACES: [Race; 7] = [
+    Race {
+        script: "DELETE FROM t",
+        ..STOPS
+    },
+    Race {
+        script: "DROP TABLE t",
+        ..STOPS
+    },
+    Race {
+        script: "DROP TABLE IF EXISTS fresh; CREATE OR REPLACE TABLE fresh (id INT)",
+        client: "CREATE TABLE fresh (id INT PRIMARY KEY); INSERT fresh VALUES (424242)",
+        ..STOPS
+    },
+    Race {
+        script: "DROP DATABASE shop; CREATE DATABASE shop CHARSET ascii; USE shop; \
+            CREATE TABLE t (name TEXT); DROP PROCEDURE IF EXISTS kept; CREATE PROCEDURE kept() DO 2",
+        client: "CREATE TABLE IF NOT EXISTS t (id INT); CREATE TABLE own (id INT PRIMARY KEY); INSERT own VALUES (7)",
+        expected: Some((
+            "SELECT CONCAT_WS(' ', id, @@character_set_database, (SELECT COUNT(name) FROM t), \
+             (SELECT GROUP_CONCAT(body) FROM mysql.proc WHERE db = 'shop'), \
+             (SELECT Routine_name FROM mysql.procs_priv WHERE User = 'caller')) FROM own",
+            "7 ascii 0 DO 2 kept",
+        )),
+        ..STOPS
+    },
+    // The server counts the rows of this query as written.
+    Race {
+        script: "REPLACE t VALUES (2); REPLACE t VALUES (3); CALL kept(); DELETE FROM t; \
+            INSERT t VALUES (ROW_COUNT()); BEGIN; DELETE FROM t; ROLLBACK",
+        client: "SELECT ROW_NUMBER() OVER (ORDER BY seq) FROM seq_1_to_9",
+        expected: Some(("SELECT id FROM t", "3")),
+        ..STOPS
+    },
+    Race {
+        script: "CREATE TABLE IF NOT EXISTS fresh (id INT PRIMARY KEY); INSERT fresh VALUES (1); \
+            CREATE TABLE IF NOT EXISTS fresh (id INT PRIMARY KEY); INSERT fresh VALUES (2)",
+        expected: Some(("SELECT COUNT(*) FROM fresh, t", "4")),
+        ..STOPS
+    },
+    Race {
+        script: "DELETE FROM t",
+        client: "CREATE TABLE own (id INT PRIMARY KEY); INSERT own VALUES (7)",
+        flag: Some("--ignore-writers"),
+        expected: Some(("SELECT id FROM own UNION SELECT id FROM t", "7")),
+    },
+];
+
+/// A script destroys no row of a client that first writes while it runs.
+pub fn script_beside_a_client(stage: &TestStage) -> Result<()> {
+    const IS_PAUSED: &str =
+        "SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO LIKE 'DO SLEEP(6)%'";
+    const SHOP: &str = "CREATE DATABASE shop; USE shop; CREATE TABLE t (id INT PRIMARY KEY); INSERT t VALUES (1); \
+        ANALYZE TABLE t PERSISTENT FOR ALL; CREATE PROCEDURE kept() DO 1; CREATE PROCEDURE obsolete() DO 1; \
+        CREATE OR REPLACE USER caller ACCOUNT LOCK; GRANT EXECUTE ON PROCEDURE kept TO caller";
+
+    let primary = writable_ordinal(stage)?;
+    let is_galera = stage.cluster.shape.kind == ClusterKind::Galera;
+    let member = if is_galera { 1 } else { primary };
+    let mut failures = Vec::new();
+    for (number, race) in RACES.iter().enumerate() {
+        drop_databases(stage)?;
+        stage.cluster.sql(primary, SHOP)?;
+        fs::write(
+            stage.artifacts_folder.join("race.sql"),
+            format!("USE shop; DO SLEEP(6); {};\n", race.script),
+        )?;
+        let save_to = format!("--save-to=race-{number}");
+        let mut args = vec![
+            "restore",
+            "db",
+            "--from=race.sql",
+            &save_to,
+            "--yes",
+            LONG_POD_TIMEOUT_FLAG,
+        ];
+        args.extend(race.flag);
+        let mut plugin = spawn_plugin(stage, &args)?;
+        while !stage
+            .cluster
+            .sql(primary, IS_PAUSED)
+            .is_ok_and(|it| it == "1")
+        {
+            ensure!(
+                plugin.try_wait()?.is_none(),
+                "{} was not seen; earlier: {failures:#?}",
+                race.script
+            );
+            thread::sleep(Duration::from_millis(50));
+        }
+        let client = format!(
+            "SET SESSION TRANSACTION READ WRITE; USE shop; {}",
+            race.client
+        );
+        stage.cluster.sql(member, &client)?;
+
+        let exit = plugin.wait()?.code();
+        let (query, rows) = race.expected.unwrap_or(("SELECT id FROM t", "1"));
+        let found = stage.cluster.sql(primary, &format!("USE shop; {query}"));
+        let is_right = match race.expected {
+            Some(_) => exit == Some(0),
+            None if exit == Some(1) => {
+                restore(
+                    stage,
+                    &stage.artifacts_folder.join(format!("race-{number}.2")),
+                    &[],
+                    0,
+                )?;
+                let table = if race.client == INSERT { "t" } else { "fresh" };
+                stage
+                    .cluster
+                    .sql(primary, &format!("SELECT MAX(id) FROM shop.{table}"))?
+                    == "424242"
+            }
+            None => false,
+        };
+        if !is_right || !found.as_ref().is_ok_and(|it| it == rows) {
+            failures.push(format!("{}: exit {exit:?}, {found:?}", race.script));
+        }
     }
-    let creation =
-        format!("SET SESSION TRANSACTION READ WRITE; USE shop; {table}; INSERT t (id) VALUES (5)");
-    stage.cluster.sql(member, &creation)?;
-    let ended = plugin.wait_with_output()?;
-    ensure!(ended.status.code() == Some(1), "{ended:?}");
-    restore(stage, &stage.artifacts_folder.join("again.2"), &[], 0)?;
-    ensure!(stage.cluster.sql(primary, "SELECT id FROM shop.t")? == "5");
+    ensure!(failures.is_empty(), "{failures:#?}");
+    stage.cluster.sql(primary, "DROP USER caller")?;
     drop_databases(stage)
 }

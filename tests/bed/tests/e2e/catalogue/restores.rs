@@ -6,7 +6,7 @@ use super::{Body, KEEPS, group};
 use crate::groups::TestGroup;
 use crate::{dumps, in_place, swaps};
 
-const TRIALS: [(&str, Body); 10] = [
+const TRIALS: [(&str, Body); 11] = [
     ("rejected", dumps::rejected),
     ("interrupted", dumps::interrupted),
     ("parts_of_a_backup", dumps::parts_of_a_backup),
@@ -15,6 +15,7 @@ const TRIALS: [(&str, Body); 10] = [
     ("under_writers", dumps::under_writers),
     ("root_in_place", in_place::root_during_load_in_place),
     ("late_writer_in_place", in_place::late_writer),
+    ("script_in_place", in_place::script_beside_a_client),
     ("swap_obstacles", swaps::obstacles),
     ("swap_interrupted_anywhere", swaps::interrupted_anywhere),
 ];

@@ -1,20 +1,22 @@
 //! The statements that load the tables of a dump.
 
+mod databases;
+mod in_place;
+mod rows;
+mod writer_guard;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::sync::Arc;
 
 use crate::model::dump::inventory::{
     DumpInventory, DumpedObject, ObjectKey, ROUTINE_AND_ACCOUNT_TABLES, is_user_database,
 };
-use crate::model::dump::large_values::split_large_values;
-use crate::model::dump::meaning::{
-    CreateStatement, ObjectKind, ObjectName, RowChange, StatementMeaning,
-};
+use crate::model::dump::meaning::{CreateStatement, ObjectKind, ObjectName, StatementMeaning};
 use crate::model::dump::{DumpError, DumpStatement, OutgoingStatement, with_utf8_charset};
-use crate::model::quote::{quote_name, quote_qualified_name};
+use crate::model::quote::quote_qualified_name;
 
-use super::affected_tables::require_no_rows;
+use self::in_place::LiveTables;
+use self::writer_guard::WriterGuard;
 use super::foreign_keys::TableName;
 use super::idle_settings::IdleSettingsFilter;
 use super::inert_copy::edits_to_detach;
@@ -28,11 +30,9 @@ use super::rewrite::{DatabaseNameMap, RestoreDestination, StatementRewrite, use_
 pub(super) const LOAD_SESSION_SETUP_SQL: &str = "SET SESSION innodb_strict_mode = OFF, lock_wait_timeout = 60, \
     sql_mode = REPLACE(@@sql_mode, 'NO_BACKSLASH_ESCAPES', SPACE(0))";
 
-/// How many bytes are loaded into a staging database per transaction. This avoids a flush for every
+/// How many bytes are loaded per transaction. This avoids a flush for every
 /// row, and stays far below the size limit of a Galera write set.
 const BYTES_PER_TRANSACTION: usize = 8 << 20;
-/// The server searches all locks of a transaction whenever it opens a table.
-const TABLES_PER_TRANSACTION: usize = 64;
 
 /// Selects and rewrites the statements of a dump for one loading session.
 pub struct LoadTaskTranslator {
@@ -41,10 +41,10 @@ pub struct LoadTaskTranslator {
     task: LoadTask,
     /// The database of the last `USE` that was sent.
     current_database: Option<String>,
-    created_databases: Vec<String>,
+    created_databases: BTreeSet<String>,
     created_tables: BTreeSet<TableName>,
-    /// The live tables that were dropped before the load, and that it has not created again.
-    pub dropped_tables: BTreeSet<TableName>,
+    live: LiveTables,
+    writer_guard: Option<WriterGuard>,
     /// The position of each table that [`LoadTask::IndependentTables`] creates.
     independent_tables: BTreeMap<TableName, u64>,
     /// Whether the dump may not turn `unique_checks` off, which would start bulk inserts.
@@ -76,9 +76,10 @@ impl LoadTaskTranslator {
             inventory: Arc::clone(inventory),
             task,
             current_database: None,
-            created_databases: Vec::new(),
+            created_databases: BTreeSet::new(),
             created_tables: BTreeSet::new(),
-            dropped_tables: BTreeSet::new(),
+            live: LiveTables::default(),
+            writer_guard: None,
             independent_tables: independent_tables.into_iter().zip(0..).collect(),
             keeps_unique_checks: has_many_small_tables(job, inventory),
             idle_settings: IdleSettingsFilter::default(),
@@ -97,20 +98,22 @@ impl LoadTaskTranslator {
     ) -> impl Iterator<Item = Result<OutgoingStatement, DumpError>> {
         let opening = self.opening_statements();
         let closing = self.closing_statement();
-        let translated = statements.map_while(move |statement| match statement {
-            _ if self.has_passed_own_rows() => None,
-            Ok(statement) => {
-                let mut script = self.checks_of_dropped_tables(&statement);
-                script.extend(self.translate_statement(&statement, false));
-                Some(
-                    self.idle_settings
-                        .filter(script)
-                        .into_iter()
-                        .map(Ok)
-                        .collect(),
-                )
-            }
-            Err(error) => Some(vec![Err(error)]),
+        let statements_and_end = statements.map(Some).chain([None]);
+        let translated = statements_and_end.map_while(move |statement| {
+            let script = match statement {
+                _ if self.has_passed_own_rows() => return None,
+                Some(Err(error)) => return Some(vec![Err(error)]),
+                Some(Ok(it)) if self.task == LoadTask::InPlace => self.translate_in_place(&it),
+                Some(Ok(it)) => self.translate_statement(&it, false),
+                None => self.writer_guard.as_mut()?.finish(),
+            };
+            Some(
+                self.idle_settings
+                    .filter(script)
+                    .into_iter()
+                    .map(Ok)
+                    .collect(),
+            )
         });
 
         opening
@@ -132,52 +135,6 @@ impl LoadTaskTranslator {
             script.push(commit);
         }
         self.idle_settings.filter(script)
-    }
-
-    /// An application may create a missing table, and write to it. `statement` must not drop that one.
-    fn checks_of_dropped_tables(&mut self, statement: &DumpStatement) -> Vec<OutgoingStatement> {
-        let names = match &statement.meaning {
-            StatementMeaning::Drop {
-                kind: ObjectKind::Table,
-                names,
-            } => &names[..],
-            StatementMeaning::Create(it)
-                if matches!(it.kind, ObjectKind::Table | ObjectKind::View) =>
-            {
-                std::slice::from_ref(&it.name)
-            }
-            // The file itself may create a table in this way, as by RENAME TABLE.
-            StatementMeaning::Other if self.runs_unclassified_statement(statement) => {
-                self.dropped_tables.clear();
-                return Vec::new();
-            }
-            StatementMeaning::CreateDatabase { name, .. }
-            | StatementMeaning::DropDatabase(name) => {
-                let database = self.database_name_map().map_database(name);
-                let tables = self
-                    .dropped_tables
-                    .iter()
-                    .filter(|it| Some(&it.0) == database.as_ref());
-                return tables.map(require_no_rows).collect();
-            }
-            _ => return Vec::new(),
-        };
-        let is_creation = matches!(statement.meaning, StatementMeaning::Create(_));
-        let mut checks = Vec::new();
-        for name in names {
-            let database = self
-                .database_name_map()
-                .map_database(statement.database_of(name));
-            if let Some(table) = database.map(|it| (it, name.name.clone()))
-                && self.dropped_tables.contains(&table)
-            {
-                checks.push(require_no_rows(&table));
-                if is_creation {
-                    self.dropped_tables.remove(&table);
-                }
-            }
-        }
-        checks
     }
 
     fn opening_statements(&self) -> Vec<OutgoingStatement> {
@@ -415,65 +372,6 @@ impl LoadTaskTranslator {
         }
     }
 
-    fn translate_database_statement(
-        &mut self,
-        statement: &DumpStatement,
-    ) -> Vec<OutgoingStatement> {
-        let source: &str = match &statement.meaning {
-            StatementMeaning::CreateDatabase { name, .. }
-            | StatementMeaning::DropDatabase(name)
-            | StatementMeaning::AlterDatabase {
-                name: Some(name), ..
-            } => name,
-            _ => &statement.database,
-        };
-        let (Some(database), Some(name)) = (
-            self.job.scope.find_database(source),
-            self.database_name_map().map_database(source),
-        ) else {
-            return Vec::new();
-        };
-
-        let name = quote_name(&name);
-        let drop_database = || with_utf8_charset(format!("DROP DATABASE IF EXISTS {name}"));
-        let is_whole = database.selected_tables.is_empty();
-
-        match &statement.meaning {
-            StatementMeaning::CreateDatabase { name_span, .. } => {
-                let is_first = !self
-                    .created_databases
-                    .iter()
-                    .any(|created| created == source);
-                if !is_first || (database.exists_on_cluster && !database.is_replaced_entirely) {
-                    self.created_databases.push(source.to_owned());
-                    return Vec::new();
-                }
-                let mut script = drop_database();
-                script.push(
-                    StatementRewrite::new(statement)
-                        .replace(name_span.clone(), &name)
-                        .finish(),
-                );
-                self.created_databases.push(source.to_owned());
-                self.current_database = None;
-                script
-            }
-            StatementMeaning::AlterDatabase { name_span, .. } if is_whole => {
-                vec![
-                    StatementRewrite::new(statement)
-                        .replace(name_span.clone(), format!("{name} "))
-                        .finish(),
-                ]
-            }
-            StatementMeaning::DropDatabase(_) if is_whole && self.task == LoadTask::InPlace => {
-                self.created_databases.retain(|created| created != source);
-                self.current_database = None;
-                drop_database()
-            }
-            _ => Vec::new(),
-        }
-    }
-
     fn translate_create_statement(
         &self,
         statement: &DumpStatement,
@@ -494,18 +392,8 @@ impl LoadTaskTranslator {
                 for (at, member) in object.table_details.enum_columns.additions(statement) {
                     rewrite = rewrite.replace(at..at, member);
                 }
-                // Rows that a client writes to the stand-in of a view would be dropped with it.
-                let dumped = self
-                    .inventory
-                    .databases
-                    .get(statement.database_of(&creation.name));
-                if self.task == LoadTask::InPlace
-                    && object.table_details.insert_bytes == 0
-                    && dumped.is_some_and(|it| it.has_view(&creation.name.name))
-                    && statement.tokens().skip_past(&["SELECT", "LIKE"]).is_none()
-                    && let Some(opening) = statement.tokens().skip_past(&["("])
-                {
-                    rewrite = rewrite.replace(opening.span(), "(CHECK (FALSE), ");
+                if self.task == LoadTask::InPlace {
+                    return self.create_live_table(statement, creation, rewrite);
                 }
                 rewrite
             }
@@ -549,11 +437,7 @@ impl LoadTaskTranslator {
         kind: ObjectKind,
         name: &ObjectName,
     ) -> Vec<OutgoingStatement> {
-        // A staging database begins empty, and the server syncs its DDL log even for a missing table.
-        if kind == ObjectKind::Table
-            && self.task.destination() == RestoreDestination::Staging
-            && !self.created_tables.contains(&statement.table_name(name))
-        {
+        if self.skips_drop(statement, kind, name) {
             return Vec::new();
         }
 
@@ -574,168 +458,5 @@ impl LoadTaskTranslator {
             sql.location = Some(statement.location.clone());
         }
         script
-    }
-
-    fn translate_rows(
-        &mut self,
-        statement: &DumpStatement,
-        table: &ObjectName,
-        change: RowChange,
-    ) -> Vec<OutgoingStatement> {
-        if self.is_staged_system_table(statement, table) {
-            let is_first_part = matches!(
-                self.task,
-                LoadTask::AllInOrder | LoadTask::InPlace | LoadTask::Rows { part_index: 0, .. }
-            );
-            let is_wanted = is_first_part && change != RowChange::SwitchKeys;
-            if !is_wanted {
-                return Vec::new();
-            }
-            return self.in_own_transaction(vec![self.rewrite_system_table(statement, table)]);
-        }
-
-        let Some(object) = self.object_to_load(statement, ObjectKind::Table, table) else {
-            return Vec::new();
-        };
-
-        let rows = &object.table_details;
-        let is_innodb = rows.engine.as_deref() == Some("innodb");
-        // `ALTER TABLE … DISABLE KEYS` would commit the transaction, and InnoDB ignores it.
-        if change == RowChange::SwitchKeys
-            && (is_innodb || self.task == LoadTask::AppendToExistingTables)
-        {
-            return Vec::new();
-        }
-
-        let is_aria_or_myisam = matches!(rows.engine.as_deref(), Some("aria" | "myisam"));
-        let row_end = rows.row_end_column.clone();
-        let can_split = self.inventory.is_from_mariadb_dump
-            && is_innodb
-            && rows.has_primary_key
-            && !rows.is_modified;
-        if !self.assign_rows_to_session(statement, table, can_split) {
-            return Vec::new();
-        }
-
-        let names_end = match change {
-            RowChange::Computed => statement.text.len(),
-            _ => table.span.end,
-        };
-        let adapted = row_end.map(|column| {
-            let mut insert = statement.clone();
-            column.rewrite_max_row_end_values(&mut insert, table, self.job.has_extended_timestamps);
-            insert
-        });
-        let insert = adapted.as_ref().unwrap_or(statement);
-        let mut rewrite = StatementRewrite::new(insert)
-            .map_database_names_before(names_end, self.database_name_map());
-        let mut script = Vec::new();
-        for value in split_large_values(insert) {
-            script.extend(value.assignments.into_iter().map(OutgoingStatement::from));
-            rewrite = rewrite.replace(value.literal, value.variable);
-        }
-        for (value, number) in self.enum_numbers(insert, table).into_iter().flatten() {
-            rewrite = rewrite.replace(value, number);
-        }
-        script.push(rewrite.finish());
-
-        if is_aria_or_myisam {
-            return self.in_own_transaction(script);
-        }
-
-        self.uncommitted_bytes += statement.text.len();
-        self.uncommitted_tables.insert(statement.table_name(table));
-        if (self.uncommitted_bytes >= BYTES_PER_TRANSACTION
-            || self.uncommitted_tables.len() >= TABLES_PER_TRANSACTION)
-            && self.task.destination() == RestoreDestination::Staging
-        {
-            self.uncommitted_bytes = 0;
-            self.uncommitted_tables.clear();
-            script.push("COMMIT".to_owned().into());
-        }
-        script
-    }
-
-    /// `None` if the table may have another definition than that of the dump.
-    fn enum_numbers(
-        &self,
-        insert: &DumpStatement,
-        table: &ObjectName,
-    ) -> Option<Vec<(Range<usize>, String)>> {
-        let database = self.job.scope.find_database(insert.database_of(table))?;
-        let object = self.object_to_load(insert, ObjectKind::Table, table)?;
-        let has_dumped_definition = self.inventory.is_from_mariadb_dump
-            && !self.inventory.depends_on_load_order
-            && self.inventory.first_statement_with_unknown_target.is_none()
-            && object.replaces_existing_object
-            && !object.table_details.is_altered
-            && !database
-                .kept_objects
-                .contains(&ObjectKey::table(&table.name));
-        has_dumped_definition.then(|| {
-            object
-                .table_details
-                .enum_columns
-                .values_as_numbers(insert, table)
-        })
-    }
-
-    /// Galera cannot commit rows of InnoDB together with those of another engine (error 1180).
-    fn in_own_transaction(&self, mut script: Vec<OutgoingStatement>) -> Vec<OutgoingStatement> {
-        if self.task.destination() == RestoreDestination::Staging {
-            script.insert(0, "COMMIT".to_owned().into());
-            script.push("COMMIT".to_owned().into());
-        }
-        script
-    }
-
-    /// Assigns an insert statement to one of the parallel sessions, and returns whether that is
-    /// this session. Each session gets a contiguous part of the dump, so that keys arrive in
-    /// ascending order.
-    fn assign_rows_to_session(
-        &mut self,
-        statement: &DumpStatement,
-        table: &ObjectName,
-        can_split: bool,
-    ) -> bool {
-        let LoadTask::Rows {
-            part_index,
-            part_count,
-        } = self.task
-        else {
-            return true;
-        };
-
-        let part_by_position = self.part_by_position(part_count);
-        self.row_bytes_seen += statement.text.len() as u64;
-        if can_split {
-            return part_by_position == part_index;
-        }
-
-        let entry = self
-            .session_index_by_table
-            .entry(statement.table_name(table));
-        let is_assigned = *entry.or_insert(part_by_position) == part_index;
-        self.has_whole_table |= is_assigned;
-        is_assigned
-    }
-
-    fn part_by_position(&self, part_count: u64) -> u64 {
-        (self.row_bytes_seen * part_count / self.total_bytes_to_stage.max(1)).min(part_count - 1)
-    }
-
-    /// Whether the rest of the dump has no rows for this session. The last session reads all of it.
-    fn has_passed_own_rows(&self) -> bool {
-        let LoadTask::Rows {
-            part_index,
-            part_count,
-        } = self.task
-        else {
-            return false;
-        };
-        let loads_system_tables = part_index == 0 && self.job.copies_system_tables;
-        self.part_by_position(part_count) > part_index
-            && !self.has_whole_table
-            && !loads_system_tables
     }
 }

@@ -1,0 +1,254 @@
+//! Loads one dump into the live databases.
+//!
+//! A database that it replaces is emptied object by object. `DROP DATABASE` would also drop a table
+//! that a client has just created and filled.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::api::PodRef;
+use crate::api::writes::ChangeFailure;
+use crate::carry_out::backup::loader::InputEncoding;
+use crate::carry_out::client_site::ClientSite;
+use crate::carry_out::executor::StepExecutor;
+use crate::carry_out::executor::handover::SavedTables;
+use crate::decide::restore::affected_tables::AffectedTables;
+use crate::decide::restore::foreign_keys::TableName;
+use crate::decide::restore::load_plan::LoadTask;
+use crate::decide::restore::script::LoadTaskTranslator;
+use crate::decide::restore::write_counts::{CountedSessions, WriteCounts};
+use crate::model::dump::inventory::{DumpInventory, ObjectKey};
+use crate::model::dump::meaning::ObjectKind;
+use crate::model::quote::{quote_name, quote_string};
+
+use super::blockers::free_tables;
+use super::saved_tables::drop_one_by_one;
+use super::session::RestoreSession;
+use super::survey::read_database_objects;
+use super::writers::{ensure_no_write_since, read_write_counts};
+use super::{RestoreStepError, Restorer};
+
+/// What the databases still have when the load begins.
+#[derive(Default)]
+struct RemainingObjects {
+    /// Each with whether it is InnoDB.
+    tables: BTreeMap<TableName, bool>,
+    /// They are dropped last, because a revert would not bring back the grants on them.
+    obsolete_routines: Vec<(String, ObjectKey)>,
+}
+
+impl Restorer<'_> {
+    pub(super) async fn load_in_place(
+        &self,
+        executor: &StepExecutor<'_>,
+        session: &mut RestoreSession,
+        mut saved: SavedTables,
+    ) -> Result<Vec<String>, RestoreStepError> {
+        let inventory = self.load_inventory().await?;
+        self.set_temporary_settings(|setting| &setting.temporary_value)
+            .await?;
+        let loaded = self
+            .with_load_site(&inventory, async |site, encoding| {
+                let remaining = self
+                    .drop_replaced_objects(executor, session, &inventory, &mut saved)
+                    .await?;
+                self.load_with_accounts(
+                    session,
+                    &inventory,
+                    (site, encoding),
+                    remaining,
+                    saved.write_counts,
+                )
+                .await
+            })
+            .await;
+        let reverted = self.revert_settings(session).await;
+        Ok([loaded?, reverted?].concat())
+    }
+
+    async fn drop_replaced_objects(
+        &self,
+        executor: &StepExecutor<'_>,
+        session: &mut RestoreSession,
+        inventory: &DumpInventory,
+        saved: &mut SavedTables,
+    ) -> Result<RemainingObjects, RestoreStepError> {
+        let mut affected = AffectedTables::default();
+        let mut remaining = RemainingObjects::default();
+        let mut views_and_events = Vec::new();
+        for database in &self.job.scope.databases {
+            let name = &database.name_on_cluster;
+            let live = read_database_objects(session, name).await?;
+            affected.add(database, inventory, &live);
+            if saved.write_counts.is_some() {
+                affected.add_unnamed(database, inventory, &live);
+            }
+            let is_created = inventory
+                .databases
+                .get(&database.name_in_dump)
+                .is_some_and(|it| it.is_created || !it.is_dropped);
+            for (key, object) in live {
+                match key.kind {
+                    ObjectKind::Table => {
+                        remaining
+                            .tables
+                            .insert((name.clone(), key.name), object.is_innodb);
+                    }
+                    _ if !database.is_replaced_entirely => {}
+                    ObjectKind::View | ObjectKind::Event => {
+                        views_and_events.push((name.clone(), key))
+                    }
+                    kind if kind.is_routine()
+                        && is_created
+                        && !database.replaces_object(&key, inventory) =>
+                    {
+                        remaining.obsolete_routines.push((name.clone(), key))
+                    }
+                    _ => {}
+                }
+            }
+        }
+        remaining
+            .tables
+            .retain(|it, _| !affected.dropped.contains(it));
+
+        if let Some(counts) = saved.write_counts
+            && !affected.unsafe_beside_writers().is_empty()
+        {
+            ensure_no_write_since(session, counts).await?;
+        }
+        let diverged = self.find_diverged_tables(inventory).await?;
+        executor
+            .drop_saved_tables(session, (self.snapshot, self.ordinal), saved, &affected)
+            .await?;
+        drop_one_by_one(&mut session.connection, &diverged).await?;
+        free_tables(session, self.snapshot, self.ordinal, &affected.with_views()).await?;
+        drop_programs(session, &views_and_events).await?;
+        Ok(remaining)
+    }
+
+    /// The replaced tables that only other Galera members have, as after a killed schema change.
+    async fn find_diverged_tables(
+        &self,
+        inventory: &DumpInventory,
+    ) -> Result<BTreeSet<TableName>, ChangeFailure> {
+        let list_on = async |pod: &PodRef| {
+            let mut session = RestoreSession::open_caught_up(self.api, pod).await?;
+            let mut tables = BTreeSet::new();
+            for database in &self.job.scope.databases {
+                let mut names = session.list_tables(&database.name_on_cluster).await?;
+                names.retain(|it| {
+                    database.is_replaced_entirely
+                        || database.replaces_object(&ObjectKey::table(it), inventory)
+                });
+                tables.extend(
+                    names
+                        .into_iter()
+                        .map(|it| (database.name_on_cluster.clone(), it)),
+                );
+            }
+            Ok::<_, ChangeFailure>(tables)
+        };
+        let mut tables = BTreeSet::new();
+        if !self.is_galera() {
+            return Ok(tables);
+        }
+        for (member, _) in self
+            .snapshot
+            .servers_by_member()
+            .filter(|it| it.0 != self.ordinal)
+        {
+            tables.extend(list_on(&PodRef::for_member(self.snapshot, member)).await?);
+        }
+        Ok(&tables - &list_on(&self.pod).await?)
+    }
+
+    async fn load_with_accounts(
+        &self,
+        session: &mut RestoreSession,
+        inventory: &Arc<DumpInventory>,
+        route: (&ClientSite, InputEncoding),
+        remaining: RemainingObjects,
+        counts: Option<WriteCounts>,
+    ) -> Result<Vec<String>, RestoreStepError> {
+        for database in &self.job.scope.databases {
+            let name = &database.name_on_cluster;
+            if session.read_database_options(name).await?.is_none() {
+                session
+                    .execute(&format!("CREATE DATABASE {}", quote_name(name)))
+                    .await?;
+            }
+        }
+
+        // A view on a view requires its definer. Grants on tables fail now, and are repeated.
+        self.create_accounts(session, inventory).await?;
+        let control = quote_name(&self.job.scope.control_database);
+        if self.job.copies_system_tables {
+            session
+                .execute(&format!("CREATE OR REPLACE DATABASE {control}"))
+                .await?;
+        }
+
+        let loaded = async {
+            let own = read_write_counts(&mut session.connection, CountedSessions::Own).await?;
+            let translator = LoadTaskTranslator::new(self.job, inventory, LoadTask::InPlace)
+                .over_live_tables(remaining.tables, counts.map(|it| it + own));
+            let load = self.load_file(translator, route, Vec::new());
+            self.while_others_are_read_only(session, Box::pin(load))
+                .await?;
+            if inventory.has_routine_rows {
+                delete_routine_rows(session, &remaining.obsolete_routines, &control).await?;
+            } else {
+                drop_programs(session, &remaining.obsolete_routines).await?;
+            }
+            let remarks = self.create_accounts(session, inventory).await?;
+            Ok([remarks, self.copy_system_tables(session, inventory).await?].concat())
+        }
+        .await;
+        if self.job.copies_system_tables {
+            session.execute(&format!("DROP DATABASE {control}")).await?;
+        }
+        loaded
+    }
+}
+
+async fn drop_programs(
+    session: &mut RestoreSession,
+    programs: &[(String, ObjectKey)],
+) -> Result<(), ChangeFailure> {
+    for (database, key) in programs {
+        // Some replication filters judge by the default database.
+        session
+            .execute(&format!("USE {}", quote_name(database)))
+            .await?;
+        let (kind, name) = (key.kind.keyword(), quote_name(&key.name));
+        session
+            .execute(&format!("DROP {kind} IF EXISTS {name}"))
+            .await?;
+    }
+    Ok(())
+}
+
+/// Makes room for the dump's rows of `mysql.proc`. Unlike `DROP`, this keeps the grants.
+async fn delete_routine_rows(
+    session: &mut RestoreSession,
+    routines: &[(String, ObjectKey)],
+    quoted_control_database: &str,
+) -> Result<(), ChangeFailure> {
+    for (database, key) in routines {
+        let row = [database, &key.name, key.kind.keyword()]
+            .map(quote_string)
+            .join(", ");
+        session
+            .execute(&format!(
+                "DELETE FROM mysql.proc WHERE (db, name, type) = ({row})"
+            ))
+            .await?;
+    }
+    // It makes all sessions forget the routines that they have cached.
+    session
+        .execute(&format!(
+            "CREATE PROCEDURE {quoted_control_database}.reload() DO 0"
+        ))
+        .await
+}

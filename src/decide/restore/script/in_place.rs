@@ -1,0 +1,271 @@
+//! Follows which tables exist during a load in place, so that it drops none that a client creates.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::decide::restore::foreign_keys::{TableName, quote_table};
+use crate::decide::restore::load_plan::LoadTask;
+use crate::decide::restore::rewrite::StatementRewrite;
+use crate::decide::restore::write_counts::{WriteCounts, run_block_sql};
+use crate::model::dump::inventory::ObjectKey;
+use crate::model::dump::meaning::{
+    CreateStatement, ObjectKind, ObjectName, RowChange, StatementMeaning,
+};
+use crate::model::dump::overwrites::may_overwrite_rows;
+use crate::model::dump::{DumpStatement, OutgoingStatement};
+use crate::model::quote::quote_string;
+
+use super::LoadTaskTranslator;
+use super::writer_guard::{Overwrite, WriterGuard};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TableState {
+    /// If it exists, a client has created it.
+    Absent,
+    /// It is from before the load.
+    Old,
+    Loaded,
+    /// It takes the place of a view, and rejects rows.
+    StandIn,
+    /// A statement that was not understood may have created it.
+    Unknown,
+}
+
+#[derive(Default)]
+pub(super) struct LiveTables {
+    states: BTreeMap<TableName, TableState>,
+    innodb: BTreeSet<TableName>,
+    may_have_others: bool,
+    /// The databases of the dump in which it has created something.
+    begun_databases: BTreeSet<String>,
+}
+
+impl LoadTaskTranslator {
+    /// Prepares a load in place. `tables` are those that exist, each with whether it is InnoDB. If
+    /// the `counts` of other sessions change, the load overwrites no more rows.
+    #[must_use]
+    pub fn over_live_tables(
+        mut self,
+        tables: BTreeMap<TableName, bool>,
+        counts: Option<WriteCounts>,
+    ) -> Self {
+        for (table, is_innodb) in tables {
+            self.live.innodb.extend(is_innodb.then(|| table.clone()));
+            self.live.states.insert(table, TableState::Old);
+        }
+        self.writer_guard = counts.map(WriterGuard::new);
+        self
+    }
+
+    pub(super) fn translate_in_place(
+        &mut self,
+        statement: &DumpStatement,
+    ) -> Vec<OutgoingStatement> {
+        let translated = self.translate_statement(statement, false);
+        if translated.is_empty() {
+            return translated;
+        }
+        let overwrite = self.overwrite_by(statement);
+        self.follow(statement);
+        let guard = self.writer_guard.as_mut();
+        let mut script = guard.map_or_else(Vec::new, |it| it.before(statement, overwrite));
+        script.extend(translated);
+        script
+    }
+
+    fn live_name(&self, statement: &DumpStatement, name: &ObjectName) -> Option<TableName> {
+        let database = self.job.scope.find_database(statement.database_of(name))?;
+        Some((database.name_on_cluster.clone(), name.name.clone()))
+    }
+
+    fn state_of(&self, statement: &DumpStatement, name: &ObjectName) -> TableState {
+        let table = self.live_name(statement, name);
+        match table.as_ref().map(|it| self.live.states.get(it)) {
+            Some(Some(state)) => *state,
+            Some(None) if self.live.may_have_others => TableState::Unknown,
+            _ => TableState::Absent,
+        }
+    }
+
+    /// Whether a `DROP` of the dump must be left out.
+    pub(super) fn skips_drop(
+        &self,
+        statement: &DumpStatement,
+        kind: ObjectKind,
+        name: &ObjectName,
+    ) -> bool {
+        match kind {
+            // A staging database begins empty, and the server syncs its DDL log even for a missing table.
+            _ if self.task != LoadTask::InPlace => {
+                kind == ObjectKind::Table
+                    && !self.created_tables.contains(&statement.table_name(name))
+            }
+            ObjectKind::Table => self.state_of(statement, name) == TableState::Absent,
+            // It would revoke the grants on the routine, which `OR REPLACE` keeps.
+            _ => {
+                kind.is_routine()
+                    && self
+                        .object_to_load(statement, kind, name)
+                        .is_some_and(|it| it.is_created)
+            }
+        }
+    }
+
+    /// Whether a `DROP DATABASE` has more to do than what was done before the load.
+    pub(super) fn must_drop_database(&self, source: &str) -> bool {
+        let dumped = self.inventory.databases.get(source);
+        self.live.begun_databases.contains(source) || dumped.is_some_and(|it| !it.is_created)
+    }
+
+    fn replaces_old_table(&self, statement: &DumpStatement, name: &ObjectName) -> bool {
+        let database = self.job.scope.find_database(statement.database_of(name));
+        self.state_of(statement, name) == TableState::Old
+            && database.is_some_and(|it| !it.kept_objects.contains(&ObjectKey::table(&name.name)))
+    }
+
+    /// Whether `statement` creates an empty table, which the dump replaces by a view.
+    fn creates_stand_in(&self, statement: &DumpStatement, name: &ObjectName) -> bool {
+        let dumped = self.inventory.databases.get(statement.database_of(name));
+        let table = self.object_to_load(statement, ObjectKind::Table, name);
+        dumped.is_some_and(|it| it.has_view(&name.name))
+            && table.is_some_and(|it| it.table_details.insert_bytes == 0)
+            && statement.tokens().skip_past(&["SELECT", "LIKE"]).is_none()
+    }
+
+    pub(super) fn create_live_table(
+        &self,
+        statement: &DumpStatement,
+        creation: &CreateStatement,
+        mut rewrite: StatementRewrite<'_>,
+    ) -> Vec<OutgoingStatement> {
+        let name = &creation.name;
+        // Rows that a client writes to it would be dropped with it.
+        if self.creates_stand_in(statement, name)
+            && let Some(opening) = statement.tokens().skip_past(&["("])
+        {
+            rewrite = rewrite.replace(opening.span(), "(CHECK (FALSE), ");
+        }
+        match self.live_name(statement, name) {
+            Some(table) if self.state_of(statement, name) == TableState::Absent => vec![
+                drop_if_empty(&table),
+                rewrite.without_conditions(&name.span).finish(),
+            ],
+            _ if self.replaces_old_table(statement, name) => {
+                vec![rewrite.with_or_replace_clause(creation).finish()]
+            }
+            _ => vec![rewrite.finish()],
+        }
+    }
+
+    fn overwrite_by(&self, statement: &DumpStatement) -> Option<Overwrite> {
+        let may_have_rows = |name| {
+            !matches!(
+                self.state_of(statement, name),
+                TableState::Absent | TableState::StandIn
+            )
+        };
+        let destroys_rows = match &statement.meaning {
+            StatementMeaning::ChangeRows { table, change } => {
+                let table = self.live_name(statement, table)?;
+                return may_overwrite_rows(statement).then(|| match change {
+                    _ if !self.live.innodb.contains(&table) => Overwrite::Irreversible,
+                    RowChange::Computed => Overwrite::ComputedRows,
+                    _ => Overwrite::ListedRows,
+                });
+            }
+            StatementMeaning::Drop {
+                kind: ObjectKind::Table,
+                names,
+            } => names.iter().any(may_have_rows),
+            StatementMeaning::Create(it) if it.kind == ObjectKind::Table => {
+                it.or_replace && may_have_rows(&it.name)
+                    || self.replaces_old_table(statement, &it.name)
+            }
+            StatementMeaning::DropDatabase(name)
+            | StatementMeaning::CreateDatabase {
+                name,
+                or_replace: true,
+                ..
+            } => self.must_drop_database(name),
+            StatementMeaning::AlterTable(name)
+                if self.state_of(statement, name) == TableState::Old =>
+            {
+                true
+            }
+            _ => may_overwrite_rows(statement),
+        };
+        destroys_rows.then_some(Overwrite::Irreversible)
+    }
+
+    fn follow(&mut self, statement: &DumpStatement) {
+        match &statement.meaning {
+            StatementMeaning::Create(creation) => {
+                let database = statement.database_of(&creation.name);
+                self.live.begun_databases.insert(database.to_owned());
+                if creation.kind == ObjectKind::Table {
+                    self.follow_creation(statement, &creation.name);
+                }
+            }
+            StatementMeaning::Drop {
+                kind: ObjectKind::Table,
+                names,
+            } => {
+                for name in names {
+                    let table = self.live_name(statement, name);
+                    self.live
+                        .states
+                        .extend(table.map(|it| (it, TableState::Absent)));
+                }
+            }
+            StatementMeaning::AlterTable(name)
+                if statement.tokens().skip_past(&["ENGINE"]).is_some() =>
+            {
+                if let Some(table) = self.live_name(statement, name) {
+                    self.live.innodb.remove(&table);
+                }
+            }
+            StatementMeaning::Other if !statement.tokens().consume_if_next(&["DO"]) => {
+                self.live.may_have_others = true;
+                self.live.states.retain(|_, it| *it != TableState::Absent);
+            }
+            _ => {}
+        }
+    }
+
+    fn follow_creation(&mut self, statement: &DumpStatement, name: &ObjectName) {
+        let is_kept = self.state_of(statement, name) == TableState::Old
+            && !self.replaces_old_table(statement, name);
+        let Some(table) = self.live_name(statement, name).filter(|_| !is_kept) else {
+            return;
+        };
+        let object = self.object_to_load(statement, ObjectKind::Table, name);
+        if object.is_some_and(|it| it.table_details.engine.as_deref() == Some("innodb")) {
+            self.live.innodb.insert(table.clone());
+        } else {
+            self.live.innodb.remove(&table);
+        }
+        let state = if self.creates_stand_in(statement, name) {
+            TableState::StandIn
+        } else {
+            TableState::Loaded
+        };
+        self.live.states.insert(table, state);
+    }
+}
+
+/// Applications create the tables that they miss. This drops such a table, and fails if it has rows.
+/// The constraint rejects a row that arrives in between.
+fn drop_if_empty(table: &TableName) -> OutgoingStatement {
+    let (database, name) = (quote_string(&table.0), quote_string(&table.1));
+    let table = quote_table(table);
+    let message = quote_string(&format!(
+        "a client has created and filled {table} during the load: stop that client"
+    ));
+    run_block_sql(&format!(
+        "IF EXISTS (SELECT 1 FROM information_schema.TABLES \
+         WHERE TABLE_SCHEMA = {database} AND TABLE_NAME = {name} AND TABLE_TYPE = 'BASE TABLE') THEN \
+         IF EXISTS (SELECT 1 FROM {table}) THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = {message}; END IF; \
+         ALTER TABLE {table} ADD CONSTRAINT no_client_has_filled_it CHECK (FALSE), ALGORITHM = COPY, LOCK = EXCLUSIVE; \
+         DROP TABLE {table}; END IF"
+    ))
+    .into()
+}
