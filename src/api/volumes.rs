@@ -331,6 +331,7 @@ struct RawVolume {
 struct VolumeSpec {
     persistent_volume_reclaim_policy: String,
     claim_ref: Option<ObjectReference>,
+    capacity: BTreeMap<String, String>,
 }
 
 /// The reclaim policy of each of these `PersistentVolume`s, by name. Those that do not exist are
@@ -344,18 +345,27 @@ pub async fn get_reclaim_policies(
     Fact::from(found.map(|it| it.into_iter().map(policy).collect()))
 }
 
-/// Those of the volumes that are known to have the policy `Retain`, each with the name of the future
-/// PVC for which it is reserved.
+pub struct RetainedVolume {
+    /// The name of the future PVC for which it is reserved.
+    pub reserved_for: Option<String>,
+    pub capacity: Option<String>,
+}
+
+/// Those of the volumes that are known to have the policy `Retain`.
 pub async fn get_retained_volumes(
     api: &Api,
     names: BTreeSet<&str>,
-) -> BTreeMap<String, Option<String>> {
+) -> BTreeMap<String, RetainedVolume> {
     let found = get_volumes(api, names).await.into_iter().flatten();
     found
         .filter(|it| it.spec.persistent_volume_reclaim_policy == "Retain")
         .map(|volume| {
             let reservation = volume.spec.claim_ref.filter(|it| it.uid.is_none());
-            (volume.metadata.name, reservation.and_then(|it| it.name))
+            let retained = RetainedVolume {
+                reserved_for: reservation.and_then(|it| it.name),
+                capacity: volume.spec.capacity.get("storage").cloned(),
+            };
+            (volume.metadata.name, retained)
         })
         .collect()
 }

@@ -45,7 +45,18 @@ async fn add_retained_volumes(api: &Api, snapshot: &mut Snapshot) {
         .filter(|claim| claim.deletion_timestamp.is_some())
         .filter_map(|claim| claim.volume_name.as_deref())
         .collect();
-    snapshot.storage.retained_volumes = get_retained_volumes(api, volumes).await;
+    let retained = get_retained_volumes(api, volumes).await;
+    // Seconds after its volume was reserved for the next PVC, a PVC is `Lost` and shows no capacity.
+    if let Fact::Known(claims) = &mut snapshot.objects.claims {
+        for claim in claims.iter_mut().filter(|it| it.capacity.is_none()) {
+            let volume = claim.volume_name.as_ref().and_then(|it| retained.get(it));
+            claim.capacity = volume.and_then(|it| it.capacity.clone());
+        }
+    }
+    snapshot.storage.retained_volumes = retained
+        .into_iter()
+        .map(|(name, volume)| (name, volume.reserved_for))
+        .collect();
 }
 
 /// For each PVC whose node is down, records whether the volume is on that node's local disk.

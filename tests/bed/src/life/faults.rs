@@ -191,9 +191,11 @@ fn signal_servers(site: &Site, pods: &[Value], signal: Signal) -> Result<()> {
 }
 
 fn data_claim(site: &Site, pod: &Value) -> Result<Option<Value>> {
+    // `pvc move` adds a volume of the second name.
+    let names = [site.cluster.shape.layout().claim_name, "mariadb-data"];
     items(&pod["spec"]["volumes"])
-        .find(|volume| volume["name"] == site.cluster.shape.layout().claim_name)
-        .and_then(|volume| volume["persistentVolumeClaim"]["claimName"].as_str())
+        .filter(|volume| names.contains(&text(&volume["name"])))
+        .find_map(|volume| volume["persistentVolumeClaim"]["claimName"].as_str())
         .map(|name| site.cluster.get_object(&format!("pvc/{name}")))
         .transpose()
 }

@@ -192,6 +192,10 @@ impl Player<'_> {
         if let Err(why) = self.site.run_shell(line) {
             self.note_harm(Rule::Advice, &format!("`{line}` fails: {why:#}"));
         }
+        // People are slower than the controller, which looks at each PVC every 15 s and finds it lost.
+        if line.contains("claimRef") {
+            std::thread::sleep(std::time::Duration::from_secs(16));
+        }
         // If the rollout is stuck, the checks say so.
         let timeout = RECOVERY_TIMEOUT * self.site.cluster.shape.members;
         wait_until("the rollout has ended", timeout, || {
