@@ -15,6 +15,8 @@ pub struct AffectedTables {
     pub changed: BTreeSet<TableName>,
     /// Those of them that the dump replaces without reading them, so that they can be dropped first.
     pub dropped: BTreeSet<TableName>,
+    /// Those of the dropped ones whose name can be held by a placeholder until the dump creates them.
+    pub recreated: BTreeSet<TableName>,
     /// The tables whose rows a statement of the dump deletes, overwrites or gives way to.
     overridden: BTreeSet<TableName>,
     pub replaced_views: BTreeSet<TableName>,
@@ -34,8 +36,16 @@ impl AffectedTables {
             } else if key.kind == ObjectKind::Table {
                 self.changed.insert(name_of(&key.name));
                 let dumped = inventory.object(&database.name_in_dump, &key);
-                if database.is_replaced_entirely || dumped.is_some_and(|it| it.is_replaced_unread) {
+                if database.is_emptied_first(inventory)
+                    || dumped.is_some_and(|it| it.is_replaced_unread)
+                {
                     self.dropped.insert(name_of(&key.name));
+                    if inventory.first_statement_with_unknown_target.is_none()
+                        && dumped.is_some_and(|it| it.is_created)
+                        && !database.is_view_placeholder(&key, inventory)
+                    {
+                        self.recreated.insert(name_of(&key.name));
+                    }
                 }
             }
         }
@@ -57,7 +67,13 @@ impl AffectedTables {
         inventory: &DumpInventory,
         live: &LiveDatabaseObjects,
     ) {
-        if inventory.may_overwrite_any_table && database.selected_tables.is_empty() {
+        let has_trigger =
+            BTreeSet::from_iter(live.values().filter_map(|it| it.trigger_table.as_ref()));
+        let fires_trigger = database
+            .tables_to_append_to(inventory)
+            .any(|it| has_trigger.contains(&it.name));
+        if fires_trigger || inventory.may_overwrite_any_table && database.selected_tables.is_empty()
+        {
             for key in live.keys().filter(|it| it.kind == ObjectKind::Table) {
                 let table = (database.name_on_cluster.clone(), key.name.clone());
                 self.changed.insert(table.clone());

@@ -25,7 +25,7 @@ const LARGEST_MAX_ALLOWED_PACKET: usize = 1 << 30;
 const PACKET_HEADROOM: usize = 64 << 10;
 /// The server variable that allows creating functions that are unsafe for the binary log. It is
 /// needed on replicas too, because they check it when they apply `CREATE FUNCTION`.
-const TRUST_FUNCTION_CREATORS_VARIABLE: &str = "log_bin_trust_function_creators";
+pub const TRUST_FUNCTION_CREATORS_VARIABLE: &str = "log_bin_trust_function_creators";
 /// The storage engines whose tables Galera does not replicate by default.
 const UNREPLICATED_ENGINES: [&str; 2] = ["myisam", "aria"];
 
@@ -81,6 +81,8 @@ pub enum StagingObstacle {
     StatementMayChangeAnyDatabase(DumpLocation),
     #[error("the file changes the table {0} of the cluster instead of replacing it")]
     ModifiesExistingTable(String),
+    #[error("the file reads the table {0} of the cluster before it replaces it")]
+    ReadsReplacedTable(String),
     #[error("the file drops the database {0} for good")]
     DropsDatabase(String),
     #[error("the file changes rows through the view {0}")]
@@ -244,6 +246,13 @@ impl RestoreJob {
                     && engine.is_none_or(|it| UNREPLICATED_ENGINES.contains(&it))
             });
 
+        // `DROP DATABASE` keeps the grants on routines, so that the saved file brings them back to use.
+        let keeps_grants = survey.limited_account.is_none()
+            && self.scope.databases.iter().any(|database| {
+                let live = survey.databases.get(&database.name_on_cluster);
+                live.is_some_and(|it| !database.obsolete_routines(inventory, it).is_empty())
+            });
+
         let mut required = Vec::new();
         for (ordinal, settings) in &survey.server_settings {
             let mut require = |name: &str, original_value: String, temporary_value: String| {
@@ -260,6 +269,9 @@ impl RestoreJob {
                     "OFF".to_owned(),
                     "ON".to_owned(),
                 );
+            }
+            if keeps_grants && settings.revokes_with_routines {
+                require("automatic_sp_privileges", "ON".to_owned(), "OFF".to_owned());
             }
             if *ordinal != server {
                 continue;
@@ -416,6 +428,22 @@ impl RestoreInputs {
                 return Some(StagingObstacle::WritesThroughView(format!(
                     "{}.{view}",
                     database.name_on_cluster
+                )));
+            }
+
+            let name = &database.name_on_cluster;
+            if !database.is_replaced_entirely
+                && let Some((key, _)) =
+                    database
+                        .selected_objects(&self.inventory)
+                        .find(|(key, it)| {
+                            it.is_read_before_replaced
+                                && self.pre_restore_state.find_object(name, key).is_some()
+                        })
+            {
+                return Some(StagingObstacle::ReadsReplacedTable(format!(
+                    "{name}.{}",
+                    key.name
                 )));
             }
 

@@ -159,7 +159,11 @@ impl RestoreInputs {
         }
 
         let incoming = database.objects_to_create(&self.inventory);
-        let outgoing = self.objects_to_replace_or_drop(database);
+        let mut outgoing = self.objects_to_replace_or_drop(database);
+        // The rows of `mysql.proc` may bring them back.
+        outgoing.retain(|key| {
+            !self.inventory.has_routine_rows || !key.kind.is_routine() || incoming.contains(key)
+        });
         let parts = [
             (
                 "replaces",
@@ -190,6 +194,12 @@ impl RestoreInputs {
         let extent = match (database.exists_on_cluster, database.is_replaced_entirely) {
             (false, _) => "is new",
             (true, true) => "is replaced as a whole",
+            (true, false)
+                if self.inventory.first_statement_with_unknown_target.is_some()
+                    && database.selected_tables.is_empty() =>
+            {
+                "may change in other ways, too"
+            }
             (true, false) => "keeps all else",
         };
         match &parts[..] {

@@ -375,6 +375,33 @@ impl RestoredDatabase {
         self.name_in_dump != self.name_on_cluster
     }
 
+    /// Whether all its objects can be dropped before the load.
+    #[must_use]
+    pub fn is_emptied_first(&self, inventory: &DumpInventory) -> bool {
+        let dumped = inventory.databases.get(&self.name_in_dump);
+        self.is_replaced_entirely && !dumped.is_some_and(|it| it.is_used_before_drop)
+    }
+
+    /// The routines of a replaced database that the dump does not create by a statement.
+    #[must_use]
+    pub fn obsolete_routines(
+        &self,
+        inventory: &DumpInventory,
+        live: &LiveDatabaseObjects,
+    ) -> Vec<ObjectKey> {
+        let is_created = |key| {
+            inventory
+                .object(&self.name_in_dump, key)
+                .is_some_and(|it| it.is_created)
+        };
+        live.keys()
+            .filter(|key| {
+                key.kind.is_routine() && self.is_emptied_first(inventory) && !is_created(key)
+            })
+            .cloned()
+            .collect()
+    }
+
     /// Whether the user has selected this object of the dump for the restore.
     #[must_use]
     pub fn is_selected(&self, key: &ObjectKey, object: &DumpedObject) -> bool {

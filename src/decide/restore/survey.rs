@@ -59,6 +59,8 @@ pub struct RestoreServerSettings {
     pub rejects_unsafe_functions: bool,
     /// Whether the binary log has each statement twice: as its rows, and as an annotation.
     pub annotates_logged_rows: bool,
+    /// Whether the grants on a routine are dropped with it (`automatic_sp_privileges`).
+    pub revokes_with_routines: bool,
     /// The value of `wsrep_mode`, or `None` if the server is not a Galera member or lacks the
     /// variable.
     pub wsrep_mode: Option<String>,

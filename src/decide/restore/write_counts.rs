@@ -13,7 +13,7 @@ const STATEMENT_COUNTERS: &str = "'COM_INSERT', 'COM_INSERT_SELECT', 'COM_REPLAC
 /// Their difference counts the transactions of other Galera members.
 const GALERA_COUNTERS: &str = "'WSREP_LAST_COMMITTED', 'WSREP_REPLICATED'";
 
-/// The error code of [`WriteCounts::check_sql`].
+/// The error code with which a load stops because of a client.
 pub const OTHER_WRITER_ERROR: u32 = 31_001;
 pub const OTHER_WRITER_ADVICE: &str =
     "stop all writers, or add --ignore-writers if they only use other tables";

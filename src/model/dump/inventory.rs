@@ -9,13 +9,13 @@ use crate::model::sql::database_name::{
 };
 
 use super::archive::ArchiveSummary;
+use super::effects::{find_read_tables, may_overwrite_rows};
 use super::enum_columns::{EnumColumn, EnumColumns};
 use super::foreign_text::{SkippedNotices, ensure_is_sql};
 use super::large_values::effective_size;
 use super::meaning::{
     Account, CreateStatement, ObjectKind, ObjectName, RowChange, StatementMeaning,
 };
-use super::overwrites::may_overwrite_rows;
 use super::references::{ColumnName, ColumnReference, find_references, linked_groups};
 use super::table_size::TableSize;
 use super::tokens::{Token, Tokens};
@@ -124,6 +124,8 @@ pub enum DumpedAccountFormat {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct DumpedDatabase {
     pub is_dropped: bool,
+    /// Whether the dump uses the database before it first drops it.
+    pub is_used_before_drop: bool,
     pub is_created: bool,
     pub objects: BTreeMap<ObjectKey, DumpedObject>,
 }
@@ -156,6 +158,8 @@ pub struct DumpedObject {
     pub replaces_existing_object: bool,
     /// Whether it does so before any statement that may need an existing table.
     pub is_replaced_unread: bool,
+    /// Whether the dump copies from this table before it first replaces it.
+    pub is_read_before_replaced: bool,
     /// Whether the dump creates the object, and does not drop it afterwards.
     pub is_created: bool,
     /// For a trigger, the table that it is defined on.
@@ -296,6 +300,8 @@ struct InventoryBuilder {
     has_foreign_keys: bool,
     /// Whether a statement so far may have used a table that the dump had not created.
     may_need_existing_tables: bool,
+    /// The tables that statements so far have read, as `(database, table)`.
+    read_tables: BTreeSet<(String, String)>,
     disables_foreign_key_checks: bool,
 }
 
@@ -332,6 +338,7 @@ impl InventoryBuilder {
         self.may_need_existing_tables = self.may_need_existing_tables
             || self.inventory.depends_on_load_order
             || self.may_use_existing_table(&statement);
+        self.read_tables.extend(find_read_tables(&statement));
         let largest = &mut self.inventory.largest_statement_bytes;
         *largest = statement.text.len().max(*largest);
 
@@ -494,12 +501,17 @@ impl InventoryBuilder {
             self.tables_with_triggers
                 .insert((database, table.name.clone()));
         }
+        let is_read = self
+            .read_tables
+            .contains(&statement.table_name(&creation.name));
         let is_unread = !self.may_need_existing_tables;
         let Some(object) = self.object_entry(statement, creation.kind, &creation.name) else {
             return;
         };
 
         let is_repeated = object.table_details.insert_bytes > 0;
+        object.is_read_before_replaced |=
+            is_read && !object.replaces_existing_object && !creation.if_not_exists;
         object.replaces_existing_object |= !creation.if_not_exists;
         object.is_replaced_unread |= is_unread && !creation.if_not_exists;
         object.is_created = true;
@@ -528,9 +540,11 @@ impl InventoryBuilder {
     }
 
     fn add_drop(&mut self, statement: &DumpStatement, kind: ObjectKind, name: &ObjectName) {
+        let is_read = self.read_tables.contains(&statement.table_name(name));
         let is_unread = !self.may_need_existing_tables;
         if let Some(object) = self.object_entry(statement, kind, name) {
             object.is_replaced_unread |= is_unread;
+            object.is_read_before_replaced |= is_read && !object.replaces_existing_object;
             object.replaces_existing_object = true;
             object.is_created = false;
             self.inventory.depends_on_load_order |= object.table_details.insert_bytes > 0;
@@ -538,12 +552,15 @@ impl InventoryBuilder {
     }
 
     fn drop_database(&mut self, statement: &DumpStatement, name: &str) {
+        let is_read = self.read_tables.iter().any(|it| it.0 == name);
         let Some(database) = self.database_entry(name) else {
             return;
         };
+        let is_used = is_read || !database.objects.is_empty();
+        database.is_used_before_drop |= is_used && !database.is_dropped;
         database.is_dropped = true;
         database.is_created = false;
-        if !database.objects.is_empty() {
+        if is_used {
             self.record_statement_with_unknown_target(statement);
         }
     }

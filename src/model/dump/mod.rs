@@ -3,12 +3,12 @@
 //! Everything here works on bytes: a dump may be in any character set, and may contain raw BLOBs.
 
 pub mod archive;
+pub mod effects;
 pub mod enum_columns;
 pub mod foreign_text;
 pub mod inventory;
 pub mod large_values;
 pub mod meaning;
-pub mod overwrites;
 pub mod qualified_names;
 mod reader;
 pub mod references;

@@ -142,9 +142,11 @@ impl SimDatabases {
             } else if starts_with("SELECT CONCAT('CHARACTER SET") {
                 row(&["CHARACTER SET utf8mb4"])
             } else if starts_with("SELECT @@GLOBAL.max_allowed_packet,") {
-                row(&["16777216", "1", "0"])
+                row(&["16777216", "1", "0", "1"])
             } else if starts_with("SELECT (SELECT SUM(IF(VARIABLE_NAME") {
                 row(&["0", "0"])
+            } else if starts_with("SELECT @@enforce_storage_engine") {
+                row(&["1"])
             } else if starts_with("SELECT TO_BASE64(text)") {
                 row(&[&base64::engine::general_purpose::STANDARD.encode(&self.scratch.records)])
             } else if starts_with("SELECT COUNT(*) FROM `kubectl_mariadb_") {

@@ -235,17 +235,29 @@ impl StepExecutor<'_> {
             }
         }
 
+        // An interrupted load has left its temporary settings behind.
+        let first_job = self.in_place_restore().and_then(|it| it.job.as_ref());
         let Some(dump) = dump else {
-            return Ok(RestoreStepResult::Done(Vec::new()));
+            return Ok(RestoreStepResult::Done(match first_job {
+                Some(job) => {
+                    self.restorer(snapshot, ordinal, job)
+                        .revert_settings(session)
+                        .await?
+                }
+                None => Vec::new(),
+            }));
         };
-
-        let planned_job = self
-            .in_place_restore()
-            .and_then(|it| it.job.as_ref())
-            .filter(|job| job.dump_path == file);
-        let job = match planned_job {
-            Some(job) => job.clone(),
-            None => build_full_restore_job(snapshot, ordinal, (file, dump), survey).await?,
+        let planned_job = first_job.filter(|job| job.dump_path == file);
+        let job = if let Some(job) = planned_job {
+            job.clone()
+        } else {
+            let mut job = build_full_restore_job(snapshot, ordinal, (file, dump), survey).await?;
+            job.temporary_settings.extend(
+                first_job
+                    .iter()
+                    .flat_map(|it| it.temporary_settings.clone()),
+            );
+            job
         };
 
         if planned_job.is_some()

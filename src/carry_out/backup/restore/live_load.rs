@@ -3,7 +3,7 @@
 //! A database that it replaces is emptied object by object. `DROP DATABASE` would also drop a table
 //! that a client has just created and filled.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::api::PodRef;
@@ -15,14 +15,14 @@ use crate::carry_out::executor::handover::SavedTables;
 use crate::decide::restore::affected_tables::AffectedTables;
 use crate::decide::restore::foreign_keys::TableName;
 use crate::decide::restore::load_plan::LoadTask;
-use crate::decide::restore::script::LoadTaskTranslator;
+use crate::decide::restore::script::{LiveObjects, LoadTaskTranslator};
 use crate::decide::restore::write_counts::{CountedSessions, WriteCounts};
 use crate::model::dump::inventory::{DumpInventory, ObjectKey};
 use crate::model::dump::meaning::ObjectKind;
-use crate::model::quote::{quote_name, quote_string};
+use crate::model::quote::quote_name;
 
 use super::blockers::free_tables;
-use super::saved_tables::drop_one_by_one;
+use super::saved_tables::{drop_one_by_one, execute_in};
 use super::session::RestoreSession;
 use super::survey::read_database_objects;
 use super::writers::{ensure_no_write_since, read_write_counts};
@@ -31,9 +31,8 @@ use super::{RestoreStepError, Restorer};
 /// What the databases still have when the load begins.
 #[derive(Default)]
 struct RemainingObjects {
-    /// Each with whether it is InnoDB.
-    tables: BTreeMap<TableName, bool>,
-    /// They are dropped last, because a revert would not bring back the grants on them.
+    live: LiveObjects,
+    /// A limited account drops them last, because it cannot keep the grants on them for a revert.
     obsolete_routines: Vec<(String, ObjectKey)>,
 }
 
@@ -75,7 +74,7 @@ impl Restorer<'_> {
     ) -> Result<RemainingObjects, RestoreStepError> {
         let mut affected = AffectedTables::default();
         let mut remaining = RemainingObjects::default();
-        let mut views_and_events = Vec::new();
+        let mut programs = Vec::new();
         for database in &self.job.scope.databases {
             let name = &database.name_on_cluster;
             let live = read_database_objects(session, name).await?;
@@ -83,34 +82,32 @@ impl Restorer<'_> {
             if saved.write_counts.is_some() {
                 affected.add_unnamed(database, inventory, &live);
             }
-            let is_created = inventory
-                .databases
-                .get(&database.name_in_dump)
-                .is_some_and(|it| it.is_created || !it.is_dropped);
+            let routines = database.obsolete_routines(inventory, &live).into_iter();
+            remaining
+                .obsolete_routines
+                .extend(routines.map(|key| (name.clone(), key)));
             for (key, object) in live {
-                match key.kind {
-                    ObjectKind::Table => {
-                        remaining
-                            .tables
-                            .insert((name.clone(), key.name), object.is_innodb);
-                    }
-                    _ if !database.is_replaced_entirely => {}
-                    ObjectKind::View | ObjectKind::Event => {
-                        views_and_events.push((name.clone(), key))
-                    }
-                    kind if kind.is_routine()
-                        && is_created
-                        && !database.replaces_object(&key, inventory) =>
-                    {
-                        remaining.obsolete_routines.push((name.clone(), key))
-                    }
-                    _ => {}
+                if database.is_emptied_first(inventory)
+                    && matches!(key.kind, ObjectKind::View | ObjectKind::Event)
+                {
+                    programs.push((name.clone(), key));
+                } else {
+                    remaining.live.add(name, &key, &object);
                 }
             }
         }
-        remaining
-            .tables
-            .retain(|it, _| !affected.dropped.contains(it));
+        let is_limited = self.in_place.is_some_and(|it| it.stays_writable);
+        let drops_database = inventory
+            .databases
+            .values()
+            .any(|it| it.is_dropped && !it.is_created);
+        if !is_limited
+            || drops_database
+            || inventory.has_routine_rows
+            || inventory.first_statement_with_unknown_target.is_some()
+        {
+            programs.append(&mut remaining.obsolete_routines);
+        }
 
         if let Some(counts) = saved.write_counts
             && !affected.unsafe_beside_writers().is_empty()
@@ -118,12 +115,13 @@ impl Restorer<'_> {
             ensure_no_write_since(session, counts).await?;
         }
         let diverged = self.find_diverged_tables(inventory).await?;
-        executor
+        let reserved = executor
             .drop_saved_tables(session, (self.snapshot, self.ordinal), saved, &affected)
             .await?;
+        remaining.live.remove_tables(&affected.dropped, reserved);
         drop_one_by_one(&mut session.connection, &diverged).await?;
         free_tables(session, self.snapshot, self.ordinal, &affected.with_views()).await?;
-        drop_programs(session, &views_and_events).await?;
+        drop_programs(session, &programs).await?;
         Ok(remaining)
     }
 
@@ -192,15 +190,11 @@ impl Restorer<'_> {
         let loaded = async {
             let own = read_write_counts(&mut session.connection, CountedSessions::Own).await?;
             let translator = LoadTaskTranslator::new(self.job, inventory, LoadTask::InPlace)
-                .over_live_tables(remaining.tables, counts.map(|it| it + own));
+                .over(remaining.live, counts.map(|it| it + own));
             let load = self.load_file(translator, route, Vec::new());
             self.while_others_are_read_only(session, Box::pin(load))
                 .await?;
-            if inventory.has_routine_rows {
-                delete_routine_rows(session, &remaining.obsolete_routines, &control).await?;
-            } else {
-                drop_programs(session, &remaining.obsolete_routines).await?;
-            }
+            drop_programs(session, &remaining.obsolete_routines).await?;
             let remarks = self.create_accounts(session, inventory).await?;
             Ok([remarks, self.copy_system_tables(session, inventory).await?].concat())
         }
@@ -217,38 +211,12 @@ async fn drop_programs(
     programs: &[(String, ObjectKey)],
 ) -> Result<(), ChangeFailure> {
     for (database, key) in programs {
-        // Some replication filters judge by the default database.
-        session
-            .execute(&format!("USE {}", quote_name(database)))
-            .await?;
-        let (kind, name) = (key.kind.keyword(), quote_name(&key.name));
-        session
-            .execute(&format!("DROP {kind} IF EXISTS {name}"))
-            .await?;
+        let drop = format!(
+            "DROP {} IF EXISTS {}",
+            key.kind.keyword(),
+            quote_name(&key.name)
+        );
+        execute_in(&mut session.connection, database, &drop).await?;
     }
     Ok(())
-}
-
-/// Makes room for the dump's rows of `mysql.proc`. Unlike `DROP`, this keeps the grants.
-async fn delete_routine_rows(
-    session: &mut RestoreSession,
-    routines: &[(String, ObjectKey)],
-    quoted_control_database: &str,
-) -> Result<(), ChangeFailure> {
-    for (database, key) in routines {
-        let row = [database, &key.name, key.kind.keyword()]
-            .map(quote_string)
-            .join(", ");
-        session
-            .execute(&format!(
-                "DELETE FROM mysql.proc WHERE (db, name, type) = ({row})"
-            ))
-            .await?;
-    }
-    // It makes all sessions forget the routines that they have cached.
-    session
-        .execute(&format!(
-            "CREATE PROCEDURE {quoted_control_database}.reload() DO 0"
-        ))
-        .await
 }

@@ -27,7 +27,7 @@ use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::staged_restore::{RestoreStep, RestoreStepResult};
 use crate::decide::operation::restore::in_place::InPlaceRestore;
 use crate::decide::operation::restore::staged::StagedRestore;
-use crate::decide::restore::job::{RestoreJob, TemporarySetting};
+use crate::decide::restore::job::{RestoreJob, TRUST_FUNCTION_CREATORS_VARIABLE, TemporarySetting};
 use crate::decide::restore::load_plan::{LoadTask, is_large_load, load_program};
 use crate::decide::restore::script::LoadTaskTranslator;
 use crate::decide::restore::swap::RestoreProgressMarker;
@@ -400,7 +400,7 @@ impl Restorer<'_> {
             } else {
                 false
             };
-            if !has_applied {
+            if !has_applied && setting.name == TRUST_FUNCTION_CREATORS_VARIABLE {
                 remarks.push(format!(
                     "{} has not applied the restore yet. If it stops with error 1418, set {} = ON there, and start its replication.",
                     pod.name, setting.name

@@ -42,6 +42,15 @@ const LEASE_SQL: &str = "SET SESSION wait_timeout = 60";
 /// How long writers get to show themselves.
 const WATCH_TIME: Duration = Duration::from_secs(3);
 
+/// It keeps clients from creating a table that they miss. For foreign keys, it is a missing table.
+/// The type of its column makes even an `INSERT IGNORE` fail.
+const PLACEHOLDER: &str = "(is_being_restored POINT CHECK (FALSE)) ENGINE = MyISAM";
+const ALLOWS_MYISAM_QUERY: &str = "SELECT @@enforce_storage_engine IS NULL";
+
+/// Whether a statement names a database other than its default one.
+const NAMES_OTHER_DATABASE_SQL: &str = "EXISTS (SELECT 1 FROM information_schema.SCHEMATA \
+    WHERE SCHEMA_NAME <> DB AND LOCATE(CONCAT(' ', SCHEMA_NAME, '.'), REPLACE(INFO, '`', '')))";
+
 /// The plugin's own reads may wait, too: behind a writer of a MyISAM table.
 const IS_WAITING_WRITER_SQL: &str = "STATE LIKE 'Waiting for table % lock' \
     AND INFO NOT REGEXP '(?s)^[^a-z]*(select|show)(?!.*for +update)'";
@@ -97,7 +106,7 @@ impl SavedTables {
         Ok((saved, output))
     }
 
-    /// Spares the sessions that neither use nor name a saved database.
+    /// Spares the sessions whose statements are about other databases.
     fn end_waiting_writers_sql(&self) -> String {
         let databases = BTreeSet::from_iter(self.checksums.keys().map(|it| &it.0));
         let uses = databases.into_iter().map(|name| {
@@ -107,7 +116,10 @@ impl SavedTables {
                 format!("{}.", quote_name(name)),
             ]
             .map(|it| quote_string(&it));
-            format!("DB = {name} OR LOCATE({plain}, INFO) OR LOCATE({quoted}, INFO)")
+            format!(
+                "DB = {name} AND NOT {NAMES_OTHER_DATABASE_SQL} \
+                OR LOCATE({plain}, INFO) OR LOCATE({quoted}, INFO)"
+            )
         });
         let uses = Vec::from_iter(uses).join(" OR ");
         end_sessions_sql(&format!("{IS_WAITING_WRITER_SQL} AND ({uses})"))
@@ -177,19 +189,27 @@ fn allow_missing_privilege<T>(locked: Result<T, ChangeFailure>) -> Result<(), Ch
 
 impl StepExecutor<'_> {
     /// Drops what the load replaces, unless a client has changed one of `tables` since the save.
+    /// Returns the tables whose names are held by placeholders.
     pub(super) async fn drop_saved_tables(
         &self,
         session: &mut RestoreSession,
         server: (&Snapshot, Ordinal),
         saved: &mut SavedTables,
         tables: &AffectedTables,
-    ) -> Result<(), RestoreStepError> {
+    ) -> Result<BTreeSet<TableName>, RestoreStepError> {
+        let mut reserved = BTreeSet::new();
+        if galera_state_of(server.0, server.1).is_none()
+            && session.query_value(ALLOWS_MYISAM_QUERY).await? == "1"
+        {
+            reserved.clone_from(&tables.recreated);
+        }
         let dropped = self
-            .drop_compared_tables(session, server, saved, tables)
+            .drop_compared_tables(session, server, saved, tables, &reserved)
             .await?;
         let rest = &tables.dropped - &dropped;
         free_tables(session, server.0, server.1, &rest).await?;
-        Ok(drop_one_by_one(&mut session.connection, &rest).await?)
+        drop_one_by_one(&mut session.connection, &rest).await?;
+        Ok(&reserved & &dropped)
     }
 
     /// Returns the dropped tables: those that have a checksum.
@@ -199,6 +219,7 @@ impl StepExecutor<'_> {
         (snapshot, ordinal): (&Snapshot, Ordinal),
         saved: &mut SavedTables,
         tables: &AffectedTables,
+        reserved: &BTreeSet<TableName>,
     ) -> Result<BTreeSet<TableName>, RestoreStepError> {
         let mut holder = saved.lock_holder.take();
         let mut locked = tables.changed.clone();
@@ -250,7 +271,14 @@ impl StepExecutor<'_> {
         }
 
         saved.ensure_unchanged(&mut holder, &tables.changed).await?;
-        drop_one_by_one(&mut holder, &dropped).await?;
+        for table in &dropped & reserved {
+            let creation = format!(
+                "CREATE OR REPLACE TABLE {} {PLACEHOLDER}",
+                quote_table(&table)
+            );
+            execute_in(&mut holder, &table.0, &creation).await?;
+        }
+        drop_one_by_one(&mut holder, &(&dropped - reserved)).await?;
         holder.execute("UNLOCK TABLES").await?;
         // A `DROP` deletes rows of statistics.
         let own = read_write_counts(&mut holder, CountedSessions::Own).await?;
@@ -284,15 +312,23 @@ impl StepExecutor<'_> {
 }
 
 /// Replication filters judge a whole statement, some by its default database.
+pub(super) async fn execute_in(
+    session: &mut SqlConnection,
+    database: &str,
+    statement: &str,
+) -> Result<(), ChangeFailure> {
+    session
+        .execute(&format!("USE {}", quote_name(database)))
+        .await?;
+    session.execute(statement).await.map(drop)
+}
+
 pub(super) async fn drop_one_by_one(
     session: &mut SqlConnection,
     tables: &BTreeSet<TableName>,
 ) -> Result<(), ChangeFailure> {
     for table in tables {
-        session
-            .execute(&format!("USE {}", quote_name(&table.0)))
-            .await?;
-        session.execute(&drop_sql(&[table])).await?;
+        execute_in(session, &table.0, &drop_sql(&[table])).await?;
     }
     Ok(())
 }

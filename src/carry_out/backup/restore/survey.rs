@@ -28,7 +28,7 @@ const ACCOUNTS_QUERY: &str =
 const REFERENCES_QUERY: &str = "SELECT TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME, REFERENCED_TABLE_SCHEMA, REFERENCED_TABLE_NAME, \
     REFERENCED_COLUMN_NAME FROM information_schema.KEY_COLUMN_USAGE WHERE REFERENCED_COLUMN_NAME IS NOT NULL";
 const SETTINGS_QUERY: &str = "SELECT @@GLOBAL.max_allowed_packet, @@log_bin AND NOT @@GLOBAL.log_bin_trust_function_creators, \
-    @@GLOBAL.binlog_format = 'ROW' AND @@GLOBAL.binlog_annotate_row_events";
+    @@GLOBAL.binlog_format = 'ROW' AND @@GLOBAL.binlog_annotate_row_events, @@automatic_sp_privileges";
 
 /// Reads what the server `target` contains, and the settings of all servers that respond. Objects
 /// are listed only for `detailed_databases`. `reads_references` opens every table of the server.
@@ -266,7 +266,7 @@ async fn read_settings(
     is_galera: bool,
 ) -> Result<RestoreServerSettings, ChangeFailure> {
     let mut session = RestoreSession::open(api, pod).await?;
-    let [packet_size, distrusts, annotates] = session
+    let [packet_size, distrusts, annotates, revokes] = session
         .query_rows(SETTINGS_QUERY)
         .await?
         .pop()
@@ -286,6 +286,7 @@ async fn read_settings(
             .map_err(|_| unreadable_result_error(SETTINGS_QUERY))?,
         rejects_unsafe_functions: distrusts == "1",
         annotates_logged_rows: annotates == "1",
+        revokes_with_routines: revokes == "1",
         wsrep_mode,
     })
 }

@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::decide::restore::foreign_keys::{TableName, quote_table};
 use crate::decide::restore::load_plan::LoadTask;
 use crate::decide::restore::rewrite::StatementRewrite;
-use crate::decide::restore::write_counts::{WriteCounts, run_block_sql};
+use crate::decide::restore::survey::ExistingDatabaseObject;
+use crate::decide::restore::write_counts::{OTHER_WRITER_ERROR, WriteCounts, run_block_sql};
+use crate::model::dump::effects::may_overwrite_rows;
 use crate::model::dump::inventory::ObjectKey;
 use crate::model::dump::meaning::{
     CreateStatement, ObjectKind, ObjectName, RowChange, StatementMeaning,
 };
-use crate::model::dump::overwrites::may_overwrite_rows;
 use crate::model::dump::{DumpStatement, OutgoingStatement};
 use crate::model::quote::quote_string;
 
@@ -21,6 +22,8 @@ use super::writer_guard::{Overwrite, WriterGuard};
 enum TableState {
     /// If it exists, a client has created it.
     Absent,
+    /// It is a placeholder that rejects rows, and keeps clients from creating it.
+    Reserved,
     /// It is from before the load.
     Old,
     Loaded,
@@ -30,28 +33,60 @@ enum TableState {
     Unknown,
 }
 
+/// What the databases contain at the current statement.
 #[derive(Default)]
-pub(super) struct LiveTables {
+pub struct LiveObjects {
     states: BTreeMap<TableName, TableState>,
     innodb: BTreeSet<TableName>,
+    /// Whether a statement that was not understood may have created tables.
     may_have_others: bool,
+    /// The names of stored functions, in lower case. A query that calls one may change rows.
+    functions: BTreeSet<String>,
+    /// The views, and the tables with a trigger. An insert into one may change any rows.
+    indirect_targets: BTreeSet<TableName>,
+    /// The objects other than tables that the dump has created, each with its database there.
+    created_programs: BTreeSet<(String, ObjectKey)>,
     /// The databases of the dump in which it has created something.
     begun_databases: BTreeSet<String>,
 }
 
-impl LoadTaskTranslator {
-    /// Prepares a load in place. `tables` are those that exist, each with whether it is InnoDB. If
-    /// the `counts` of other sessions change, the load overwrites no more rows.
-    #[must_use]
-    pub fn over_live_tables(
-        mut self,
-        tables: BTreeMap<TableName, bool>,
-        counts: Option<WriteCounts>,
-    ) -> Self {
-        for (table, is_innodb) in tables {
-            self.live.innodb.extend(is_innodb.then(|| table.clone()));
-            self.live.states.insert(table, TableState::Old);
+impl LiveObjects {
+    pub fn add(&mut self, database: &str, key: &ObjectKey, object: &ExistingDatabaseObject) {
+        if key.kind == ObjectKind::Table {
+            let table = (database.to_owned(), key.name.clone());
+            self.innodb.extend(object.is_innodb.then(|| table.clone()));
+            self.states.insert(table, TableState::Old);
+        } else if key.kind == ObjectKind::Function {
+            self.functions.insert(key.name.clone());
         }
+        let view = (key.kind == ObjectKind::View).then_some(&key.name);
+        let target = view.or(object.trigger_table.as_ref());
+        self.indirect_targets
+            .extend(target.map(|it| (database.to_owned(), it.clone())));
+    }
+
+    /// Those of the `dropped` tables that are `reserved` have a placeholder.
+    pub fn remove_tables(&mut self, dropped: &BTreeSet<TableName>, reserved: BTreeSet<TableName>) {
+        self.states.retain(|it, _| !dropped.contains(it));
+        self.states
+            .extend(reserved.into_iter().map(|it| (it, TableState::Reserved)));
+    }
+
+    fn is_function_called_by(&self, statement: &DumpStatement) -> bool {
+        let mut calls = statement.tokens().zip(statement.tokens().skip(1));
+        !self.functions.is_empty()
+            && calls.any(|(name, next)| {
+                next.is_keyword_or_symbol("(")
+                    && self.functions.contains(&name.unquoted().to_lowercase())
+            })
+    }
+}
+
+impl LoadTaskTranslator {
+    /// Prepares a load in place. If the `counts` of other sessions change, it overwrites no more rows.
+    #[must_use]
+    pub fn over(mut self, live: LiveObjects, counts: Option<WriteCounts>) -> Self {
+        self.live = live;
         self.writer_guard = counts.map(WriterGuard::new);
         self
     }
@@ -99,10 +134,14 @@ impl LoadTaskTranslator {
                 kind == ObjectKind::Table
                     && !self.created_tables.contains(&statement.table_name(name))
             }
-            ObjectKind::Table => self.state_of(statement, name) == TableState::Absent,
+            ObjectKind::Table => matches!(
+                self.state_of(statement, name),
+                TableState::Absent | TableState::Reserved
+            ),
             // It would revoke the grants on the routine, which `OR REPLACE` keeps.
             _ => {
                 kind.is_routine()
+                    && !self.has_created_program(statement, kind, name)
                     && self
                         .object_to_load(statement, kind, name)
                         .is_some_and(|it| it.is_created)
@@ -110,16 +149,35 @@ impl LoadTaskTranslator {
         }
     }
 
+    pub(super) fn has_created_program(
+        &self,
+        statement: &DumpStatement,
+        kind: ObjectKind,
+        name: &ObjectName,
+    ) -> bool {
+        self.live.created_programs.contains(&(
+            statement.database_of(name).to_owned(),
+            ObjectKey::new(kind, &name.name),
+        ))
+    }
+
     /// Whether a `DROP DATABASE` has more to do than what was done before the load.
     pub(super) fn must_drop_database(&self, source: &str) -> bool {
         let dumped = self.inventory.databases.get(source);
-        self.live.begun_databases.contains(source) || dumped.is_some_and(|it| !it.is_created)
+        self.live.begun_databases.contains(source)
+            || self.live.may_have_others
+            || dumped.is_some_and(|it| !it.is_created || it.is_used_before_drop)
     }
 
-    fn replaces_old_table(&self, statement: &DumpStatement, name: &ObjectName) -> bool {
-        let database = self.job.scope.find_database(statement.database_of(name));
-        self.state_of(statement, name) == TableState::Old
-            && database.is_some_and(|it| !it.kept_objects.contains(&ObjectKey::table(&name.name)))
+    /// With `IF NOT EXISTS`, only `--table` replaces it.
+    fn replaces_old_table(&self, statement: &DumpStatement, creation: &CreateStatement) -> bool {
+        let database = self
+            .job
+            .scope
+            .find_database(statement.database_of(&creation.name));
+        self.state_of(statement, &creation.name) == TableState::Old
+            && (!creation.if_not_exists
+                || database.is_some_and(|it| !it.selected_tables.is_empty()))
     }
 
     /// Whether `statement` creates an empty table, which the dump replaces by a view.
@@ -149,7 +207,9 @@ impl LoadTaskTranslator {
                 drop_if_empty(&table),
                 rewrite.without_conditions(&name.span).finish(),
             ],
-            _ if self.replaces_old_table(statement, name) => {
+            _ if self.state_of(statement, name) == TableState::Reserved
+                || self.replaces_old_table(statement, creation) =>
+            {
                 vec![rewrite.with_or_replace_clause(creation).finish()]
             }
             _ => vec![rewrite.finish()],
@@ -160,13 +220,17 @@ impl LoadTaskTranslator {
         let may_have_rows = |name| {
             !matches!(
                 self.state_of(statement, name),
-                TableState::Absent | TableState::StandIn
+                TableState::Absent | TableState::StandIn | TableState::Reserved
             )
         };
         let destroys_rows = match &statement.meaning {
             StatementMeaning::ChangeRows { table, change } => {
                 let table = self.live_name(statement, table)?;
-                return may_overwrite_rows(statement).then(|| match change {
+                let runs_program = *change != RowChange::SwitchKeys
+                    && (self.live.indirect_targets.contains(&table)
+                        || !self.inventory.is_from_mariadb_dump
+                            && self.live.is_function_called_by(statement));
+                return (runs_program || may_overwrite_rows(statement)).then(|| match change {
                     _ if !self.live.innodb.contains(&table) => Overwrite::Irreversible,
                     RowChange::Computed => Overwrite::ComputedRows,
                     _ => Overwrite::ListedRows,
@@ -177,8 +241,7 @@ impl LoadTaskTranslator {
                 names,
             } => names.iter().any(may_have_rows),
             StatementMeaning::Create(it) if it.kind == ObjectKind::Table => {
-                it.or_replace && may_have_rows(&it.name)
-                    || self.replaces_old_table(statement, &it.name)
+                it.or_replace && may_have_rows(&it.name) || self.replaces_old_table(statement, it)
             }
             StatementMeaning::DropDatabase(name)
             | StatementMeaning::CreateDatabase {
@@ -188,6 +251,11 @@ impl LoadTaskTranslator {
             } => self.must_drop_database(name),
             StatementMeaning::AlterTable(name)
                 if self.state_of(statement, name) == TableState::Old =>
+            {
+                true
+            }
+            StatementMeaning::Query | StatementMeaning::Set(_) | StatementMeaning::Other
+                if self.live.is_function_called_by(statement) =>
             {
                 true
             }
@@ -202,7 +270,17 @@ impl LoadTaskTranslator {
                 let database = statement.database_of(&creation.name);
                 self.live.begun_databases.insert(database.to_owned());
                 if creation.kind == ObjectKind::Table {
-                    self.follow_creation(statement, &creation.name);
+                    self.follow_creation(statement, creation);
+                } else if let Some((live_database, _)) = self.live_name(statement, &creation.name) {
+                    let key = ObjectKey::new(creation.kind, &creation.name.name);
+                    let object = ExistingDatabaseObject {
+                        trigger_table: creation.trigger_table.as_ref().map(|it| it.name.clone()),
+                        ..ExistingDatabaseObject::default()
+                    };
+                    self.live.add(&live_database, &key, &object);
+                    self.live
+                        .created_programs
+                        .insert((database.to_owned(), key));
                 }
             }
             StatementMeaning::Drop {
@@ -231,12 +309,18 @@ impl LoadTaskTranslator {
         }
     }
 
-    fn follow_creation(&mut self, statement: &DumpStatement, name: &ObjectName) {
-        let is_kept = self.state_of(statement, name) == TableState::Old
-            && !self.replaces_old_table(statement, name);
+    fn follow_creation(&mut self, statement: &DumpStatement, creation: &CreateStatement) {
+        let name = &creation.name;
+        let is_kept = creation.if_not_exists
+            && matches!(
+                self.state_of(statement, name),
+                TableState::Old | TableState::Loaded
+            )
+            && !self.replaces_old_table(statement, creation);
         let Some(table) = self.live_name(statement, name).filter(|_| !is_kept) else {
             return;
         };
+        self.live.indirect_targets.remove(&table);
         let object = self.object_to_load(statement, ObjectKind::Table, name);
         if object.is_some_and(|it| it.table_details.engine.as_deref() == Some("innodb")) {
             self.live.innodb.insert(table.clone());
@@ -263,7 +347,8 @@ fn drop_if_empty(table: &TableName) -> OutgoingStatement {
     run_block_sql(&format!(
         "IF EXISTS (SELECT 1 FROM information_schema.TABLES \
          WHERE TABLE_SCHEMA = {database} AND TABLE_NAME = {name} AND TABLE_TYPE = 'BASE TABLE') THEN \
-         IF EXISTS (SELECT 1 FROM {table}) THEN SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = {message}; END IF; \
+         IF EXISTS (SELECT 1 FROM {table}) THEN \
+         SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = {OTHER_WRITER_ERROR}, MESSAGE_TEXT = {message}; END IF; \
          ALTER TABLE {table} ADD CONSTRAINT no_client_has_filled_it CHECK (FALSE), ALGORITHM = COPY, LOCK = EXCLUSIVE; \
          DROP TABLE {table}; END IF"
     ))

@@ -15,7 +15,7 @@ use crate::model::dump::meaning::{CreateStatement, ObjectKind, ObjectName, State
 use crate::model::dump::{DumpError, DumpStatement, OutgoingStatement, with_utf8_charset};
 use crate::model::quote::quote_qualified_name;
 
-use self::in_place::LiveTables;
+pub use self::in_place::LiveObjects;
 use self::writer_guard::WriterGuard;
 use super::foreign_keys::TableName;
 use super::idle_settings::IdleSettingsFilter;
@@ -43,7 +43,7 @@ pub struct LoadTaskTranslator {
     current_database: Option<String>,
     created_databases: BTreeSet<String>,
     created_tables: BTreeSet<TableName>,
-    live: LiveTables,
+    live: LiveObjects,
     writer_guard: Option<WriterGuard>,
     /// The position of each table that [`LoadTask::IndependentTables`] creates.
     independent_tables: BTreeMap<TableName, u64>,
@@ -78,7 +78,7 @@ impl LoadTaskTranslator {
             current_database: None,
             created_databases: BTreeSet::new(),
             created_tables: BTreeSet::new(),
-            live: LiveTables::default(),
+            live: LiveObjects::default(),
             writer_guard: None,
             independent_tables: independent_tables.into_iter().zip(0..).collect(),
             keeps_unique_checks: has_many_small_tables(job, inventory),
@@ -417,6 +417,8 @@ impl LoadTaskTranslator {
             };
         let key = ObjectKey::new(creation.kind, &creation.name.name);
         let replaces_live = self.task == LoadTask::InPlace
+            && !(creation.if_not_exists
+                && self.has_created_program(statement, creation.kind, &creation.name))
             && database.is_some_and(|it| !it.kept_objects.contains(&key));
 
         // The server would store `OR REPLACE` as a part of a trigger's definition.

@@ -64,13 +64,13 @@ impl WriterGuard {
             }
         }
 
-        let is_just_checked = matches!(self.unchecked, Some((Overwrite::Irreversible, _)));
         let mut script = self.finish();
         if let Some(overwrite) = overwrite {
+            if script.is_empty() {
+                script.push(self.check(STOPPED, statement.location.clone()));
+            }
             if overwrite != Overwrite::Irreversible {
                 script.push(BEGIN_SQL.to_owned().into());
-            } else if !is_just_checked {
-                script.push(self.check(STOPPED, statement.location.clone()));
             }
             self.unchecked = Some((overwrite, statement.location.clone()));
             self.uncommitted_bytes = statement.text.len();

@@ -199,6 +199,8 @@ pub fn late_writer(stage: &TestStage) -> Result<()> {
 
 /// What a script does after a pause, and what a client does during that pause.
 struct Race {
+    /// Unlike `DO`, a `SELECT` leaves the plugin sure of what the script does.
+    pause: &'static str,
     script: &'static str,
     client: &'static str,
     flag: Option<&'static str>,
@@ -207,13 +209,14 @@ struct Race {
 }
 
 const STOPS: Race = Race {
+    pause: "DO",
     script: "",
     client: INSERT,
     flag: None,
     expected: None,
 };
 
-const RACES: [Race; 7] = [
+const RACES: [Race; 8] = [
     Race {
         script: "DELETE FROM t",
         ..STOPS
@@ -234,8 +237,8 @@ const RACES: [Race; 7] = [
         expected: Some((
             "SELECT CONCAT_WS(' ', id, @@character_set_database, (SELECT COUNT(name) FROM t), \
              (SELECT GROUP_CONCAT(body) FROM mysql.proc WHERE db = 'shop'), \
-             (SELECT Routine_name FROM mysql.procs_priv WHERE User = 'caller')) FROM own",
-            "7 ascii 0 DO 2 kept",
+             @@automatic_sp_privileges, (SELECT COUNT(*) FROM mysql.procs_priv WHERE User = 'caller')) FROM own",
+            "7 ascii 0 DO 2 1 2",
         )),
         ..STOPS
     },
@@ -258,27 +261,42 @@ const RACES: [Race; 7] = [
         client: "CREATE TABLE own (id INT PRIMARY KEY); INSERT own VALUES (7)",
         flag: Some("--ignore-writers"),
         expected: Some(("SELECT id FROM own UNION SELECT id FROM t", "7")),
+        ..STOPS
+    },
+    // A placeholder keeps the client from creating the table. Galera has none.
+    Race {
+        pause: "SELECT",
+        script: "CREATE TABLE t (id INT PRIMARY KEY); CREATE VIEW v AS SELECT id FROM t; INSERT v VALUES (2)",
+        client: "CREATE TABLE IF NOT EXISTS t (id INT); BEGIN NOT ATOMIC DECLARE EXIT HANDLER FOR SQLEXCEPTION DO 0; \
+            INSERT IGNORE t VALUES ('9'); CREATE TABLE v (was_acknowledged INT); END",
+        expected: Some(("SELECT id FROM t", "2")),
+        ..STOPS
     },
 ];
 
 /// A script destroys no row of a client that first writes while it runs.
 pub fn script_beside_a_client(stage: &TestStage) -> Result<()> {
     const IS_PAUSED: &str =
-        "SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO LIKE 'DO SLEEP(6)%'";
+        "SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO RLIKE '^(DO|SELECT) SLEEP.6'";
     const SHOP: &str = "CREATE DATABASE shop; USE shop; CREATE TABLE t (id INT PRIMARY KEY); INSERT t VALUES (1); \
         ANALYZE TABLE t PERSISTENT FOR ALL; CREATE PROCEDURE kept() DO 1; CREATE PROCEDURE obsolete() DO 1; \
-        CREATE OR REPLACE USER caller ACCOUNT LOCK; GRANT EXECUTE ON PROCEDURE kept TO caller";
+        CREATE OR REPLACE USER caller ACCOUNT LOCK; GRANT EXECUTE ON PROCEDURE kept TO caller; \
+        GRANT EXECUTE ON PROCEDURE obsolete TO caller";
 
     let primary = writable_ordinal(stage)?;
     let is_galera = stage.cluster.shape.kind == ClusterKind::Galera;
     let member = if is_galera { 1 } else { primary };
     let mut failures = Vec::new();
-    for (number, race) in RACES.iter().enumerate() {
+    for (number, race) in RACES
+        .iter()
+        .filter(|it| !is_galera || it.pause == "DO")
+        .enumerate()
+    {
         drop_databases(stage)?;
         stage.cluster.sql(primary, SHOP)?;
         fs::write(
             stage.artifacts_folder.join("race.sql"),
-            format!("USE shop; DO SLEEP(6); {};\n", race.script),
+            format!("USE shop; {} SLEEP(6); {};\n", race.pause, race.script),
         )?;
         let save_to = format!("--save-to=race-{number}");
         let mut args = vec![

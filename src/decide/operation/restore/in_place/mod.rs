@@ -75,6 +75,9 @@ pub struct InPlaceRestore {
     /// Whether the load continues when other sessions write to the server.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ignores_writers: bool,
+    /// Whether the dump uses a database before it drops it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    reads_dropped_database: bool,
     /// Whether a load has begun, so that the databases may be incomplete.
     #[serde(default)]
     #[serde(rename = "loading")]
@@ -194,6 +197,11 @@ impl InPlaceRestore {
                 .filter(|_| can_block_writes)
                 .collect(),
             stays_writable: !can_block_writes,
+            reads_dropped_database: situation
+                .inventory
+                .databases
+                .values()
+                .any(|it| it.is_used_before_drop),
             ignores_writers,
             tolerates_writers,
             stops_privileged_writers,
@@ -245,7 +253,9 @@ impl InPlaceRestore {
     /// Whether a client that overrides `tx_read_only` must be stopped before the first load.
     #[must_use]
     pub const fn should_watch_for_writers(&self, is_galera: bool) -> bool {
-        !self.has_load_begun && (is_galera || !self.stays_writable && !self.tolerates_writers)
+        !self.has_load_begun
+            && !self.ignores_writers
+            && (is_galera || !self.stays_writable && !self.tolerates_writers)
     }
 
     /// Whether the restore can save once more, or else end without having changed data.
@@ -269,7 +279,7 @@ impl InPlaceRestore {
     /// database completely.
     fn can_repeat_partial_load(&self) -> bool {
         let mut databases = self.job.iter().flat_map(|job| &job.scope.databases);
-        databases.all(|database| database.is_replaced_entirely)
+        !self.reads_dropped_database && databases.all(|database| database.is_replaced_entirely)
     }
 
     /// Lists the databases, for use in a sentence.

@@ -10,6 +10,7 @@ use crate::decide::operation::plan::staged_restore::RestoreStepResult;
 use crate::decide::operation::plan::{Decision, StartedStep, Step};
 use crate::decide::operation::procedure::undo::plan_revert;
 use crate::decide::operation::procedure::{OperationSummary, PreflightQuery, Procedure};
+use crate::decide::restore::write_counts::OTHER_WRITER_ERROR;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::names::Ordinal;
@@ -46,8 +47,12 @@ impl Procedure for InPlaceRestore {
         let later_writes: String = later_writes
             .map(|file| format!(". If clients wrote during the load, that is in {file}"))
             .collect();
+        let cause = match rejection.strip_prefix(&format!("error {OTHER_WRITER_ERROR}")) {
+            Some(reason) => format!("the load has stopped{reason}"),
+            None => format!("the server rejects the backup: {rejection}"),
+        };
         Some(format!(
-            "the server rejects the backup: {rejection}; the restore of {} was reverted, and clients can write again. \
+            "{cause}; the restore of {} was reverted, and clients can write again. \
              If earlier statements have changed accounts or other databases, that stays{later_writes}",
             self.format_database_names()
         ))

@@ -1,0 +1,68 @@
+//! Which statements read or destroy rows that the dump has not inserted.
+
+use super::DumpStatement;
+use super::meaning::{ObjectKind, ObjectName, RowChange, StatementMeaning};
+
+/// The first words of unclassified statements that leave all rows as they are.
+const HARMLESS_VERBS: [&str; 8] = [
+    "DO",
+    "CREATE",
+    "RENAME",
+    "PREPARE",
+    "DEALLOCATE",
+    "SAVEPOINT",
+    "RELEASE",
+    "ROLLBACK",
+];
+
+/// Whether `statement` may delete or overwrite rows, or give way to them. Statements that drop or
+/// replace a table are not judged here, because that depends on whether it exists.
+#[must_use]
+pub fn may_overwrite_rows(statement: &DumpStatement) -> bool {
+    let mut tokens = statement.tokens();
+    match &statement.meaning {
+        StatementMeaning::ChangeRows { table, change } => {
+            let mut verbs = statement
+                .tokens()
+                .take_while(|it| it.start < table.span.start);
+            *change == RowChange::Computed
+                || verbs.any(|it| it.is_one_of(&["REPLACE", "IGNORE"]))
+                || *change == RowChange::Overwrite && tokens.skip_past(&["DUPLICATE"]).is_some()
+        }
+        StatementMeaning::AlterTable(_) => tokens
+            .skip_past(&["TRUNCATE", "DROP", "IGNORE", "DISCARD"])
+            .is_some(),
+        StatementMeaning::Other => !tokens.consume_if_one_of(&HARMLESS_VERBS),
+        _ => false,
+    }
+}
+
+/// The tables from which `statement` copies rows, values or a definition, as `(database, table)`.
+/// A name in a later list, such as that of `ORDER BY`, may be taken for one.
+pub(super) fn find_read_tables(statement: &DumpStatement) -> Vec<(String, String)> {
+    let mut tokens = statement.tokens();
+    let can_copy = match &statement.meaning {
+        StatementMeaning::ChangeRows {
+            table,
+            change: RowChange::Computed,
+        } => tokens.any(|it| it.end() == table.span.end),
+        StatementMeaning::Create(creation) => creation.kind == ObjectKind::Table,
+        StatementMeaning::Query => statement.tokens().skip_past(&["INTO", "@"]).is_some(),
+        StatementMeaning::Set(_) | StatementMeaning::Other => true,
+        _ => false,
+    };
+    let mut tables = Vec::new();
+    let mut introducers = &["SELECT", "LIKE"][..];
+    while can_copy && let Some(word) = tokens.skip_past(introducers) {
+        if word.is_keyword_or_symbol("SELECT") {
+            tokens.skip_past(&["FROM"]);
+            introducers = &["SELECT", "FROM", "JOIN", "STRAIGHT_JOIN", ","];
+        }
+        while tokens.consume_if_next(&["("]) {}
+        if let Some(name) = ObjectName::parse(&mut tokens) {
+            let database = statement.normalize_name(statement.database_of(&name));
+            tables.push((database, statement.normalize_name(&name.name)));
+        }
+    }
+    tables
+}
