@@ -12,6 +12,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::decide::galera::bootstrap_switch::PodSwitches;
+use crate::decide::pod_loss::returns_with_next_pod;
 use crate::decide::unsupported::unsupported_cluster_finding;
 use crate::model::cluster::galera::GaleraComponents;
 use crate::model::cluster::member_lookup::member_pod;
@@ -469,7 +470,9 @@ fn check_pvc_being_deleted(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Stop
     let pod = member_pod(snapshot, ordinal)?;
     let claims = snapshot.objects.claims.known()?;
     let terminating = claims.iter().find(|claim| {
-        pod.claim_names.contains(&claim.name) && claim.deletion_timestamp.is_some()
+        pod.claim_names.contains(&claim.name)
+            && claim.deletion_timestamp.is_some()
+            && !returns_with_next_pod(snapshot, claim)
     })?;
     Some(StopReason::blocker(format!(
         "its PVC {} is being deleted: the data is deleted when the pod stops",

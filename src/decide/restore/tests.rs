@@ -148,7 +148,8 @@ fn objects_that_the_dump_lacks_are_kept() {
     };
     let one_table =
         "In shop, the restore replaces orders; drops trigger round. The database keeps all else.";
-    let everything = "In shop, the restore replaces orders; drops customers, procedure tidy, trigger round. The database is replaced as a whole.";
+    let everything = "In shop, the restore replaces orders; drops customers, procedure tidy, trigger round. The database is replaced as a whole.\n\
+         Changed for the time of the restore: automatic_sp_privileges.";
 
     assert_eq!(
         plan_notes_text(ONE_TABLE_DUMP, RestoreSelection::default()),
@@ -719,7 +720,7 @@ fn outline_in_place(script: &str) -> String {
     ];
     let words = Vec::from_iter(
         translator
-            .translate_file(DumpReader::from_text(&file))
+            .translate_file(DumpReader::from_text(file))
             .map(|it| {
                 let text = String::from_utf8(it.unwrap().text).unwrap();
                 let purpose = purposes.iter().find(|it| text.contains(&it.0));

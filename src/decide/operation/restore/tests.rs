@@ -477,6 +477,7 @@ fn a_load_tolerates_writers_only_if_it_neither_needs_nor_overwrites_rows() {
         ("ALTER TABLE orders RENAME TO a", false),
         ("RENAME TABLE orders TO a", false),
         ("CALL archive()", false),
+        ("DROP TABLE orders; CALL finish()", false),
         (
             "CREATE TABLE orders (id INT); REPLACE orders VALUES (1)",
             false,
@@ -486,7 +487,7 @@ fn a_load_tolerates_writers_only_if_it_neither_needs_nor_overwrites_rows() {
             false,
         ),
     ] {
-        let file = format!("USE shop; {earlier}; DROP TABLE IF EXISTS orders; CALL finish();");
+        let file = format!("USE shop; {earlier}; DROP TABLE IF EXISTS orders; DO 1;");
         let mut restore = begin_test_restore(&healthy_replication(), &file, "10.11.6");
         assert_eq!(restore.restoring().tolerates_writers, expected, "{earlier}");
     }

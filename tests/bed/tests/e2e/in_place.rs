@@ -238,7 +238,7 @@ const RACES: [Race; 8] = [
             "SELECT CONCAT_WS(' ', id, @@character_set_database, (SELECT COUNT(name) FROM t), \
              (SELECT GROUP_CONCAT(body) FROM mysql.proc WHERE db = 'shop'), \
              @@automatic_sp_privileges, (SELECT COUNT(*) FROM mysql.procs_priv WHERE User = 'caller')) FROM own",
-            "7 ascii 0 DO 2 1 2",
+            "7 ascii 0 DO 2 ON 2",
         )),
         ..STOPS
     },
@@ -267,8 +267,8 @@ const RACES: [Race; 8] = [
     Race {
         pause: "SELECT",
         script: "CREATE TABLE t (id INT PRIMARY KEY); CREATE VIEW v AS SELECT id FROM t; INSERT v VALUES (2)",
-        client: "CREATE TABLE IF NOT EXISTS t (id INT); BEGIN NOT ATOMIC DECLARE EXIT HANDLER FOR SQLEXCEPTION DO 0; \
-            INSERT IGNORE t VALUES ('9'); CREATE TABLE v (was_acknowledged INT); END",
+        client: "CREATE TABLE IF NOT EXISTS t (id INT); EXECUTE IMMEDIATE 'BEGIN NOT ATOMIC DECLARE EXIT HANDLER FOR SQLEXCEPTION DO 0; \
+            INSERT IGNORE t VALUES (''9''); CREATE TABLE v (was_acknowledged INT); END'",
         expected: Some(("SELECT id FROM t", "2")),
         ..STOPS
     },
