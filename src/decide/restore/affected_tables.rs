@@ -41,7 +41,7 @@ impl AffectedTables {
                 {
                     self.dropped.insert(name_of(&key.name));
                     if inventory.first_statement_with_unknown_target.is_none()
-                        && dumped.is_some_and(|it| it.is_created)
+                        && dumped.is_some_and(|it| it.is_created && !it.is_read_before_replaced)
                         && !database.is_view_placeholder(&key, inventory)
                     {
                         self.recreated.insert(name_of(&key.name));

@@ -796,6 +796,11 @@ fn a_script_that_copies_from_a_table_before_it_replaces_it_is_not_staged() {
     for (copy, is_staged) in [
         ("CREATE TABLE n SELECT * FROM orders", false),
         ("CREATE TABLE n LIKE shop.orders", false),
+        ("CREATE TABLE n (orders TEXT CHECK ('a' LIKE orders))", true),
+        (
+            "CREATE TABLE n (id INT); INSERT n VALUES ((SELECT 1 FROM orders))",
+            false,
+        ),
         (
             "CREATE TABLE n (id INT); INSERT n SELECT 1 FROM (n a), orders",
             false,

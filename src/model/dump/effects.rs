@@ -39,30 +39,41 @@ pub fn may_overwrite_rows(statement: &DumpStatement) -> bool {
 
 /// The tables from which `statement` copies rows, values or a definition, as `(database, table)`.
 /// A name in a later list, such as that of `ORDER BY`, may be taken for one.
-pub(super) fn find_read_tables(statement: &DumpStatement) -> Vec<(String, String)> {
+pub(super) fn find_read_tables(
+    statement: &DumpStatement,
+    may_have_subquery: bool,
+) -> Vec<(String, String)> {
     let mut tokens = statement.tokens();
+    let mut names = Vec::new();
     let can_copy = match &statement.meaning {
-        StatementMeaning::ChangeRows {
-            table,
-            change: RowChange::Computed,
-        } => tokens.any(|it| it.end() == table.span.end),
-        StatementMeaning::Create(creation) => creation.kind == ObjectKind::Table,
+        StatementMeaning::ChangeRows { change, .. } => {
+            may_have_subquery || *change == RowChange::Computed
+        }
+        StatementMeaning::Create(creation) if creation.kind == ObjectKind::Table => {
+            tokens.find(|it| it.end() == creation.name.span.end);
+            tokens.consume_if_next(&["("]);
+            if tokens.consume_if_next(&["LIKE"]) {
+                names.extend(ObjectName::parse(&mut tokens));
+            }
+            true
+        }
         StatementMeaning::Query => statement.tokens().skip_past(&["INTO", "@"]).is_some(),
         StatementMeaning::Set(_) | StatementMeaning::Other => true,
         _ => false,
     };
-    let mut tables = Vec::new();
-    let mut introducers = &["SELECT", "LIKE"][..];
+    let mut introducers = &["SELECT"][..];
     while can_copy && let Some(word) = tokens.skip_past(introducers) {
         if word.is_keyword_or_symbol("SELECT") {
             tokens.skip_past(&["FROM"]);
             introducers = &["SELECT", "FROM", "JOIN", "STRAIGHT_JOIN", ","];
         }
         while tokens.consume_if_next(&["("]) {}
-        if let Some(name) = ObjectName::parse(&mut tokens) {
-            let database = statement.normalize_name(statement.database_of(&name));
-            tables.push((database, statement.normalize_name(&name.name)));
-        }
+        names.extend(ObjectName::parse(&mut tokens.clone()));
     }
-    tables
+    let normalized = |name: &ObjectName| {
+        [statement.database_of(name), &name.name]
+            .map(|it| statement.normalize_name(it))
+            .into()
+    };
+    names.iter().map(normalized).collect()
 }

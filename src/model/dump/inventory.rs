@@ -338,7 +338,10 @@ impl InventoryBuilder {
         self.may_need_existing_tables = self.may_need_existing_tables
             || self.inventory.depends_on_load_order
             || self.may_use_existing_table(&statement);
-        self.read_tables.extend(find_read_tables(&statement));
+        self.read_tables.extend(find_read_tables(
+            &statement,
+            self.inventory.has_session_dependent_rows,
+        ));
         let largest = &mut self.inventory.largest_statement_bytes;
         *largest = statement.text.len().max(*largest);
 
