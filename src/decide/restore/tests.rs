@@ -714,7 +714,9 @@ fn outline_in_place(script: &str) -> String {
         (to_hex(b"MAY BE LOST"), "late-check"),
         (to_hex(b"HANDLER_WRITE"), "check"),
         (to_hex(b"CHECK (FALSE)"), "drop-if-empty"),
-        ("@@in_transaction".to_owned(), "begin"),
+        (to_hex(b"@@in_transaction"), "maybe"),
+        ("@@in_transaction".to_owned(), "surely"),
+        ("@@autocommit AND".to_owned(), "begin"),
         ("SET autocommit".to_owned(), "commit"),
         ("OR REPLACE".to_owned(), "CREATE-OR-REPLACE"),
     ];
@@ -729,7 +731,10 @@ fn outline_in_place(script: &str) -> String {
                     .to_owned()
             }),
     );
-    words[1..words.len() - 1].join(" ").replace("USE ", "")
+    words[1..words.len() - 1]
+        .join(" ")
+        .replace("USE ", "")
+        .replace("surely ", "")
 }
 
 #[test]
@@ -767,7 +772,7 @@ fn a_load_in_place_guards_exactly_what_can_destroy_rows() {
         ),
         (
             "TRUNCATE orders; CALL tidy()",
-            "check TRUNCATE late-check CALL late-check",
+            "check TRUNCATE late-check maybe begin CALL late-check commit",
         ),
         (
             "RENAME TABLE orders TO old; DROP TABLE old",
@@ -775,11 +780,11 @@ fn a_load_in_place_guards_exactly_what_can_destroy_rows() {
         ),
         (
             "CREATE TABLE m (id INT) ENGINE=MyISAM; DELETE FROM m",
-            "drop-if-empty CREATE check DELETE late-check",
+            "drop-if-empty CREATE check begin DELETE late-check commit",
         ),
         (
             "DROP FUNCTION f; CREATE FUNCTION f() RETURNS INT RETURN 1; SELECT F()",
-            "CREATE-OR-REPLACE check SELECT late-check",
+            "CREATE-OR-REPLACE check begin SELECT late-check commit",
         ),
         (
             "DROP DATABASE shop; CREATE DATABASE shop CHARSET ascii",

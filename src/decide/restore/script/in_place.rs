@@ -231,7 +231,7 @@ impl LoadTaskTranslator {
                         || !self.inventory.is_from_mariadb_dump
                             && self.live.is_function_called_by(statement));
                 return (runs_program || may_overwrite_rows(statement)).then(|| match change {
-                    _ if !self.live.innodb.contains(&table) => Overwrite::Irreversible,
+                    _ if !self.live.innodb.contains(&table) => Overwrite::AnyRows,
                     RowChange::Computed => Overwrite::ComputedRows,
                     _ => Overwrite::ListedRows,
                 });
@@ -254,10 +254,10 @@ impl LoadTaskTranslator {
             {
                 true
             }
-            StatementMeaning::Query | StatementMeaning::Set(_) | StatementMeaning::Other
-                if self.live.is_function_called_by(statement) =>
-            {
-                true
+            StatementMeaning::Query | StatementMeaning::Set(_) | StatementMeaning::Other => {
+                let may_overwrite =
+                    may_overwrite_rows(statement) || self.live.is_function_called_by(statement);
+                return may_overwrite.then(|| Overwrite::of_unclassified(statement));
             }
             _ => may_overwrite_rows(statement),
         };

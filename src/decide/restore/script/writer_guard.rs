@@ -1,18 +1,24 @@
 //! Stops a load in place before it overwrites what another session has written.
 //!
 //! A statement that can destroy rows runs between two checks of the server's counters. Changes of
-//! InnoDB rows are committed only after the second. For others, that one can only tell the user.
+//! rows are committed only after the second. What a server cannot roll back, that one can only report.
 
-use crate::decide::restore::write_counts::WriteCounts;
+use crate::decide::restore::write_counts::{WriteCounts, run_block_sql};
 use crate::model::dump::meaning::StatementMeaning;
 use crate::model::dump::{DumpLocation, DumpStatement, OutgoingStatement};
 
 use super::BYTES_PER_TRANSACTION;
 
-/// Unlike `BEGIN` and `COMMIT`, these leave the dump's own transactions and locks as they are.
-const BEGIN_SQL: &str = "SET @kubectl_mariadb_commits = @@autocommit AND @@in_transaction = 0, \
-    autocommit = @@autocommit AND @@in_transaction";
 const COMMIT_SQL: &str = "SET autocommit = @@autocommit OR @kubectl_mariadb_commits";
+
+/// With one of these words, a procedure may behave differently inside a transaction.
+const TRANSACTION_WORDS: [&str; 5] = [
+    "ROLLBACK",
+    "TRANSACTION",
+    "autocommit",
+    "sql_log_bin",
+    "sys",
+];
 
 const STOPPED: &str =
     "another session has written to the server, and the file could overwrite its rows";
@@ -24,7 +30,54 @@ pub(super) enum Overwrite {
     /// It changes the InnoDB rows that it lists, so that its size bounds its transaction.
     ListedRows,
     ComputedRows,
+    /// It changes rows of tables that may lack transactions.
+    AnyRows,
+    /// It runs further statements, which may commit.
+    Procedure,
     Irreversible,
+}
+
+impl Overwrite {
+    /// For a statement that names no single table.
+    pub(super) fn of_unclassified(statement: &DumpStatement) -> Self {
+        let mut tokens = statement.tokens();
+        if statement.tokens().skip_past(&TRANSACTION_WORDS).is_some() {
+            Self::Irreversible
+        } else if tokens.consume_if_one_of(&["UPDATE", "DELETE", "SELECT", "DO"]) {
+            Self::AnyRows
+        } else if tokens
+            .consume_if_one_of(&["CALL", "EXECUTE", "SET", "BEGIN", "IF", "FOR", "WHILE"])
+        {
+            Self::Procedure
+        } else {
+            Self::Irreversible
+        }
+    }
+
+    const fn is_reversible(self) -> bool {
+        matches!(self, Self::ListedRows | Self::ComputedRows)
+    }
+
+    /// Unlike `BEGIN`, these leave the dump's own transactions and locks as they are.
+    fn begin_sql(self) -> Vec<String> {
+        let decision = "SET @kubectl_mariadb_commits = @@autocommit AND @@in_transaction = 0";
+        let decision = match self {
+            Self::Irreversible => return Vec::new(),
+            // Galera limits the size and the engines of a transaction.
+            Self::Procedure => run_block_sql(&format!(
+                "{decision} AND NOT EXISTS (SELECT 1 FROM information_schema.GLOBAL_VARIABLES \
+                 WHERE VARIABLE_NAME = 'WSREP_ON' AND VARIABLE_VALUE = 'ON') \
+                 AND NOT EXISTS (SELECT 1 FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA <> 'sys' \
+                 AND IFNULL(ROUTINE_DEFINITION RLIKE '(?i)[[:<:]]({})[[:>:]]', TRUE))",
+                TRANSACTION_WORDS.join("|")
+            )),
+            _ => decision.to_owned(),
+        };
+        vec![
+            decision,
+            "SET autocommit = @@autocommit AND @kubectl_mariadb_commits = 0".to_owned(),
+        ]
+    }
 }
 
 pub(super) struct WriterGuard {
@@ -57,7 +110,7 @@ impl WriterGuard {
                 && self.uncommitted_bytes < BYTES_PER_TRANSACTION;
             // A check would change the value of that function.
             if shares_transaction
-                || (overwrite != Some(Overwrite::Irreversible) || *last == Overwrite::Irreversible)
+                || (overwrite.is_none_or(Overwrite::is_reversible) || !last.is_reversible())
                     && reads_row_count(statement)
             {
                 return Vec::new();
@@ -69,9 +122,12 @@ impl WriterGuard {
             if script.is_empty() {
                 script.push(self.check(STOPPED, statement.location.clone()));
             }
-            if overwrite != Overwrite::Irreversible {
-                script.push(BEGIN_SQL.to_owned().into());
-            }
+            script.extend(
+                overwrite
+                    .begin_sql()
+                    .into_iter()
+                    .map(OutgoingStatement::from),
+            );
             self.unchecked = Some((overwrite, statement.location.clone()));
             self.uncommitted_bytes = statement.text.len();
         }
@@ -80,11 +136,19 @@ impl WriterGuard {
 
     /// Returns the check of the last statement.
     pub(super) fn finish(&mut self) -> Vec<OutgoingStatement> {
-        match self.unchecked.take() {
-            None => Vec::new(),
-            Some((Overwrite::Irreversible, at)) => vec![self.check(TOO_LATE, at)],
-            Some((_, at)) => vec![self.check(STOPPED, at), COMMIT_SQL.to_owned().into()],
-        }
+        let Some((last, at)) = self.unchecked.take() else {
+            return Vec::new();
+        };
+        let mut script = vec![self.check(
+            if last.is_reversible() {
+                STOPPED
+            } else {
+                TOO_LATE
+            },
+            at,
+        )];
+        script.extend((last != Overwrite::Irreversible).then(|| COMMIT_SQL.to_owned().into()));
+        script
     }
 
     fn check(&self, problem: &str, location: DumpLocation) -> OutgoingStatement {

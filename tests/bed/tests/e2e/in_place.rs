@@ -199,7 +199,7 @@ pub fn late_writer(stage: &TestStage) -> Result<()> {
 
 /// What a script does after a pause, and what a client does during that pause.
 struct Race {
-    /// Unlike `DO`, a `SELECT` leaves the plugin sure of what the script does.
+    /// What precedes `SLEEP`. Unlike `DO`, a `SELECT` leaves the plugin sure of what the script does.
     pause: &'static str,
     script: &'static str,
     client: &'static str,
@@ -216,7 +216,7 @@ const STOPS: Race = Race {
     expected: None,
 };
 
-const RACES: [Race; 8] = [
+const RACES: [Race; 9] = [
     Race {
         script: "DELETE FROM t",
         ..STOPS
@@ -263,6 +263,12 @@ const RACES: [Race; 8] = [
         expected: Some(("SELECT id FROM own UNION SELECT id FROM t", "7")),
         ..STOPS
     },
+    // The client writes while the statement runs. Galera would not roll this one back.
+    Race {
+        pause: "DELIMITER //\nBEGIN NOT ATOMIC DO",
+        script: "DELETE FROM t; END//\nDELIMITER ;\nDELETE FROM t",
+        ..STOPS
+    },
     // A placeholder keeps the client from creating the table. Galera has none.
     Race {
         pause: "SELECT",
@@ -296,7 +302,7 @@ pub fn script_beside_a_client(stage: &TestStage) -> Result<()> {
         stage.cluster.sql(primary, SHOP)?;
         fs::write(
             stage.artifacts_folder.join("race.sql"),
-            format!("USE shop; {} SLEEP(6); {};\n", race.pause, race.script),
+            format!("USE shop;\n{} SLEEP(6); {};\n", race.pause, race.script),
         )?;
         let save_to = format!("--save-to=race-{number}");
         let mut args = vec![
