@@ -40,6 +40,13 @@ pub struct Backups {
 }
 
 impl Backups {
+    /// A backup that was found after `since` may be of the upgraded server.
+    pub fn note_upgrade(&mut self, since: Timestamp, series: &str) {
+        for backup in self.present.iter_mut().filter(|it| it.found_at > since) {
+            series.clone_into(&mut backup.series);
+        }
+    }
+
     pub fn newest(&self) -> Option<&Backup> {
         self.present.last()
     }

@@ -200,7 +200,13 @@ impl Player<'_> {
 
         let mut server = self.site.connect_auditor(pod)?;
         let series = server.query_first("SELECT SUBSTRING_INDEX(VERSION(), '.', 2)")?;
-        self.series = series.context("the server has no version")?;
+        let series: String = series.context("the server has no version")?;
+        if series > self.series
+            && let [.., (last_work, _), _] = &self.history[..]
+        {
+            self.backups.note_upgrade(*last_work, &series);
+        }
+        self.series = series;
         Ok(())
     }
 
