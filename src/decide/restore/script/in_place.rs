@@ -207,9 +207,12 @@ impl LoadTaskTranslator {
                 drop_if_empty(&table),
                 rewrite.without_conditions(&name.span).finish(),
             ],
-            _ if self.state_of(statement, name) == TableState::Reserved
-                || self.replaces_old_table(statement, creation) =>
-            {
+            // A client may have replaced the placeholder.
+            Some(table) if self.state_of(statement, name) == TableState::Reserved => vec![
+                require_empty(&table, ""),
+                rewrite.with_or_replace_clause(creation).finish(),
+            ],
+            _ if self.replaces_old_table(statement, creation) => {
                 vec![rewrite.with_or_replace_clause(creation).finish()]
             }
             _ => vec![rewrite.finish()],
@@ -339,6 +342,16 @@ impl LoadTaskTranslator {
 /// Applications create the tables that they miss. This drops such a table, and fails if it has rows.
 /// The constraint rejects a row that arrives in between.
 fn drop_if_empty(table: &TableName) -> OutgoingStatement {
+    let name = quote_table(table);
+    let drop = format!(
+        "ALTER TABLE {name} ADD CONSTRAINT no_client_has_filled_it CHECK (FALSE), \
+         ALGORITHM = COPY, LOCK = EXCLUSIVE; DROP TABLE {name};"
+    );
+    require_empty(table, &drop)
+}
+
+/// Fails if `table` has rows, and runs the statements `then` if it exists and has none.
+fn require_empty(table: &TableName, then: &str) -> OutgoingStatement {
     let (database, name) = (quote_string(&table.0), quote_string(&table.1));
     let table = quote_table(table);
     let message = quote_string(&format!(
@@ -349,8 +362,7 @@ fn drop_if_empty(table: &TableName) -> OutgoingStatement {
          WHERE TABLE_SCHEMA = {database} AND TABLE_NAME = {name} AND TABLE_TYPE = 'BASE TABLE') THEN \
          IF EXISTS (SELECT 1 FROM {table}) THEN \
          SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = {OTHER_WRITER_ERROR}, MESSAGE_TEXT = {message}; END IF; \
-         ALTER TABLE {table} ADD CONSTRAINT no_client_has_filled_it CHECK (FALSE), ALGORITHM = COPY, LOCK = EXCLUSIVE; \
-         DROP TABLE {table}; END IF"
+         {then} END IF"
     ))
     .into()
 }

@@ -216,7 +216,7 @@ const STOPS: Race = Race {
     expected: None,
 };
 
-const RACES: [Race; 9] = [
+const RACES: [Race; 10] = [
     Race {
         script: "DELETE FROM t",
         ..STOPS
@@ -267,6 +267,12 @@ const RACES: [Race; 9] = [
     Race {
         pause: "DELIMITER //\nBEGIN NOT ATOMIC DO",
         script: "DELETE FROM t; END//\nDELIMITER ;\nDELETE FROM t",
+        ..STOPS
+    },
+    Race {
+        pause: "SELECT",
+        script: "CREATE TABLE t (id INT PRIMARY KEY); CREATE VIEW v AS SELECT id FROM t; INSERT v VALUES (2)",
+        client: "CREATE OR REPLACE TABLE t (id INT); INSERT t VALUES (424242)",
         ..STOPS
     },
     // A placeholder keeps the client from creating the table. Galera has none.
@@ -345,7 +351,11 @@ pub fn script_beside_a_client(stage: &TestStage) -> Result<()> {
                     &[],
                     0,
                 )?;
-                let table = if race.client == INSERT { "t" } else { "fresh" };
+                let table = if race.client.contains("fresh") {
+                    "fresh"
+                } else {
+                    "t"
+                };
                 stage
                     .cluster
                     .sql(primary, &format!("SELECT MAX(id) FROM shop.{table}"))?
