@@ -13,7 +13,7 @@ use crate::failure::FailureKind;
 use crate::model::applications::pods::claim_names;
 use crate::model::cluster::audit::ProvisioningClass;
 use crate::model::fact::Fact;
-use crate::model::storage::volumes::{PodsByPvc, PvcDetails, StorageClass};
+use crate::model::storage::volumes::{PodsByPvc, PvcDetails, ReservedVolume, StorageClass};
 
 use super::error::ApiError;
 use super::objects::{ByNamespace, NamespaceScope, group_by_namespace, list_objects, list_request};
@@ -331,6 +331,8 @@ struct RawVolume {
 struct VolumeSpec {
     persistent_volume_reclaim_policy: String,
     claim_ref: Option<ObjectReference>,
+    storage_class_name: String,
+    access_modes: Vec<String>,
     capacity: BTreeMap<String, String>,
 }
 
@@ -382,14 +384,38 @@ async fn get_volumes(api: &Api, names: BTreeSet<&str>) -> Result<Vec<RawVolume>,
         .collect()
 }
 
-/// Lists the reclaim policy of every `PersistentVolume`, by name.
-pub async fn list_reclaim_policies(api: &Api) -> Fact<BTreeMap<String, String>> {
-    let api_request = list_request(
+async fn list_volumes(api: &Api) -> Result<Vec<RawVolume>, ApiError> {
+    let request = list_request(
         "/api/v1",
         "persistentvolumes",
         NamespaceScope::AllNamespaces,
     );
-    let found = list_objects::<RawVolume>(api, &api_request, ListParams::default()).await;
+    list_objects(api, &request, ListParams::default()).await
+}
+
+/// The volumes that are known to be reserved for a future PVC in `namespace`.
+pub async fn list_reserved_volumes(api: &Api, namespace: &str) -> Vec<ReservedVolume> {
+    let found = list_volumes(api).await.into_iter().flatten();
+    found
+        .filter(|it| it.metadata.deletion_timestamp.is_none())
+        .filter_map(|RawVolume { metadata, mut spec }| {
+            let claim = spec
+                .claim_ref
+                .filter(|it| it.uid.is_none() && it.namespace.as_deref() == Some(namespace))?;
+            Some(ReservedVolume {
+                name: metadata.name,
+                claim: claim.name?,
+                capacity: spec.capacity.remove("storage")?,
+                storage_class: spec.storage_class_name,
+                access_modes: spec.access_modes,
+            })
+        })
+        .collect()
+}
+
+/// Lists the reclaim policy of every `PersistentVolume`, by name.
+pub async fn list_reclaim_policies(api: &Api) -> Fact<BTreeMap<String, String>> {
+    let found = list_volumes(api).await;
     let policy = |volume: RawVolume| {
         (
             volume.metadata.name,

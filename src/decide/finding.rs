@@ -166,6 +166,8 @@ pub enum NextCommand {
     Kubectl(Vec<String>),
     /// A `kubectl` command whose output is redirected to a file.
     KubectlToFile { args: Vec<String>, file: String },
+    /// A `kubectl create` that gets this manifest on stdin.
+    Create(String),
 }
 
 /// The suggested commands that a decision looks for. No decision reads the words of a command.
@@ -229,6 +231,7 @@ impl NextCommand {
             Self::Known(Verb::PurgeBinlogs, arguments) => format!("binlog purge {arguments}"),
             Self::Known(Verb::Explain, code) => format!("explain {code}"),
             Self::Known(Verb::CreateBackup, arguments) => format!("backup create {arguments}"),
+            Self::Create(_) => "create -f -".to_owned(),
             Self::Change(change) => return change.words(),
             Self::Plugin(args) | Self::Kubectl(args) | Self::KubectlToFile { args, .. } => {
                 return args.clone();

@@ -152,6 +152,9 @@ impl InheritedFlags {
             NextCommand::KubectlToFile { file, .. } => {
                 format!("{line} > {}", shell_quote_if_needed(file))
             }
+            NextCommand::Create(manifest) => {
+                format!("echo {} | {line}", shell_quote_if_needed(manifest))
+            }
             _ => line,
         }
     }

@@ -133,11 +133,11 @@ For Galera, run `kubectl mariadb galera recover NAME --replicas N`, which finds 
 member. Without Galera, give `start` the number of servers with `--replicas`.";
 
     PVC_GONE = "MDB786", Error, "The PVC of a stopped server does not exist",
-    "The server may be the primary, and would start on a new, empty volume. Kubernetes deletes the \
+    "The server may be the primary, and would wait for its PVC or start empty. Kubernetes deletes the \
 PVCs at a `kubectl scale` if `persistentVolumeClaimRetentionPolicy.whenScaled` is `Delete`.
 
 If `kubectl get pv` still shows the volume, create a PVC of the same name for it. Otherwise start \
-empty servers with the printed command, and restore a backup.";
+empty servers, and restore a backup.";
 
     FILES_CHANGED = "MDB715", Error, "The state files have changed since the stop",
     "The member that stopped last has been started since `stop`: its `grastate.dat` differs from \

@@ -100,6 +100,7 @@ impl Verdict {
             Some(NextCommand::KubectlToFile { .. }) if worst.rule == &storage::CLAIM_DELETED => {
                 worst.next_commands.clone()
             }
+            Some(NextCommand::Create(_)) => worst.next_commands.clone(),
             _ if RULES_WITH_COMMAND_SEQUENCE.contains(&worst.rule)
                 || super::clients::APPLICATION_RULES.contains(&worst.rule) =>
             {

@@ -6,6 +6,7 @@ use crate::decide::finding::{Finding, Rule, Verb};
 use crate::decide::pod_loss::rescuing_move;
 use crate::decide::pod_loss::{VolumeFate, commands_to_keep_volumes, commands_to_renew_claims};
 use crate::decide::rules::storage as rule;
+use crate::decide::volumes::missing::recreate_claim_command;
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::kubernetes::{Claim, ContainerState, Pod, VolumeSource};
 use crate::model::names::Ordinal;
@@ -79,11 +80,12 @@ fn check_claim_status(context: &VerdictContext, pod: &Pod) -> Option<Finding> {
             &format!("PersistentVolumeClaim/{name}"),
             &["ProvisioningFailed", "FailedBinding"],
         );
-        Some(
-            finding
-                .suggest_kubectl(&format!("describe pvc {name}"))
-                .with_pods([&pod.name]),
-        )
+        let command = match claim {
+            Some(_) => NextCommand::kubectl(&format!("describe pvc {name}")),
+            None => recreate_claim_command(context.snapshot, name)
+                .unwrap_or_else(|| NextCommand::kubectl("get pv")),
+        };
+        Some(finding.with_command(command).with_pods([&pod.name]))
     })
 }
 

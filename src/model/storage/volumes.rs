@@ -84,6 +84,8 @@ pub struct StorageDetails {
     /// The volumes that are known to outlast a PVC that is being deleted, each with the name of the
     /// future PVC for which it is reserved.
     pub retained_volumes: BTreeMap<String, Option<String>>,
+    /// They are read only if a PVC is missing.
+    pub reserved_volumes: Vec<ReservedVolume>,
     /// The StorageClasses by name. `Known(None)` if there is no such class.
     pub storage_classes: BTreeMap<String, Fact<Option<StorageClass>>>,
 }
@@ -95,9 +97,20 @@ impl Default for StorageDetails {
             pods_by_pvc: Fact::Unknown(Why::NotRequested),
             reclaim_policies: Fact::Unknown(Why::NotRequested),
             retained_volumes: BTreeMap::new(),
+            reserved_volumes: Vec::new(),
             storage_classes: BTreeMap::new(),
         }
     }
+}
+
+/// A `PersistentVolume` that only a new PVC of the name `claim` can get.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReservedVolume {
+    pub name: String,
+    pub claim: String,
+    pub capacity: String,
+    pub storage_class: String,
+    pub access_modes: Vec<String>,
 }
 
 /// A Kubernetes `StorageClass`.

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use crate::api::Api;
 use crate::api::disruption::get_local_volumes;
-use crate::api::volumes::get_retained_volumes;
+use crate::api::volumes::{get_retained_volumes, list_reserved_volumes};
+use crate::decide::volumes::missing::missing_claims;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
 
@@ -40,6 +41,10 @@ pub async fn add_facts_of_endangered_volumes(
 }
 
 async fn add_retained_volumes(api: &Api, snapshot: &mut Snapshot) {
+    if !missing_claims(snapshot).is_empty() {
+        snapshot.storage.reserved_volumes =
+            list_reserved_volumes(api, &snapshot.target.namespace).await;
+    }
     let claims = snapshot.known_claims();
     let volumes: BTreeSet<&str> = claims
         .filter(|claim| claim.deletion_timestamp.is_some())

@@ -7,6 +7,7 @@ use super::roles::replicates;
 use super::steps::decide_stopping;
 use crate::decide::advice::SpecChange;
 use crate::decide::data_volume::member_count_from_claims;
+use crate::decide::finding::NextCommand;
 use crate::decide::galera::stop_record::{
     ClusterStopRecord, ServerRoles, StoppedServers, StoppedWorkload,
 };
@@ -23,6 +24,7 @@ use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::refusal::Refusal;
 use crate::decide::replication::errant::transactions_missing_on_primary;
 use crate::decide::rules::operations as rules;
+use crate::decide::volumes::missing::recreate_claim_command;
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
@@ -263,7 +265,7 @@ fn image_refusal(snapshot: &Snapshot, recorded: &StoppedServers) -> Option<Refus
     .find_map(|(set, stopped)| changed_image_refusal(snapshot, set, &stopped.image))
 }
 
-/// Refuses if a server that may be the primary would start on a new, empty volume.
+/// Refuses if a server that may be the primary would start on a new, empty volume, or wait for its PVC.
 fn missing_pvc_refusal(
     snapshot: &Snapshot,
     servers: &StoppedServers,
@@ -274,16 +276,38 @@ fn missing_pvc_refusal(
         .existing_workloads(snapshot)
         .into_iter()
         .find_map(|(set, stopped)| {
+            let shared = || set.pod_layout.shared_pvcs_by_volume.values();
             let missing = stopped
                 .range
                 .ordinals()
                 .filter(|member| set.replicas == 0 && may_be_primary(member))
-                .flat_map(|member| set.server_claim_names(member))
+                .flat_map(|member| set.server_claim_names(member).chain(shared().cloned()))
                 .find(|name| claims.iter().all(|claim| claim.name != *name))?;
-            let summary =
-                format!("the PVC {missing} does not exist, so its server would start without data");
+            let refusal = |effect: &str| {
+                Refusal::new(
+                    &rules::PVC_GONE,
+                    format!("the PVC {missing} does not exist, {effect}"),
+                )
+            };
+            if let Some(command) = recreate_claim_command(snapshot, &missing) {
+                let start = format!("start {}", snapshot.target.name);
+                return Some(
+                    refusal("but its volume is kept")
+                        .with_command(command)
+                        .suggest_plugin_command(&start),
+                );
+            }
+            if shared().any(|it| *it == missing) {
+                let advice =
+                    "create it for its old volume, or apply your manifest and restore a backup";
+                return Some(
+                    refusal("so its server cannot start")
+                        .with_evidence([advice.to_owned()])
+                        .with_command(NextCommand::kubectl("get pv")),
+                );
+            }
             Some(
-                Refusal::new(&rules::PVC_GONE, summary)
+                refusal("so its server would start without data")
                     .with_evidence([
                         "bring the PVC back, or start an empty server and restore a backup"
                             .to_owned(),

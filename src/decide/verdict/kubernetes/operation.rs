@@ -6,6 +6,7 @@ use crate::decide::goal::Goal;
 use crate::decide::manager::rollout::is_rolling_out;
 use crate::decide::rules::kubernetes as rule;
 use crate::decide::verdict::context::VerdictContext;
+use crate::decide::volumes::missing::{missing_claims, recreate_claim_command};
 use crate::model::cluster::journal_summary::UnfinishedOperation;
 use crate::model::fact::Why;
 
@@ -82,6 +83,14 @@ pub(super) fn scaled_to_zero_finding(context: &VerdictContext) -> Finding {
             finding(&format!("; {}", describe_operation(context, operation))),
             operation,
         );
+    }
+
+    for claim in missing_claims(snapshot) {
+        if let Some(command) = recreate_claim_command(snapshot, &claim) {
+            return finding(&format!("; PVC {claim} is gone, but its volume is kept"))
+                .with_command(command)
+                .suggest_plugin_command(&format!("start {set}"));
+        }
     }
 
     let finding = match undertaking.map(|known| &known.stop_record) {

@@ -5,6 +5,7 @@ use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, SqlObstacle, Why};
 use crate::model::kubernetes::{Claim, ContainerState, VolumeSource};
 use crate::model::storage::disk::DiskSpace;
+use crate::model::storage::volumes::ReservedVolume;
 use crate::model::testing::{
     healthy_galera, member_files_mut, server_report_mut, single_server_snapshot,
 };
@@ -278,6 +279,24 @@ fn a_terminating_pvc_is_critical_and_the_next_command_saves_its_volume() {
 
     snapshot.storage.retained_volumes = [("pv-0".to_owned(), Some("data-db-0".to_owned()))].into();
     assert_eq!(commands(&snapshot), ["restart db --pod db-0"]);
+}
+
+#[test]
+fn a_missing_pvc_is_created_again_only_if_its_volume_is_certain() {
+    let mut snapshot = single_server_snapshot();
+    claims_of(&mut snapshot).clear();
+    let volume = ReservedVolume {
+        name: "pv-0".to_owned(),
+        claim: "data-db-0".to_owned(),
+        capacity: "1Gi".to_owned(),
+        storage_class: String::new(),
+        access_modes: vec!["ReadWriteOnce".to_owned()],
+    };
+    for (count, command) in [(0, "get pv"), (1, "create -f -"), (2, "get pv")] {
+        snapshot.storage.reserved_volumes = vec![volume.clone(); count];
+        let finding = compute_verdict(&snapshot).findings.remove(0);
+        assert_eq!(finding.next_commands[0].words().join(" "), command);
+    }
 }
 
 #[test]

@@ -100,7 +100,7 @@ fn incomplete_binary_log_note(snapshot: &Snapshot, primary: Ordinal) -> Option<S
 /// Says that the failover ends an unfinished operation, and how to complete that one afterwards.
 pub fn interrupted_operation_note(operation: &InterruptedOperation) -> String {
     let quote = |command: &NextCommand| match command {
-        NextCommand::KubectlToFile { .. } => None,
+        NextCommand::KubectlToFile { .. } | NextCommand::Create(_) => None,
         _ if command.is_plugin() => {
             Some(format!("`kubectl mariadb {}`", command.words().join(" ")))
         }
