@@ -158,7 +158,9 @@ fn send_client_input(
         .push(&[b"DELIMITER ", delimiter, b"\n"])
         .map_err(to_error)?;
     let mut line = 2;
-    let confirmation = OutgoingStatement::from(format!("SELECT _binary'{}'", in_pod::DONE_LINE));
+    // The file may have set `sql_select_limit`.
+    let confirmation =
+        OutgoingStatement::from(format!("SELECT _binary'{}' LIMIT 1", in_pod::DONE_LINE));
 
     for statement in statements.chain([Ok(confirmation)]) {
         let OutgoingStatement { text, location } = statement?;

@@ -1,11 +1,12 @@
 //! What one step passes to the next outside the journal.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::api::sql::connection::SqlConnection;
 use crate::api::sql::xml::SqlValue;
 use crate::decide::restore::foreign_keys::TableName;
 use crate::decide::restore::write_counts::WriteCounts;
+use crate::model::names::Ordinal;
 
 /// What the save of a restore in place passes to its load. A resumed restore lacks it, and saves again.
 #[derive(Default)]
@@ -16,6 +17,16 @@ pub struct SavedTables {
     pub lock_holder: Option<SqlConnection>,
     /// The counts of the server before the save, plus those of the session that drops the tables.
     pub write_counts: Option<WriteCounts>,
+    pub unshared: UnsharedTables,
+}
+
+/// What other Galera members have, and the saved one has not.
+#[derive(Default)]
+pub struct UnsharedTables {
+    /// The tables that the saved member lacks.
+    pub missing: BTreeSet<TableName>,
+    /// The checksums of the tables in which a member has other rows.
+    pub checksums: BTreeMap<Ordinal, BTreeMap<TableName, String>>,
 }
 
 pub struct Checksum {

@@ -19,6 +19,8 @@ pub struct AffectedTables {
     pub recreated: BTreeSet<TableName>,
     /// The tables whose rows a statement of the dump deletes, overwrites or gives way to.
     overridden: BTreeSet<TableName>,
+    /// The replaced tables that only other Galera members have.
+    pub diverged: BTreeSet<TableName>,
     pub replaced_views: BTreeSet<TableName>,
 }
 

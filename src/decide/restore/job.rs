@@ -51,6 +51,11 @@ pub struct RestoreJob {
     pub copies_system_tables: bool,
     /// Whether the server supports `TIMESTAMP` values up to the year 2106, instead of 2038.
     pub has_extended_timestamps: bool,
+    /// Whether a prepared `LOCK TABLES` keeps all other writers out. On Galera, it covers one member.
+    #[serde(default)]
+    pub can_lock_tables: bool,
+    #[serde(default)]
+    pub defaults_to_innodb: bool,
     /// The global variables that are changed for the duration of the restore.
     #[serde(rename = "settings")]
     pub temporary_settings: Vec<TemporarySetting>,
@@ -94,8 +99,8 @@ pub enum StagingObstacle {
     #[error("{} has {} free, and a second copy requires about {}", .0.pod, .0.available, .0.required)]
     InsufficientSpace(SpaceShortage),
     /// A member cannot move a table with a trigger that the swap does not know.
-    #[error("the members have different triggers in {0}")]
-    DivergedTriggers(String),
+    #[error("the members have different tables or triggers in {0}")]
+    DivergedMembers(String),
 }
 
 /// A dump that was scanned, and what is known about the cluster that it is restored into.
@@ -162,6 +167,13 @@ impl RestoreJob {
                 .collect(),
             copies_system_tables: has_account_rows || inventory.has_routine_rows,
             has_extended_timestamps: version.is_some_and(|it| (it.major, it.minor) >= (11, 5)),
+            can_lock_tables: responding_server(snapshot, server).is_some_and(|it| {
+                it.galera.is_none() && (it.version.major, it.version.minor) >= (10, 6)
+            }),
+            defaults_to_innodb: pre_restore_state
+                .server_settings
+                .get(&server)
+                .is_some_and(|it| it.defaults_to_innodb),
             temporary_settings: Vec::new(),
             inventory: Some(Arc::clone(inventory)),
         };
@@ -384,11 +396,11 @@ impl RestoreInputs {
             .map(StagingObstacle::StatementMayChangeAnyDatabase)
             .or_else(|| self.find_statement_preventing_staging())
             .or_else(|| {
-                let diverged = &self.pre_restore_state.databases_with_diverged_triggers;
+                let diverged = &self.pre_restore_state.diverged_databases;
                 let database = diverged
                     .iter()
                     .find(|it| self.scope.restored_as(it).is_some());
-                database.cloned().map(StagingObstacle::DivergedTriggers)
+                database.cloned().map(StagingObstacle::DivergedMembers)
             })
             .or_else(|| {
                 let shortage = self.shortage_for_staging(snapshot, table_bytes);

@@ -382,6 +382,11 @@ impl RestoredDatabase {
         self.is_replaced_entirely && !dumped.is_some_and(|it| it.is_used_before_drop)
     }
 
+    #[must_use]
+    pub fn drops_program_first(&self, key: &ObjectKey, inventory: &DumpInventory) -> bool {
+        self.is_emptied_first(inventory) && matches!(key.kind, ObjectKind::View | ObjectKind::Event)
+    }
+
     /// The routines of a replaced database that the dump does not create by a statement.
     #[must_use]
     pub fn obsolete_routines(

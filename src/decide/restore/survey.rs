@@ -30,8 +30,8 @@ pub struct PreRestoreState {
     pub account_obstacles: BTreeMap<String, Vec<String>>,
     /// Whether the server's binary log filters databases by name.
     pub has_binlog_database_filter: bool,
-    /// The listed databases whose triggers differ between the members of a Galera cluster.
-    pub databases_with_diverged_triggers: BTreeSet<String>,
+    /// The listed databases whose tables or triggers differ between the members of a Galera cluster.
+    pub diverged_databases: BTreeSet<String>,
     /// The settings of every server that responds.
     pub server_settings: BTreeMap<Ordinal, RestoreServerSettings>,
 }
@@ -46,6 +46,7 @@ pub struct ExistingDatabaseObject {
     /// other objects.
     pub trigger_order: u32,
     pub is_innodb: bool,
+    pub is_sequence: bool,
     /// Whether this is a function that can be recreated only with
     /// `log_bin_trust_function_creators`.
     pub needs_trust_function_creators: bool,
@@ -61,6 +62,7 @@ pub struct RestoreServerSettings {
     pub annotates_logged_rows: bool,
     /// Whether the grants on a routine are dropped with it (`automatic_sp_privileges`).
     pub revokes_with_routines: bool,
+    pub defaults_to_innodb: bool,
     /// The value of `wsrep_mode`, or `None` if the server is not a Galera member or lacks the
     /// variable.
     pub wsrep_mode: Option<String>,

@@ -5,7 +5,6 @@ use crate::model::dump::inventory::{DumpInventory, ObjectKey};
 use crate::model::dump::meaning::{Account, ObjectKind};
 use crate::model::dump::{DumpReadOptions, DumpReader, OutgoingStatement};
 use crate::model::names::Ordinal;
-use crate::model::quote::to_hex;
 use crate::model::testing::{healthy_replication, server_report_mut};
 
 use super::accounts::account_statements;
@@ -13,9 +12,8 @@ use super::job::{RestoreInputs, RestoreJob};
 use super::load_plan::{LoadCapacity, LoadTask, plan_staging_rounds};
 use super::programs::{RestoreDestination, StoredProgramScript};
 use super::scope::{RestoreScope, RestoreSelection, RestoreSelectionError};
-use super::script::{LiveObjects, LoadTaskTranslator};
+use super::script::LoadTaskTranslator;
 use super::survey::{ExistingDatabaseObject, PreRestoreState, RestoreServerSettings};
-use super::write_counts::WriteCounts;
 
 const DUMP_HEADER: &str = "-- MariaDB dump 10.19\n-- Host: db    Database: shop\n";
 const DUMP_TRAILER: &str = "\n-- Dump completed";
@@ -45,6 +43,7 @@ fn shop_survey() -> PreRestoreState {
         rejects_unsafe_functions: true,
         annotates_logged_rows: false,
         revokes_with_routines: true,
+        defaults_to_innodb: true,
         wsrep_mode: None,
     };
     let app = Account {
@@ -91,7 +90,7 @@ pub(crate) fn build_situation(
     })
 }
 
-fn build_job(situation: &RestoreInputs) -> RestoreJob {
+pub(super) fn build_job(situation: &RestoreInputs) -> RestoreJob {
     RestoreJob::new(situation, &healthy_replication(), Ordinal::new(0))
 }
 
@@ -693,136 +692,4 @@ fn galera_loads_rows_with_foreign_keys_apart_from_their_definitions() {
         .len()
     };
     assert_eq!([false, true].map(count_rounds), [1, 2]);
-}
-
-/// The first word of each statement of a load in place, or the purpose of one of the plugin's own.
-fn outline_in_place(script: &str) -> String {
-    let file = format!("USE shop; {script};");
-    let inputs = build_situation(&file, RestoreSelection::default()).unwrap();
-    let mut live = LiveObjects::default();
-    for (key, object) in &inputs.pre_restore_state.databases["shop"] {
-        live.add("shop", key, object);
-    }
-    let counts = WriteCounts {
-        rows: 0,
-        statements: 0,
-    };
-    let translator =
-        LoadTaskTranslator::new(&build_job(&inputs), &inputs.inventory, LoadTask::InPlace)
-            .over(live, Some(counts));
-    let purposes = [
-        (to_hex(b"MAY BE LOST"), "late-check"),
-        (to_hex(b"HANDLER_WRITE"), "check"),
-        (to_hex(b"CHECK (FALSE)"), "drop-if-empty"),
-        (to_hex(b"@@in_transaction"), "maybe"),
-        ("@@in_transaction".to_owned(), "surely"),
-        ("@@autocommit AND".to_owned(), "begin"),
-        ("SET autocommit".to_owned(), "commit"),
-        ("OR REPLACE".to_owned(), "CREATE-OR-REPLACE"),
-    ];
-    let words = Vec::from_iter(
-        translator
-            .translate_file(DumpReader::from_text(file))
-            .map(|it| {
-                let text = String::from_utf8(it.unwrap().text).unwrap();
-                let purpose = purposes.iter().find(|it| text.contains(&it.0));
-                purpose
-                    .map_or(text.split(' ').next().unwrap(), |it| it.1)
-                    .to_owned()
-            }),
-    );
-    words[1..words.len() - 1]
-        .join(" ")
-        .replace("USE ", "")
-        .replace("surely ", "")
-}
-
-#[test]
-fn a_load_in_place_guards_exactly_what_can_destroy_rows() {
-    for (script, outline) in [
-        ("INSERT customers VALUES (1); DO 1", "INSERT DO"),
-        // It has a trigger.
-        (
-            "INSERT orders VALUES (1)",
-            "check begin INSERT check commit",
-        ),
-        (
-            "CREATE TABLE IF NOT EXISTS orders (id INT); DROP TABLE orders",
-            "CREATE check DROP late-check",
-        ),
-        (
-            "SET @n = (SELECT 1 FROM orders); DROP DATABASE shop; CREATE DATABASE shop",
-            "SET check DROP late-check CREATE SET",
-        ),
-        (
-            "DROP TABLE new; CREATE OR REPLACE TABLE new (id INT)",
-            "drop-if-empty CREATE",
-        ),
-        (
-            "CREATE TABLE orders (id INT)",
-            "check CREATE-OR-REPLACE late-check",
-        ),
-        (
-            "REPLACE orders VALUES (1); REPLACE orders VALUES (2)",
-            "check begin REPLACE REPLACE check commit",
-        ),
-        (
-            "DELETE FROM orders; SET @n = ROW_COUNT(); COMMIT",
-            "check begin DELETE SET check commit COMMIT",
-        ),
-        (
-            "TRUNCATE orders; CALL tidy()",
-            "check TRUNCATE late-check maybe begin CALL late-check commit",
-        ),
-        (
-            "RENAME TABLE orders TO old; DROP TABLE old",
-            "RENAME check DROP late-check",
-        ),
-        (
-            "CREATE TABLE m (id INT) ENGINE=MyISAM; DELETE FROM m",
-            "drop-if-empty CREATE check begin DELETE late-check commit",
-        ),
-        (
-            "DROP FUNCTION f; CREATE FUNCTION f() RETURNS INT RETURN 1; SELECT F()",
-            "CREATE-OR-REPLACE check begin SELECT late-check commit",
-        ),
-        (
-            "DROP DATABASE shop; CREATE DATABASE shop CHARSET ascii",
-            "CREATE SET ALTER",
-        ),
-        ("DROP DATABASE shop", "check DROP late-check"),
-    ] {
-        assert_eq!(outline_in_place(script), outline, "{script}");
-    }
-}
-
-#[test]
-fn a_script_that_copies_from_a_table_before_it_replaces_it_is_not_staged() {
-    for (copy, is_staged) in [
-        ("CREATE TABLE n SELECT * FROM orders", false),
-        ("CREATE TABLE n LIKE shop.orders", false),
-        ("CREATE TABLE n (orders TEXT CHECK ('a' LIKE orders))", true),
-        (
-            "CREATE TABLE n (id INT); INSERT n VALUES ((SELECT 1 FROM orders))",
-            false,
-        ),
-        (
-            "CREATE TABLE n (id INT); INSERT n SELECT 1 FROM (n a), orders",
-            false,
-        ),
-        ("SELECT COUNT(*) INTO @n FROM orders", false),
-        ("SELECT COUNT(*) FROM orders; DELETE FROM orders", true),
-        ("CREATE TABLE n SELECT 1, orders FROM n", true),
-        (
-            "DROP TABLE orders; CREATE TABLE orders (id INT); CREATE TABLE n LIKE orders",
-            true,
-        ),
-    ] {
-        let file = format!(
-            "USE shop; CREATE TABLE IF NOT EXISTS orders (id INT); {copy}; {ONE_TABLE_DUMP}"
-        );
-        let inputs = build_situation(&file, RestoreSelection::default()).unwrap();
-        let obstacle = inputs.obstacle_to_staging(&healthy_replication(), 0);
-        assert_eq!(obstacle.is_none(), is_staged, "{copy}");
-    }
 }

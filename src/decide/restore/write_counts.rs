@@ -18,7 +18,7 @@ pub const OTHER_WRITER_ERROR: u32 = 31_001;
 pub const OTHER_WRITER_ADVICE: &str =
     "stop all writers, or add --ignore-writers if they only use other tables";
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WriteCounts {
     pub rows: i64,
     pub statements: i64,

@@ -10,7 +10,8 @@ Upgrade the cluster first, or restore into one that runs at least the series of 
     NO_TARGET = "MDB804", Error, "The backup cannot be loaded into this cluster now",
     "A restore requires a writable primary or a Synced Galera member, enough room, and a \
 compatible `lower_case_table_names`. All servers must respond if the dump is loaded in place, or \
-requires `log_bin_trust_function_creators`. A table that stays must keep its triggers.
+requires `log_bin_trust_function_creators`. A table that stays must keep its triggers. Clients that \
+read-only mode does not stop must not run beside a script that could destroy their rows.
 
 Correct the listed reason; `kubectl mariadb status NAME` shows how. While servers are down, use \
 `--method physical` with a physical backup or a snapshot, or restore the dump into a new cluster.";

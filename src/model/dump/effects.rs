@@ -37,6 +37,14 @@ pub fn may_overwrite_rows(statement: &DumpStatement) -> bool {
     }
 }
 
+#[must_use]
+pub fn reads_row_count(statement: &DumpStatement) -> bool {
+    use StatementMeaning::{ChangeRows, Query, Set};
+
+    matches!(statement.meaning, ChangeRows { .. } | Query | Set(_))
+        && statement.tokens().skip_past(&["ROW_COUNT"]).is_some()
+}
+
 /// The tables from which `statement` copies rows, values or a definition, as `(database, table)`.
 /// A name in a later list, such as that of `ORDER BY`, may be taken for one.
 pub(super) fn find_read_tables(

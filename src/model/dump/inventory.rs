@@ -9,7 +9,7 @@ use crate::model::sql::database_name::{
 };
 
 use super::archive::ArchiveSummary;
-use super::effects::{find_read_tables, may_overwrite_rows};
+use super::effects::{find_read_tables, may_overwrite_rows, reads_row_count};
 use super::enum_columns::{EnumColumn, EnumColumns};
 use super::foreign_text::{SkippedNotices, ensure_is_sql};
 use super::large_values::effective_size;
@@ -89,6 +89,7 @@ pub struct DumpInventory {
     pub has_foreign_keys_before_inserts: bool,
     /// Whether an inserted value may depend on earlier statements, as `LAST_INSERT_ID()` does.
     pub has_session_dependent_rows: bool,
+    pub reads_row_count: bool,
     /// The location of the first statement that may change any database. A restore cannot redirect
     /// such a statement to a temporary database.
     pub first_statement_with_unknown_target: Option<DumpLocation>,
@@ -342,6 +343,9 @@ impl InventoryBuilder {
             &statement,
             self.inventory.has_session_dependent_rows,
         ));
+        self.inventory.reads_row_count |= (self.inventory.has_session_dependent_rows
+            || !matches!(statement.meaning, StatementMeaning::ChangeRows { .. }))
+            && reads_row_count(&statement);
         let largest = &mut self.inventory.largest_statement_bytes;
         *largest = statement.text.len().max(*largest);
 

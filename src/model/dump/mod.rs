@@ -15,7 +15,7 @@ pub mod references;
 mod split;
 pub mod table_size;
 pub mod tokens;
-mod transaction;
+pub mod transaction;
 pub mod values;
 pub mod versioning;
 

@@ -4,13 +4,19 @@ use super::meaning::{AssignedVariable, RowChange, StatementMeaning};
 use super::{DumpLocation, DumpStatement};
 
 #[derive(Default)]
-pub(super) struct OpenTransaction {
+pub struct OpenTransaction {
     has_begun: bool,
     is_autocommit_off: bool,
     pub first_change: Option<DumpLocation>,
 }
 
 impl OpenTransaction {
+    /// Whether each statement is committed by itself.
+    #[must_use]
+    pub const fn is_autocommit(&self) -> bool {
+        !self.has_begun && !self.is_autocommit_off
+    }
+
     pub fn follow(&mut self, statement: &DumpStatement) {
         match &statement.meaning {
             StatementMeaning::ChangeRows { change, .. } if *change != RowChange::SwitchKeys => {

@@ -142,7 +142,9 @@ impl SimDatabases {
             } else if starts_with("SELECT CONCAT('CHARACTER SET") {
                 row(&["CHARACTER SET utf8mb4"])
             } else if starts_with("SELECT @@GLOBAL.max_allowed_packet,") {
-                row(&["16777216", "1", "0", "1"])
+                row(&["16777216", "1", "0", "1", "InnoDB"])
+            } else if query.ends_with("'COM_CREATE_TABLE'") {
+                row(&["0"])
             } else if starts_with("SELECT (SELECT SUM(IF(VARIABLE_NAME") {
                 row(&["0", "0"])
             } else if starts_with("SELECT @@enforce_storage_engine") {

@@ -12,7 +12,7 @@ use crate::carry_out::backup::loader::LoadError;
 use crate::carry_out::backup::schemas::ServerSchemas;
 use crate::carry_out::backup::{BackupTask, read_enabled_events, read_server_contents};
 use crate::carry_out::executor::StepExecutor;
-use crate::carry_out::executor::handover::SavedTables;
+use crate::carry_out::executor::handover::{SavedTables, UnsharedTables};
 use crate::carry_out::executor::server::{execute_idempotent, make_read_only, make_writable};
 use crate::decide::backup::source::CatchUpTarget;
 use crate::decide::copy::pause::set_read_only_transactions_sql;
@@ -25,15 +25,17 @@ use crate::decide::restore::job::{RestoreInputs, RestoreJob};
 use crate::decide::restore::scope::{RestoreScope, RestoreSelection};
 use crate::decide::restore::survey::PreRestoreState;
 use crate::decide::restore::write_counts::CountedSessions;
-use crate::model::backup::BackupFileInfo;
+use crate::model::backup::{BackupDescription, BackupFileInfo};
 use crate::model::cluster::member_lookup::galera_state_of;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::dump::DumpReadOptions;
+use crate::model::dump::meaning::ObjectKind;
 use crate::model::names::Ordinal;
-use crate::model::quote::{quote_name, quote_string};
 use crate::model::sql::database_name::is_database_name;
 
 use super::blockers::free_tables;
+use super::live_load::drop_programs;
+use super::new_database::drop_unused_database;
 use super::session::RestoreSession;
 use super::survey::{read_database_objects, survey_cluster};
 use super::writers::{ALLOW_WRITES_SQL, ensure_no_writer, read_write_counts};
@@ -104,10 +106,8 @@ impl StepExecutor<'_> {
         }
 
         let pod = PodRef::for_member(snapshot, ordinal);
-        let mut existing = read_server_contents(self.api, &pod, &CatchUpTarget::Nothing).await?;
-        existing
-            .databases
-            .retain(|database| names.contains(&database.name));
+        let task = self.prepare_save(snapshot, ordinal, names).await?;
+        let databases = &task.contents.databases;
         let is_galera = galera_state_of(snapshot, ordinal).is_some();
         let mut session = if is_galera {
             RestoreSession::open_caught_up(self.api, &pod).await?
@@ -116,15 +116,23 @@ impl StepExecutor<'_> {
         };
         let write_counts =
             Some(read_write_counts(&mut session.connection, CountedSessions::All).await?);
-        if existing.databases.is_empty() {
+        let unshared = UnsharedTables::find(self.api, (snapshot, ordinal), names).await?;
+        let save_member = async |member, file: &str| {
+            save_to(&self.prepare_save(snapshot, member, names).await?, file)
+                .await
+                .map(drop)
+        };
+        let omissions = unshared.save_members(snapshot, file, save_member).await?;
+        if databases.is_empty() {
             self.saved_tables.set(SavedTables {
                 write_counts,
+                unshared,
                 ..SavedTables::default()
             });
             return Ok(PreRestoreDump {
                 file_info: None,
                 databases: Vec::new(),
-                omissions: Vec::new(),
+                omissions,
             });
         }
 
@@ -135,40 +143,43 @@ impl StepExecutor<'_> {
         let should_lock =
             !is_galera && restore.is_some_and(InPlaceRestore::should_lock_during_save);
 
-        let databases = existing.databases.clone();
-        let names = existing
-            .databases
-            .iter()
-            .map(|database| database.name.clone())
-            .collect();
-        existing.events = read_enabled_events(self.api, snapshot).await;
-        let mut task = BackupTask::for_member(self.api, snapshot, ordinal, self.clock)
-            .map_err(|why| ChangeFailure::Rejected(why.to_string()))?;
-        task.contents = existing;
-        task.contents.has_only_replaced_tables = true;
-        task.options.has_no_concurrent_writes = true;
-
-        let save = async {
-            let created = task.create_local_file(Path::new(file), |_| {}).await;
-            created.map_err(|error| ChangeFailure::Rejected(error.to_string()))
-        };
         let (saved, backup) = SavedTables::around(
             (self.api, &pod),
             &mut session,
-            &databases,
+            databases,
             should_lock,
-            Box::pin(save),
+            Box::pin(save_to(&task, file)),
         )
         .await?;
         self.saved_tables.set(SavedTables {
             write_counts,
+            unshared,
             ..saved
         });
         Ok(PreRestoreDump {
             file_info: Some(backup.file),
-            databases: names,
-            omissions: backup.omissions,
+            databases: databases.iter().map(|it| it.name.clone()).collect(),
+            omissions: [backup.omissions, omissions].concat(),
         })
+    }
+
+    async fn prepare_save<'a>(
+        &'a self,
+        snapshot: &'a Snapshot,
+        member: Ordinal,
+        names: &[String],
+    ) -> Result<BackupTask<'a>, ChangeFailure> {
+        let mut task = BackupTask::for_member(self.api, snapshot, member, self.clock)
+            .map_err(|why| ChangeFailure::Rejected(why.to_string()))?;
+        task.contents = read_server_contents(self.api, &task.pod, &CatchUpTarget::Nothing).await?;
+        task.contents
+            .databases
+            .retain(|it| names.contains(&it.name));
+        task.contents.events = read_enabled_events(self.api, snapshot).await;
+        task.contents.has_only_replaced_tables = true;
+        task.options.has_no_concurrent_writes = true;
+        task.options.other_members.clear();
+        Ok(task)
     }
 
     /// Drops databases, and loads a dump into the live databases of one server. The other servers
@@ -223,16 +234,31 @@ impl StepExecutor<'_> {
             .filter(|name| survey.databases.contains_key(*name))
         {
             let mut tables = AffectedTables::default();
-            tables.add_all(name, &read_database_objects(session, name).await?);
+            let objects = read_database_objects(session, name).await?;
+            tables.add_all(name, &objects);
+            tables.diverged.extend(
+                saved
+                    .unshared
+                    .missing
+                    .iter()
+                    .filter(|it| it.0 == *name)
+                    .cloned(),
+            );
             self.drop_saved_tables(session, (snapshot, ordinal), &mut saved, &tables)
                 .await?;
             free_tables(session, snapshot, ordinal, &tables.with_views()).await?;
-            session
-                .execute(&drop_database_without_tables_sql(name))
-                .await?;
+            let programs = objects
+                .into_keys()
+                .filter(|it| !matches!(it.kind, ObjectKind::Table | ObjectKind::Trigger));
+            drop_programs(
+                session,
+                &Vec::from_iter(programs.map(|it| (name.clone(), it))),
+            )
+            .await?;
             if let Some(table) = session.list_tables(name).await?.pop() {
                 return Err(RestoreStepError::UnsavedWrite(format!("{name}.{table}")));
             }
+            drop_unused_database(self.api, (snapshot, ordinal), session, name).await?;
         }
 
         // An interrupted load has left its temporary settings behind.
@@ -334,11 +360,7 @@ async fn build_full_restore_job(
     Ok(job)
 }
 
-fn drop_database_without_tables_sql(name: &str) -> String {
-    format!(
-        "BEGIN NOT ATOMIC IF NOT EXISTS (SELECT 1 FROM information_schema.TABLES \
-         WHERE TABLE_SCHEMA = {} AND TABLE_TYPE <> 'VIEW') THEN DROP DATABASE {}; END IF; END",
-        quote_string(name),
-        quote_name(name)
-    )
+async fn save_to(task: &BackupTask<'_>, file: &str) -> Result<BackupDescription, ChangeFailure> {
+    let created = task.create_local_file(Path::new(file), |_| {}).await;
+    created.map_err(|error| ChangeFailure::Rejected(error.to_string()))
 }

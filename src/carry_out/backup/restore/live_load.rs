@@ -3,26 +3,22 @@
 //! A database that it replaces is emptied object by object. `DROP DATABASE` would also drop a table
 //! that a client has just created and filled.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::api::PodRef;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::backup::loader::InputEncoding;
 use crate::carry_out::client_site::ClientSite;
 use crate::carry_out::executor::StepExecutor;
 use crate::carry_out::executor::handover::SavedTables;
 use crate::decide::restore::affected_tables::AffectedTables;
-use crate::decide::restore::foreign_keys::TableName;
 use crate::decide::restore::load_plan::LoadTask;
 use crate::decide::restore::script::{LiveObjects, LoadTaskTranslator};
 use crate::decide::restore::write_counts::{CountedSessions, WriteCounts};
 use crate::model::dump::inventory::{DumpInventory, ObjectKey};
-use crate::model::dump::meaning::ObjectKind;
 use crate::model::quote::quote_name;
 
 use super::blockers::free_tables;
-use super::saved_tables::{drop_one_by_one, execute_in};
+use super::saved_tables::execute_in;
 use super::session::RestoreSession;
 use super::survey::read_database_objects;
 use super::writers::{ensure_no_write_since, read_write_counts};
@@ -82,19 +78,21 @@ impl Restorer<'_> {
             if saved.write_counts.is_some() {
                 affected.add_unnamed(database, inventory, &live);
             }
+            let diverged = saved.unshared.missing.iter().filter(|(owner, table)| {
+                owner == name
+                    && (database.is_replaced_entirely
+                        || database.replaces_object(&ObjectKey::table(table), inventory))
+            });
+            affected.diverged.extend(diverged.cloned());
             let routines = database.obsolete_routines(inventory, &live).into_iter();
             remaining
                 .obsolete_routines
                 .extend(routines.map(|key| (name.clone(), key)));
-            for (key, object) in live {
-                if database.is_emptied_first(inventory)
-                    && matches!(key.kind, ObjectKind::View | ObjectKind::Event)
-                {
-                    programs.push((name.clone(), key));
-                } else {
-                    remaining.live.add(name, &key, &object);
-                }
-            }
+            remaining.live.add_database(database, inventory, &live);
+            let first = live
+                .into_keys()
+                .filter(|it| database.drops_program_first(it, inventory));
+            programs.extend(first.map(|it| (name.clone(), it)));
         }
         let is_limited = self.in_place.is_some_and(|it| it.stays_writable);
         let drops_database = inventory
@@ -114,51 +112,15 @@ impl Restorer<'_> {
         {
             ensure_no_write_since(session, counts).await?;
         }
-        let diverged = self.find_diverged_tables(inventory).await?;
+
         let reserved = executor
             .drop_saved_tables(session, (self.snapshot, self.ordinal), saved, &affected)
             .await?;
         remaining.live.remove_tables(&affected.dropped, reserved);
-        drop_one_by_one(&mut session.connection, &diverged).await?;
+
         free_tables(session, self.snapshot, self.ordinal, &affected.with_views()).await?;
         drop_programs(session, &programs).await?;
         Ok(remaining)
-    }
-
-    /// The replaced tables that only other Galera members have, as after a killed schema change.
-    async fn find_diverged_tables(
-        &self,
-        inventory: &DumpInventory,
-    ) -> Result<BTreeSet<TableName>, ChangeFailure> {
-        let list_on = async |pod: &PodRef| {
-            let mut session = RestoreSession::open_caught_up(self.api, pod).await?;
-            let mut tables = BTreeSet::new();
-            for database in &self.job.scope.databases {
-                let mut names = session.list_tables(&database.name_on_cluster).await?;
-                names.retain(|it| {
-                    database.is_replaced_entirely
-                        || database.replaces_object(&ObjectKey::table(it), inventory)
-                });
-                tables.extend(
-                    names
-                        .into_iter()
-                        .map(|it| (database.name_on_cluster.clone(), it)),
-                );
-            }
-            Ok::<_, ChangeFailure>(tables)
-        };
-        let mut tables = BTreeSet::new();
-        if !self.is_galera() {
-            return Ok(tables);
-        }
-        for (member, _) in self
-            .snapshot
-            .servers_by_member()
-            .filter(|it| it.0 != self.ordinal)
-        {
-            tables.extend(list_on(&PodRef::for_member(self.snapshot, member)).await?);
-        }
-        Ok(&tables - &list_on(&self.pod).await?)
     }
 
     async fn load_with_accounts(
@@ -206,7 +168,7 @@ impl Restorer<'_> {
     }
 }
 
-async fn drop_programs(
+pub(super) async fn drop_programs(
     session: &mut RestoreSession,
     programs: &[(String, ObjectKey)],
 ) -> Result<(), ChangeFailure> {

@@ -5,6 +5,8 @@ mod capture;
 mod catalog;
 mod in_place;
 mod live_load;
+mod new_database;
+mod other_members;
 mod save;
 mod saved_tables;
 mod session;
@@ -12,7 +14,7 @@ mod stage;
 pub mod survey;
 mod swap;
 mod swap_checks;
-mod writers;
+pub mod writers;
 
 use std::fmt::Display;
 use std::path::Path;

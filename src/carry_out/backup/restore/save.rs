@@ -11,11 +11,13 @@ use crate::carry_out::backup::reader::read_dump;
 use crate::carry_out::backup::storage::Storage as _;
 use crate::carry_out::backup::storage::local::{LocalStorage, PartialFile, remove_local_backup};
 use crate::carry_out::backup::{BackupTask, run_in_thread};
+use crate::carry_out::executor::handover::UnsharedTables;
 use crate::decide::operation::plan::staged_restore::RestoreStepResult;
 use crate::decide::restore::saved::{SAVED_DUMP_HEADER, ScratchDumpTranslator};
 use crate::decide::restore::swap::DatabaseSwapRecord;
 use crate::model::backup::format::FileFormat;
 use crate::model::backup::{BackupDescription, BackupFileInfo, Compression, Database};
+use crate::model::names::Ordinal;
 
 use super::Restorer;
 use super::session::RestoreSession;
@@ -40,14 +42,8 @@ impl Restorer<'_> {
             .save_scratch_databases(session, retired_databases, records, file)
             .await?;
 
-        let mut remarks = vec![format!(
-            "What was replaced is in {file}, which `restore` accepts as well."
-        )];
-        for part in &omissions {
-            remarks.push(format!("That file lacks {part}."));
-        }
-
-        Ok(remarks)
+        let remark = format!("What was replaced is in {file}, which `restore` accepts as well.");
+        Ok(with_omissions(remark, &omissions))
     }
 
     /// After an aborted restore, dumps the tables that had been restored to `file`. If the file
@@ -71,9 +67,12 @@ impl Restorer<'_> {
             .save_scratch_databases(session, staging_databases, records, file)
             .await
         {
-            Ok(_) => Ok(RestoreStepResult::Done(vec![format!(
-                "The restored tables, with what clients wrote to them after the swap, are in {file}."
-            )])),
+            Ok(omissions) => {
+                let remark = format!(
+                    "The restored tables, with what clients wrote to them after the swap, are in {file}."
+                );
+                Ok(RestoreStepResult::Done(with_omissions(remark, &omissions)))
+            }
             Err(error @ (ChangeFailure::Rejected(_) | ChangeFailure::SqlError { .. })) => {
                 let mut remarks = self.revert_settings(session).await?;
                 remarks.push(format!(
@@ -96,20 +95,44 @@ impl Restorer<'_> {
         records: Vec<DatabaseSwapRecord>,
         file: &str,
     ) -> Result<Vec<String>, ChangeFailure> {
-        let mut task = BackupTask::for_member(self.api, self.snapshot, self.ordinal, self.clock)
+        let mut save = async |member, file: &str| {
+            self.save_on_member(session, member, &databases, &records, file)
+                .await
+        };
+        let omissions = Box::pin(save(self.ordinal, file)).await?;
+        let unshared =
+            UnsharedTables::find(self.api, (self.snapshot, self.ordinal), &databases).await?;
+        let of_others = unshared
+            .save_members(self.snapshot, file, async |member, file| {
+                save(member, file).await.map(drop)
+            })
+            .await?;
+        Ok([omissions, of_others].concat())
+    }
+
+    async fn save_on_member(
+        &self,
+        session: &mut RestoreSession,
+        member: Ordinal,
+        databases: &[String],
+        records: &[DatabaseSwapRecord],
+        file: &str,
+    ) -> Result<Vec<String>, ChangeFailure> {
+        let mut task = BackupTask::for_member(self.api, self.snapshot, member, self.clock)
             .map_err(|why| ChangeFailure::Rejected(why.to_string()))?;
         // These tables match no position of the binary log.
         task.has_binlog = false;
         task.galera_position = None;
+        task.options.other_members.clear();
         task.options.has_no_concurrent_writes = true;
         task.contents.has_only_replaced_tables = true;
         task.contents.lower_case_table_names =
             self.job.read_options.has_case_insensitive_names.into();
 
         for name in databases {
-            let table_count = session.list_tables(&name).await?.len() as u64;
+            let table_count = session.list_tables(name).await?.len() as u64;
             task.contents.databases.push(Database {
-                name,
+                name: name.clone(),
                 table_count,
                 data_bytes: None,
             });
@@ -122,7 +145,7 @@ impl Restorer<'_> {
             .await
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
 
-        let saved = ScratchDumpTranslator::new(self.job.scope.clone(), records);
+        let saved = ScratchDumpTranslator::new(self.job.scope.clone(), records.to_vec());
         let from = scratch_file.clone();
         let to = file.to_owned();
         let written =
@@ -147,6 +170,11 @@ impl Restorer<'_> {
         described.map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
         Ok(backup.omissions)
     }
+}
+
+fn with_omissions(remark: String, omissions: &[String]) -> Vec<String> {
+    let lacks = omissions.iter().map(|it| format!("That file lacks {it}."));
+    std::iter::once(remark).chain(lacks).collect()
 }
 
 /// Rewrites the dump `from` into the file `to`, in the format that the name of `to` implies.

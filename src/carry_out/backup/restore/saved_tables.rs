@@ -15,9 +15,10 @@ use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::carry_out::backup::comparison::ComparedServer;
 use crate::carry_out::executor::StepExecutor;
-use crate::carry_out::executor::handover::{Checksum, SavedTables};
+use crate::carry_out::executor::handover::{Checksum, SavedTables, UnsharedTables};
 use crate::decide::restore::affected_tables::AffectedTables;
 use crate::decide::restore::foreign_keys::{TableName, quote_table};
+use crate::decide::restore::script::PLACEHOLDER;
 use crate::decide::restore::write_counts::CountedSessions;
 use crate::model::backup::Database;
 use crate::model::cluster::member_lookup::galera_state_of;
@@ -42,9 +43,6 @@ const LEASE_SQL: &str = "SET SESSION wait_timeout = 60";
 /// How long writers get to show themselves.
 const WATCH_TIME: Duration = Duration::from_secs(3);
 
-/// It keeps clients from creating a table that they miss. For foreign keys, it is a missing table.
-/// The type of its column makes even an `INSERT IGNORE` fail.
-const PLACEHOLDER: &str = "(is_being_restored POINT CHECK (FALSE)) ENGINE = MyISAM";
 const ALLOWS_MYISAM_QUERY: &str = "SELECT @@enforce_storage_engine IS NULL";
 
 /// Whether a statement names a database other than its default one.
@@ -224,7 +222,8 @@ impl StepExecutor<'_> {
         let mut holder = saved.lock_holder.take();
         let mut locked = tables.changed.clone();
         locked.retain(|it| matches!(saved.checksums.get(it), Some(Some(_))));
-        let dropped = &locked & &tables.dropped;
+        let dropped = &(&locked & &tables.dropped) | &tables.diverged;
+        locked.extend(tables.diverged.iter().cloned());
         if locked.is_empty() {
             saved
                 .ensure_unchanged(&mut session.connection, &tables.changed)
@@ -236,7 +235,21 @@ impl StepExecutor<'_> {
             let mut holders = self.lock_on_all_members(snapshot, &locked).await?;
             let pod = PodRef::for_member(snapshot, ordinal);
             let mut reader = RestoreSession::open_caught_up(self.api, &pod).await?;
-            let comparison = saved.ensure_unchanged(&mut reader.connection, &tables.changed);
+            let mut databases = Vec::from_iter(locked.iter().map(|it| it.0.clone()));
+            databases.dedup();
+            let comparison = async {
+                let unshared =
+                    UnsharedTables::find(self.api, (snapshot, ordinal), &databases).await?;
+                if let Some((database, name)) = unshared
+                    .changed_since(&saved.unshared)
+                    .find(|it| locked.contains(it))
+                {
+                    return Err(RestoreStepError::UnsavedWrite(format!("{database}.{name}")));
+                }
+                saved
+                    .ensure_unchanged(&mut reader.connection, &tables.changed)
+                    .await
+            };
             // It counts only if all locks have lasted until its end.
             repeat_during(&mut holders, LEASE_SQL, Box::pin(comparison)).await??;
             drop_on_galera(session, &Vec::from_iter(&dropped), holders).await?;
@@ -323,7 +336,7 @@ pub(super) async fn execute_in(
     session.execute(statement).await.map(drop)
 }
 
-pub(super) async fn drop_one_by_one(
+async fn drop_one_by_one(
     session: &mut SqlConnection,
     tables: &BTreeSet<TableName>,
 ) -> Result<(), ChangeFailure> {

@@ -28,7 +28,8 @@ const ACCOUNTS_QUERY: &str =
 const REFERENCES_QUERY: &str = "SELECT TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME, REFERENCED_TABLE_SCHEMA, REFERENCED_TABLE_NAME, \
     REFERENCED_COLUMN_NAME FROM information_schema.KEY_COLUMN_USAGE WHERE REFERENCED_COLUMN_NAME IS NOT NULL";
 const SETTINGS_QUERY: &str = "SELECT @@GLOBAL.max_allowed_packet, @@log_bin AND NOT @@GLOBAL.log_bin_trust_function_creators, \
-    @@GLOBAL.binlog_format = 'ROW' AND @@GLOBAL.binlog_annotate_row_events, @@automatic_sp_privileges";
+    @@GLOBAL.binlog_format = 'ROW' AND @@GLOBAL.binlog_annotate_row_events, @@automatic_sp_privileges, \
+    @@GLOBAL.default_storage_engine";
 
 /// Reads what the server `target` contains, and the settings of all servers that respond. Objects
 /// are listed only for `detailed_databases`. `reads_references` opens every table of the server.
@@ -75,22 +76,33 @@ pub async fn survey_cluster(
         ))
     });
 
-    let diverged = Box::pin(find_diverged_triggers(api, snapshot, detailed_databases));
+    let diverged = Box::pin(async {
+        // A client's schema change may fall between the readings of two members.
+        let first = find_diverged_objects(api, snapshot, detailed_databases).await?;
+        let suspects = BTreeSet::from_iter(first.iter().map(|it| it[0].as_str()));
+        let second = find_diverged_objects(api, snapshot, &Vec::from_iter(suspects)).await?;
+        Ok::<_, ChangeFailure>(
+            first
+                .intersection(&second)
+                .map(|it| it[0].clone())
+                .collect(),
+        )
+    });
     let (contents, settings, diverged) = tokio::join!(contents, join_all(settings), diverged);
     Ok(PreRestoreState {
-        databases_with_diverged_triggers: diverged?,
+        diverged_databases: diverged?,
         server_settings: settings.into_iter().collect::<Result<_, ChangeFailure>>()?,
         ..contents?
     })
 }
 
-/// Returns those of `databases` with a trigger that some Galera members lack. A member that is not
-/// Synced is left to the check after the swap.
-async fn find_diverged_triggers(
+/// Returns `[database, table, trigger]` for each table or trigger that some Galera members lack. A
+/// member that is not Synced is left to the check after the swap.
+async fn find_diverged_objects(
     api: &Api,
     snapshot: &Snapshot,
     databases: &[&str],
-) -> Result<BTreeSet<String>, ChangeFailure> {
+) -> Result<BTreeSet<[String; 3]>, ChangeFailure> {
     let members = snapshot.servers_by_member().filter(|(_, server)| {
         !databases.is_empty()
             && server
@@ -101,21 +113,23 @@ async fn find_diverged_triggers(
     let readings = members.map(async |(member, _)| {
         let mut session =
             RestoreSession::open_caught_up(api, &PodRef::for_member(snapshot, member)).await?;
-        let mut triggers = BTreeSet::new();
+        let mut objects = BTreeSet::new();
         for database in databases {
             let query = format!(
                 "SELECT TRIGGER_SCHEMA, EVENT_OBJECT_TABLE, TRIGGER_NAME \
-                 FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = {}",
+                 FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = {0} \
+                 UNION ALL SELECT TABLE_SCHEMA, TABLE_NAME, '' FROM information_schema.TABLES \
+                 WHERE TABLE_SCHEMA = {0} AND TABLE_TYPE <> 'VIEW'",
                 quote_string(database)
             );
-            triggers.extend(session.query_rows::<3>(&query).await?);
+            objects.extend(session.query_rows::<3>(&query).await?);
         }
-        Ok::<_, ChangeFailure>(triggers)
+        Ok::<_, ChangeFailure>(objects)
     });
     let lists = try_join_all(readings).await?;
     Ok((lists.windows(2))
         .flat_map(|pair| pair[0].symmetric_difference(&pair[1]))
-        .map(|[database, ..]| database.clone())
+        .cloned()
         .collect())
 }
 
@@ -190,7 +204,8 @@ pub(super) async fn read_database_objects(
 ) -> Result<LiveDatabaseObjects, ChangeFailure> {
     let name = quote_string(database);
     let tables = format!(
-        "SELECT IF(TABLE_TYPE = 'VIEW', 'VIEW', 'TABLE'), CAST(TABLE_NAME AS CHAR), CAST(COALESCE(ENGINE, '') AS CHAR), 0 \
+        "SELECT IF(TABLE_TYPE IN ('VIEW', 'SEQUENCE'), CAST(TABLE_TYPE AS CHAR), 'TABLE'), \
+         CAST(TABLE_NAME AS CHAR), CAST(COALESCE(ENGINE, '') AS CHAR), 0 \
          FROM information_schema.TABLES WHERE TABLE_SCHEMA = {name} \
          UNION ALL SELECT 'TRIGGER', CAST(TRIGGER_NAME AS CHAR), CAST(EVENT_OBJECT_TABLE AS CHAR), ACTION_ORDER \
          FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = {name}"
@@ -208,9 +223,11 @@ pub(super) async fn read_database_objects(
     );
 
     let parse_object = |[kind, name, detail, position]: [String; 4]| {
+        let is_sequence = kind == "SEQUENCE";
         let kind = ObjectKind::parse(&mut Tokens::new(kind.as_bytes(), Quoting::default()))?;
         let object = ExistingDatabaseObject {
             trigger_order: position.parse().ok()?,
+            is_sequence,
             is_innodb: kind == ObjectKind::Table && detail == "InnoDB",
             needs_trust_function_creators: kind == ObjectKind::Function && detail == "unsafe",
             trigger_table: (kind == ObjectKind::Trigger).then_some(detail),
@@ -266,7 +283,7 @@ async fn read_settings(
     is_galera: bool,
 ) -> Result<RestoreServerSettings, ChangeFailure> {
     let mut session = RestoreSession::open(api, pod).await?;
-    let [packet_size, distrusts, annotates, revokes] = session
+    let [packet_size, distrusts, annotates, revokes, engine] = session
         .query_rows(SETTINGS_QUERY)
         .await?
         .pop()
@@ -287,6 +304,7 @@ async fn read_settings(
         rejects_unsafe_functions: distrusts == "1",
         annotates_logged_rows: annotates == "1",
         revokes_with_routines: revokes == "1",
+        defaults_to_innodb: engine == "InnoDB",
         wsrep_mode,
     })
 }

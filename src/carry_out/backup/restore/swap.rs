@@ -18,6 +18,7 @@ use crate::model::dump::meaning::ObjectKind;
 use crate::model::quote::quote_name;
 
 use super::blockers::{Blockers, LOCK_ERROR_CODES};
+use super::new_database::drop_unused_database;
 use super::session::RestoreSession;
 use super::survey::read_database_objects;
 use super::{RestoreStepError, Restorer};
@@ -128,8 +129,7 @@ impl Restorer<'_> {
         {
             let name = &record.database.name_on_cluster;
             if read_database_objects(session, name).await?.is_empty() {
-                session
-                    .execute(&format!("DROP DATABASE IF EXISTS {}", quote_name(name)))
+                drop_unused_database(self.api, (self.snapshot, self.ordinal), session, name)
                     .await?;
             }
         }

@@ -1,5 +1,6 @@
 //! Keeps a load in place from overwriting what clients write.
 
+use std::path::Path;
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -10,11 +11,19 @@ use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::carry_out::backup::loader::LoadError;
+use crate::carry_out::backup::reader::read_dump;
+use crate::carry_out::backup::run_in_thread;
+use crate::decide::operation::restore::in_place::writers::EndangeredClients;
+use crate::decide::restore::job::{RestoreInputs, RestoreJob};
 use crate::decide::restore::swap_script::script_lock_statement;
 use crate::decide::restore::write_counts::{CountedSessions, OTHER_WRITER_ERROR, WriteCounts};
-use crate::model::dump::OutgoingStatement;
+use crate::failure::Failure;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::dump::{DumpError, OutgoingStatement};
+use crate::model::names::Ordinal;
 use crate::model::quote::quote_string;
 use crate::model::sql::session::end_sessions_sql;
+use crate::observe::applications::password_holders::find_password_holders;
 
 use super::session::{RestoreSession, unreadable_result_error};
 use super::{RestoreStepError, Restorer};
@@ -80,6 +89,40 @@ impl Restorer<'_> {
             pod.name
         )).into())
     }
+}
+
+/// Looks for running clients whose rows a load in place on `server` could destroy.
+pub async fn find_endangered_clients(
+    api: &Api,
+    (snapshot, server): (&Snapshot, Ordinal),
+    inputs: &RestoreInputs,
+) -> Result<Option<EndangeredClients>, Failure> {
+    let Some(user) = inputs.unstopped_user(snapshot).filter(|_| {
+        !inputs.inventory.has_only_database_names
+            && inputs
+                .obstacle_to_staging(snapshot, inputs.estimate_table_bytes())
+                .is_some()
+    }) else {
+        return Ok(None);
+    };
+    let unreadable = |why: DumpError| Failure::refused(format!("{}: {why}", inputs.dump_path));
+    let translator = inputs.predict_translator(&RestoreJob::new(inputs, snapshot, server));
+    let file = read_dump(Path::new(&inputs.dump_path))
+        .map_err(unreadable)?
+        .with_options(&inputs.read_options);
+    let found = run_in_thread(move || translator.find_unprotected_statement(file)).await;
+    let Some(statement) = found.map_err(unreadable)? else {
+        return Ok(None);
+    };
+
+    let holders = Box::pin(find_password_holders(api, snapshot, user, None, &[])).await;
+    let holders = holders
+        .map_err(|why| Failure::unobserved(format!("the clients of {user} are unknown: {why}")))?;
+    let running = holders
+        .into_iter()
+        .filter(|it| it.is_connected || !it.pods.is_empty());
+    let clients = Vec::from_iter(running.map(|it| it.name()));
+    Ok((!clients.is_empty()).then_some(EndangeredClients { statement, clients }))
 }
 
 /// Returns `pod` when its server is writable, or does not answer even in a new session.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use crate::carry_out::backup::restore::scan_dump;
 use crate::carry_out::backup::restore::survey::survey_cluster;
+use crate::carry_out::backup::restore::writers::find_endangered_clients;
 use crate::carry_out::backup::storage::local::{PartialFile, remove_local_backup};
 use crate::carry_out::client_site::ClientTarget;
 use crate::cli::CommandLine;
@@ -264,6 +265,7 @@ impl LogicalRestorePreparation<'_> {
         .await?;
 
         let mut backup_description = None;
+        let mut endangered_clients = None;
         let dump_and_cluster_contents = match choose_restore_server(&snapshot) {
             Err(refusal) => Err(refusal),
             Ok(server) => {
@@ -273,7 +275,11 @@ impl LogicalRestorePreparation<'_> {
                 };
                 backup_description = source.description().cloned();
                 let reading = self.inspect_dump_and_server(site, &snapshot, server, source);
-                Ok(run_until_interrupted(process.signals, Box::pin(reading)).await?)
+                let inputs = run_until_interrupted(process.signals, Box::pin(reading)).await?;
+                let search = find_endangered_clients(&site.api, (&snapshot, server), &inputs);
+                endangered_clients =
+                    run_until_interrupted(process.signals, Box::pin(search)).await?;
+                Ok(inputs)
             }
         };
 
@@ -299,6 +305,7 @@ impl LogicalRestorePreparation<'_> {
             backup_description,
             pre_restore_dump_path: absolute_path_string(&self.files.pre_restore_backup_path)?,
             dump_and_cluster_contents,
+            endangered_clients,
         })
     }
 

@@ -28,6 +28,7 @@ use super::checks::standby::refuse_restore_into_standby;
 use super::plan::begin_decision::BeginDecision;
 
 use in_place::InPlaceRestore;
+use in_place::writers::EndangeredClients;
 use staged::StagedRestore;
 
 /// What the user requests with a logical `restore`.
@@ -47,6 +48,7 @@ pub struct RestoreRequest {
     /// The contents of the dump and of the cluster, from which the restore is planned. Holds a
     /// refusal if the cluster could not be queried.
     pub dump_and_cluster_contents: Result<RestoreInputs, Refusal>,
+    pub endangered_clients: Option<EndangeredClients>,
 }
 
 /// The two ways to restore a dump: through staging databases, or directly into the live databases.
@@ -122,6 +124,9 @@ fn choose_procedure(
     ensure_all_servers_respond(snapshot, "cannot be made read-only").map_err(|refusal| {
         refusal.with_evidence([format!("it must be loaded in place: {reason}")])
     })?;
+    if let Some(clients) = &request.endangered_clients {
+        return Err(clients.refusal(situation));
+    }
     Ok(LogicalRestore::InPlace(Box::new(InPlaceRestore::new(
         request, situation, job, &reason, snapshot,
     ))))

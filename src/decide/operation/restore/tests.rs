@@ -51,6 +51,7 @@ fn restore_intent(file: &str, version: &str) -> Intent {
     }];
     let request = RestoreRequest {
         backup_selection_flags: String::new(),
+        endangered_clients: None,
         backup_source_name: "dump.sql".to_owned(),
         backup_time: String::new(),
         backup_description: Some(backup),

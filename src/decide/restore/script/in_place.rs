@@ -5,21 +5,30 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::decide::restore::foreign_keys::{TableName, quote_table};
 use crate::decide::restore::load_plan::LoadTask;
 use crate::decide::restore::rewrite::StatementRewrite;
-use crate::decide::restore::survey::ExistingDatabaseObject;
+use crate::decide::restore::scope::RestoredDatabase;
+use crate::decide::restore::survey::{ExistingDatabaseObject, LiveDatabaseObjects};
 use crate::decide::restore::write_counts::{OTHER_WRITER_ERROR, WriteCounts, run_block_sql};
 use crate::model::dump::effects::may_overwrite_rows;
-use crate::model::dump::inventory::ObjectKey;
+use crate::model::dump::inventory::{DumpInventory, ObjectKey};
 use crate::model::dump::meaning::{
     CreateStatement, ObjectKind, ObjectName, RowChange, StatementMeaning,
 };
-use crate::model::dump::{DumpStatement, OutgoingStatement};
+use crate::model::dump::transaction::OpenTransaction;
+use crate::model::dump::{
+    DumpError, DumpLocation, DumpStatement, OutgoingStatement, with_utf8_charset,
+};
 use crate::model::quote::quote_string;
 
 use super::LoadTaskTranslator;
+use super::locks::{UNLOCK_SQL, uses_one_table};
 use super::writer_guard::{Overwrite, WriterGuard};
 
+/// It keeps clients from creating a table that they miss. For foreign keys, it is a missing table.
+/// The type of its column makes even an `INSERT IGNORE` fail.
+pub const PLACEHOLDER: &str = "(is_being_restored POINT CHECK (FALSE)) ENGINE = MyISAM";
+
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum TableState {
+pub(super) enum TableState {
     /// If it exists, a client has created it.
     Absent,
     /// It is a placeholder that rejects rows, and keeps clients from creating it.
@@ -37,7 +46,14 @@ enum TableState {
 #[derive(Default)]
 pub struct LiveObjects {
     states: BTreeMap<TableName, TableState>,
-    innodb: BTreeSet<TableName>,
+    /// The tables that may have another engine than InnoDB.
+    without_rollback: BTreeSet<TableName>,
+    /// Whether the dump has chosen a default engine other than InnoDB.
+    has_other_default_engine: bool,
+    /// Whether a `LOCK TABLES` of the dump is in force.
+    pub(super) has_own_locks: bool,
+    pub(super) has_sequences: bool,
+    pub(super) transaction: OpenTransaction,
     /// Whether a statement that was not understood may have created tables.
     may_have_others: bool,
     /// The names of stored functions, in lower case. A query that calls one may change rows.
@@ -51,11 +67,27 @@ pub struct LiveObjects {
 }
 
 impl LiveObjects {
-    pub fn add(&mut self, database: &str, key: &ObjectKey, object: &ExistingDatabaseObject) {
+    pub fn add_database(
+        &mut self,
+        database: &RestoredDatabase,
+        inventory: &DumpInventory,
+        live: &LiveDatabaseObjects,
+    ) {
+        for (key, object) in live
+            .iter()
+            .filter(|it| !database.drops_program_first(it.0, inventory))
+        {
+            self.add(&database.name_on_cluster, key, object);
+        }
+    }
+
+    fn add(&mut self, database: &str, key: &ObjectKey, object: &ExistingDatabaseObject) {
         if key.kind == ObjectKind::Table {
             let table = (database.to_owned(), key.name.clone());
-            self.innodb.extend(object.is_innodb.then(|| table.clone()));
+            self.without_rollback
+                .extend((!object.is_innodb).then(|| table.clone()));
             self.states.insert(table, TableState::Old);
+            self.has_sequences |= object.is_sequence;
         } else if key.kind == ObjectKind::Function {
             self.functions.insert(key.name.clone());
         }
@@ -68,16 +100,20 @@ impl LiveObjects {
     /// Those of the `dropped` tables that are `reserved` have a placeholder.
     pub fn remove_tables(&mut self, dropped: &BTreeSet<TableName>, reserved: BTreeSet<TableName>) {
         self.states.retain(|it, _| !dropped.contains(it));
+        self.without_rollback.retain(|it| !dropped.contains(it));
         self.states
             .extend(reserved.into_iter().map(|it| (it, TableState::Reserved)));
     }
 
-    fn is_function_called_by(&self, statement: &DumpStatement) -> bool {
-        let mut calls = statement.tokens().zip(statement.tokens().skip(1));
+    pub(super) fn is_function_called_by(&self, statement: &DumpStatement) -> bool {
+        let mut previous = None;
         !self.functions.is_empty()
-            && calls.any(|(name, next)| {
-                next.is_keyword_or_symbol("(")
-                    && self.functions.contains(&name.unquoted().to_lowercase())
+            && statement.tokens().any(|token| {
+                previous.replace(token).is_some_and(|name| {
+                    token.is_keyword_or_symbol("(")
+                        && name.is_identifier()
+                        && self.functions.contains(&name.unquoted().to_lowercase())
+                })
             })
     }
 }
@@ -91,28 +127,62 @@ impl LoadTaskTranslator {
         self
     }
 
+    /// The first statement that can destroy a row which a client writes while it runs.
+    pub fn find_unprotected_statement(
+        mut self,
+        statements: impl Iterator<Item = Result<DumpStatement, DumpError>>,
+    ) -> Result<Option<DumpLocation>, DumpError> {
+        for statement in statements {
+            self.translate_in_place(&statement?);
+        }
+        Ok(self.writer_guard.and_then(|it| it.first_unprotected))
+    }
+
     pub(super) fn translate_in_place(
         &mut self,
         statement: &DumpStatement,
     ) -> Vec<OutgoingStatement> {
+        // Each table gets its own lock.
+        if let StatementMeaning::Drop { kind, names } = &statement.meaning
+            && names.len() > 1
+        {
+            let mut single = statement.clone();
+            return Vec::from_iter(names.iter().flat_map(|name| {
+                single.meaning = StatementMeaning::Drop {
+                    kind: *kind,
+                    names: vec![name.clone()],
+                };
+                self.translate_in_place(&single)
+            }));
+        }
+
         let translated = self.translate_statement(statement, false);
         if translated.is_empty() {
             return translated;
         }
         let overwrite = self.overwrite_by(statement);
+        let protection = overwrite
+            .map(|it| self.protection_of(statement, it))
+            .unwrap_or_default();
+        self.live.has_own_locks &= protection.lock.is_empty();
         self.follow(statement);
         let guard = self.writer_guard.as_mut();
-        let mut script = guard.map_or_else(Vec::new, |it| it.before(statement, overwrite));
+        let mut script =
+            guard.map_or_else(Vec::new, |it| it.before(statement, overwrite, protection));
         script.extend(translated);
         script
     }
 
-    fn live_name(&self, statement: &DumpStatement, name: &ObjectName) -> Option<TableName> {
+    pub(super) fn live_name(
+        &self,
+        statement: &DumpStatement,
+        name: &ObjectName,
+    ) -> Option<TableName> {
         let database = self.job.scope.find_database(statement.database_of(name))?;
         Some((database.name_on_cluster.clone(), name.name.clone()))
     }
 
-    fn state_of(&self, statement: &DumpStatement, name: &ObjectName) -> TableState {
+    pub(super) fn state_of(&self, statement: &DumpStatement, name: &ObjectName) -> TableState {
         let table = self.live_name(statement, name);
         match table.as_ref().map(|it| self.live.states.get(it)) {
             Some(Some(state)) => *state,
@@ -147,6 +217,16 @@ impl LoadTaskTranslator {
                         .is_some_and(|it| it.is_created)
             }
         }
+    }
+
+    /// A client may have replaced a stand-in by a table of its own.
+    pub(super) fn drop_stand_in(
+        &self,
+        statement: &DumpStatement,
+        name: &ObjectName,
+    ) -> Option<OutgoingStatement> {
+        let table = self.live_name(statement, name)?;
+        (self.state_of(statement, name) == TableState::StandIn).then(|| drop_if_empty(&table))
     }
 
     pub(super) fn has_created_program(
@@ -202,15 +282,26 @@ impl LoadTaskTranslator {
         {
             rewrite = rewrite.replace(opening.span(), "(CHECK (FALSE), ");
         }
-        match self.live_name(statement, name) {
-            Some(table) if self.state_of(statement, name) == TableState::Absent => vec![
+        match (
+            self.live_name(statement, name),
+            self.state_of(statement, name),
+        ) {
+            // A client may have dropped or replaced the placeholder.
+            (Some(table), TableState::Reserved) if uses_one_table(statement) => {
+                let quoted = quote_table(&table);
+                let mut script =
+                    with_utf8_charset(format!("CREATE TABLE IF NOT EXISTS {quoted} {PLACEHOLDER}"));
+                script.extend(with_utf8_charset(format!("LOCK TABLES {quoted} WRITE")));
+                script.extend([
+                    require_empty(&table, ""),
+                    rewrite.with_or_replace_clause(creation).finish(),
+                    UNLOCK_SQL.to_owned().into(),
+                ]);
+                script
+            }
+            (Some(table), TableState::Absent | TableState::Reserved | TableState::StandIn) => vec![
                 drop_if_empty(&table),
                 rewrite.without_conditions(&name.span).finish(),
-            ],
-            // A client may have replaced the placeholder.
-            Some(table) if self.state_of(statement, name) == TableState::Reserved => vec![
-                require_empty(&table, ""),
-                rewrite.with_or_replace_clause(creation).finish(),
             ],
             _ if self.replaces_old_table(statement, creation) => {
                 vec![rewrite.with_or_replace_clause(creation).finish()]
@@ -228,13 +319,18 @@ impl LoadTaskTranslator {
         };
         let destroys_rows = match &statement.meaning {
             StatementMeaning::ChangeRows { table, change } => {
+                let is_unknown = self.state_of(statement, table) == TableState::Unknown;
                 let table = self.live_name(statement, table)?;
                 let runs_program = *change != RowChange::SwitchKeys
                     && (self.live.indirect_targets.contains(&table)
-                        || !self.inventory.is_from_mariadb_dump
-                            && self.live.is_function_called_by(statement));
+                        || self.live.is_function_called_by(statement));
+                let can_roll_back = if runs_program || is_unknown {
+                    self.live.without_rollback.is_empty()
+                } else {
+                    !self.live.without_rollback.contains(&table)
+                };
                 return (runs_program || may_overwrite_rows(statement)).then(|| match change {
-                    _ if !self.live.innodb.contains(&table) => Overwrite::AnyRows,
+                    _ if !can_roll_back => Overwrite::AnyRows,
                     RowChange::Computed => Overwrite::ComputedRows,
                     _ => Overwrite::ListedRows,
                 });
@@ -260,7 +356,12 @@ impl LoadTaskTranslator {
             StatementMeaning::Query | StatementMeaning::Set(_) | StatementMeaning::Other => {
                 let may_overwrite =
                     may_overwrite_rows(statement) || self.live.is_function_called_by(statement);
-                return may_overwrite.then(|| Overwrite::of_unclassified(statement));
+                return may_overwrite.then(|| match Overwrite::of_unclassified(statement) {
+                    Overwrite::AnyRows if self.live.without_rollback.is_empty() => {
+                        Overwrite::ComputedRows
+                    }
+                    other => other,
+                });
             }
             _ => may_overwrite_rows(statement),
         };
@@ -268,11 +369,21 @@ impl LoadTaskTranslator {
     }
 
     fn follow(&mut self, statement: &DumpStatement) {
+        self.live.transaction.follow(statement);
+        let mentions = |words| statement.tokens().skip_past(words).is_some();
         match &statement.meaning {
+            StatementMeaning::TransactionControl if !mentions(&["COMMIT"]) => {
+                self.live.has_own_locks = mentions(&["LOCK"])
+            }
+            StatementMeaning::Set(_) if mentions(&["default_storage_engine", "storage_engine"]) => {
+                self.live.has_other_default_engine = !mentions(&["InnoDB", "'InnoDB'"])
+            }
+
             StatementMeaning::Create(creation) => {
                 let database = statement.database_of(&creation.name);
                 self.live.begun_databases.insert(database.to_owned());
                 if creation.kind == ObjectKind::Table {
+                    self.live.has_sequences |= mentions(&["SEQUENCE"]);
                     self.follow_creation(statement, creation);
                 } else if let Some((live_database, _)) = self.live_name(statement, &creation.name) {
                     let key = ObjectKey::new(creation.kind, &creation.name.name);
@@ -298,11 +409,10 @@ impl LoadTaskTranslator {
                 }
             }
             StatementMeaning::AlterTable(name)
-                if statement.tokens().skip_past(&["ENGINE"]).is_some() =>
+                if mentions(&["ENGINE"]) && !mentions(&["InnoDB"]) =>
             {
-                if let Some(table) = self.live_name(statement, name) {
-                    self.live.innodb.remove(&table);
-                }
+                let table = self.live_name(statement, name);
+                self.live.without_rollback.extend(table);
             }
             StatementMeaning::Other if !statement.tokens().consume_if_next(&["DO"]) => {
                 self.live.may_have_others = true;
@@ -325,10 +435,19 @@ impl LoadTaskTranslator {
         };
         self.live.indirect_targets.remove(&table);
         let object = self.object_to_load(statement, ObjectKind::Table, name);
-        if object.is_some_and(|it| it.table_details.engine.as_deref() == Some("innodb")) {
-            self.live.innodb.insert(table.clone());
+        let is_innodb = match object.and_then(|it| it.table_details.engine.as_deref()) {
+            Some(engine) => engine == "innodb",
+            None if statement.tokens().skip_past(&["LIKE"]).is_some()
+                && !self.live.without_rollback.is_empty() =>
+            {
+                false
+            }
+            None => self.job.defaults_to_innodb && !self.live.has_other_default_engine,
+        };
+        if is_innodb || self.creates_stand_in(statement, name) {
+            self.live.without_rollback.remove(&table);
         } else {
-            self.live.innodb.remove(&table);
+            self.live.without_rollback.insert(table.clone());
         }
         let state = if self.creates_stand_in(statement, name) {
             TableState::StandIn
@@ -359,7 +478,8 @@ fn require_empty(table: &TableName, then: &str) -> OutgoingStatement {
     ));
     run_block_sql(&format!(
         "IF EXISTS (SELECT 1 FROM information_schema.TABLES \
-         WHERE TABLE_SCHEMA = {database} AND TABLE_NAME = {name} AND TABLE_TYPE = 'BASE TABLE') THEN \
+         WHERE TABLE_SCHEMA = {database} AND TABLE_NAME = {name} AND \
+         TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED')) THEN \
          IF EXISTS (SELECT 1 FROM {table}) THEN \
          SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = {OTHER_WRITER_ERROR}, MESSAGE_TEXT = {message}; END IF; \
          {then} END IF"

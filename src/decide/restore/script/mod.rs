@@ -2,8 +2,12 @@
 
 mod databases;
 mod in_place;
+mod locks;
 mod rows;
 mod writer_guard;
+
+#[cfg(test)]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,7 +19,7 @@ use crate::model::dump::meaning::{CreateStatement, ObjectKind, ObjectName, State
 use crate::model::dump::{DumpError, DumpStatement, OutgoingStatement, with_utf8_charset};
 use crate::model::quote::quote_qualified_name;
 
-pub use self::in_place::LiveObjects;
+pub use self::in_place::{LiveObjects, PLACEHOLDER};
 use self::writer_guard::WriterGuard;
 use super::foreign_keys::TableName;
 use super::idle_settings::IdleSettingsFilter;
@@ -441,6 +445,11 @@ impl LoadTaskTranslator {
     ) -> Vec<OutgoingStatement> {
         if self.skips_drop(statement, kind, name) {
             return Vec::new();
+        }
+        if kind == ObjectKind::Table
+            && let Some(drop) = self.drop_stand_in(statement, name)
+        {
+            return vec![drop];
         }
 
         let database = self.object_to_load(statement, kind, name).and_then(|_| {

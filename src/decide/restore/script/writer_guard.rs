@@ -1,13 +1,15 @@
 //! Stops a load in place before it overwrites what another session has written.
 //!
 //! A statement that can destroy rows runs between two checks of the server's counters. Changes of
-//! rows are committed only after the second. What a server cannot roll back, that one can only report.
+//! rows are committed only after the second. What a server cannot roll back runs under a lock, if one
+//! can cover it. Otherwise the second check can only report.
 
 use crate::decide::restore::write_counts::{WriteCounts, run_block_sql};
-use crate::model::dump::meaning::StatementMeaning;
+use crate::model::dump::effects::reads_row_count;
 use crate::model::dump::{DumpLocation, DumpStatement, OutgoingStatement};
 
 use super::BYTES_PER_TRANSACTION;
+use super::locks::UNLOCK_SQL;
 
 const COMMIT_SQL: &str = "SET autocommit = @@autocommit OR @kubectl_mariadb_commits";
 
@@ -54,7 +56,7 @@ impl Overwrite {
         }
     }
 
-    const fn is_reversible(self) -> bool {
+    pub(super) const fn is_reversible(self) -> bool {
         matches!(self, Self::ListedRows | Self::ComputedRows)
     }
 
@@ -80,11 +82,20 @@ impl Overwrite {
     }
 }
 
+#[derive(Default)]
+pub(super) struct Protection {
+    /// The statements that lock the table, if any.
+    pub lock: Vec<OutgoingStatement>,
+    /// Whether no row can be lost that a client writes while the statement runs.
+    pub is_complete: bool,
+}
+
 pub(super) struct WriterGuard {
     /// The counts of all other sessions, if they write nothing.
     expected: WriteCounts,
     /// The last statement, if it awaits its second check.
-    unchecked: Option<(Overwrite, DumpLocation)>,
+    unchecked: Option<(Overwrite, Protection, DumpLocation)>,
+    pub first_unprotected: Option<DumpLocation>,
     uncommitted_bytes: usize,
 }
 
@@ -93,6 +104,7 @@ impl WriterGuard {
         Self {
             expected,
             unchecked: None,
+            first_unprotected: None,
             uncommitted_bytes: 0,
         }
     }
@@ -102,9 +114,14 @@ impl WriterGuard {
         &mut self,
         statement: &DumpStatement,
         overwrite: Option<Overwrite>,
+        protection: Protection,
     ) -> Vec<OutgoingStatement> {
+        if overwrite.is_some() && !protection.is_complete {
+            self.first_unprotected
+                .get_or_insert_with(|| statement.location.clone());
+        }
         self.uncommitted_bytes += statement.text.len();
-        if let Some((last, _)) = &self.unchecked {
+        if let Some((last, ..)) = &self.unchecked {
             let shares_transaction = (*last, overwrite)
                 == (Overwrite::ListedRows, Some(Overwrite::ListedRows))
                 && self.uncommitted_bytes < BYTES_PER_TRANSACTION;
@@ -119,7 +136,8 @@ impl WriterGuard {
 
         let mut script = self.finish();
         if let Some(overwrite) = overwrite {
-            if script.is_empty() {
+            if script.is_empty() || !protection.lock.is_empty() {
+                script.extend(protection.lock.clone());
                 script.push(self.check(STOPPED, statement.location.clone()));
             }
             script.extend(
@@ -128,7 +146,7 @@ impl WriterGuard {
                     .into_iter()
                     .map(OutgoingStatement::from),
             );
-            self.unchecked = Some((overwrite, statement.location.clone()));
+            self.unchecked = Some((overwrite, protection, statement.location.clone()));
             self.uncommitted_bytes = statement.text.len();
         }
         script
@@ -136,11 +154,11 @@ impl WriterGuard {
 
     /// Returns the check of the last statement.
     pub(super) fn finish(&mut self) -> Vec<OutgoingStatement> {
-        let Some((last, at)) = self.unchecked.take() else {
+        let Some((last, protection, at)) = self.unchecked.take() else {
             return Vec::new();
         };
         let mut script = vec![self.check(
-            if last.is_reversible() {
+            if protection.is_complete {
                 STOPPED
             } else {
                 TOO_LATE
@@ -148,6 +166,7 @@ impl WriterGuard {
             at,
         )];
         script.extend((last != Overwrite::Irreversible).then(|| COMMIT_SQL.to_owned().into()));
+        script.extend((!protection.lock.is_empty()).then(|| UNLOCK_SQL.to_owned().into()));
         script
     }
 
@@ -157,11 +176,4 @@ impl WriterGuard {
             location: Some(location),
         }
     }
-}
-
-fn reads_row_count(statement: &DumpStatement) -> bool {
-    use StatementMeaning::{ChangeRows, Query, Set};
-
-    matches!(statement.meaning, ChangeRows { .. } | Query | Set(_))
-        && statement.tokens().skip_past(&["ROW_COUNT"]).is_some()
 }

@@ -1,6 +1,7 @@
 //! Loads in place, beside clients that `read_only` does not stop.
 
 use std::fs;
+use std::path::PathBuf;
 use std::process::Child;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -216,7 +217,35 @@ const STOPS: Race = Race {
     expected: None,
 };
 
-const RACES: [Race; 10] = [
+/// Its lock lets the load pass its check, and makes it wait until the row is committed.
+const SLOW_CLIENT: &str =
+    "BEGIN; SELECT * FROM t FOR UPDATE; DO SLEEP(8); INSERT t VALUES (424242); COMMIT";
+
+const RACES: [Race; 14] = [
+    Race {
+        pause: "SELECT",
+        script: "TRUNCATE t; DO 1",
+        client: SLOW_CLIENT,
+        ..STOPS
+    },
+    Race {
+        pause: "DO 1; SELECT",
+        script: "DROP TABLE IF EXISTS missing, t",
+        client: SLOW_CLIENT,
+        ..STOPS
+    },
+    Race {
+        pause: "SELECT",
+        script: "CREATE TABLE t (id INT PRIMARY KEY); CREATE VIEW v AS SELECT id FROM t; INSERT v VALUES (2)",
+        client: "CREATE OR REPLACE TABLE t (id INT); BEGIN; INSERT t VALUES (424242); DO SLEEP(8); COMMIT",
+        ..STOPS
+    },
+    Race {
+        pause: "CREATE TABLE fresh (id INT); DO",
+        script: "DROP TABLE fresh; CREATE VIEW fresh AS SELECT 1",
+        client: "CREATE OR REPLACE TABLE fresh (id INT); INSERT fresh VALUES (424242)",
+        ..STOPS
+    },
     Race {
         script: "DELETE FROM t",
         ..STOPS
@@ -358,8 +387,8 @@ pub fn script_beside_a_client(stage: &TestStage) -> Result<()> {
                 };
                 stage
                     .cluster
-                    .sql(primary, &format!("SELECT MAX(id) FROM shop.{table}"))?
-                    == "424242"
+                    .sql(primary, &format!("SELECT MAX(id) FROM shop.{table}"))
+                    .is_ok_and(|it| it == "424242")
             }
             None => false,
         };
@@ -369,5 +398,122 @@ pub fn script_beside_a_client(stage: &TestStage) -> Result<()> {
     }
     ensure!(failures.is_empty(), "{failures:#?}");
     stage.cluster.sql(primary, "DROP USER caller")?;
+    drop_databases(stage)
+}
+
+fn write_script(stage: &TestStage, script: &str) -> Result<PathBuf> {
+    let file = stage.artifacts_folder.join("script.sql");
+    fs::write(&file, format!("USE shop; {script};\n"))?;
+    Ok(file)
+}
+
+/// An application's account cannot stop its clients. Only what a lock or rollback covers runs beside them.
+pub fn with_limited_account(stage: &TestStage) -> Result<()> {
+    const LOGIN: [&str; 2] = [
+        "--db-user=writer",
+        "--password-from=secret/limited:password",
+    ];
+    const SHOP: &str = "CREATE DATABASE shop; CREATE TABLE shop.t (id INT PRIMARY KEY); \
+        INSERT shop.t VALUES (1); GRANT ALL ON shop.* TO writer";
+
+    let cluster = &stage.cluster;
+    let primary = writable_ordinal(stage)?;
+    drop_databases(stage)?;
+    cluster.sql(primary, SHOP)?;
+    let password = format!("--from-literal=password={}", cluster.secrets.writer);
+    cluster.kubectl(&["create", "secret", "generic", "limited", &password])?;
+    let load = |script, exit, rows| {
+        restore(stage, &write_script(stage, script)?, &LOGIN, exit)?;
+        ensure!(
+            cluster.sql(primary, "SELECT id FROM shop.t")? == rows,
+            "{script}"
+        );
+        Ok(())
+    };
+
+    let client = cluster.connect_writer(&cluster.pod(primary)?)?;
+    load(
+        "TRUNCATE t; INSERT t VALUES (2); UPDATE t SET id = 3",
+        0,
+        "3",
+    )?;
+    load("DELETE FROM t; EXECUTE IMMEDIATE 'DO 1'", 5, "3")?;
+    drop(client);
+    load("DELETE FROM t; EXECUTE IMMEDIATE 'DO 1'", 0, "")?;
+
+    cluster.kubectl(&["delete", "secret", "limited"])?;
+    cluster.sql(primary, "REVOKE ALL ON shop.* FROM writer")?;
+    drop_databases(stage)
+}
+
+/// A revert drops the database that the load has created, unless a client uses it.
+pub fn new_database_is_reverted(stage: &TestStage) -> Result<()> {
+    let primary = writable_ordinal(stage)?;
+    let is_galera = stage.cluster.shape.kind == ClusterKind::Galera;
+    let member = if is_galera { 1 } else { primary };
+    write_script(
+        stage,
+        "CREATE TABLE t (id INT); DO SLEEP(4); CALL missing()",
+    )?;
+    for (has_client, left) in [(false, ""), (true, "shop")] {
+        drop_databases(stage)?;
+        let args = [
+            "restore",
+            "db",
+            "--from=script.sql",
+            "--yes",
+            LONG_POD_TIMEOUT_FLAG,
+        ];
+        let mut plugin = spawn_plugin(stage, &args)?;
+        let mut client = None;
+        while plugin.try_wait()?.is_none() {
+            if has_client && client.is_none() {
+                client = connect(stage, member).ok();
+                client.take_if(|it| it.query_drop("USE shop").is_err());
+            }
+            thread::sleep(Duration::from_millis(100));
+        }
+        ensure!(plugin.wait()?.code() == Some(1));
+        ensure!(stage.cluster.sql(primary, "SHOW DATABASES LIKE 'shop'")? == left);
+    }
+    ensure!(
+        stage
+            .cluster
+            .sql(primary, "SHOW TABLES IN shop")?
+            .is_empty()
+    );
+    drop_databases(stage)
+}
+
+/// Rows that only another Galera member has are saved before they are replaced.
+pub fn rows_of_another_member(stage: &TestStage) -> Result<()> {
+    const TABLE: &str = "CREATE TABLE shop.t (id INT PRIMARY KEY)";
+
+    for (shared, own, last_statement) in [
+        ("DO 1", TABLE, "SELECT 1"),
+        (&format!("{TABLE} ENGINE = MyISAM"), "DO 1", "SELECT 1"),
+        (&format!("{TABLE} ENGINE = Aria"), "DO 1", "DO 1"),
+    ] {
+        drop_databases(stage)?;
+        stage
+            .cluster
+            .sql(1, &format!("CREATE DATABASE shop; {shared}"))?;
+        stage
+            .cluster
+            .sql(1, &format!("SET wsrep_on = OFF; {own}; {INSERT}"))?;
+        let script = format!("DROP TABLE IF EXISTS t; {TABLE}; {last_statement}");
+        let ended = restore(stage, &write_script(stage, &script)?, &[], 0)?;
+        ensure!(
+            ended.stdout.contains("saved.db-1"),
+            "{shared}: {}",
+            ended.stdout
+        );
+        ensure!(stage.cluster.sql(1, "SELECT id FROM shop.t")?.is_empty());
+
+        let saved = stage.artifacts_folder.join("saved.db-1");
+        restore(stage, &saved, &[], 0)?;
+        ensure!(stage.cluster.sql(0, "SELECT id FROM shop.t")? == "424242");
+        fs::remove_file(saved)?;
+    }
     drop_databases(stage)
 }

@@ -5,13 +5,13 @@
 
 mod procedure;
 mod steps;
+pub mod writers;
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
 use crate::decide::operation::plan::action_results::PreRestoreDump;
-use crate::decide::pod_loss::may_have_writing_probe;
 use crate::decide::restore::affected_tables::AffectedTables;
 use crate::decide::restore::job::{RestoreInputs, RestoreJob, StagingObstacle};
 use crate::model::backup::{BackupFileInfo, join_database_names};
@@ -20,9 +20,7 @@ use crate::model::names::Ordinal;
 
 use crate::decide::operation::restore::RestoreRequest;
 
-use self::steps::{
-    currently_writable_servers, has_read_only_transactions, servers_to_make_writable,
-};
+use self::steps::{currently_writable_servers, servers_to_make_writable};
 
 /// How often the databases are saved in a row, if clients keep changing them.
 const MAX_SAVES: u8 = 4;
@@ -123,12 +121,7 @@ impl InPlaceRestore {
         snapshot: &Snapshot,
     ) -> Self {
         let can_block_writes = situation.pre_restore_state.limited_account.is_none();
-        // A probe that writes would restart the server during the load.
-        let stops_privileged_writers = can_block_writes
-            && currently_writable_servers(snapshot).next().is_some()
-            && currently_writable_servers(snapshot).all(|it| {
-                !has_read_only_transactions(snapshot, it) && !may_have_writing_probe(snapshot, it)
-            });
+        let stops_privileged_writers = situation.can_stop_privileged_writers(snapshot);
         let ignores_writers = situation.selection.ignores_writers;
         let mut tables = AffectedTables::default();
         for database in &job.scope.databases {

@@ -46,6 +46,11 @@ impl Procedure for InPlaceRestore {
         let later_writes = self.files_with_writes_during_load.iter();
         let later_writes: String = later_writes
             .map(|file| format!(". If clients wrote during the load, that is in {file}"))
+            .chain(
+                self.closing_remarks
+                    .iter()
+                    .map(|it| format!(". {}", it.trim_end_matches('.'))),
+            )
             .collect();
         let cause = match rejection.strip_prefix(&format!("error {OTHER_WRITER_ERROR}")) {
             Some(reason) => format!("the load has stopped{reason}"),

@@ -6,7 +6,7 @@ use super::{Body, KEEPS, group};
 use crate::groups::TestGroup;
 use crate::{dumps, in_place, swaps};
 
-const TRIALS: [(&str, Body); 11] = [
+const TRIALS: [(&str, Body); 12] = [
     ("rejected", dumps::rejected),
     ("interrupted", dumps::interrupted),
     ("parts_of_a_backup", dumps::parts_of_a_backup),
@@ -16,11 +16,15 @@ const TRIALS: [(&str, Body); 11] = [
     ("root_in_place", in_place::root_during_load_in_place),
     ("late_writer_in_place", in_place::late_writer),
     ("script_in_place", in_place::script_beside_a_client),
+    ("new_database", in_place::new_database_is_reverted),
     ("swap_obstacles", swaps::obstacles),
     ("swap_interrupted_anywhere", swaps::interrupted_anywhere),
 ];
 
-const GALERA_TRIALS: [(&str, Body); 7] = [
+const SINGLE_TRIALS: [(&str, Body); 1] = [("limited_account", in_place::with_limited_account)];
+
+const GALERA_TRIALS: [(&str, Body); 8] = [
+    ("rows_of_another_member", in_place::rows_of_another_member),
     ("swap_beside_related_writes", swaps::beside_related_writes),
     ("swap_outlives_the_plugin", swaps::outlives_the_plugin),
     ("swap_outlives_its_member", swaps::outlives_its_member),
@@ -46,12 +50,14 @@ pub(super) fn restore_groups() -> Vec<TestGroup> {
         ),
     ];
     let of_shape = |(kind, shape): (&str, ClusterShape)| {
-        let of_galera = GALERA_TRIALS
-            .iter()
-            .filter(|_| shape.kind == ClusterKind::Galera);
+        let of_kind: &[_] = match shape.kind {
+            ClusterKind::Single => &SINGLE_TRIALS,
+            ClusterKind::Galera => &GALERA_TRIALS,
+            _ => &[],
+        };
         let named = TRIALS
             .iter()
-            .chain(of_galera)
+            .chain(of_kind)
             .map(|(name, body)| (format!("dumps::{name}::{kind}"), *body));
         let named = Vec::from_iter(named);
         let trials = Vec::from_iter(
