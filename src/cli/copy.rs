@@ -8,6 +8,7 @@ use clap::{Args, ValueHint};
 
 use super::CommandLine;
 use super::global::ConnectionArgs;
+use super::pod_name::PodName;
 use super::write::ChangeFlags;
 
 /// Copy or move databases and their accounts to another installation
@@ -36,6 +37,9 @@ pub struct CopyArgs {
     /// Copy one database under this name, with its events disabled
     #[arg(long, value_name = "DB")]
     pub into: Option<String>,
+    /// Server of SOURCE to read [default: as `backup create`; with --final, the primary]
+    #[arg(id = "pod", long = "from", value_name = "POD")]
+    pub from: Option<PodName>,
     /// Namespace of SOURCE
     #[arg(long, value_name = "NAME")]
     pub source_namespace: Option<String>,

@@ -143,7 +143,7 @@ impl PreparedDump {
         let tables: BTreeSet<_> = catalog
             .tables
             .iter()
-            .filter(|table| table.kind != TableKind::BrokenView)
+            .filter(|table| !matches!(table.kind, TableKind::BrokenView | TableKind::BrokenMerge))
             .map(|table| table.name.clone())
             .chain(options.extra_views.iter().map(|view| view.name.clone()))
             .collect();
@@ -169,9 +169,9 @@ impl PreparedDump {
     ) -> String {
         let plan = &self.plan;
         let mut common_options: Vec<String> = plan
-            .ignored_views
+            .unreadable_objects
             .iter()
-            .map(|view| format!("--ignore-table={view}"))
+            .map(|name| format!("--ignore-table={name}"))
             .collect();
         if plan.includes_row_history {
             common_options.push("--dump-history".to_owned());

@@ -266,7 +266,7 @@ impl<'a> BackupTask<'a> {
         };
         Ok((
             self.build_description(now_in_whole_seconds(self.clock), dump),
-            plan.ignored_views,
+            plan.unreadable_objects,
         ))
     }
 

@@ -25,8 +25,8 @@ pub struct SavedTables {
 pub struct UnsharedTables {
     /// The tables that the saved member lacks.
     pub missing: BTreeSet<TableName>,
-    /// The checksums of the tables in which a member has other rows.
-    pub checksums: BTreeMap<Ordinal, BTreeMap<TableName, String>>,
+    /// The row counts and checksums of the tables in which a member has other rows.
+    pub checksums: BTreeMap<Ordinal, BTreeMap<TableName, [String; 2]>>,
 }
 
 pub struct Checksum {

@@ -14,7 +14,7 @@ const MAX_LISTED_NAMES: usize = 30;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DumpPlan {
     /// Views that cannot be read, and would make the dump fail.
-    pub ignored_views: Vec<QualifiedName>,
+    pub unreadable_objects: Vec<QualifiedName>,
     pub includes_row_history: bool,
     /// Whether FLOAT values and tables outside of the snapshot have to be checked after the dump.
     pub may_be_inexact: bool,
@@ -60,10 +60,15 @@ pub fn plan_dump(catalog: &DumpCatalog, is_write_free: bool) -> DumpPlan {
         plan.omission_notes
             .push(format!("the folder {folder}, which is not a database"));
     }
-    for view in tables_of_kind(TableKind::BrokenView) {
-        let note = format!("the view {}, which cannot be read", view.name);
-        plan.missing_parts.push(note);
-        plan.ignored_views.push(view.name.clone());
+    for (kind, noun) in [
+        (TableKind::BrokenView, "view"),
+        (TableKind::BrokenMerge, "MERGE table"),
+    ] {
+        for table in tables_of_kind(kind) {
+            plan.missing_parts
+                .push(format!("the {noun} {}, which cannot be read", table.name));
+            plan.unreadable_objects.push(table.name.clone());
+        }
     }
 
     // mariadb-dump rejects `--dump-history` if any table is versioned by transaction.

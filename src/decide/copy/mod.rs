@@ -12,7 +12,7 @@ use crate::decide::pod_loss::loss_with_pod;
 use crate::decide::pod_loss::may_lose_data_to_probe;
 use crate::decide::sql::ServerSelector;
 use crate::decide::sql::SqlEffect;
-use crate::decide::sql::choose_server;
+use crate::decide::sql::{choose_server, synced_members};
 use crate::decide::unsupported::ensure_is_supported;
 use crate::failure::Failure;
 use crate::model::backup::Database;
@@ -28,6 +28,8 @@ pub struct CopyRequest<'a> {
     pub target: &'a Snapshot,
     pub is_final: bool,
     pub into: Option<&'a str>,
+    /// The server that the user has chosen.
+    pub pod: Option<&'a str>,
 }
 
 impl CopyRequest<'_> {
@@ -44,7 +46,7 @@ impl CopyRequest<'_> {
             {
                 ensure_unlocked(source, Conflict::Unfinished)?;
             }
-            return Ok(choose_backup_source(source, None)?.ordinal);
+            return Ok(choose_backup_source(source, self.pod)?.ordinal);
         }
 
         ensure_unlocked(source, Conflict::Unfinished)?;
@@ -84,7 +86,17 @@ impl CopyRequest<'_> {
                 .with_hint(without_final));
             }
         }
-        Ok(choose_server(source, &ServerSelector::Primary, SqlEffect::ReadsOnly)?.ordinal)
+        let primary =
+            choose_server(source, &ServerSelector::Primary, SqlEffect::ReadsOnly)?.ordinal;
+        let Some(pod) = self.pod else {
+            return Ok(primary);
+        };
+        let chosen = choose_backup_source(source, self.pod)?.ordinal;
+        if chosen != primary && !synced_members(source).contains(&chosen) {
+            return Err(Failure::refused(format!("{pod} may lack the last writes"))
+                .with_hint("leave out --from"));
+        }
+        Ok(chosen)
     }
 
     /// `all` are the databases of users, of which `selected` are copied.

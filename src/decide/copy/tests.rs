@@ -23,6 +23,7 @@ fn a_copy_that_would_do_harm_is_refused() {
         (&source, false, Some("SHOP"), 0..1, Some("both the source")),
     ] {
         let request = CopyRequest {
+            pod: None,
             source: &source,
             target,
             is_final,

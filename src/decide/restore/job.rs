@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::model::backup::BackupFileInfo;
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
+use crate::model::dump::effects::find_named_databases;
 use crate::model::dump::inventory::{DumpInventory, DumpedAccountFormat, DumpedObject, ObjectKey};
 use crate::model::dump::meaning::{Account, ObjectKind};
 use crate::model::dump::{DumpLocation, DumpReadOptions};
@@ -56,6 +57,9 @@ pub struct RestoreJob {
     pub can_lock_tables: bool,
     #[serde(default)]
     pub defaults_to_innodb: bool,
+    /// What the backup lacks, if it is incomplete.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_parts: Vec<String>,
     /// The global variables that are changed for the duration of the restore.
     #[serde(rename = "settings")]
     pub temporary_settings: Vec<TemporarySetting>,
@@ -120,6 +124,18 @@ pub struct RestoreInputs {
 }
 
 impl RestoreJob {
+    /// What must follow the name of the backup in the result.
+    #[must_use]
+    pub fn describe_missing_parts(&self) -> String {
+        if self.missing_parts.is_empty() {
+            return String::new();
+        }
+        format!(
+            ", which is INCOMPLETE: it lacks {}",
+            self.missing_parts.join("; ")
+        )
+    }
+
     /// Creates the job for loading the dump into the member `server`.
     #[must_use]
     pub fn new(situation: &RestoreInputs, snapshot: &Snapshot, server: Ordinal) -> Self {
@@ -175,6 +191,7 @@ impl RestoreJob {
                 .get(&server)
                 .is_some_and(|it| it.defaults_to_innodb),
             temporary_settings: Vec::new(),
+            missing_parts: Vec::new(),
             inventory: Some(Arc::clone(inventory)),
         };
         job.temporary_settings = job.required_settings(inventory, pre_restore_state, server);
@@ -361,6 +378,18 @@ impl RestoreInputs {
             obstacles.push("it may not write to the database mysql".to_owned());
         }
         obstacles
+    }
+
+    /// The existing databases that are not restored, but that a statement of the file may change.
+    #[must_use]
+    pub fn other_named_databases(&self) -> BTreeSet<String> {
+        let (scope, statements) = (&self.scope, self.inventory.unclassified_statements());
+        statements
+            .filter(|it| scope.runs_unclassified_in(&it.database))
+            .flat_map(find_named_databases)
+            .filter(|it| scope.find_database(it).is_none() && scope.restored_as(it).is_none())
+            .filter(|it| self.pre_restore_state.databases.contains_key(it))
+            .collect()
     }
 
     /// Returns why the dump cannot go through staging databases, or `None` if it can.

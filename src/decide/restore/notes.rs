@@ -181,8 +181,13 @@ impl RestoreInputs {
                 "changes",
                 format_list(
                     database
-                        .tables_to_append_to(&self.inventory)
-                        .map(describe_object),
+                        .selected_objects(&self.inventory)
+                        .filter(|(key, object)| {
+                            let table = &object.table_details;
+                            database.kept_objects.contains(key)
+                                && (table.insert_bytes > 0 || table.is_altered)
+                        })
+                        .map(|it| describe_object(it.0)),
                 ),
             ),
         ];

@@ -209,6 +209,15 @@ impl RestoreScope {
         found.ok().map(|index| &self.databases[index])
     }
 
+    /// Whether a statement that names no single object is selected, if `source` is its default database.
+    #[must_use]
+    pub fn runs_unclassified_in(&self, source: &str) -> bool {
+        match self.find_database(source) {
+            Some(database) => database.selected_tables.is_empty(),
+            None => source.is_empty() && self.is_whole_dump,
+        }
+    }
+
     /// The database that gets this name on the cluster.
     #[must_use]
     pub fn restored_as(&self, name: &str) -> Option<&RestoredDatabase> {
@@ -351,7 +360,9 @@ impl RestoredDatabase {
             temporary_name_suffix,
             exists_on_cluster: survey.databases.contains_key(target),
             is_replaced_entirely: selected_tables.is_empty()
-                && (dumped.is_dropped || selection.replaces_databases),
+                && (dumped.is_dropped
+                    || selection.replaces_databases
+                        && (dumped.is_created || !dumped.objects.is_empty())),
             selected_tables,
             kept_objects: BTreeSet::new(),
         };

@@ -68,6 +68,8 @@ pub enum TableKind {
     VersionedByTransaction,
     /// A view whose table, column or function no longer exists.
     BrokenView,
+    /// A MERGE table that lacks one of its parts. It has no rows of its own.
+    BrokenMerge,
 }
 
 #[derive(Clone, Debug)]

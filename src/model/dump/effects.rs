@@ -2,6 +2,7 @@
 
 use super::DumpStatement;
 use super::meaning::{ObjectKind, ObjectName, RowChange, StatementMeaning};
+use super::qualified_names::find_qualified_objects;
 
 /// The first words of unclassified statements that leave all rows as they are.
 const HARMLESS_VERBS: [&str; 8] = [
@@ -43,6 +44,16 @@ pub fn reads_row_count(statement: &DumpStatement) -> bool {
 
     matches!(statement.meaning, ChangeRows { .. } | Query | Set(_))
         && statement.tokens().skip_past(&["ROW_COUNT"]).is_some()
+}
+
+/// The databases that qualify a name in `statement`.
+#[must_use]
+pub fn find_named_databases(statement: &DumpStatement) -> Vec<String> {
+    let objects = find_qualified_objects(&Vec::from_iter(statement.tokens()));
+    objects
+        .iter()
+        .map(|it| statement.normalize_name(&it.0.unquoted()))
+        .collect()
 }
 
 /// The tables from which `statement` copies rows, values or a definition, as `(database, table)`.

@@ -9,7 +9,7 @@ use crate::model::sql::database_name::{
 };
 
 use super::archive::ArchiveSummary;
-use super::effects::{find_read_tables, may_overwrite_rows, reads_row_count};
+use super::effects::{find_named_databases, find_read_tables, may_overwrite_rows, reads_row_count};
 use super::enum_columns::{EnumColumn, EnumColumns};
 use super::foreign_text::{SkippedNotices, ensure_is_sql};
 use super::large_values::effective_size;
@@ -226,6 +226,9 @@ impl DumpInventory {
         }
 
         let mut inventory = builder.inventory;
+        if inventory.databases.is_empty() {
+            inventory.add_databases_of_unclassified_statements();
+        }
         inventory.first_uncommitted_change = transaction.first_change;
         inventory.is_from_mariadb_dump = reader.is_from_mariadb_dump();
         inventory.archive = reader.archive_summary().cloned();
@@ -239,6 +242,29 @@ impl DumpInventory {
             inventory.number_linked_enums_alike();
         }
         Ok(inventory)
+    }
+
+    /// The statements that may change any database.
+    pub fn unclassified_statements(&self) -> impl Iterator<Item = &DumpStatement> {
+        let statements = self.non_row_statements.iter().map(|it| &it.0);
+        statements.filter(|it| it.meaning == StatementMeaning::Other)
+    }
+
+    /// For a script that has only such statements, and no `USE`.
+    fn add_databases_of_unclassified_statements(&mut self) {
+        let mut names = BTreeSet::new();
+        for statement in self.unclassified_statements() {
+            let named = find_named_databases(statement);
+            let default = statement.database.to_string();
+            if named.is_empty() || named.contains(&default) {
+                names.insert(default);
+            } else if default.is_empty() {
+                names.extend(named.into_iter().filter(|it| is_user_database(it)));
+            }
+        }
+        self.uses_default_database = !names.is_empty();
+        self.databases
+            .extend(names.into_iter().map(|it| (it, DumpedDatabase::default())));
     }
 
     #[must_use]
@@ -409,6 +435,9 @@ impl InventoryBuilder {
                     .get_or_insert(statement.location.clone());
             }
             StatementMeaning::Other if is_user_database(&statement.database) => {
+                if !self.is_in_default_database {
+                    self.database_entry(&statement.database);
+                }
                 self.inventory.may_overwrite_any_table |= may_overwrite_rows(&statement);
                 self.record_statement_with_unknown_target(&statement);
             }

@@ -116,6 +116,11 @@ impl StepExecutor<'_> {
         };
         let write_counts =
             Some(read_write_counts(&mut session.connection, CountedSessions::All).await?);
+        let restore = self.in_place_restore();
+        if !databases.is_empty() && restore.is_some_and(|it| it.should_watch_for_writers(is_galera))
+        {
+            ensure_no_writer(&mut session, names).await?;
+        }
         let unshared = UnsharedTables::find(self.api, (snapshot, ordinal), names).await?;
         let save_member = async |member, file: &str| {
             save_to(&self.prepare_save(snapshot, member, names).await?, file)
@@ -136,10 +141,6 @@ impl StepExecutor<'_> {
             });
         }
 
-        let restore = self.in_place_restore();
-        if restore.is_some_and(|it| it.should_watch_for_writers(is_galera)) {
-            ensure_no_writer(&mut session, names).await?;
-        }
         let should_lock =
             !is_galera && restore.is_some_and(InPlaceRestore::should_lock_during_save);
 

@@ -1,18 +1,22 @@
 //! Finds what only other Galera members have, so that a restore saves it before it replaces it.
 //!
 //! A killed schema change can leave a table on some members only. Galera does not replicate the rows
-//! of MyISAM and Aria by default.
+//! of MyISAM and Aria by default, nor those of a session with `wsrep_on = OFF`.
 
 use std::collections::BTreeMap;
 
+use futures::future::{try_join, try_join_all};
+
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
+use crate::carry_out::backup::comparison::ComparedServer;
 use crate::carry_out::executor::handover::UnsharedTables;
-use crate::decide::restore::foreign_keys::{TableName, quote_table};
+use crate::decide::restore::foreign_keys::TableName;
 use crate::decide::sql::synced_members;
+use crate::model::backup::Database;
 use crate::model::cluster::snapshot::Snapshot;
+use crate::model::comparison::table::KeyRange;
 use crate::model::names::Ordinal;
-use crate::model::quote::quote_string;
 
 use super::session::RestoreSession;
 
@@ -30,18 +34,16 @@ impl UnsharedTables {
             return Ok(found);
         }
 
-        let own = read_checksums(
-            api,
-            &PodRef::for_member(snapshot, source),
-            databases,
-            |_| false,
-        )
+        let read = async |member| {
+            read_checksums(api, &PodRef::for_member(snapshot, member), databases).await
+        };
+        let (own, of_others) = Box::pin(try_join(
+            read(source),
+            try_join_all(others.iter().map(|it| read(*it))),
+        ))
         .await?;
-        for member in others {
-            let pod = PodRef::for_member(snapshot, member);
-            for (table, checksum) in
-                read_checksums(api, &pod, databases, |it| !own.contains_key(it)).await?
-            {
+        for (member, tables) in others.into_iter().zip(of_others) {
+            for (table, checksum) in tables {
                 if !own.contains_key(&table) {
                     found.missing.insert(table.clone());
                 }
@@ -92,36 +94,39 @@ impl UnsharedTables {
     }
 }
 
-/// Lists all tables. One with rows gets a checksum if it `is_suspect`, or may not be replicated.
+/// Lists all tables and sequences. A table with rows has their number and checksum.
 async fn read_checksums(
     api: &Api,
     pod: &PodRef,
-    databases: &[String],
-    is_suspect: impl Fn(&TableName) -> bool,
-) -> Result<BTreeMap<TableName, Option<String>>, ChangeFailure> {
+    names: &[String],
+) -> Result<BTreeMap<TableName, Option<[String; 2]>>, ChangeFailure> {
     let mut session = RestoreSession::open_caught_up(api, pod).await?;
-    let mut checksums = BTreeMap::new();
-    for database in databases {
-        let query = format!(
-            "SELECT TABLE_NAME, IFNULL(ENGINE, '') FROM information_schema.TABLES \
-             WHERE TABLE_SCHEMA = {} AND TABLE_TYPE <> 'VIEW'",
-            quote_string(database)
+    session.execute("SET SESSION time_zone = '+00:00'").await?;
+    let (mut checksums, mut databases) = (BTreeMap::new(), Vec::new());
+    for name in names {
+        let tables = session.list_tables(name).await?;
+        databases.push(Database {
+            name: name.clone(),
+            table_count: tables.len() as u64,
+            data_bytes: None,
+        });
+        checksums.extend(tables.into_iter().map(|it| ((name.clone(), it), None)));
+    }
+    if checksums.is_empty() {
+        return Ok(checksums);
+    }
+
+    let tables = ComparedServer::connect(api, pod)
+        .await?
+        .list_tables(&databases, false)
+        .await?;
+    for table in tables.into_iter().filter(|it| !it.columns.is_empty()) {
+        let query = table.range_checksum_query(&KeyRange::default());
+        let checksum = session.query_rows::<2>(&query).await?.pop();
+        checksums.insert(
+            (table.database, table.name),
+            checksum.filter(|[count, _]| count != "0"),
         );
-        for [name, engine] in session.query_rows(&query).await? {
-            let table = (database.clone(), name);
-            let mut checksum = None;
-            if is_suspect(&table) || ["MyISAM", "Aria"].contains(&engine.as_str()) {
-                let query = format!("CHECKSUM TABLE {}", quote_table(&table));
-                checksum = session
-                    .connection
-                    .execute(&query)
-                    .await?
-                    .concat()
-                    .pop()
-                    .flatten();
-            }
-            checksums.insert(table, checksum.filter(|it| it != "0"));
-        }
     }
     Ok(checksums)
 }

@@ -144,6 +144,7 @@ impl<'a> CopyRun<'a> {
             target: &target.snapshot,
             is_final: args.is_final,
             into: args.into.as_deref(),
+            pod: args.from.as_ref().map(|it| it.0.as_str()),
         };
         let server = copy.choose_server()?;
         let pod = source.pod(server);

@@ -85,7 +85,14 @@ fn choose_procedure(
         .dump_and_cluster_contents
         .as_ref()
         .map_err(Clone::clone)?;
-    let job = RestoreJob::new(situation, snapshot, target);
+    let mut job = RestoreJob::new(situation, snapshot, target);
+    if let Some(backup) = request
+        .backup_description
+        .as_ref()
+        .filter(|it| it.is_incomplete)
+    {
+        job.missing_parts.clone_from(&backup.omissions);
+    }
     ensure_dump_suits_server(request, snapshot, target)?;
     if let Some(account) = &situation.pre_restore_state.limited_account {
         let obstacles = situation.obstacles_for_account(account, &job);

@@ -299,8 +299,10 @@ impl Procedure for StagedRestore {
     ) -> OperationSummary {
         let names = self.job.scope.format_target_database_names();
         OperationSummary::new(format!(
-            "Restored {names} on {} from {}.",
-            snapshot.target.name, self.backup_display_name
+            "Restored {names} on {} from {}{}.",
+            snapshot.target.name,
+            self.backup_display_name,
+            self.job.describe_missing_parts()
         ))
     }
 

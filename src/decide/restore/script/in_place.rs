@@ -105,13 +105,29 @@ impl LiveObjects {
             .extend(reserved.into_iter().map(|it| (it, TableState::Reserved)));
     }
 
+    fn rename(&mut self, old: &TableName, new: TableName) {
+        for set in [&mut self.without_rollback, &mut self.indirect_targets] {
+            if set.remove(old) {
+                set.insert(new.clone());
+            }
+        }
+        let state = self.states.remove(old).unwrap_or(TableState::Unknown);
+        self.states.insert(new, state);
+    }
+
     pub(super) fn is_function_called_by(&self, statement: &DumpStatement) -> bool {
+        // The name of a table may precede its columns.
+        let start = match &statement.meaning {
+            StatementMeaning::ChangeRows { table, .. } => table.span.end,
+            _ => 0,
+        };
         let mut previous = None;
         !self.functions.is_empty()
             && statement.tokens().any(|token| {
                 previous.replace(token).is_some_and(|name| {
                     token.is_keyword_or_symbol("(")
                         && name.is_identifier()
+                        && name.start >= start
                         && self.functions.contains(&name.unquoted().to_lowercase())
                 })
             })
@@ -310,6 +326,30 @@ impl LoadTaskTranslator {
         }
     }
 
+    /// Whether a change of `table` may change others, through a trigger, a view or a function.
+    pub(super) fn runs_program(&self, statement: &DumpStatement, table: &ObjectName) -> bool {
+        self.live_name(statement, table)
+            .is_some_and(|it| self.live.indirect_targets.contains(&it))
+            || self.live.is_function_called_by(statement)
+    }
+
+    /// The pairs of a `RENAME TABLE`, if all names are certain.
+    fn parse_renames(&self, statement: &DumpStatement) -> Option<Vec<(TableName, TableName)>> {
+        let (mut tokens, mut pairs) = (statement.tokens(), Vec::new());
+        let mut continues =
+            !self.live.may_have_others && tokens.consume_if_next(&["RENAME", "TABLE"]);
+        while continues {
+            let old = ObjectName::parse(&mut tokens).filter(|_| tokens.consume_if_next(&["TO"]))?;
+            let [old, new] = [old, ObjectName::parse(&mut tokens)?].map(|it| {
+                let (database, name) = self.live_name(statement, &it)?;
+                Some((database, statement.normalize_name(&name)))
+            });
+            pairs.push((old?, new?));
+            continues = tokens.consume_if_next(&[","]);
+        }
+        (!pairs.is_empty()).then_some(pairs)
+    }
+
     fn overwrite_by(&self, statement: &DumpStatement) -> Option<Overwrite> {
         let may_have_rows = |name| {
             !matches!(
@@ -320,10 +360,9 @@ impl LoadTaskTranslator {
         let destroys_rows = match &statement.meaning {
             StatementMeaning::ChangeRows { table, change } => {
                 let is_unknown = self.state_of(statement, table) == TableState::Unknown;
+                let runs_program =
+                    *change != RowChange::SwitchKeys && self.runs_program(statement, table);
                 let table = self.live_name(statement, table)?;
-                let runs_program = *change != RowChange::SwitchKeys
-                    && (self.live.indirect_targets.contains(&table)
-                        || self.live.is_function_called_by(statement));
                 let can_roll_back = if runs_program || is_unknown {
                     self.live.without_rollback.is_empty()
                 } else {
@@ -373,12 +412,11 @@ impl LoadTaskTranslator {
         let mentions = |words| statement.tokens().skip_past(words).is_some();
         match &statement.meaning {
             StatementMeaning::TransactionControl if !mentions(&["COMMIT"]) => {
-                self.live.has_own_locks = mentions(&["LOCK"])
+                self.live.has_own_locks = mentions(&["LOCK"]);
             }
             StatementMeaning::Set(_) if mentions(&["default_storage_engine", "storage_engine"]) => {
-                self.live.has_other_default_engine = !mentions(&["InnoDB", "'InnoDB'"])
+                self.live.has_other_default_engine = !mentions(&["InnoDB", "'InnoDB'"]);
             }
-
             StatementMeaning::Create(creation) => {
                 let database = statement.database_of(&creation.name);
                 self.live.begun_databases.insert(database.to_owned());
@@ -413,6 +451,11 @@ impl LoadTaskTranslator {
             {
                 let table = self.live_name(statement, name);
                 self.live.without_rollback.extend(table);
+            }
+            StatementMeaning::Other if let Some(pairs) = self.parse_renames(statement) => {
+                for (old, new) in pairs {
+                    self.live.rename(&old, new);
+                }
             }
             StatementMeaning::Other if !statement.tokens().consume_if_next(&["DO"]) => {
                 self.live.may_have_others = true;

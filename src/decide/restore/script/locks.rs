@@ -28,6 +28,11 @@ pub(super) fn uses_one_table(statement: &DumpStatement) -> bool {
     })
 }
 
+fn only_adds_rows(statement: &DumpStatement) -> bool {
+    let mut tokens = statement.tokens();
+    tokens.consume_if_next(&["INSERT"]) && tokens.skip_past(&["DUPLICATE"]).is_none()
+}
+
 impl LoadTaskTranslator {
     /// What keeps `statement` from destroying a row that a client writes while it runs.
     pub(super) fn protection_of(
@@ -42,6 +47,11 @@ impl LoadTaskTranslator {
         let name = match &statement.meaning {
             _ if overwrite.is_reversible() => return safe,
             StatementMeaning::AlterTable(_) if !may_overwrite_rows(statement) => return safe,
+            StatementMeaning::ChangeRows { table, .. }
+                if only_adds_rows(statement) && !self.runs_program(statement, table) =>
+            {
+                return safe;
+            }
             _ if !self.job.can_lock_tables || self.inventory.reads_row_count => {
                 return Protection::default();
             }
@@ -89,10 +99,10 @@ fn lock_if_possible(table: &TableName, meaning: &StatementMeaning) -> Vec<Outgoi
         _ => has_no_sequence,
     };
     let lock = quote_string(&format!("LOCK TABLES {} WRITE", quote_table(table)));
-    // Views and damaged tables have no engine.
+    // Views, and tables that cannot be opened, have no row format.
     let choice = run_block_sql(&format!(
         "SET @kubectl_mariadb_lock = IF({condition} AND EXISTS (SELECT 1 FROM information_schema.TABLES \
-         WHERE {is_it} AND ENGINE <> ''), {lock}, 'DO 0')"
+         WHERE {is_it} AND ROW_FORMAT <> ''), {lock}, 'DO 0')"
     ));
     vec![
         choice.into(),

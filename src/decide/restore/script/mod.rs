@@ -282,11 +282,8 @@ impl LoadTaskTranslator {
 
     /// Whether this session runs `statement`, which names no object.
     fn runs_unclassified_statement(&self, statement: &DumpStatement) -> bool {
-        let is_selected = match self.job.scope.find_database(&statement.database) {
-            Some(database) => database.selected_tables.is_empty(),
-            None => statement.database.is_empty() && self.job.scope.is_whole_dump,
-        };
-        is_selected && (self.task == LoadTask::InPlace || self.inventory.depends_on_load_order)
+        self.job.scope.runs_unclassified_in(&statement.database)
+            && (self.task == LoadTask::InPlace || self.inventory.depends_on_load_order)
     }
 
     fn switch_database(&mut self, statement: &DumpStatement) -> Vec<OutgoingStatement> {

@@ -54,6 +54,10 @@ fn outline_in_place(script: &str) -> String {
 fn a_load_in_place_guards_exactly_what_can_destroy_rows() {
     for (script, outline) in [
         ("INSERT customers VALUES (1); DO 1", "INSERT DO"),
+        (
+            "CREATE FUNCTION customers() RETURNS INT RETURN 1; INSERT customers (id) VALUES (1)",
+            "CREATE-OR-REPLACE INSERT",
+        ),
         // It has a trigger.
         (
             "INSERT orders VALUES (1)",
@@ -89,7 +93,7 @@ fn a_load_in_place_guards_exactly_what_can_destroy_rows() {
         ),
         (
             "RENAME TABLE orders TO old; DROP TABLE old",
-            "RENAME lock check DROP late-check UNLOCK",
+            "RENAME lock check DROP check UNLOCK",
         ),
         (
             "CREATE TABLE m (id INT) ENGINE=MyISAM; DELETE FROM m",
@@ -173,6 +177,12 @@ fn only_what_no_rollback_or_lock_covers_is_unprotected() {
             false,
         ),
         ("CALL tidy()", false, false),
+        ("{m}; INSERT m SELECT id FROM orders", true, true),
+        (
+            "RENAME TABLE orders TO old; CREATE TABLE orders LIKE old",
+            true,
+            true,
+        ),
     ] {
         let file = format!("USE shop; {};", script.replace("{m}", MYISAM));
         let inputs = build_situation(&file, RestoreSelection::default()).unwrap();
@@ -188,5 +198,41 @@ fn only_what_no_rollback_or_lock_covers_is_unprotected() {
                 "{script}, {can_lock}"
             );
         }
+    }
+}
+
+#[test]
+fn the_databases_of_unclassified_statements_are_restored_or_saved() {
+    for (file, restored, saved) in [
+        ("USE shop; CALL tidy();", "shop", ""),
+        ("CALL shop.tidy();", "shop", ""),
+        (
+            "CREATE TABLE a.t (id INT); USE shop; CALL tidy();",
+            "a, shop",
+            "",
+        ),
+        (
+            "CREATE TABLE a.t (id INT); UPDATE shop.orders o SET o.id = 1;",
+            "a",
+            "shop",
+        ),
+        (
+            "USE a; CREATE TABLE t (id INT); UPDATE t shop SET shop.id = 1;",
+            "a",
+            "",
+        ),
+    ] {
+        let inputs = build_situation(file, RestoreSelection::default()).unwrap();
+        let names = inputs
+            .scope
+            .databases
+            .iter()
+            .map(|it| it.name_on_cluster.as_str());
+        assert_eq!(Vec::from_iter(names).join(", "), restored, "{file}");
+        assert_eq!(
+            String::from_iter(inputs.other_named_databases()),
+            saved,
+            "{file}"
+        );
     }
 }

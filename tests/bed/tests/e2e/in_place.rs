@@ -451,9 +451,10 @@ pub fn new_database_is_reverted(stage: &TestStage) -> Result<()> {
     let primary = writable_ordinal(stage)?;
     let is_galera = stage.cluster.shape.kind == ClusterKind::Galera;
     let member = if is_galera { 1 } else { primary };
+    // A half-loaded MERGE table must not keep the revert from saving the database.
     write_script(
         stage,
-        "CREATE TABLE t (id INT); DO SLEEP(4); CALL missing()",
+        "CREATE TABLE t (id INT) ENGINE = MERGE UNION = (later); DO SLEEP(4); CALL missing()",
     )?;
     for (has_client, left) in [(false, ""), (true, "shop")] {
         drop_databases(stage)?;
@@ -491,6 +492,7 @@ pub fn rows_of_another_member(stage: &TestStage) -> Result<()> {
 
     for (shared, own, last_statement) in [
         ("DO 1", TABLE, "SELECT 1"),
+        (TABLE, "DO 1", "SELECT 1"),
         (&format!("{TABLE} ENGINE = MyISAM"), "DO 1", "SELECT 1"),
         (&format!("{TABLE} ENGINE = Aria"), "DO 1", "DO 1"),
     ] {

@@ -178,6 +178,7 @@ impl InPlaceRestore {
                 .databases
                 .iter()
                 .map(|database| database.name_on_cluster.clone())
+                .chain(situation.other_named_databases())
                 .collect(),
             job: Some(job),
             backup_source_name: request.backup_source_name.clone(),
@@ -271,8 +272,14 @@ impl InPlaceRestore {
     /// Whether a partial load can simply be repeated, which is the case if the dump replaces every
     /// database completely.
     fn can_repeat_partial_load(&self) -> bool {
-        let mut databases = self.job.iter().flat_map(|job| &job.scope.databases);
-        !self.reads_dropped_database && databases.all(|database| database.is_replaced_entirely)
+        let replaces = |name: &String| {
+            self.job.as_ref().is_none_or(|job| {
+                job.scope
+                    .restored_as(name)
+                    .is_some_and(|it| it.is_replaced_entirely)
+            })
+        };
+        !self.reads_dropped_database && self.databases.iter().all(replaces)
     }
 
     /// Lists the databases, for use in a sentence.

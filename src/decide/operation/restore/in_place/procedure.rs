@@ -10,6 +10,7 @@ use crate::decide::operation::plan::staged_restore::RestoreStepResult;
 use crate::decide::operation::plan::{Decision, StartedStep, Step};
 use crate::decide::operation::procedure::undo::plan_revert;
 use crate::decide::operation::procedure::{OperationSummary, PreflightQuery, Procedure};
+use crate::decide::restore::job::RestoreJob;
 use crate::decide::restore::write_counts::OTHER_WRITER_ERROR;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
@@ -69,10 +70,11 @@ impl Procedure for InPlaceRestore {
         _stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
         OperationSummary::new(format!(
-            "Restored {} on {} from {}.",
+            "Restored {} on {} from {}{}.",
             self.format_database_names(),
             snapshot.target.name,
-            describe_backup(&self.backup_source_name, &self.backup_time)
+            describe_backup(&self.backup_source_name, &self.backup_time),
+            String::from_iter(self.job.iter().map(RestoreJob::describe_missing_parts))
         ))
     }
 
