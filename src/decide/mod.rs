@@ -22,6 +22,7 @@ pub mod lock;
 pub mod logins;
 pub mod manager;
 pub mod memory;
+pub mod missing_claims;
 pub mod next_start;
 pub mod operation;
 pub mod pod_loss;

@@ -191,21 +191,22 @@ impl CatalogReader {
             .collect();
         let mut columns = self.read_columns(&tables_with_floats).await?;
 
-        let mut broken_merges = Vec::new();
+        // Only a query that opens the tables shows which ones cannot be opened.
+        let mut unopened = Vec::new();
         if table_rows
             .iter()
             .any(|[_, _, _, engine]| engine == "MRG_MyISAM")
         {
             let query = "TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES \
-                WHERE BINARY TABLE_SCHEMA IN DATABASES AND ENGINE = 'MRG_MyISAM' AND ROW_FORMAT IS NULL";
+                WHERE BINARY TABLE_SCHEMA IN DATABASES AND ROW_FORMAT IS NULL";
             let rows = self.select(query).await?.into_iter();
-            broken_merges.extend(rows.map(|[database, name]| QualifiedName { database, name }));
+            unopened.extend(rows.map(|[database, name]| QualifiedName { database, name }));
         }
 
         let parse_table = |[database, name, table_type, engine]: [String; 4]| {
             let name = QualifiedName { database, name };
             let kind = match (table_type.as_str(), column_flags.get(&name)) {
-                _ if broken_merges.contains(&name) => TableKind::BrokenMerge,
+                _ if engine == "MRG_MyISAM" && unopened.contains(&name) => TableKind::BrokenMerge,
                 ("VIEW", None) => TableKind::BrokenView,
                 ("SYSTEM VERSIONED", Some((_, true))) => TableKind::VersionedByTransaction,
                 ("SYSTEM VERSIONED", _) => TableKind::VersionedByTime,

@@ -277,7 +277,7 @@ impl<'a> BackupTask<'a> {
 
     /// Returns notes about rows that the backup misses because they exist only on other Galera
     /// members.
-    pub(super) async fn notes_on_unreplicated_rows(&self) -> Vec<String> {
+    pub async fn notes_on_unreplicated_rows(&self) -> Vec<String> {
         let others = &self.options.other_members;
         let databases = self.database_names();
         Box::pin(compare_unreplicated_tables(

@@ -2,7 +2,7 @@ use super::CopyRequest;
 use super::contents::{Contents, Differences, Grant};
 use crate::model::backup::Database;
 use crate::model::backup::catalog::Grantee;
-use crate::model::testing::single_server_snapshot;
+use crate::model::testing::{healthy_galera, healthy_replication, single_server_snapshot};
 
 #[test]
 fn a_copy_that_would_do_harm_is_refused() {
@@ -34,6 +34,26 @@ fn a_copy_that_would_do_harm_is_refused() {
             (Err(failure), Some(text)) if failure.message.contains(text) => {}
             other => panic!("{other:?}"),
         }
+    }
+}
+
+#[test]
+fn a_move_reads_only_a_server_that_has_all_writes() {
+    let target = single_server_snapshot();
+    for (source, is_final, is_accepted) in [
+        (healthy_galera(), true, true),
+        (healthy_replication(), false, true),
+        (healthy_replication(), true, false),
+    ] {
+        let request = CopyRequest {
+            source: &source,
+            target: &target,
+            is_final,
+            into: None,
+            pod: Some("db-1"),
+        };
+        let chosen = request.choose_server().ok().map(|it| source.pod_name(it));
+        assert_eq!(chosen.as_deref(), is_accepted.then_some("db-1"));
     }
 }
 

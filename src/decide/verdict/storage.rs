@@ -3,10 +3,10 @@
 use crate::decide::advice::SpecChange;
 use crate::decide::finding::NextCommand;
 use crate::decide::finding::{Finding, Rule, Verb};
+use crate::decide::missing_claims::recreate_claim_command;
 use crate::decide::pod_loss::rescuing_move;
 use crate::decide::pod_loss::{VolumeFate, commands_to_keep_volumes, commands_to_renew_claims};
 use crate::decide::rules::storage as rule;
-use crate::decide::volumes::missing::recreate_claim_command;
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::kubernetes::{Claim, ContainerState, Pod, VolumeSource};
 use crate::model::names::Ordinal;

@@ -5,7 +5,6 @@ pub mod claim_template;
 pub mod expand;
 pub mod list;
 pub mod logs;
-pub mod missing;
 pub mod ownership;
 pub mod prune;
 pub mod removed_replicas;

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use crate::api::Api;
 use crate::api::disruption::get_local_volumes;
 use crate::api::volumes::{get_retained_volumes, list_reserved_volumes};
-use crate::decide::volumes::missing::missing_claims;
+use crate::decide::missing_claims::missing_claims;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
 

@@ -319,7 +319,7 @@ impl ClientSession {
                 .map(|row| row.into_iter().map(Some).collect())
                 .collect();
             if let Some(first) = rows.first() {
-                exec.write_stdout(render_xml(&["a", "b", "c", "d"][..first.len()], &rows))
+                exec.write_stdout(render_xml(&["a", "b", "c", "d", "e"][..first.len()], &rows))
                     .await;
             }
             return true;

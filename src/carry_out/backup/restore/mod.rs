@@ -6,7 +6,7 @@ mod catalog;
 mod in_place;
 mod live_load;
 mod new_database;
-mod other_members;
+pub mod other_members;
 mod save;
 mod saved_tables;
 mod session;

@@ -28,6 +28,9 @@ pub(super) async fn drop_unused_database(
     name: &str,
 ) -> Result<(), ChangeFailure> {
     let members = synced_members(snapshot);
+    if !members.is_empty() {
+        session.execute("SET SESSION wsrep_sync_wait = 1").await?;
+    }
     let mut others = Vec::new();
     for member in members.iter().filter(|it| **it != ordinal) {
         let mut other =

@@ -3,7 +3,7 @@
 //! A killed schema change can leave a table on some members only. Galera does not replicate the rows
 //! of MyISAM and Aria by default, nor those of a session with `wsrep_on = OFF`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::{try_join, try_join_all};
 
@@ -17,8 +17,29 @@ use crate::model::backup::Database;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::comparison::table::KeyRange;
 use crate::model::names::Ordinal;
+use crate::model::quote::quote_string;
 
 use super::session::RestoreSession;
+
+/// The errors of a damaged table. No dump could save it, and a restore is what repairs it.
+const DAMAGE_CODES: [u32; 9] = [144, 145, 1030, 1034, 1194, 1195, 1712, 1814, 1877];
+
+/// Describes the tables in which another member has other rows than `source`. No client may write.
+pub async fn describe_unshared_rows(
+    api: &Api,
+    (snapshot, source): (&Snapshot, Ordinal),
+    databases: &[String],
+) -> Result<Vec<String>, ChangeFailure> {
+    let found = UnsharedTables::find(api, (snapshot, source), databases).await?;
+    let mut parts = Vec::new();
+    for (member, tables) in found.checksums {
+        let pod = snapshot.pod_name(member);
+        for (database, name) in tables.keys() {
+            parts.push(format!("the rows that {database}.{name} has on {pod}"));
+        }
+    }
+    Ok(parts)
+}
 
 impl UnsharedTables {
     /// Compares `databases` on all other members with those on `source`.
@@ -102,8 +123,21 @@ async fn read_checksums(
 ) -> Result<BTreeMap<TableName, Option<[String; 2]>>, ChangeFailure> {
     let mut session = RestoreSession::open_caught_up(api, pod).await?;
     session.execute("SET SESSION time_zone = '+00:00'").await?;
-    let (mut checksums, mut databases) = (BTreeMap::new(), Vec::new());
+    let (mut checksums, mut databases, mut volatile) =
+        (BTreeMap::new(), Vec::new(), BTreeSet::new());
     for name in names {
+        // Each restart empties these.
+        let query = format!(
+            "SELECT TABLE_NAME FROM information_schema.TABLES WHERE ENGINE = 'MEMORY' AND TABLE_SCHEMA = {}",
+            quote_string(name)
+        );
+        volatile.extend(
+            session
+                .query_column(&query)
+                .await?
+                .into_iter()
+                .map(|it| (name.clone(), it)),
+        );
         let tables = session.list_tables(name).await?;
         databases.push(Database {
             name: name.clone(),
@@ -121,8 +155,14 @@ async fn read_checksums(
         .list_tables(&databases, false)
         .await?;
     for table in tables.into_iter().filter(|it| !it.columns.is_empty()) {
+        if volatile.contains(&(table.database.clone(), table.name.clone())) {
+            continue;
+        }
         let query = table.range_checksum_query(&KeyRange::default());
-        let checksum = session.query_rows::<2>(&query).await?.pop();
+        let checksum = match session.query_rows::<2>(&query).await {
+            Err(ChangeFailure::SqlError { code, .. }) if DAMAGE_CODES.contains(&code) => None,
+            rows => rows?.pop(),
+        };
         checksums.insert(
             (table.database, table.name),
             checksum.filter(|[count, _]| count != "0"),

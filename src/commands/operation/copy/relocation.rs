@@ -9,6 +9,7 @@ use super::{CopyRun, EarlyEnd, Limits, unread};
 use crate::api::workloads::get_workload;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::backup::comparison::ComparedServer;
+use crate::carry_out::backup::restore::other_members::describe_unshared_rows;
 use crate::carry_out::lease::Lease;
 use crate::commands::operation::context::OperationContext;
 use crate::decide::client_access::switch::{ClientSwitch, plan_switch};
@@ -37,6 +38,7 @@ use crate::output::style::TextStyle;
 pub(super) struct Relocation<'a> {
     run: &'a CopyRun<'a>,
     target_server: Ordinal,
+    databases: Vec<String>,
     broken_views: Vec<QualifiedName>,
     found: FoundClients,
     /// For the plan and for the result.
@@ -58,6 +60,12 @@ impl<'a> Relocation<'a> {
             run,
             target_server,
             broken_views,
+            databases: expected
+                .contents
+                .databases
+                .iter()
+                .map(|it| it.name.clone())
+                .collect(),
             found: FoundClients::default(),
             notes: Vec::new(),
             can_stop: false,
@@ -110,6 +118,14 @@ impl<'a> Relocation<'a> {
             request,
             ..
         } = self.run;
+        ensure_no_rows_stay(
+            &self
+                .run
+                .backup_task()
+                .await?
+                .notes_on_unreplicated_rows()
+                .await,
+        )?;
         let (mut old, mut new) = self.connect().await.map_err(unread)?;
         let (mut accounts, existing) =
             tokio::try_join!(old.read_accounts(), new.read_accounts()).map_err(unread)?;
@@ -256,6 +272,16 @@ impl<'a> Relocation<'a> {
             .into());
         }
         let position = paused.read_galera_position().await.map_err(unread)?;
+        let unshared = async {
+            Box::pin(describe_unshared_rows(
+                &source.cluster.api,
+                (&source.snapshot, *server),
+                &self.databases,
+            ))
+            .await
+            .map_err(unread)
+        };
+        ensure_no_rows_stay(&Limits::of(context).apply(unshared).await?)?;
         let (dump, mut report) = Box::pin(self.run.transfer(context)).await?;
 
         self.run.announce(context, CopyStep::Compare);
@@ -401,6 +427,16 @@ impl<'a> Relocation<'a> {
             other => Ok(SourceEnd::StopUnfinished(reason_of(other))),
         }
     }
+}
+
+/// `parts` are the rows that only other Galera members have.
+fn ensure_no_rows_stay(parts: &[String]) -> Result<(), Failure> {
+    const HINT: &str = "name the member that has all rows with --from POD; \
+        if it is refused too, stop the clients, and leave out --final";
+
+    parts.first().map_or(Ok(()), |it| {
+        Err(Failure::refused(format!("the move would leave behind {it}")).with_hint(HINT))
+    })
 }
 
 /// Returns a sentence for each server that was not seen to work as before.

@@ -62,6 +62,26 @@ fn restore_intent(file: &str, version: &str) -> Intent {
     Intent::LogicalRestore(Box::new(request))
 }
 
+#[test]
+fn the_result_of_an_incomplete_backup_says_what_is_missing() {
+    let snapshot = healthy_replication();
+    for file in [ONE_TABLE_DUMP, UNSTAGEABLE_SCRIPT] {
+        let mut intent = restore_intent(file, "10.11.1");
+        let Intent::LogicalRestore(request) = &mut intent else {
+            unreachable!()
+        };
+        let backup = request.backup_description.as_mut().unwrap();
+        backup.is_incomplete = true;
+        backup.omissions = vec!["the view shop.v".to_owned()];
+        let task = testing::begin_test_operation(&intent, &snapshot).task;
+        let message = task.completion_summary(&snapshot, None).message;
+        assert!(
+            message.ends_with("INCOMPLETE: it lacks the view shop.v."),
+            "{message}"
+        );
+    }
+}
+
 fn begin_test_restore(snapshot: &Snapshot, file: &str, version: &str) -> NewOperation {
     testing::begin_test_operation(&restore_intent(file, version), snapshot)
 }

@@ -12,6 +12,7 @@ use crate::decide::galera::stop_record::{
     ClusterStopRecord, ServerRoles, StoppedServers, StoppedWorkload,
 };
 use crate::decide::manager;
+use crate::decide::missing_claims::recreate_claim_command;
 use crate::decide::operation::checks::gates::{check_external_changes, wait_for_controller};
 use crate::decide::operation::galera::start::{changed_image_refusal, missing_stop_record_refusal};
 use crate::decide::operation::operator_settings::revert_operator_settings_steps;
@@ -24,7 +25,6 @@ use crate::decide::operation::procedure::{OperationSummary, Procedure};
 use crate::decide::refusal::Refusal;
 use crate::decide::replication::errant::transactions_missing_on_primary;
 use crate::decide::rules::operations as rules;
-use crate::decide::volumes::missing::recreate_claim_command;
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;

@@ -4,9 +4,9 @@ use crate::decide::age::{format_age, seconds_since};
 use crate::decide::finding::{Finding, Verb};
 use crate::decide::goal::Goal;
 use crate::decide::manager::rollout::is_rolling_out;
+use crate::decide::missing_claims::{missing_claims, recreate_claim_command};
 use crate::decide::rules::kubernetes as rule;
 use crate::decide::verdict::context::VerdictContext;
-use crate::decide::volumes::missing::{missing_claims, recreate_claim_command};
 use crate::model::cluster::journal_summary::UnfinishedOperation;
 use crate::model::fact::Why;
 

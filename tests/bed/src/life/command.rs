@@ -10,6 +10,7 @@ use mysql::prelude::Queryable;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
+use super::installation::{Topology, Workload};
 use super::script::{Cause, Interruption, Moment};
 use super::site::Site;
 use super::{items, name_of, text};
@@ -40,6 +41,8 @@ pub const READING_COMMANDS: [&str; 20] = [
 
 /// After this time, the owner gives up and kills a command.
 const PATIENCE: Duration = Duration::from_secs(420);
+/// mariadb-operator repeats a failed step of a Galera recovery only after this time.
+const OPERATOR_RETRY_DELAY: Duration = Duration::from_secs(300);
 const SLEEP_DURATION: Duration = Duration::from_secs(150);
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
@@ -193,7 +196,11 @@ fn supervise(
 ) -> Result<bool> {
     let start = Instant::now();
     let mut was_interrupted = false;
-    while child.try_wait()?.is_none() && start.elapsed() < PATIENCE {
+    let patience = match (site.installation.workload, site.installation.topology) {
+        (Workload::Operator, Topology::Galera) => PATIENCE + OPERATOR_RETRY_DELAY,
+        _ => PATIENCE,
+    };
+    while child.try_wait()?.is_none() && start.elapsed() < patience {
         if let Some(interruption) = interruption
             && !was_interrupted
             && has_come(interruption.moment)?

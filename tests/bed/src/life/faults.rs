@@ -89,6 +89,8 @@ impl Fault {
                 }
                 refresh_mounts(site)
             }
+            // A failed `start` leaves none.
+            Self::DeletePod if site.members()?.is_empty() => Ok(()),
             Self::DeletePod => delete_and_wait(site, "pod", &site.replica()?),
             Self::Crash => signal_servers(site, &[site.replica()?], Signal::KILL),
             Self::CrashAll => signal_servers(site, &site.members()?, Signal::KILL),
