@@ -368,7 +368,7 @@ impl LoadTaskTranslator {
                 } else {
                     !self.live.without_rollback.contains(&table)
                 };
-                return (runs_program || may_overwrite_rows(statement)).then(|| match change {
+                return (runs_program || may_overwrite_rows(statement)).then_some(match change {
                     _ if !can_roll_back => Overwrite::AnyRows,
                     RowChange::Computed => Overwrite::ComputedRows,
                     _ => Overwrite::ListedRows,
