@@ -13,7 +13,7 @@ const MAX_LISTED_NAMES: usize = 30;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DumpPlan {
-    /// Views that cannot be read, and would make the dump fail.
+    /// Views and MERGE tables that cannot be read, and would make the dump fail.
     pub unreadable_objects: Vec<QualifiedName>,
     pub includes_row_history: bool,
     /// Whether FLOAT values and tables outside of the snapshot have to be checked after the dump.

@@ -383,6 +383,10 @@ impl RestoreInputs {
     /// The existing databases that are not restored, but that a statement of the file may change.
     #[must_use]
     pub fn other_named_databases(&self) -> BTreeSet<String> {
+        // A revert would drop objects there that this account may be unable to create again.
+        if self.pre_restore_state.limited_account.is_some() {
+            return BTreeSet::new();
+        }
         let (scope, statements) = (&self.scope, self.inventory.unclassified_statements());
         statements
             .filter(|it| scope.runs_unclassified_in(&it.database))

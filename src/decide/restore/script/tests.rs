@@ -222,7 +222,7 @@ fn the_databases_of_unclassified_statements_are_restored_or_saved() {
             "",
         ),
     ] {
-        let inputs = build_situation(file, RestoreSelection::default()).unwrap();
+        let mut inputs = build_situation(file, RestoreSelection::default()).unwrap();
         let names = inputs
             .scope
             .databases
@@ -234,5 +234,8 @@ fn the_databases_of_unclassified_statements_are_restored_or_saved() {
             saved,
             "{file}"
         );
+        let state = &mut inputs.pre_restore_state;
+        state.limited_account = state.accounts.first().cloned();
+        assert!(inputs.other_named_databases().is_empty());
     }
 }
