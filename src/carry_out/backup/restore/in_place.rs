@@ -1,6 +1,7 @@
 //! The steps of a restore directly into the live databases.
 
 use std::collections::BTreeSet;
+use std::io::Write as _;
 use std::path::Path;
 
 use futures::future::try_join_all;
@@ -10,6 +11,7 @@ use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::backup::loader::LoadError;
 use crate::carry_out::backup::schemas::ServerSchemas;
+use crate::carry_out::backup::storage::local::PartialFile;
 use crate::carry_out::backup::{BackupTask, read_enabled_events, read_server_contents};
 use crate::carry_out::executor::StepExecutor;
 use crate::carry_out::executor::handover::{SavedTables, UnsharedTables};
@@ -31,6 +33,7 @@ use crate::model::cluster::snapshot::Snapshot;
 use crate::model::dump::DumpReadOptions;
 use crate::model::dump::meaning::ObjectKind;
 use crate::model::names::Ordinal;
+use crate::model::quote::{quote_qualified_name, quote_string};
 use crate::model::sql::database_name::is_database_name;
 
 use super::blockers::free_tables;
@@ -144,7 +147,7 @@ impl StepExecutor<'_> {
         let should_lock =
             !is_galera && restore.is_some_and(InPlaceRestore::should_lock_during_save);
 
-        let (saved, backup) = SavedTables::around(
+        let (saved, mut backup) = SavedTables::around(
             (self.api, &pod),
             &mut session,
             databases,
@@ -152,6 +155,13 @@ impl StepExecutor<'_> {
             Box::pin(save_to(&task, file)),
         )
         .await?;
+        if backup.is_incomplete
+            && save_invalid_views(&mut session, names, &format!("{file}.views")).await?
+        {
+            backup.omissions.push(format!(
+                "the queries of invalid views, which are in {file}.views"
+            ));
+        }
         self.saved_tables.set(SavedTables {
             write_counts,
             unshared,
@@ -364,4 +374,33 @@ async fn build_full_restore_job(
 async fn save_to(task: &BackupTask<'_>, file: &str) -> Result<BackupDescription, ChangeFailure> {
     let created = task.create_local_file(Path::new(file), |_| {}).await;
     created.map_err(|error| ChangeFailure::Rejected(error.to_string()))
+}
+
+/// No server would create them from a dump. Returns whether there are any.
+async fn save_invalid_views(
+    session: &mut RestoreSession,
+    databases: &[String],
+    file: &str,
+) -> Result<bool, ChangeFailure> {
+    let mut text = String::new();
+    for database in databases {
+        let query = format!(
+            "SELECT TABLE_NAME, VIEW_DEFINITION FROM information_schema.VIEWS WHERE TABLE_SCHEMA = {0} \
+             AND BINARY TABLE_NAME NOT IN (SELECT TABLE_NAME FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = {0})",
+            quote_string(database)
+        );
+        for [name, select] in session.query_rows(&query).await? {
+            let name = quote_qualified_name(database, &name);
+            text += &format!("CREATE VIEW {name} AS {select};\n");
+        }
+    }
+    if text.is_empty() {
+        return Ok(false);
+    }
+    let written = PartialFile::create(Path::new(file)).and_then(|mut part| {
+        part.file.write_all(text.as_bytes())?;
+        part.commit()
+    });
+    written.map_err(|why| ChangeFailure::Rejected(format!("{file} cannot be written: {why}")))?;
+    Ok(true)
 }
