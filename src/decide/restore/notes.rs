@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::model::dump::effects::find_named_databases;
 use crate::model::dump::inventory::{DumpedAccountFormat, ObjectKey};
 use crate::model::dump::meaning::{Account, ObjectKind, StatementMeaning};
 use crate::model::dump::tokens::decode_text;
@@ -80,6 +81,7 @@ impl RestoreInputs {
         notes.extend(self.masked_emojis_note());
         notes.extend(self.account_notes(job));
         notes.extend(self.skipped_statements_note());
+        notes.extend(self.unselected_statements_note());
         notes.extend(
             self.inventory
                 .archive
@@ -315,6 +317,24 @@ impl RestoreInputs {
         .into_iter()
         .flatten()
         .collect()
+    }
+
+    fn unselected_statements_note(&self) -> Option<String> {
+        let is_restored = |name: &str| self.scope.find_database(name).is_some();
+        let skipped = self
+            .inventory
+            .unclassified_statements()
+            .filter(|it| !self.scope.runs_unclassified_in(&it.database))
+            .filter(|it| {
+                is_restored(&it.database)
+                    || find_named_databases(it)
+                        .iter()
+                        .any(|name| is_restored(name))
+            });
+        format_sentence_with_list(
+            "Skipped, because it may also change what is not selected",
+            skipped.map(|it| it.location.to_string()),
+        )
     }
 
     fn skipped_statements_note(&self) -> Option<String> {

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use crate::model::dump::inventory::{DumpInventory, ObjectKey};
 use crate::model::dump::meaning::{
-    AssignedVariable, Assignment, CreateStatement, ObjectKind, ObjectName,
+    AssignedVariable, Assignment, CreateStatement, ObjectKind, ObjectName, StatementMeaning,
 };
 use crate::model::dump::qualified_names::find_qualified_objects;
 use crate::model::dump::tokens::Token;
@@ -83,6 +83,24 @@ impl DatabaseNameMap<'_> {
     }
 }
 
+/// Whether the load may change objects that `statement` names, other than its own table.
+fn may_change_what_it_names(statement: &DumpStatement, inventory: &DumpInventory) -> bool {
+    match &statement.meaning {
+        StatementMeaning::Other => true,
+        // EXCHANGE PARTITION names a second table.
+        StatementMeaning::AlterTable(_) => {
+            statement.tokens().skip_past(&["PARTITION"]).is_some()
+                && statement.tokens().skip_past(&["REFERENCES"]).is_none()
+        }
+        StatementMeaning::Create(creation) => {
+            (creation.kind.is_routine() || creation.kind == ObjectKind::Trigger)
+                && (inventory.depends_on_load_order
+                    || inventory.first_statement_with_unknown_target.is_some())
+        }
+        _ => false,
+    }
+}
+
 /// A statement, with pending replacements of parts of its text.
 pub(super) struct StatementRewrite<'a> {
     statement: &'a DumpStatement,
@@ -122,10 +140,16 @@ impl<'a> StatementRewrite<'a> {
             .take_while(|it| it.end() <= end)
             .collect();
 
+        let may_change = may_change_what_it_names(self.statement, names.inventory);
         for (database, object) in find_qualified_objects(&tokens) {
             let source = self.statement.normalize_name(&database.unquoted());
             let translated = names
-                .map_object_database(&source, &self.statement.normalize_name(&object.unquoted()));
+                .map_object_database(&source, &self.statement.normalize_name(&object.unquoted()))
+                .or_else(|| {
+                    // The script of a copy must not reach the original.
+                    let database = names.scope.find_database(&source)?;
+                    may_change.then(|| database.name_on_cluster.clone())
+                });
             if let Some(name) = translated.filter(|name| *name != source) {
                 self.edits.push((database.span(), quote_name(&name)));
             }

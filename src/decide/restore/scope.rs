@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::model::backup::join_database_names;
+use crate::model::dump::DumpLocation;
 use crate::model::dump::inventory::{DumpInventory, DumpedObject, ObjectKey, is_user_database};
 use crate::model::dump::meaning::ObjectKind;
 use crate::model::sql::database_name::SCRATCH_DATABASE_PREFIX;
@@ -108,6 +109,10 @@ pub enum RestoreSelectionError {
         "it changes rows through the view {0}.{1}, which --table cannot follow: restore a copy with -D {0} --into DATABASE"
     )]
     WritesThroughView(String, String),
+    #[error(
+        "it uses {0} among the statements for a database of the server, which are not restored: put `USE {0};` before {1}"
+    )]
+    UsedFromServerDatabase(String, DumpLocation),
     #[error("it contains {0}, and --into takes one database: choose it with -D")]
     SeveralDatabases(String),
     #[error("{0} cannot be restored into: it belongs to the server, or is no name of a database")]
@@ -127,6 +132,9 @@ pub struct RestoreScope {
     /// Whether the whole dump is restored, with nothing selected or renamed.
     #[serde(rename = "isWholeFile")]
     pub is_whole_dump: bool,
+    /// Whether the statements before any `USE` are read with the new name of the renamed database.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    starts_in_renamed_database: bool,
 }
 
 /// One database of a dump, and how it is restored.
@@ -197,6 +205,8 @@ impl RestoreScope {
             control_database: format!("{SCRATCH_DATABASE_PREFIX}{id}"),
             databases: databases.collect::<Result<_, _>>()?,
             is_whole_dump: new_name.is_none() && selection.named_databases().is_empty(),
+            starts_in_renamed_database: new_name.is_some()
+                && selection.named_databases().is_empty(),
         })
     }
 
@@ -209,10 +219,21 @@ impl RestoreScope {
         found.ok().map(|index| &self.databases[index])
     }
 
+    /// The dump's name for the database in which a statement runs, if it was read in `source`.
+    #[must_use]
+    pub fn default_database_in_dump<'a>(&'a self, source: &'a str) -> &'a str {
+        match &self.databases[..] {
+            [only] if self.starts_in_renamed_database && only.name_on_cluster == source => {
+                &only.name_in_dump
+            }
+            _ => source,
+        }
+    }
+
     /// Whether a statement that names no single object is selected, if `source` is its default database.
     #[must_use]
     pub fn runs_unclassified_in(&self, source: &str) -> bool {
-        match self.find_database(source) {
+        match self.find_database(self.default_database_in_dump(source)) {
             Some(database) => database.selected_tables.is_empty(),
             None => source.is_empty() && self.is_whole_dump,
         }
@@ -297,6 +318,17 @@ fn select_dump_databases<'a>(
         return Err(RestoreSelectionError::NoDatabase);
     }
 
+    let named = selection.named_databases();
+    let mut misplaced = inventory.uses_from_server_databases.iter();
+    if let Some((name, at)) =
+        misplaced.find(|it| named.is_empty() || named.contains(&it.0.as_str()))
+    {
+        return Err(RestoreSelectionError::UsedFromServerDatabase(
+            name.clone(),
+            at.clone(),
+        ));
+    }
+
     let present: Vec<&str> = inventory
         .databases
         .iter()
@@ -307,7 +339,6 @@ fn select_dump_databases<'a>(
         return Err(RestoreSelectionError::NoUserDatabase);
     }
 
-    let named = selection.named_databases();
     match named.iter().find(|name| !present.contains(name)) {
         Some(wanted) => Err(RestoreSelectionError::UnknownDatabase {
             requested_name: (*wanted).to_owned(),

@@ -95,6 +95,8 @@ pub struct DumpInventory {
     pub first_statement_with_unknown_target: Option<DumpLocation>,
     /// Whether one of those statements may destroy rows, as `CALL` does.
     pub may_overwrite_any_table: bool,
+    /// The databases of users that such a statement names after `USE mysql`, and where it first does.
+    pub uses_from_server_databases: BTreeMap<String, DumpLocation>,
     /// The location of the first `LOAD DATA` statement.
     pub first_load_data: Option<DumpLocation>,
     /// The first change of a transaction that the file does not commit.
@@ -441,12 +443,20 @@ impl InventoryBuilder {
                 self.inventory.may_overwrite_any_table |= may_overwrite_rows(&statement);
                 self.record_statement_with_unknown_target(&statement);
             }
-            StatementMeaning::Other => return,
+            StatementMeaning::Other => return self.add_uses_from_server_database(&statement),
         }
 
         self.inventory
             .non_row_statements
             .push((statement, follows_rows));
+    }
+
+    fn add_uses_from_server_database(&mut self, statement: &DumpStatement) {
+        let names = find_named_databases(statement).into_iter();
+        for name in names.filter(|it| is_user_database(it)) {
+            let first_use = self.inventory.uses_from_server_databases.entry(name);
+            first_use.or_insert(statement.location.clone());
+        }
     }
 
     fn add_session_statement(&mut self, statement: &DumpStatement) {

@@ -21,7 +21,11 @@ impl LoadTaskTranslator {
             | StatementMeaning::AlterDatabase {
                 name: Some(name), ..
             } => name,
-            _ => &statement.database,
+            _ => &self
+                .job
+                .scope
+                .default_database_in_dump(&statement.database)
+                .to_owned(),
         };
         let (Some(database), Some(name)) = (
             self.job.scope.find_database(source),
@@ -47,6 +51,7 @@ impl LoadTaskTranslator {
                 or_replace,
                 ..
             } => {
+                self.dropped_databases.remove(source);
                 let is_new = self.created_databases.insert(source.to_owned()) && !is_kept;
                 if *or_replace && may_drop || is_new && !is_in_place {
                     let mut script = self.drop_database(&name);
@@ -64,6 +69,7 @@ impl LoadTaskTranslator {
             StatementMeaning::DropDatabase(_) if is_in_place => {
                 self.created_databases.remove(source);
                 if may_drop {
+                    self.dropped_databases.insert(source.to_owned());
                     self.drop_database(&name)
                 } else {
                     Vec::new()

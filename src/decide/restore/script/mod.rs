@@ -45,6 +45,8 @@ pub struct LoadTaskTranslator {
     task: LoadTask,
     /// The database of the last `USE` that was sent.
     current_database: Option<String>,
+    /// The databases, by their names in the dump, that it has dropped and not yet created again.
+    dropped_databases: BTreeSet<String>,
     created_databases: BTreeSet<String>,
     created_tables: BTreeSet<TableName>,
     live: LiveObjects,
@@ -80,6 +82,7 @@ impl LoadTaskTranslator {
             inventory: Arc::clone(inventory),
             task,
             current_database: None,
+            dropped_databases: BTreeSet::new(),
             created_databases: BTreeSet::new(),
             created_tables: BTreeSet::new(),
             live: LiveObjects::default(),
@@ -287,7 +290,11 @@ impl LoadTaskTranslator {
     }
 
     fn switch_database(&mut self, statement: &DumpStatement) -> Vec<OutgoingStatement> {
-        let wanted = match self.database_name_map().map_database(&statement.database) {
+        let source = self.job.scope.default_database_in_dump(&statement.database);
+        if source != &*statement.database && self.dropped_databases.contains(source) {
+            return Vec::new();
+        }
+        let wanted = match self.database_name_map().map_database(source) {
             None if self.task.destination() == RestoreDestination::Staging => {
                 Some(self.job.scope.control_database.clone())
             }
