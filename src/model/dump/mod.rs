@@ -12,6 +12,7 @@ pub mod meaning;
 pub mod qualified_names;
 mod reader;
 pub mod references;
+mod scan;
 mod split;
 pub mod table_size;
 pub mod tokens;

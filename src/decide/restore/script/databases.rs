@@ -15,17 +15,14 @@ impl LoadTaskTranslator {
         &mut self,
         statement: &DumpStatement,
     ) -> Vec<OutgoingStatement> {
+        let default = String::from(self.job.scope.default_database_in_dump(&statement.database));
         let source: &str = match &statement.meaning {
             StatementMeaning::CreateDatabase { name, .. }
             | StatementMeaning::DropDatabase(name)
             | StatementMeaning::AlterDatabase {
                 name: Some(name), ..
             } => name,
-            _ => &self
-                .job
-                .scope
-                .default_database_in_dump(&statement.database)
-                .to_owned(),
+            _ => &default,
         };
         let (Some(database), Some(name)) = (
             self.job.scope.find_database(source),

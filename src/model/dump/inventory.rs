@@ -2,8 +2,6 @@
 //!
 //! Memory grows with the number of definitions, not with the number of rows.
 
-mod scan;
-
 use std::collections::BTreeMap;
 
 use crate::model::sql::database_name::{
@@ -173,7 +171,7 @@ pub struct DumpedTableDetails {
     pub overrides_rows: bool,
     /// Whether the name is that of a view when the dump changes its rows.
     pub is_written_as_view: bool,
-    is_altered_after_inserts: bool,
+    pub(super) is_altered_after_inserts: bool,
     /// The storage engine, in lower case. `None` for the server's default.
     pub engine: Option<String>,
     pub has_primary_key: bool,

@@ -2,27 +2,25 @@
 
 use std::collections::BTreeSet;
 
-use crate::model::dump::effects::{
-    find_named_databases, find_read_tables, may_overwrite_rows, reads_row_count,
-};
-use crate::model::dump::enum_columns::{EnumColumn, EnumColumns};
-use crate::model::dump::foreign_text::ensure_is_sql;
-use crate::model::dump::large_values::effective_size;
-use crate::model::dump::meaning::{
-    Account, CreateStatement, ObjectKind, ObjectName, RowChange, StatementMeaning,
-};
-use crate::model::dump::references::{ColumnName, linked_groups};
-use crate::model::dump::tokens::{Token, Tokens};
-use crate::model::dump::transaction::OpenTransaction;
-use crate::model::dump::values::InsertedRows;
-use crate::model::dump::versioning::RowEndColumn;
-use crate::model::dump::{DumpError, DumpReader, DumpStatement};
 use crate::model::sql::database_name::is_builtin_database;
 
-use super::{
+use super::effects::{find_named_databases, find_read_tables, may_overwrite_rows, reads_row_count};
+use super::enum_columns::{EnumColumn, EnumColumns};
+use super::foreign_text::ensure_is_sql;
+use super::inventory::{
     DumpInventory, DumpedAccountFormat, DumpedDatabase, DumpedObject, DumpedTableDetails,
     ObjectKey, is_user_database,
 };
+use super::large_values::effective_size;
+use super::meaning::{
+    Account, CreateStatement, ObjectKind, ObjectName, RowChange, StatementMeaning,
+};
+use super::references::{ColumnName, linked_groups};
+use super::tokens::{Token, Tokens};
+use super::transaction::OpenTransaction;
+use super::values::InsertedRows;
+use super::versioning::RowEndColumn;
+use super::{DumpError, DumpReader, DumpStatement};
 
 /// The names of the built-in accounts that every server creates for its own use.
 const INTERNAL_USERS: [&str; 6] = [
