@@ -26,7 +26,7 @@ use crate::commands::confirm::ensure_confirmed;
 use crate::decide::helper::HelperBuilder;
 use crate::decide::schedules::ScheduleEncryption;
 use crate::decide::schedules::{
-    NewPvcSpec, S3BucketAccess, ScheduleError, ScheduleManifests, ScheduleName,
+    NewPvcSpec, RootAccess, S3BucketAccess, ScheduleError, ScheduleManifests, ScheduleName,
     ScheduleObjectChange, SchedulePlan, ScheduleRequest, ScheduleStorage, cron_job_manifests,
     object_reference, operator_manifests, plan_changes, plan_pvc, plan_refresh, uses_own_account,
 };
@@ -454,8 +454,14 @@ async fn build_schedule_manifests(
             };
             // A new session takes longer than a check.
             let access = read_server_access(api, snapshot, 5 * pod_timeout).await;
-            if has_own_account && access.is_none() && request.sql_user.is_none() {
-                return Err(ScheduleError::AccessUnknown.into());
+            if has_own_account && request.sql_user.is_none() {
+                match access.as_ref().map(|it| it.root) {
+                    None => return Err(ScheduleError::AccessUnknown.into()),
+                    Some(RootAccess::Unavailable) if request.password_secret.is_none() => {
+                        return Err(ScheduleError::WouldLoseAccount.into());
+                    }
+                    Some(_) => {}
+                }
             }
             let server_pod = match request.storage {
                 ScheduleStorage::Pvc { .. } if request.encryption.is_none() => None,

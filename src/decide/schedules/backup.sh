@@ -50,6 +50,9 @@ read_login() {
   if [ -n "${PASSWORD_FILE:-}" ]; then
     MYSQL_PWD=$(cat "$PASSWORD_FILE") || fail "the password cannot be read"
   fi
+  if [ -n "${PASSWORD_IS_ONE_LINE:-}" ]; then
+    MYSQL_PWD=$(printf %s "$MYSQL_PWD" | tr -d '\r\n')
+  fi
   export MYSQL_PWD
 }
 

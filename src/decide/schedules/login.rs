@@ -88,6 +88,7 @@ impl CredentialSources<'_> {
         &self,
         access: Option<&ServerAccess>,
     ) -> Result<BackupJobCredentials, ScheduleError> {
+        let was_password_accepted = access.is_some() && self.request.password_secret.is_some();
         let access = access.filter(|_| self.request.sql_user.is_none());
         let login = match access.map(|it| (it.root, &it.new_password)) {
             // A Job without a password would fail as soon as root gets one.
@@ -101,7 +102,15 @@ impl CredentialSources<'_> {
             }
             _ => self.named_or_root(),
         };
-        login.ok_or_else(|| ScheduleError::NoPasswordSecret(self.target.name.clone()))
+        let mut login =
+            login.ok_or_else(|| ScheduleError::NoPasswordSecret(self.target.name.clone()))?;
+        if was_password_accepted {
+            // The plugin has logged in without the line break that a Secret made from a file ends with.
+            login
+                .env
+                .push(literal_env_variable("PASSWORD_IS_ONE_LINE", "yes"));
+        }
+        Ok(login)
     }
 
     fn named_or_root(&self) -> Option<BackupJobCredentials> {

@@ -298,6 +298,8 @@ pub enum ScheduleError {
         "the server cannot be queried, so it is unknown whether the schedule still needs its own account"
     )]
     AccessUnknown,
+    #[error("without root's password, the schedule would lose its account, and back up less")]
+    WouldLoseAccount,
     #[error("the pod template has no container {0}")]
     NoContainer(String),
     #[error(
@@ -342,6 +344,7 @@ impl ScheduleError {
             | Self::OfNamesake(_)
             | Self::LabelsOfOtherPod(_)
             | Self::AccessUnknown
+            | Self::WouldLoseAccount
             | Self::SeveralPodsOfDeployment(_) => FailureKind::Refused,
             Self::NoContainer(_) | Self::NoLabels(_) | Self::NoService { .. } => FailureKind::Other,
             _ => FailureKind::Usage,
@@ -370,7 +373,7 @@ impl ScheduleError {
             Self::LabelsOfOtherPod(_) => "give the pod template a label that no other pod has",
             Self::AccessUnknown => "repeat the command when `status` shows the server",
             Self::NoLabels(_) => "add one with `kubectl label`, as `doctor` prints it",
-            Self::NoPasswordSecret(_) | Self::PasswordInManifests => {
+            Self::NoPasswordSecret(_) | Self::PasswordInManifests | Self::WouldLoseAccount => {
                 "put the password into a Secret, and add --password-from secret/NAME:KEY"
             }
             Self::NoContainer(_) => "repeat the command: the pod template has just changed",
