@@ -393,7 +393,7 @@ async fn list_volumes(api: &Api) -> Result<Vec<RawVolume>, ApiError> {
     list_objects(api, &request, ListParams::default()).await
 }
 
-/// The volumes that are known to be reserved for a future PVC in `namespace`.
+/// The volumes that are known to be kept for a PVC in `namespace`, should that be missing.
 pub async fn list_reserved_volumes(api: &Api, namespace: &str) -> Vec<ReservedVolume> {
     let found = list_volumes(api).await.into_iter().flatten();
     found
@@ -401,8 +401,12 @@ pub async fn list_reserved_volumes(api: &Api, namespace: &str) -> Vec<ReservedVo
         .filter_map(|RawVolume { metadata, mut spec }| {
             let claim = spec
                 .claim_ref
-                .filter(|it| it.uid.is_none() && it.namespace.as_deref() == Some(namespace))?;
+                .filter(|it| it.namespace.as_deref() == Some(namespace))
+                .filter(|it| {
+                    it.uid.is_none() || spec.persistent_volume_reclaim_policy == "Retain"
+                })?;
             Some(ReservedVolume {
+                is_released: claim.uid.is_some(),
                 name: metadata.name,
                 claim: claim.name?,
                 capacity: spec.capacity.remove("storage")?,

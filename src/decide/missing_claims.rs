@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::json;
 
 use crate::decide::finding::NextCommand;
+use crate::decide::pod_loss::reserve_volume_command;
 use crate::model::cluster::snapshot::Snapshot;
 
 /// The missing PVCs of the pods, or of the first pod that a start would create.
@@ -24,11 +25,21 @@ pub fn missing_claims(snapshot: &Snapshot) -> BTreeSet<String> {
     names
 }
 
-/// The command that creates the PVC `name`, if exactly one volume is reserved for it.
+/// The commands that create the missing PVC `name`, if exactly one volume is kept for it.
 #[must_use]
-pub fn recreate_claim_command(snapshot: &Snapshot, name: &str) -> Option<NextCommand> {
+pub fn commands_to_recreate_claim(snapshot: &Snapshot, name: &str) -> Option<Vec<NextCommand>> {
     let volumes = snapshot.storage.reserved_volumes.iter();
-    let [volume] = Vec::from_iter(volumes.filter(|it| it.claim == name))[..] else {
+    let mut volumes = Vec::from_iter(volumes.filter(|it| it.claim == name));
+    // A member's volume may have been discarded on purpose, if other members have the data.
+    let has_other_members = snapshot.known_claims().any(|claim| {
+        snapshot
+            .workloads()
+            .any(|set| set.ordinal_with_data_in(claim).is_some())
+    });
+    if has_other_members || volumes.iter().any(|it| !it.is_released) {
+        volumes.retain(|it| !it.is_released);
+    }
+    let [volume] = volumes[..] else {
         return None;
     };
     let claim = json!({
@@ -42,5 +53,11 @@ pub fn recreate_claim_command(snapshot: &Snapshot, name: &str) -> Option<NextCom
             "volumeName": volume.name,
         },
     });
-    Some(NextCommand::Create(claim.to_string()))
+    let mut commands = Vec::from_iter(
+        volume
+            .is_released
+            .then(|| reserve_volume_command(&volume.name)),
+    );
+    commands.push(NextCommand::Create(claim.to_string()));
+    Some(commands)
 }

@@ -222,17 +222,22 @@ pub fn retain_data_command(snapshot: &Snapshot, claim: &Claim) -> Option<NextCom
 /// The commands after which each volume is [`VolumeFate::Reserved`], or its PVC stays.
 #[must_use]
 pub fn commands_to_keep_volumes(snapshot: &Snapshot, claims: &[&Claim]) -> Vec<NextCommand> {
-    // A reference without a uid matches any PVC of that name.
     let reserve = |claim: &&Claim| {
         let volume = claim.deletion_timestamp.and(claim.volume_name.as_ref())?;
-        let patch = json!({"spec": {"claimRef": {"uid": null}}});
         (VolumeFate::of(snapshot, claim) != VolumeFate::Reserved)
-            .then(|| NextCommand::kubectl(&format!("patch pv {volume} -p {patch}")))
+            .then(|| reserve_volume_command(volume))
     };
     let retaining = claims
         .iter()
         .filter_map(|it| retain_data_command(snapshot, it));
     retaining.chain(claims.iter().filter_map(reserve)).collect()
+}
+
+/// A reference without a uid matches any PVC of that name.
+#[must_use]
+pub fn reserve_volume_command(volume: &str) -> NextCommand {
+    let patch = json!({"spec": {"claimRef": {"uid": null}}});
+    NextCommand::kubectl(&format!("patch pv {volume} -p {patch}"))
 }
 
 /// The commands that give a member new PVCs on its reserved volumes.

@@ -429,7 +429,7 @@ async fn run_steps(
     if let OperationEnd::Done { snapshot, remarks } = &mut end {
         if handle.journal.suspended_operation.is_some() {
             remarks.push(format!(
-                "A restore is unfinished, and some tables may reject clients: run \
+                "A restore is unfinished, and tables may be incomplete or reject clients: run \
                  `operation resume {}` now.",
                 messages.target.name
             ));

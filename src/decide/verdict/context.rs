@@ -41,11 +41,6 @@ impl<'a> VerdictContext<'a> {
         }
     }
 
-    pub(super) fn is_swapping_tables(&self) -> bool {
-        let journal = self.snapshot.objects.journal_summary.known();
-        journal.is_some_and(|it| it.is_swapping_tables)
-    }
-
     pub(super) fn pod_name(&self, ordinal: Ordinal) -> String {
         self.snapshot.pod_name(ordinal)
     }

@@ -3,7 +3,7 @@
 use crate::decide::advice::SpecChange;
 use crate::decide::finding::NextCommand;
 use crate::decide::finding::{Finding, Rule, Verb};
-use crate::decide::missing_claims::recreate_claim_command;
+use crate::decide::missing_claims::commands_to_recreate_claim;
 use crate::decide::pod_loss::rescuing_move;
 use crate::decide::pod_loss::{VolumeFate, commands_to_keep_volumes, commands_to_renew_claims};
 use crate::decide::rules::storage as rule;
@@ -74,18 +74,18 @@ fn check_claim_status(context: &VerdictContext, pod: &Pod) -> Option<Finding> {
             );
         }
 
-        let finding = events::with_newest_event(
+        let mut finding = events::with_newest_event(
             context,
             finding,
             &format!("PersistentVolumeClaim/{name}"),
             &["ProvisioningFailed", "FailedBinding"],
         );
-        let command = match claim {
-            Some(_) => NextCommand::kubectl(&format!("describe pvc {name}")),
-            None => recreate_claim_command(context.snapshot, name)
-                .unwrap_or_else(|| NextCommand::kubectl("get pv")),
-        };
-        Some(finding.with_command(command).with_pods([&pod.name]))
+        finding.next_commands.extend(match claim {
+            Some(_) => vec![NextCommand::kubectl(&format!("describe pvc {name}"))],
+            None => commands_to_recreate_claim(context.snapshot, name)
+                .unwrap_or_else(|| vec![NextCommand::kubectl("get pv")]),
+        });
+        Some(finding.with_pods([&pod.name]))
     })
 }
 

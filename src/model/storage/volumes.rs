@@ -108,6 +108,8 @@ impl Default for StorageDetails {
 pub struct ReservedVolume {
     pub name: String,
     pub claim: String,
+    /// Whether it still refers to the deleted PVC by its uid, which must be removed first.
+    pub is_released: bool,
     pub capacity: String,
     pub storage_class: String,
     pub access_modes: Vec<String>,

@@ -182,11 +182,13 @@ fn parse_summary(config_map: &Value, set: &Workload) -> Result<JournalSummary, W
             ..JournalSummary::default()
         });
     }
-    let current = data["current"].as_str().unwrap_or_default();
+    let [current, suspended] =
+        ["current", "suspended"].map(|key| data[key].as_str().unwrap_or_default());
     Ok(JournalSummary {
         unfinished_operation: parse_journal_key(config_map, "current")?,
         stop_record: parse_journal_key(config_map, "stopped")?,
-        is_overwriting_databases: current.contains(LOADING_IN_PLACE_MARK),
+        is_overwriting_databases: current.contains(LOADING_IN_PLACE_MARK)
+            || suspended.contains(LOADING_IN_PLACE_MARK),
         is_swapping_tables: current.contains(SWAPPING_MARK),
         last_backup,
         gitops_pauses,

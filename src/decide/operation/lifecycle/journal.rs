@@ -251,14 +251,16 @@ impl Operation {
         self.goal.effect() == GoalEffect::StopsOrStartsPods && !may_be_promoting
     }
 
-    /// Whether an operation with `goal` may run first. Only its own journal can complete half a swap,
-    /// so that must not be given up. A cluster that is down runs no step of it.
+    /// Whether an operation with `goal` may run first. Only its own journal can complete or revert half a
+    /// restore, so that must not be given up. A cluster that is down runs no step of it.
     #[must_use]
     pub fn can_be_suspended_for(&self, goal: Goal) -> bool {
-        matches!(&self.task, Task::StagedRestore(restore) if restore.is_swapping)
+        let is_swapping = matches!(&self.task, Task::StagedRestore(it) if it.is_swapping);
+        self.goal == Goal::LogicalRestore
             && match goal {
                 Goal::Start | Goal::Recover | Goal::Bootstrap => true,
-                Goal::Rebuild | Goal::Repair => self.lock_holder.is_none(),
+                Goal::Repair => self.lock_holder.is_none(),
+                Goal::Rebuild => is_swapping && self.lock_holder.is_none(),
                 _ => false,
             }
     }

@@ -435,21 +435,32 @@ fn a_renamed_table_does_not_lose_its_trigger_to_the_restored_one() {
 }
 
 #[test]
-fn only_half_a_swap_waits_for_a_recovery() {
+fn a_restore_waits_for_a_start_or_a_recovery() {
     let snapshot = healthy_galera();
-    let done = || RestoreStepResult::Done(Vec::new());
-    let rejected = RestoreStepResult::StatementRejected("error 1064".to_owned());
-    for (end_of_swap, is_kept) in [(rejected, true), (done(), false)] {
+    let staged = |end_of_swap| {
         let mut restore = begin_test_restore(&snapshot, ONE_TABLE_DUMP, "10.11.6");
-        complete_next_step(&mut restore, &snapshot, done());
+        complete_next_step(&mut restore, &snapshot, RestoreStepResult::Done(Vec::new()));
         complete_next_step(&mut restore, &snapshot, end_of_swap);
+        restore
+    };
+    for (restore, is_swapping) in [
+        (
+            staged(RestoreStepResult::StatementRejected(
+                "error 1064".to_owned(),
+            )),
+            true,
+        ),
+        (staged(RestoreStepResult::Done(Vec::new())), false),
+        (
+            begin_test_restore(&snapshot, UNSTAGEABLE_SCRIPT, "10.11.6"),
+            false,
+        ),
+    ] {
         let restore = restore.into_operation();
         let stored = serde_json::to_string(&restore).unwrap();
-        assert_eq!(stored.contains(SWAPPING_MARK), is_kept);
-        assert_eq!(
-            testing::default_intent(Goal::Recover).can_replace(&restore),
-            is_kept
-        );
+        assert_eq!(stored.contains(SWAPPING_MARK), is_swapping);
+        assert!(testing::default_intent(Goal::Recover).can_replace(&restore));
+        assert!(testing::default_intent(Goal::Start).can_replace(&restore));
         assert!(!testing::default_intent(Goal::Restart).can_replace(&restore));
 
         let mut journal = Journal::default();
@@ -459,7 +470,7 @@ fn only_half_a_swap_waits_for_a_recovery() {
         journal.begin_operation("uid", recovery.clone());
         assert_eq!(stored_task(&journal), Some(recovery.task));
         journal.end_operation(Outcome::Done, "", snapshot.taken_at);
-        assert_eq!(stored_task(&journal), is_kept.then_some(restore.task));
+        assert_eq!(stored_task(&journal), Some(restore.task));
     }
 }
 

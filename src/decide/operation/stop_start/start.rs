@@ -12,7 +12,7 @@ use crate::decide::galera::stop_record::{
     ClusterStopRecord, ServerRoles, StoppedServers, StoppedWorkload,
 };
 use crate::decide::manager;
-use crate::decide::missing_claims::recreate_claim_command;
+use crate::decide::missing_claims::commands_to_recreate_claim;
 use crate::decide::operation::checks::gates::{check_external_changes, wait_for_controller};
 use crate::decide::operation::galera::start::{changed_image_refusal, missing_stop_record_refusal};
 use crate::decide::operation::operator_settings::revert_operator_settings_steps;
@@ -289,11 +289,11 @@ fn missing_pvc_refusal(
                     format!("the PVC {missing} does not exist, {effect}"),
                 )
             };
-            if let Some(command) = recreate_claim_command(snapshot, &missing) {
+            if let Some(commands) = commands_to_recreate_claim(snapshot, &missing) {
                 let start = format!("start {}", snapshot.target.name);
                 return Some(
-                    refusal("but its volume is kept")
-                        .with_command(command)
+                    refusal("but a volume that it had is kept")
+                        .with_commands(commands)
                         .suggest_plugin_command(&start),
                 );
             }

@@ -22,11 +22,12 @@ pub(super) fn put_operation_command_first(context: &VerdictContext, findings: &m
         return;
     };
 
+    let is_restore = unfinished_operation_goal(context) == Some(Goal::LogicalRestore);
     let first_command = match findings.iter().find_map(hung_pod_delete_command) {
         Some(deletion) => deletion.clone(),
-        // A recovery or start suspends such a restore.
-        None if context.is_swapping_tables() && findings.iter().any(needs_bootstrap) => return,
-        None if context.is_swapping_tables() && context.snapshot.is_scaled_to_zero() => {
+        // A recovery or start suspends a restore.
+        None if is_restore && findings.iter().any(needs_bootstrap) => return,
+        None if is_restore && context.snapshot.is_scaled_to_zero() => {
             NextCommand::plugin(&format!("start {name}"))
         }
         None if command == resume && would_resume_wait_forever(context, findings) => {

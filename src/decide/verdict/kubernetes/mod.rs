@@ -144,8 +144,11 @@ fn check_missing_pods(context: &VerdictContext, set: &Workload) -> Option<Findin
 
     if context.pods().next().is_none() {
         let summary = format!(
-            "{} {} should have {} pods and has none",
-            set.kind, set.name, set.replicas
+            "{} {} should have {} {} and has none",
+            set.kind,
+            set.name,
+            set.replicas,
+            if set.replicas == 1 { "pod" } else { "pods" }
         );
         let finding =
             Finding::new(&rule::NO_PODS, summary).with_evidence("spec.replicas", set.replicas);

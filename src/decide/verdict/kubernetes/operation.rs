@@ -4,7 +4,7 @@ use crate::decide::age::{format_age, seconds_since};
 use crate::decide::finding::{Finding, Verb};
 use crate::decide::goal::Goal;
 use crate::decide::manager::rollout::is_rolling_out;
-use crate::decide::missing_claims::{missing_claims, recreate_claim_command};
+use crate::decide::missing_claims::{commands_to_recreate_claim, missing_claims};
 use crate::decide::rules::kubernetes as rule;
 use crate::decide::verdict::context::VerdictContext;
 use crate::model::cluster::journal_summary::UnfinishedOperation;
@@ -86,9 +86,13 @@ pub(super) fn scaled_to_zero_finding(context: &VerdictContext) -> Finding {
     }
 
     for claim in missing_claims(snapshot) {
-        if let Some(command) = recreate_claim_command(snapshot, &claim) {
-            return finding(&format!("; PVC {claim} is gone, but its volume is kept"))
-                .with_command(command)
+        if let Some(commands) = commands_to_recreate_claim(snapshot, &claim) {
+            let finding = finding(&format!(
+                "; PVC {claim} is gone, but a volume that it had is kept"
+            ));
+            return commands
+                .into_iter()
+                .fold(finding, Finding::with_command)
                 .suggest_plugin_command(&format!("start {set}"));
         }
     }
@@ -137,10 +141,13 @@ fn describe_operation(context: &VerdictContext, operation: &UnfinishedOperation)
         .as_ref()
         .map_or_else(String::new, |holder| format!(" by {}", holder.user_at_host));
 
+    let journal = context.snapshot.objects.journal_summary.known();
     let state = if operation.is_running(context.snapshot.taken_at) {
         "running"
-    } else if context.is_swapping_tables() {
+    } else if journal.is_some_and(|it| it.is_swapping_tables) {
         "unfinished, and some tables may reject clients"
+    } else if journal.is_some_and(|it| it.is_overwriting_databases) {
+        "unfinished, and its databases may be incomplete"
     } else {
         "unfinished"
     };

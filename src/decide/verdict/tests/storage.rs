@@ -288,12 +288,27 @@ fn a_missing_pvc_is_created_again_only_if_its_volume_is_certain() {
     let volume = ReservedVolume {
         name: "pv-0".to_owned(),
         claim: "data-db-0".to_owned(),
+        is_released: false,
         capacity: "1Gi".to_owned(),
         storage_class: String::new(),
         access_modes: vec!["ReadWriteOnce".to_owned()],
     };
-    for (count, command) in [(0, "get pv"), (1, "create -f -"), (2, "get pv")] {
-        snapshot.storage.reserved_volumes = vec![volume.clone(); count];
+    for (are_released, command) in [
+        (&[][..], "get pv"),
+        (&[false], "create -f -"),
+        (&[false, false], "get pv"),
+        (
+            &[true],
+            r#"patch pv pv-0 -p {"spec":{"claimRef":{"uid":null}}}"#,
+        ),
+        (&[true, false], "create -f -"),
+        (&[true, true], "get pv"),
+    ] {
+        snapshot.storage.reserved_volumes =
+            Vec::from_iter(are_released.iter().map(|it| ReservedVolume {
+                is_released: *it,
+                ..volume.clone()
+            }));
         let finding = compute_verdict(&snapshot).findings.remove(0);
         assert_eq!(finding.next_commands[0].words().join(" "), command);
     }
