@@ -18,6 +18,7 @@ use crate::cli::doctor::DoctorArgs;
 use crate::decide::doctor::{audit_cluster, audit_without_stateful_set};
 use crate::decide::helper::HelperBuilder;
 use crate::decide::helper::HelperKind;
+use crate::decide::pod_admission::build_next_pod;
 use crate::failure::{Exit, Failure};
 use crate::model::cluster::audit::AuditFacts;
 use crate::model::cluster::snapshot::Snapshot;
@@ -137,12 +138,16 @@ async fn read_clusters(
                     .into();
             }
             facts.missing_backup_keys = find_missing_keys(&api, snapshot, &facts).await;
-            facts.helper_rejection = observe::unknown_on_timeout(limit, async {
-                Box::pin(try_helper(&api, snapshot, &facts, process))
-                    .await
-                    .into()
-            })
-            .await;
+            (facts.helper_rejection, facts.next_pod_rejection) = tokio::join!(
+                observe::unknown_on_timeout(
+                    limit,
+                    Box::pin(try_helper(&api, snapshot, &facts, process)).map(Into::into)
+                ),
+                observe::unknown_on_timeout(
+                    limit,
+                    Box::pin(try_next_pods(&api, snapshot, &facts, process)).map(Into::into)
+                ),
+            );
             facts
         })
         .buffered(MAX_PARALLEL_CLUSTERS)
@@ -208,4 +213,33 @@ async fn try_helper(
         Some((_, ChangeFailure::Rejected(why))) => Ok(Some(why)),
         Some((_, other)) => Err(other.into()),
     }
+}
+
+/// The same for the next pod of each workload.
+async fn try_next_pods(
+    api: &Api,
+    snapshot: &Snapshot,
+    facts: &AuditFacts,
+    process: &Process,
+) -> Result<Option<String>, Why> {
+    let runner = HelperRunner::new(
+        api,
+        &snapshot.target.namespace,
+        process.clock,
+        process.pace.check,
+    );
+    for set in snapshot.workloads() {
+        let definition = facts
+            .definitions
+            .required()?
+            .get(&set.name)
+            .ok_or(Why::NotRequested)?;
+        let pod = set
+            .desired_ordinals()
+            .find_map(|it| build_next_pod(snapshot, it, &definition.pod_template, None));
+        if let Some(why) = runner.find_rejection_of_next_pod(pod).await? {
+            return Ok(Some(why));
+        }
+    }
+    Ok(None)
 }

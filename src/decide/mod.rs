@@ -25,6 +25,7 @@ pub mod memory;
 pub mod missing_claims;
 pub mod next_start;
 pub mod operation;
+pub mod pod_admission;
 pub mod pod_loss;
 pub mod progress;
 pub mod recover;

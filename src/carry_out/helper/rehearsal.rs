@@ -11,7 +11,7 @@ use crate::api::exec::{ExecOutcome, exec_command};
 use crate::api::objects::{NamespaceScope, list_events};
 use crate::api::pod_log::{LogPart, read_log_tail};
 use crate::api::sql::connection::SqlConnection;
-use crate::api::writes::{ChangeFailure, ResourceKind, read_object};
+use crate::api::writes::{ChangeFailure, ResourceKind, create_object, read_object};
 use crate::api::{Api, PodRef};
 use crate::decide::helper::rehearsal::{
     ConfigMapData, PREPARE_CONTAINER_NAME, ProgramCall, Rehearsal, RehearsalOutcome,
@@ -20,6 +20,7 @@ use crate::decide::helper::rehearsal::{
 };
 use crate::decide::helper::{HELPER_CONTAINER_NAME, HelperBuilder, parse_server_version};
 use crate::decide::operation::lifecycle::rehearsal::RehearsalReport;
+use crate::decide::pod_admission::{build_next_pod, outlasts_present_pod};
 use crate::decide::progress::pod_setup::is_setup_in_time;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
@@ -46,9 +47,22 @@ impl HelperRunner<'_> {
         run_id: &str,
     ) -> RehearsalReport {
         let member = PodRef::for_member(snapshot, request.ordinal);
+        let report_without_start = |outcome| RehearsalReport {
+            image: snapshot.layout_of(request.ordinal).image.clone(),
+            version: None,
+            variables: BTreeMap::new(),
+            outcome,
+        };
         let rehearsing = async {
+            let set = snapshot.workload_of(request.ordinal);
+            let reading = read_object(self.api, set.kind.into(), self.namespace, &set.object_name);
+            let template = reading.await?["spec"]["template"].take();
+            let next_pod = build_next_pod(snapshot, request.ordinal, &template, request.new_image);
+            if let Some(why) = self.find_rejection_of_next_pod(next_pod).await? {
+                return Ok(report_without_start(RehearsalOutcome::NotAdmitted(why)));
+            }
             let rehearsal = self
-                .build_rehearsal(snapshot, request, &member, run_id)
+                .build_rehearsal(snapshot, request, &template, &member, run_id)
                 .await?;
             let helpers = std::slice::from_ref(&rehearsal.helper);
             if let Some((_, rejection)) = self.find_rejected_helpers(helpers).await.pop_first() {
@@ -59,27 +73,35 @@ impl HelperRunner<'_> {
             self.remove_without_waiting(&job).await;
             report
         };
-        Box::pin(rehearsing)
-            .await
-            .unwrap_or_else(|error| RehearsalReport {
-                image: snapshot.layout_of(request.ordinal).image.clone(),
-                version: None,
-                variables: BTreeMap::new(),
-                outcome: RehearsalOutcome::Inconclusive(Why::from(error).to_string()),
-            })
+        Box::pin(rehearsing).await.unwrap_or_else(|error| {
+            report_without_start(RehearsalOutcome::Inconclusive(Why::from(error).to_string()))
+        })
+    }
+
+    /// Why the API server would reject the result of [`build_next_pod`], if it would.
+    pub async fn find_rejection_of_next_pod(
+        &self,
+        pod: Option<Value>,
+    ) -> Result<Option<String>, ChangeFailure> {
+        let Some(pod) = pod else { return Ok(None) };
+        match create_object(self.api, ResourceKind::Pods, self.namespace, &pod, true).await {
+            // The name is checked after admission.
+            Ok(_) | Err(ChangeFailure::AlreadyExists) => Ok(None),
+            Err(ChangeFailure::Rejected(why)) => Ok(outlasts_present_pod(&why).then_some(why)),
+            Err(other) => Err(other),
+        }
     }
 
     async fn build_rehearsal(
         &self,
         snapshot: &Snapshot,
         request: &RehearsalRequest<'_>,
+        template: &Value,
         member: &PodRef,
         run_id: &str,
     ) -> Result<Rehearsal, ChangeFailure> {
         let set = snapshot.workload_of(request.ordinal);
-        let reading = read_object(self.api, set.kind.into(), self.namespace, &set.object_name);
-        let template = reading.await?["spec"]["template"].take();
-        let config_maps = read_config_maps(self.api, self.namespace, &template).await?;
+        let config_maps = read_config_maps(self.api, self.namespace, template).await?;
         let state = &snapshot.members[&request.ordinal];
         let settings =
             if let (Fact::Unknown(_), Fact::Known(files)) = (&state.server, &state.data_dir) {
@@ -97,7 +119,7 @@ impl HelperRunner<'_> {
 
         HelperBuilder {
             set,
-            pod_template: &template,
+            pod_template: template,
         }
         .rehearsal(request, &config_maps, &settings, run_id)
         .map_err(|error| ChangeFailure::NotRun(error.to_string()))

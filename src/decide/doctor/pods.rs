@@ -301,14 +301,26 @@ pub(super) fn check_helpers(context: &AuditContext) -> Result<CheckOutcome, Why>
             )
             .with_evidence("dry run", why);
             let fix = format!(
-                "If a policy requires labels, annotate {} with kubectl-mariadb/helper-labels=KEY=VALUE. Otherwise raise the quota, or exempt pods with the label kubectl-mariadb/helper.",
+                "If a policy requires labels, annotate {} with kubectl-mariadb/helper-labels=KEY=VALUE; for annotations, with kubectl-mariadb/helper-annotations. Otherwise raise the quota, or exempt pods with the label kubectl-mariadb/helper.",
                 context.snapshot.target_workload().path()
             );
             AuditFinding::new(finding, fix)
                 .with_commands([Verb::Explain.command(rules::HELPERS_REJECTED.code)])
         });
+    let rejection = context.facts.next_pod_rejection.required()?.as_ref();
+    let of_next_pod = rejection.map(|why| {
+        let summary =
+            "a server would not come back after a restart: Kubernetes rejects its next pod";
+        let finding =
+            Finding::new(&rules::NEXT_POD_REJECTED, summary).with_evidence("dry run", why);
+        AuditFinding::new(
+            finding,
+            "Adapt the pod template in your manifest, or the policy or quota.",
+        )
+        .with_commands([Verb::Explain.command(rules::NEXT_POD_REJECTED.code)])
+    });
     Ok(CheckOutcome::from_findings(
-        finding,
+        of_next_pod.into_iter().chain(finding),
         "a helper pod would be admitted",
     ))
 }

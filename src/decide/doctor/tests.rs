@@ -70,6 +70,7 @@ impl Cluster {
             hidden_databases: Fact::Known(Vec::new()),
             missing_backup_keys: Vec::new(),
             helper_rejection: Fact::Known(None),
+            next_pod_rejection: Fact::Known(None),
             credentials: Default::default(),
             definitions: Fact::Known(definitions.collect()),
             memory_limits: Fact::Known(ordinals().map(|it| (it, 2048 * MIB)).collect()),
@@ -345,6 +346,15 @@ fn server_cases() -> Vec<Case> {
             |it| {
                 it.set_variable(1, "binlog_expire_logs_seconds", "0");
                 it.set_variable(1, "max_binlog_total_size", "1073741824");
+            },
+        ),
+        (
+            &rules::NEXT_POD_REJECTED,
+            Cluster::galera,
+            |it| it.facts.next_pod_rejection = Fact::Known(Some("no label".to_owned())),
+            |it| {
+                it.facts.next_pod_rejection =
+                    Fact::Unknown(Why::Forbidden("create pods".to_owned()));
             },
         ),
         (

@@ -42,22 +42,32 @@ pub fn add_metadata(metadata: &mut Value, set: Option<&Workload>) {
         &mut metadata["labels"]["app.kubernetes.io/name"],
         json!("kubectl-mariadb"),
     );
-    let Some(set) = set else { return };
-    for (field, list) in [
+    for (field, key, value) in set.into_iter().flat_map(chosen_metadata) {
+        metadata[field][key] = json!(value);
+    }
+}
+
+/// Whether `metadata` has all labels and annotations that the user has chosen for helpers.
+#[must_use]
+pub fn has_chosen_metadata(metadata: &Value, set: &Workload) -> bool {
+    chosen_metadata(set).all(|(field, key, value)| metadata[field][key] == value)
+}
+
+fn chosen_metadata(set: &Workload) -> impl Iterator<Item = (&str, &str, &str)> {
+    [
         ("labels", &set.helper_labels),
         ("annotations", &set.helper_annotations),
-    ] {
-        for pair in list.split(',').filter(|it| !it.trim().is_empty()) {
+    ]
+    .into_iter()
+    .flat_map(|(field, list)| {
+        list.split(',').map(move |pair| {
             let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
-            let (key, value) = (key.trim(), value.trim());
-            // With a label of the servers, a Service could send clients to this pod.
-            if !key.starts_with("kubectl-mariadb/")
-                && set.selector.get(key).is_none_or(|it| it != value)
-            {
-                metadata[field][key] = json!(value);
-            }
-        }
-    }
+            (field, key.trim(), value.trim())
+        })
+    })
+    .filter(|(_, key, _)| !key.is_empty() && !key.starts_with("kubectl-mariadb/"))
+    // With a label of the servers, a Service could send clients to this pod.
+    .filter(|(_, key, value)| set.selector.get(*key).is_none_or(|it| it != value))
 }
 
 fn set_default(field: &mut Value, value: Value) {

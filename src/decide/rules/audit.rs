@@ -155,6 +155,13 @@ If the policy requires labels or annotations, annotate the StatefulSet or Deploy
 `kubectl-mariadb/helper-annotations`. The value is a list such as `team=shop,tier=db`. Refresh your backup schedules afterwards. \
 Otherwise leave room for one small pod in the quota, or exempt the pods with the label `kubectl-mariadb/helper`.";
 
+    NEXT_POD_REJECTED = "MDB564", Warning, "The server's next pod would not be admitted",
+    "An admission policy or a quota rejects the pod template in a dry run. The running pod is older than that rule. Once it is deleted or \
+evicted, Kubernetes cannot replace it.
+
+Add what the message asks for to the pod template, in your manifest or Helm values; this restarts the server. Or change the policy, or \
+raise the quota. The dry run is made in your name: a policy that only forbids you to create pods does no harm here.";
+
     NO_BACKUP_KNOWN = "MDB610", Warning, "No backup of the cluster is known",
     "No backup of `kubectl mariadb`, of mariadb-operator or of a CronJob in the namespace has succeeded. Backups by other means, such as \
 Velero or a program outside of Kubernetes, cannot be seen. In `doctor`, this finding takes the place of MDB601.
@@ -176,9 +183,10 @@ succeeds; `kubectl create job NAME --from cronjob/CRONJOB` starts one at once.";
 
     SCHEDULE_OUTDATED = "MDB614", Warning, "A backup schedule is outdated",
     "The CronJobs of `backup schedule` keep the script, the image and the list of servers with which they were created. An older script \
-may back up a former primary. With another image or other servers, the Job may fail or miss the primary.
+may back up a former primary. With another image or other servers, the Job may fail or miss the primary. Without the labels and \
+annotations that you have chosen for helper pods, a policy may reject it.
 
-`kubectl mariadb backup schedule NAME --refresh` renews these three, and keeps all other settings.";
+`kubectl mariadb backup schedule NAME --refresh` renews all these, and keeps all other settings.";
 
     SCHEDULE_PARTIAL = "MDB615", Warning, "A backup schedule leaves databases out",
     "The server had no known root password, so the Jobs log in with the account of the application. That account sees neither other \

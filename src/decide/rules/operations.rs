@@ -136,7 +136,8 @@ member. Without Galera, give `start` the number of servers with `--replicas`.";
     "The server may be the primary, and would wait for its PVC or start empty. Kubernetes deletes the \
 PVCs at a `kubectl scale` if `persistentVolumeClaimRetentionPolicy.whenScaled` is `Delete`.
 
-If `kubectl get pv` still shows the volume, create a PVC of the same name for it. Otherwise start \
+If `kubectl get pv` still shows the volume, remove its `spec.claimRef.uid`, and create a PVC of the same name with that \
+`volumeName`. If the PVC has had several volumes, check that this one was the last. Otherwise start \
 empty servers, and restore a backup.";
 
     FILES_CHANGED = "MDB715", Error, "The state files have changed since the stop",
@@ -304,7 +305,7 @@ log shows, delete the pod, and run `kubectl mariadb operation resume NAME`.";
     REHEARSAL_FAILED = "MDB772", Error, "A pod would not work after its next start",
     "Before it replaces a running pod, the command starts the pod template on scratch volumes, with \
 the current ConfigMaps and Secrets. The server rejected an option or a file, would use another data \
-directory, or something that the pod requires is missing. Nothing was changed.
+directory, or something that the pod requires is missing. Or a policy or a quota rejects the pod (MDB564). Nothing was changed.
 
 Correct it, and run the command again. An option with the prefix `loose-` is ignored by versions \
 that lack it. The official images have no `mysql*` programs since 11.0; the `mariadb*` names work \

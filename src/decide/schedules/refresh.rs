@@ -12,7 +12,7 @@ use super::login::{job_variable, literal_env_variable};
 use super::plan::{SchedulePlan, is_object_of_schedule, object_metadata, plan_changes};
 use super::request::{ScheduleError, ScheduleName};
 use crate::decide::finding::Finding;
-use crate::decide::helper::admission::{adapt_job, add_metadata};
+use crate::decide::helper::admission::{adapt_job, add_metadata, has_chosen_metadata};
 use crate::decide::helper::variables::array_items;
 use crate::decide::helper::{place_with_other_pvc_users, remove_disk_limit};
 use crate::decide::rules::audit::SCHEDULE_OUTDATED;
@@ -92,6 +92,10 @@ impl OutdatedSchedule {
             ("script", installed.script_digest != Some(script_digest())),
             ("image", installed.image != set.pod_layout.image),
             ("list of servers", has_other_servers),
+            (
+                "labels or annotations",
+                !has_chosen_metadata(&installed.pod_metadata, set),
+            ),
         ]
         .into_iter()
         .filter_map(|(part, is_outdated)| is_outdated.then_some(part))
@@ -233,7 +237,13 @@ pub(super) fn refresh_cron_job(
 
 /// Shows a Job the unfinished operations of the cluster, without access to the API server.
 fn mount_operations(pod: &mut Value, snapshot: &Snapshot) {
-    let source = |set: &Workload| json!({"configMap": {"name": journal_name(&set.name), "optional": true, "items": [{"key": "current", "path": set.name}]}});
+    let source = |set: &Workload| {
+        let items = json!([
+            {"key": "current", "path": set.name},
+            {"key": "suspended", "path": format!("{}.suspended", set.name)},
+        ]);
+        json!({"configMap": {"name": journal_name(&set.name), "optional": true, "items": items}})
+    };
     let put = |list: &mut Value, entry: Value| {
         let others = array_items(list).filter(|it| it["name"] != OPERATIONS_VOLUME);
         *list = others.cloned().chain([entry]).collect();

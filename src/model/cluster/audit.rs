@@ -35,6 +35,8 @@ pub struct AuditFacts {
     pub missing_backup_keys: Vec<SecretKey>,
     /// Why the API server rejects a helper pod in a dry run, if it does.
     pub helper_rejection: Fact<Option<String>>,
+    /// The same for the next pod of a member.
+    pub next_pod_rejection: Fact<Option<String>>,
     /// The global variables of each server that responds.
     pub variables: BTreeMap<Ordinal, Fact<GlobalVariables>>,
     /// The same with their origins, and the options of the next start.

@@ -61,6 +61,7 @@ pub struct InstalledSchedule {
     pub image: String,
     /// `None` for the script of a release that recorded no digest.
     pub script_digest: Option<String>,
+    pub pod_metadata: serde_json::Value,
     /// The environment variables that have literal values.
     pub variables: BTreeMap<String, String>,
 }

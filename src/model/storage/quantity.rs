@@ -73,6 +73,13 @@ impl FromStr for Quantity {
     }
 }
 
+/// Parses an amount as the API server prints it, such as `250m` of a CPU, into thousandths.
+#[must_use]
+pub fn parse_thousandths(text: &str) -> Option<u128> {
+    text.strip_suffix('m')
+        .map_or_else(|| parse_bytes(text)?.checked_mul(1000), parse_bytes)
+}
+
 /// Parses a quantity into bytes. Fractions of a byte are rounded up, as Kubernetes does.
 fn parse_bytes(text: &str) -> Option<u128> {
     let number_end = text

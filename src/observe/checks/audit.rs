@@ -104,6 +104,7 @@ pub async fn read_audit_facts(
         hidden_databases: Fact::Unknown(Why::NotRequested),
         missing_backup_keys: Vec::new(),
         helper_rejection: Fact::Unknown(Why::NotRequested),
+        next_pod_rejection: Fact::Unknown(Why::NotRequested),
         budgets,
         nodes,
         provisioning_classes,

@@ -205,6 +205,7 @@ fn parse_installed_schedule(object: &Value) -> Option<InstalledSchedule> {
         name: text(&metadata["labels"][SCHEDULE_LABEL])?,
         cluster: text(&metadata["labels"][CLUSTER_LABEL])?,
         image: text(&container["image"])?,
+        pod_metadata: object["spec"]["jobTemplate"]["spec"]["template"]["metadata"].clone(),
         script_digest: text(&metadata["annotations"][SCRIPT_DIGEST_ANNOTATION]),
         variables: variables
             .filter_map(|it| text(&it["name"]).zip(text(&it["value"])))

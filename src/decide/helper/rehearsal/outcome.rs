@@ -44,6 +44,8 @@ pub enum RehearsalOutcome {
     },
     /// The image cannot be pulled, for this reason.
     ImageUnavailable(String),
+    /// The API server would reject the member's own next pod.
+    NotAdmitted(String),
     /// The rehearsal proves nothing, for this reason.
     Inconclusive(String),
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::decide::finding::Verb;
 use crate::decide::operation::guards::{Impact, Objection, Scope, find_objections};
 use crate::decide::operation::plan::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
+use crate::decide::pod_admission::find_creation_failure;
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
@@ -89,6 +90,15 @@ impl Operation {
         };
         Ok(match overruling.unwrap_or(decision) {
             Decision::Refuse(refusal) => Decision::Refuse(refusal.with_safe_advice(snapshot)),
+            Decision::Wait { why, limit } => Decision::Wait {
+                why: match find_creation_failure(snapshot, self.started_at) {
+                    Some(failure) => {
+                        format!("{why}; the last attempt to create a pod failed: {failure}")
+                    }
+                    None => why,
+                },
+                limit,
+            },
             decision => decision,
         })
     }

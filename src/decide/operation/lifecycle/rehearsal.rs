@@ -129,6 +129,16 @@ impl RehearsalReport {
                 })
             }
             RehearsalOutcome::Passed | RehearsalOutcome::Inconclusive(_) => None,
+            RehearsalOutcome::NotAdmitted(why) => {
+                let summary =
+                    format!("{pod} would not come back, because Kubernetes rejects its next pod");
+                let advice = "adapt the pod template, the policy or the quota; if the policy only forbids you to create pods, add --skip-rehearsal";
+                Some(
+                    Refusal::new(&rules::REHEARSAL_FAILED, summary)
+                        .with_evidence([why.clone(), advice.to_owned()])
+                        .suggest_plugin_command(command_line),
+                )
+            }
             RehearsalOutcome::ImageUnavailable(why) if request.new_image.is_some() => {
                 let summary = format!("{image} cannot be used: it cannot be pulled");
                 Some(Refusal::new(&rules::IMAGE_UNUSABLE, summary).with_evidence([why.clone()]))

@@ -182,7 +182,22 @@ object("ValidatingAdmissionPolicyBinding", serde_json::json!({"policyName": name
         "kubectl annotate {} kubectl-mariadb/helper-labels=team=shop",
         cluster.shape.target()
     ))?;
-    run("kubectl mariadb doctor db | grep 'would be admitted'")?;
+    run("kubectl mariadb doctor db | grep 'helpers  *found  *MDB564$'")?;
+    run("kubectl mariadb restart db --timeout 40s 2>&1 | grep 'would not come back'")?;
     run("kubectl mariadb backup schedule db --cron @monthly --to pvc/backups --size 1Gi --keep 1")?;
-    run("kubectl mariadb backup verify cronjob/db-backup --level start")
+    run("kubectl mariadb backup verify cronjob/db-backup --level start")?;
+
+    let target = cluster.shape.target();
+    run(&format!(
+        "kubectl annotate --overwrite {target} kubectl-mariadb/helper-labels=team=shop,cost=1"
+    ))?;
+    run("kubectl mariadb backup show db; test $? = 3")?;
+    run("kubectl mariadb backup schedule db --refresh && kubectl mariadb backup show db")?;
+
+    run("kubectl mariadb restart db --skip-rehearsal --timeout 25s 2>&1 | grep 'denied request'")?;
+    run(&format!(
+        "kubectl delete validatingadmissionpolicybinding {name}"
+    ))?;
+    run("kubectl mariadb operation resume db")?;
+    run("kubectl mariadb doctor db | grep 'would be admitted'")
 }
