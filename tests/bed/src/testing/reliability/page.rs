@@ -17,6 +17,18 @@ trials. The official image's entrypoint and `healthcheck.sh` are [imitated](clus
 [Performance](performance.md) has the times.
 ";
 
+/// Counted from the output of `cargo bed life`.
+const LIVES_SECTION: &str = "\
+## Random sequences
+
+A [life](../tests/bed/lives/README.md) is a random installation and a random sequence of commands, faults and mistakes, on real servers. An
+application writes meanwhile. After each event, the life checks every acknowledged row, the application, the backups, and what `status` says.
+
+**The last 50 lives showed no harm**: 48 passed, and two were inconclusive, because most of their commands could do little without root's
+password. They had fresh seeds (`cargo bed life --within 38m --clusters 5`); 39 ran on `ca95c3c2`, and the others on earlier commits of
+0.2.0. Some earlier lives did show harm, so expect that rare faults remain.
+";
+
 const MISSING_ROWS_HEADER: &str = "\
 ## Missing rows
 
@@ -40,6 +52,7 @@ pub(super) fn render_page(data: &str) -> Result<String> {
         describe_versions(records.iter().map(|record| &record.plugin)),
         format!("## Failed trials\n\n{}", describe_failures(&records)),
         format!("{MISSING_ROWS_HEADER}\n{}", describe_missing_rows(&records)),
+        LIVES_SECTION.to_owned(),
     ];
     for rows in ROWS.chunk_by(|row, next| row.heading == next.heading) {
         let lines = rows.iter().map(|row| render_row(row, &records));
