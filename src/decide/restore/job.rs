@@ -388,9 +388,14 @@ impl RestoreInputs {
             return BTreeSet::new();
         }
         let (scope, statements) = (&self.scope, self.inventory.unclassified_statements());
+        let sql = self
+            .inventory
+            .dynamic_sql(|it| scope.runs_unclassified_in(&it.database));
+        let existing = self.pre_restore_state.databases.keys();
         statements
             .filter(|it| scope.runs_unclassified_in(&it.database))
             .flat_map(find_named_databases)
+            .chain(existing.filter(|it| sql.find_name(it).is_some()).cloned())
             .filter(|it| scope.find_database(it).is_none() && scope.restored_as(it).is_none())
             .filter(|it| self.pre_restore_state.databases.contains_key(it))
             .collect()

@@ -17,6 +17,7 @@ pub mod job;
 pub mod load_plan;
 mod notes;
 pub mod programs;
+pub mod reach;
 mod rewrite;
 pub mod saved;
 pub mod scope;

@@ -11,6 +11,7 @@ use crate::model::dump::meaning::ObjectKind;
 use crate::model::sql::database_name::SCRATCH_DATABASE_PREFIX;
 
 use super::foreign_keys::TableName;
+use super::reach::Reach;
 use super::survey::{LiveDatabaseObjects, PreRestoreState};
 
 /// The parts of a dump that the user wants to restore, and how.
@@ -113,6 +114,10 @@ pub enum RestoreSelectionError {
         "it uses {0} among the statements for a database of the server, which are not restored: put `USE {0};` before {1}"
     )]
     UsedFromServerDatabase(String, DumpLocation),
+    #[error(
+        "it builds SQL from strings, and the one in {1} may lead to another database than {0}: write {0} there, or, if that is intended, begin the file with `USE` and omit --into"
+    )]
+    LeavesTarget(String, DumpLocation),
     #[error("it contains {0}, and --into takes one database: choose it with -D")]
     SeveralDatabases(String),
     #[error("{0} cannot be restored into: it belongs to the server, or is no name of a database")]
@@ -167,6 +172,9 @@ pub struct RestoredDatabase {
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[serde(rename = "kept")]
     pub kept_objects: BTreeSet<ObjectKey>,
+    /// In a revert: the only tables that are loaded or dropped.
+    #[serde(skip)]
+    pub(super) reverted_tables: Option<Reach>,
 }
 
 impl RestoreScope {
@@ -201,13 +209,42 @@ impl RestoreScope {
             let target = new_name.map_or(source, String::as_str);
             RestoredDatabase::new(number, (source, target), selection, inventory, survey)
         });
-        Ok(Self {
+        let scope = Self {
             control_database: format!("{SCRATCH_DATABASE_PREFIX}{id}"),
             databases: databases.collect::<Result<_, _>>()?,
             is_whole_dump: new_name.is_none() && selection.named_databases().is_empty(),
             starts_in_renamed_database: new_name.is_some()
                 && selection.named_databases().is_empty(),
-        })
+        };
+        if let Some(into) = &selection.target_database {
+            let sql = inventory.dynamic_sql(|it| scope.runs_unclassified_in(&it.database));
+            let mut others = survey
+                .databases
+                .keys()
+                .filter(|it| is_user_database(it) && scope.restored_as(it).is_none());
+            if let Some(at) =
+                others.find_map(|it| sql.find_name(it).or_else(|| sql.find_computed_name(into)))
+            {
+                return Err(RestoreSelectionError::LeavesTarget(
+                    into.clone(),
+                    at.clone(),
+                ));
+            }
+        }
+        Ok(scope)
+    }
+
+    /// Limits this load of saved databases to the tables that the load `first` can have changed.
+    pub fn confine_revert(&mut self, first: &Self, reach: &Reach) {
+        for database in &mut self.databases {
+            if first
+                .restored_as(&database.name_on_cluster)
+                .is_none_or(|it| !it.is_replaced_entirely)
+            {
+                database.reverted_tables = Some(reach.clone());
+                self.is_whole_dump = false;
+            }
+        }
     }
 
     /// Finds the restored database that has the name `source` in the dump.
@@ -396,6 +433,7 @@ impl RestoredDatabase {
                         && (dumped.is_created || !dumped.objects.is_empty())),
             selected_tables,
             kept_objects: BTreeSet::new(),
+            reverted_tables: None,
         };
 
         let replaces_created = dumped.is_dropped || !database.selected_tables.is_empty();
@@ -449,9 +487,24 @@ impl RestoredDatabase {
             .collect()
     }
 
+    /// Whether a revert leaves this table, or this trigger of a table, as it is.
+    #[must_use]
+    pub fn is_spared(&self, key: &ObjectKey, trigger_table: Option<&String>) -> bool {
+        let table = trigger_table.or((key.kind == ObjectKind::Table).then_some(&key.name));
+        self.reverted_tables
+            .as_ref()
+            .zip(table)
+            .is_some_and(|(reach, table)| {
+                !reach.includes(table) && !table.starts_with(SCRATCH_DATABASE_PREFIX)
+            })
+    }
+
     /// Whether the user has selected this object of the dump for the restore.
     #[must_use]
     pub fn is_selected(&self, key: &ObjectKey, object: &DumpedObject) -> bool {
+        if self.is_spared(key, object.trigger_table.as_ref()) {
+            return false;
+        }
         self.selected_tables.is_empty()
             || match key.kind {
                 ObjectKind::Table | ObjectKind::View => self.selected_tables.contains(&key.name),
@@ -512,6 +565,7 @@ impl RestoredDatabase {
         };
 
         live.iter()
+            .filter(|(key, object)| !self.is_spared(key, object.trigger_table.as_ref()))
             .filter(|(key, object)| {
                 let table = object.trigger_table.as_deref().map(ObjectKey::table);
                 is_outgoing(key) || table.as_ref().is_some_and(is_outgoing)

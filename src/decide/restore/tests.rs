@@ -1,3 +1,5 @@
+mod scripts;
+
 use std::sync::Arc;
 
 use crate::model::backup::BackupFileInfo;
@@ -692,64 +694,4 @@ fn galera_loads_rows_with_foreign_keys_apart_from_their_definitions() {
         .len()
     };
     assert_eq!([false, true].map(count_rounds), [1, 2]);
-}
-
-#[test]
-fn a_statement_before_any_use_runs_in_the_copy() {
-    let file = "CREATE TABLE shop.t (id INT); UPDATE shop.t a SET a.id = 1; CALL tidy();";
-    let script = translate_pass(file, selection_into("copy"), LoadTask::InPlace).join("; ");
-    for statement in [
-        "USE `copy`",
-        "UPDATE `copy`.t a SET a.id = 1",
-        "CALL tidy()",
-    ] {
-        assert!(script.contains(statement), "{script}");
-    }
-}
-
-#[test]
-fn the_plan_names_a_change_that_the_selection_leaves_out() {
-    let file = "CREATE TABLE shop.t (id INT);\nUSE copy;\nCALL own();\nCALL shop.tidy();";
-    let selection = RestoreSelection {
-        databases: vec!["shop".to_owned()],
-        ..selection_into("copy")
-    };
-    let script = translate_pass(file, selection.clone(), LoadTask::InPlace).join("; ");
-    assert!(!script.contains("CALL"), "{script}");
-    let notes = plan_notes_text(file, selection);
-    assert!(notes.contains("not selected: line 4."), "{notes}");
-}
-
-#[test]
-fn a_change_among_the_statements_for_mysql_is_not_skipped() {
-    let refusal = |statement: &str| {
-        let file = format!("CREATE TABLE shop.t (id INT);\nUSE mysql;\n{statement};");
-        let inputs = build_situation(&file, RestoreSelection::default());
-        inputs.err().map(|it| it.to_string()).unwrap_or_default()
-    };
-    assert!(refusal("RENAME TABLE shop.t TO shop.u").contains("put `USE shop;` before line 3"));
-    assert_eq!(refusal("UPDATE mysql.user u SET u.plugin = ''"), "");
-    assert_eq!(refusal("EXECUTE IMMEDIATE 'TRUNCATE time_zone'"), "");
-}
-
-#[test]
-fn the_script_of_a_copy_does_not_change_the_original() {
-    let file = "USE shop; CREATE TABLE t (id INT); DELETE o FROM shop.orders o; \
-                RENAME TABLE shop.t TO shop.u; ALTER TABLE u RENAME TO shop.v; \
-                ALTER TABLE v EXCHANGE PARTITION p WITH TABLE shop.orders; \
-                CREATE PROCEDURE tidy() DELETE FROM shop.orders; CALL shop.tidy();";
-    let script = translate_pass(file, selection_into("copy"), LoadTask::InPlace).join("; ");
-    assert!(
-        script.contains("DELETE o FROM `copy`.orders o") && !script.contains("shop"),
-        "{script}"
-    );
-}
-
-#[test]
-fn a_copy_is_not_used_between_its_drop_and_its_creation() {
-    let file = "DROP TABLE shop.t; DROP DATABASE shop; DO 1; CREATE DATABASE shop; CALL tidy();";
-    let mut script = translate_pass(file, selection_into("copy"), LoadTask::InPlace);
-    script.retain(|it| it.starts_with("USE") || ["DO 1", "CALL tidy()"].contains(&it.as_str()));
-    let order = script.join("; ");
-    assert!(order.ends_with("DO 1; USE `copy`; CALL tidy()"), "{order}");
 }

@@ -3,6 +3,7 @@
 //! Everything here works on bytes: a dump may be in any character set, and may contain raw BLOBs.
 
 pub mod archive;
+pub mod dynamic_sql;
 pub mod effects;
 pub mod enum_columns;
 pub mod foreign_text;

@@ -48,7 +48,8 @@ fn parse_columns(tokens: &mut Tokens<'_>, database: &str, table: &str) -> Vec<Co
 }
 
 /// Those of the `FOREIGN KEY` clauses in a `CREATE TABLE` or `ALTER TABLE`.
-pub(super) fn find_references(statement: &DumpStatement) -> Vec<ColumnReference> {
+#[must_use]
+pub fn find_references(statement: &DumpStatement) -> Vec<ColumnReference> {
     let table = match &statement.meaning {
         StatementMeaning::Create(it) if it.kind == ObjectKind::Table => &it.name,
         StatementMeaning::AlterTable(table) => table,

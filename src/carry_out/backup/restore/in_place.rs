@@ -288,7 +288,14 @@ impl StepExecutor<'_> {
         let job = if let Some(job) = planned_job {
             job.clone()
         } else {
-            let mut job = build_full_restore_job(snapshot, ordinal, (file, dump), survey).await?;
+            let mut job = build_full_restore_job(
+                snapshot,
+                ordinal,
+                (file, dump),
+                survey,
+                self.in_place_restore(),
+            )
+            .await?;
             job.temporary_settings.extend(
                 first_job
                     .iter()
@@ -340,7 +347,7 @@ impl StepExecutor<'_> {
     }
 }
 
-/// Builds a restore job that loads a whole dump made by this plugin, without selecting or renaming
+/// Builds a restore job that loads a dump made by this plugin, without renaming
 /// anything. It is used to load the safety copy of replaced data, and to resume restores that an
 /// older release of the plugin started.
 async fn build_full_restore_job(
@@ -348,12 +355,22 @@ async fn build_full_restore_job(
     ordinal: Ordinal,
     (file, dump): (&str, &BackupFileInfo),
     pre_restore_state: PreRestoreState,
+    restore: Option<&InPlaceRestore>,
 ) -> Result<RestoreJob, RestoreStepError> {
     let read_options = DumpReadOptions::default();
     let inventory = scan_unchanged_dump(file, dump, &read_options).await?;
     let selection = RestoreSelection::default();
-    let scope = RestoreScope::new("unused", &selection, &inventory, &pre_restore_state)
+    let mut scope = RestoreScope::new("unused", &selection, &inventory, &pre_restore_state)
         .map_err(|error| ChangeFailure::Rejected(format!("{file} cannot be loaded: {error}")))?;
+    if let Some(InPlaceRestore {
+        job: Some(first),
+        reach: Some(reach),
+        ..
+    }) = restore.filter(|it| it.can_revert_without_loss())
+        && let Some(reach) = reach.extended_by(&inventory)
+    {
+        scope.confine_revert(&first.scope, &reach);
+    }
 
     let situation = RestoreInputs {
         dump_path: file.to_owned(),

@@ -80,6 +80,7 @@ impl Restorer<'_> {
             }
             let diverged = saved.unshared.missing.iter().filter(|(owner, table)| {
                 owner == name
+                    && !database.is_spared(&ObjectKey::table(table), None)
                     && (database.is_replaced_entirely
                         || database.replaces_object(&ObjectKey::table(table), inventory))
             });

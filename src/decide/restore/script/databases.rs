@@ -35,7 +35,10 @@ impl LoadTaskTranslator {
         let is_whole = database.selected_tables.is_empty();
         let is_kept = database.exists_on_cluster && !database.is_replaced_entirely;
         let is_in_place = self.task == LoadTask::InPlace;
-        let may_drop = is_whole && is_in_place && self.must_drop_database(source);
+        let may_drop = is_whole
+            && is_in_place
+            && database.reverted_tables.is_none()
+            && self.must_drop_database(source);
         let renamed = |span: &Range<usize>, name: &str| {
             StatementRewrite::new(statement)
                 .replace(span.clone(), name)

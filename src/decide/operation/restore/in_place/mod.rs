@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::decide::operation::plan::action_results::PreRestoreDump;
 use crate::decide::restore::affected_tables::AffectedTables;
 use crate::decide::restore::job::{RestoreInputs, RestoreJob, StagingObstacle};
+use crate::decide::restore::reach::Reach;
 use crate::model::backup::{BackupFileInfo, join_database_names};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
@@ -52,6 +53,9 @@ pub struct InPlaceRestore {
     #[serde(rename = "remarks")]
     closing_remarks: Vec<String>,
     pub databases: Vec<String>,
+    /// `None` if a revert has to load all tables of these databases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reach: Option<Reach>,
     #[serde(rename = "saveTo")]
     pub pre_restore_dump_path: String,
     /// The saved former contents of the databases. `None`: they have not been saved yet.
@@ -180,6 +184,7 @@ impl InPlaceRestore {
                 .map(|database| database.name_on_cluster.clone())
                 .chain(situation.other_named_databases())
                 .collect(),
+            reach: Reach::of_restore(situation),
             job: Some(job),
             backup_source_name: request.backup_source_name.clone(),
             backup_time: request.backup_time.clone(),
@@ -225,7 +230,7 @@ impl InPlaceRestore {
     fn later_write_remarks(&self) -> Vec<String> {
         let files = self.files_with_writes_during_load.iter();
         files
-            .map(|file| format!("If clients wrote after the load began, that is in {file}."))
+            .map(|file| format!("If clients wrote after the load began, that is in {file}; `restore --into` loads it beside the database."))
             .collect()
     }
 
