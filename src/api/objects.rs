@@ -433,7 +433,7 @@ pub(super) fn group_by_namespace<T>(found: impl Iterator<Item = (String, T)>) ->
     result
 }
 
-fn convert_and_group_by_namespace<R, T>(
+pub(super) fn convert_and_group_by_namespace<R, T>(
     found: Result<Vec<R>, ApiError>,
     convert: impl Fn(R) -> Option<(String, T)>,
 ) -> Fact<ByNamespace<T>> {

@@ -48,6 +48,10 @@ struct RelevantAnnotations {
     selected_node: Option<String>,
     #[serde(rename = "kubectl-mariadb/moved-from")]
     moved_from: Option<String>,
+    #[serde(rename = "kubectl-mariadb/keep-volume")]
+    keep_volume: Option<String>,
+    #[serde(rename = "pv.kubernetes.io/bound-by-controller")]
+    bound_by_controller: Option<String>,
     #[serde(rename = "kubectl-mariadb/helper-labels")]
     helper_labels: String,
     #[serde(rename = "kubectl-mariadb/helper-annotations")]
@@ -291,8 +295,11 @@ impl VolumeOrigin {
 
     /// Whether a PVC in this phase never had a volume, and would get a new, empty one.
     pub(super) fn is_blank(&self, phase: &str) -> bool {
-        let sources = [self.selector, self.data_source, self.data_source_ref];
-        phase == "Pending" && self.volume_name().is_none() && sources.iter().all(Option::is_none)
+        phase == "Pending" && self.volume_name().is_none() && !self.has_source()
+    }
+
+    const fn has_source(&self) -> bool {
+        self.selector.is_some() || self.data_source.is_some() || self.data_source_ref.is_some()
     }
 }
 
@@ -315,7 +322,13 @@ impl RawMemberClaim {
             .iter()
             .find(|owner| owner.kind == "Pod");
 
+        let annotations = &metadata.annotations;
+        let is_volume_chosen = spec.origin.has_source()
+            || annotations.keep_volume.is_some()
+            || annotations.moved_from.is_some()
+            || (spec.origin.volume_name().is_some() && annotations.bound_by_controller.is_none());
         let claim = model::Claim {
+            has_arbitrary_volume_since: metadata.creation_timestamp.filter(|_| !is_volume_chosen),
             name: metadata.name,
             uid: metadata.uid,
             status_changed_at: metadata

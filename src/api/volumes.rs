@@ -16,7 +16,10 @@ use crate::model::fact::Fact;
 use crate::model::storage::volumes::{PodsByPvc, PvcDetails, ReservedVolume, StorageClass};
 
 use super::error::ApiError;
-use super::objects::{ByNamespace, NamespaceScope, group_by_namespace, list_objects, list_request};
+use super::objects::{
+    ByNamespace, NamespaceScope, convert_and_group_by_namespace, group_by_namespace, list_objects,
+    list_request,
+};
 use super::raw::{self, NamedObject};
 use super::{Api, ApiRequest};
 
@@ -27,6 +30,7 @@ struct VolumeMetadata {
     namespace: String,
     uid: String,
     deletion_timestamp: Option<Timestamp>,
+    creation_timestamp: Option<Timestamp>,
     labels: BTreeMap<String, String>,
     owner_references: Vec<VolumeOwner>,
 }
@@ -324,6 +328,15 @@ struct RawVolume {
     metadata: VolumeMetadata,
     #[serde(default)]
     spec: VolumeSpec,
+    #[serde(default)]
+    status: VolumeStatus,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct VolumeStatus {
+    phase: String,
+    last_phase_transition_time: Option<Timestamp>,
 }
 
 #[derive(Default, Deserialize)]
@@ -393,28 +406,32 @@ async fn list_volumes(api: &Api) -> Result<Vec<RawVolume>, ApiError> {
     list_objects(api, &request, ListParams::default()).await
 }
 
-/// The volumes that are known to be kept for a PVC in `namespace`, should that be missing.
-pub async fn list_reserved_volumes(api: &Api, namespace: &str) -> Vec<ReservedVolume> {
-    let found = list_volumes(api).await.into_iter().flatten();
-    found
-        .filter(|it| it.metadata.deletion_timestamp.is_none())
-        .filter_map(|RawVolume { metadata, mut spec }| {
-            let claim = spec
-                .claim_ref
-                .filter(|it| it.namespace.as_deref() == Some(namespace))
-                .filter(|it| {
-                    it.uid.is_none() || spec.persistent_volume_reclaim_policy == "Retain"
-                })?;
-            Some(ReservedVolume {
-                is_released: claim.uid.is_some(),
-                name: metadata.name,
-                claim: claim.name?,
-                capacity: spec.capacity.remove("storage")?,
-                storage_class: spec.storage_class_name,
-                access_modes: spec.access_modes,
-            })
-        })
-        .collect()
+/// The volumes that are kept for a PVC, should that be missing, by the namespace of the PVC.
+pub async fn list_reserved_volumes(api: &Api) -> Fact<ByNamespace<ReservedVolume>> {
+    let reserved = |RawVolume {
+                        metadata,
+                        mut spec,
+                        status,
+                    }| {
+        let claim = spec.claim_ref.filter(|it| {
+            metadata.deletion_timestamp.is_none()
+                && (it.uid.is_none() || spec.persistent_volume_reclaim_policy == "Retain")
+        })?;
+        let volume = ReservedVolume {
+            claim_uid: claim.uid,
+            created_at: metadata.creation_timestamp,
+            released_at: status
+                .last_phase_transition_time
+                .filter(|_| status.phase == "Released"),
+            name: metadata.name,
+            claim: claim.name?,
+            capacity: spec.capacity.remove("storage")?,
+            storage_class: spec.storage_class_name,
+            access_modes: spec.access_modes,
+        };
+        Some((claim.namespace?, volume))
+    };
+    convert_and_group_by_namespace(list_volumes(api).await, reserved)
 }
 
 /// Lists the reclaim policy of every `PersistentVolume`, by name.

@@ -41,6 +41,8 @@ pub enum ResourceKind {
     ReplicaSets,
     Events,
     Claims,
+    Quotas,
+    LimitRanges,
     /// PersistentVolumes, which have no namespace.
     Volumes,
     Services,
@@ -88,6 +90,8 @@ impl ResourceKind {
             Self::Events => ("/api/v1", "events"),
             Self::Claims => ("/api/v1", "persistentvolumeclaims"),
             Self::Volumes => ("/api/v1", "persistentvolumes"),
+            Self::Quotas => ("/api/v1", "resourcequotas"),
+            Self::LimitRanges => ("/api/v1", "limitranges"),
             Self::Secrets => ("/api/v1", "secrets"),
             Self::Services => ("/api/v1", "services"),
             Self::VolumeSnapshots => ("/apis/snapshot.storage.k8s.io/v1", "volumesnapshots"),

@@ -14,6 +14,7 @@ pub mod lease;
 pub mod maintenance;
 pub mod operation;
 pub mod passwords;
+pub mod pod_admission;
 pub mod random_password;
 mod relay;
 pub mod replication;

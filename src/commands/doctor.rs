@@ -13,14 +13,15 @@ use crate::api::writes::ResourceKind;
 use crate::api::writes::read_object;
 use crate::carry_out::backup::schemas::read_hidden_databases;
 use crate::carry_out::helper::HelperRunner;
+use crate::carry_out::pod_admission::find_obstacle_to_next_pod;
 use crate::cli::CommandLine;
 use crate::cli::doctor::DoctorArgs;
 use crate::decide::doctor::{audit_cluster, audit_without_stateful_set};
 use crate::decide::helper::HelperBuilder;
 use crate::decide::helper::HelperKind;
-use crate::decide::pod_admission::build_next_pod;
 use crate::failure::{Exit, Failure};
 use crate::model::cluster::audit::AuditFacts;
+use crate::model::cluster::member_lookup::member_pod;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::kubernetes::secret_key::SecretKey;
@@ -145,7 +146,7 @@ async fn read_clusters(
                 ),
                 observe::unknown_on_timeout(
                     limit,
-                    Box::pin(try_next_pods(&api, snapshot, &facts, process)).map(Into::into)
+                    Box::pin(try_next_pods(&api, snapshot, &facts)).map(Into::into)
                 ),
             );
             facts
@@ -220,24 +221,20 @@ async fn try_next_pods(
     api: &Api,
     snapshot: &Snapshot,
     facts: &AuditFacts,
-    process: &Process,
 ) -> Result<Option<String>, Why> {
-    let runner = HelperRunner::new(
-        api,
-        &snapshot.target.namespace,
-        process.clock,
-        process.pace.check,
-    );
     for set in snapshot.workloads() {
         let definition = facts
             .definitions
             .required()?
             .get(&set.name)
             .ok_or(Why::NotRequested)?;
-        let pod = set
+        if let Some(member) = set
             .desired_ordinals()
-            .find_map(|it| build_next_pod(snapshot, it, &definition.pod_template, None));
-        if let Some(why) = runner.find_rejection_of_next_pod(pod).await? {
+            .find(|it| member_pod(snapshot, *it).is_some())
+            && let Some(why) =
+                find_obstacle_to_next_pod(api, snapshot, member, &definition.pod_template, None)
+                    .await?
+        {
             return Ok(Some(why));
         }
     }

@@ -164,6 +164,9 @@ impl ClusterSelection<'_> {
             if fleet.is_empty() {
                 return Err(no_cluster_failure(scope, self.selector, &fleet.unlisted));
             }
+            observe::ReservedVolumeLookup::default()
+                .add_to(api, &mut fleet.clusters, options.pod_timeout)
+                .await;
             // The table of several clusters prints no commands.
             if let [only] = fleet.clusters.as_mut_slice() {
                 observe::add_facts_of_endangered_volumes(api, only, options).await;

@@ -4,9 +4,11 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 
+use crate::decide::age::format_age;
 use crate::decide::finding::NextCommand;
 use crate::decide::pod_loss::reserve_volume_command;
 use crate::model::cluster::snapshot::Snapshot;
+use crate::model::storage::volumes::ReservedVolume;
 
 /// The missing PVCs of the pods, or of the first pod that a start would create.
 #[must_use]
@@ -25,10 +27,10 @@ pub fn missing_claims(snapshot: &Snapshot) -> BTreeSet<String> {
     names
 }
 
-/// The commands that create the missing PVC `name`, if exactly one volume is kept for it.
+/// The volume that is kept for the missing PVC `name`, if there is exactly one.
 #[must_use]
-pub fn commands_to_recreate_claim(snapshot: &Snapshot, name: &str) -> Option<Vec<NextCommand>> {
-    let volumes = snapshot.storage.reserved_volumes.iter();
+pub fn find_kept_volume<'a>(snapshot: &'a Snapshot, name: &str) -> Option<&'a ReservedVolume> {
+    let volumes = snapshot.storage.reserved_volumes.known_items();
     let mut volumes = Vec::from_iter(volumes.filter(|it| it.claim == name));
     // A member's volume may have been discarded on purpose, if other members have the data.
     let has_other_members = snapshot.known_claims().any(|claim| {
@@ -36,16 +38,33 @@ pub fn commands_to_recreate_claim(snapshot: &Snapshot, name: &str) -> Option<Vec
             .workloads()
             .any(|set| set.ordinal_with_data_in(claim).is_some())
     });
-    if has_other_members || volumes.iter().any(|it| !it.is_released) {
-        volumes.retain(|it| !it.is_released);
+    if has_other_members || volumes.iter().any(|it| !it.is_released()) {
+        volumes.retain(|it| !it.is_released());
     }
-    let [volume] = volumes[..] else {
-        return None;
-    };
+    volumes.pop().filter(|_| volumes.is_empty())
+}
+
+/// Says how old the data of a volume is. A later volume of its PVC may have been deleted without a
+/// trace, so only the user can tell whether that is the time of the last write.
+#[must_use]
+pub fn describe_kept_data(snapshot: &Snapshot, volume: &ReservedVolume) -> String {
+    match volume.released_at {
+        _ if !volume.is_released() => "is reserved for it".to_owned(),
+        Some(time) => format!(
+            "has its data as of {} ago, and nothing newer",
+            format_age(snapshot.taken_at, time)
+        ),
+        None => "has its data as of an unknown time".to_owned(),
+    }
+}
+
+/// The commands that create a PVC for its kept volume.
+#[must_use]
+pub fn commands_to_recreate_claim(volume: &ReservedVolume) -> Vec<NextCommand> {
     let claim = json!({
         "apiVersion": "v1",
         "kind": "PersistentVolumeClaim",
-        "metadata": {"name": name},
+        "metadata": {"name": volume.claim},
         "spec": {
             "accessModes": volume.access_modes,
             "resources": {"requests": {"storage": volume.capacity}},
@@ -55,9 +74,9 @@ pub fn commands_to_recreate_claim(snapshot: &Snapshot, name: &str) -> Option<Vec
     });
     let mut commands = Vec::from_iter(
         volume
-            .is_released
+            .is_released()
             .then(|| reserve_volume_command(&volume.name)),
     );
     commands.push(NextCommand::Create(claim.to_string()));
-    Some(commands)
+    commands
 }

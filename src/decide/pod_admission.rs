@@ -4,11 +4,12 @@
 use serde_json::{Value, json};
 
 use crate::decide::operation::rebuild::replica_pod::build_member_pod;
-use crate::model::cluster::member_lookup::member_pod;
+use crate::model::cluster::member_lookup::{creator_of_pods, member_pod};
 use crate::model::cluster::snapshot::Snapshot;
+use crate::model::json::items;
 use crate::model::kubernetes::WorkloadKind;
 use crate::model::names::Ordinal;
-use crate::model::storage::quantity::parse_thousandths;
+use crate::model::storage::quantity::Quantity;
 
 /// The pod with which its controller would replace that of `member`, for a dry run.
 #[must_use]
@@ -29,7 +30,8 @@ pub fn build_next_pod(
             )
         }
         WorkloadKind::Deployment => {
-            let hash = present.name.rsplit('-').nth(1).unwrap_or_default();
+            // The next hash is not known, and any serves a policy.
+            let hash = present.name.rsplit('-').nth(1).unwrap_or("next");
             let mut pod = json!({"apiVersion": "v1", "kind": "Pod", "spec": template["spec"], "metadata": {
                 "name": present.name,
                 "labels": template["metadata"]["labels"],
@@ -58,22 +60,28 @@ pub fn build_next_pod(
     Some(pod)
 }
 
-/// Whether the rejection of that dry run also holds once the present pod is gone. A quota has
-/// counted both pods, so it holds only if the namespace is above it already.
+/// The memory limit that a LimitRange would give the server in `pod`, if it is below the present one.
 #[must_use]
-pub fn outlasts_present_pod(rejection: &str) -> bool {
-    let Some((_, quota)) = rejection.split_once("exceeded quota") else {
-        return true;
-    };
-    let amounts = |label| {
-        let list = quota.split(", ").find_map(|it| it.strip_prefix(label));
-        list.unwrap_or_default()
-            .split(',')
-            .map(|it| parse_thousandths(it.split_once('=')?.1))
-    };
-    amounts("used: ")
-        .zip(amounts("limited: "))
-        .any(|(used, limit)| limit.is_some() && used > limit)
+pub fn find_new_memory_limit(
+    snapshot: &Snapshot,
+    member: Ordinal,
+    pod: &Value,
+    limit_ranges: &[Value],
+) -> Option<Quantity> {
+    let server = &snapshot.layout_of(member).server_container;
+    items(&pod["spec"]["containers"])
+        .iter()
+        .find(|it| it["name"] == *server && it["resources"]["limits"]["memory"].is_null())?;
+    limit_ranges
+        .iter()
+        .flat_map(|it| items(&it["spec"]["limits"]))
+        .filter_map(|it| it["default"]["memory"].as_str()?.parse::<Quantity>().ok())
+        .min_by_key(|it| it.bytes)
+        .filter(|next| {
+            snapshot
+                .memory_limit_of(member)
+                .is_none_or(|it| next.bytes < it.into())
+        })
 }
 
 /// Why a controller has last failed to create a pod that is missing, if that was after `since`.
@@ -82,42 +90,15 @@ pub fn find_creation_failure(snapshot: &Snapshot, since: jiff::Timestamp) -> Opt
     let missing = snapshot
         .desired_ordinals()
         .find(|it| member_pod(snapshot, *it).is_none())?;
-    let set = snapshot.workload_of(missing);
-    let is_creator = |object: &str| match object.split_once('/') {
-        Some(("ReplicaSet", name)) => set.has_replica_set(name),
-        other => other == Some(("StatefulSet", &set.object_name)),
-    };
+    let creator = creator_of_pods(snapshot, snapshot.workload_of(missing));
     let events = snapshot.objects.events.known_items();
     events
         .filter(|it| {
             it.reason == "FailedCreate"
                 && it.last_seen_at >= Some(since)
-                && is_creator(&it.involved_object)
+                && it.involved_object == creator
         })
         .max_by_key(|it| it.last_seen_at)
         // Each attempt of a ReplicaSet has another pod name before the reason.
         .and_then(|it| it.message.splitn(2, "is forbidden: ").last())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::outlasts_present_pod;
-
-    #[test]
-    fn a_quota_rejects_a_replacement_only_if_it_is_exceeded_already() {
-        for (used, limited, is_rejected) in [
-            ("pods=1", "pods=1", false),
-            ("pods=1", "pods=0", true),
-            ("cpu=900m,memory=1Gi", "cpu=1,memory=1500Mi", false),
-            ("cpu=1100m,memory=1Gi", "cpu=1,memory=1500Mi", true),
-            ("cpu=900m,memory=2Gi", "cpu=1,memory=1500Mi", true),
-        ] {
-            let text =
-                format!("exceeded quota: q, requested: {used}, used: {used}, limited: {limited}");
-            assert_eq!(outlasts_present_pod(&text), is_rejected, "{text}");
-        }
-        assert!(outlasts_present_pod(
-            "failed quota: q: must specify limits.cpu"
-        ));
-    }
 }

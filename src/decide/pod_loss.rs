@@ -208,15 +208,19 @@ pub fn doomed_claims_refusal(snapshot: &Snapshot, claims: &[&Claim]) -> Option<R
 /// The command that saves a PVC from its owner's deletion, or else its volume.
 #[must_use]
 pub fn retain_data_command(snapshot: &Snapshot, claim: &Claim) -> Option<NextCommand> {
-    let arguments = if claim.deletion_timestamp.is_none() {
+    let command = if claim.deletion_timestamp.is_none() {
         let patch = json!({"metadata": {"ownerReferences": null}});
-        format!("patch pvc {} --type=merge -p {patch}", claim.name)
+        NextCommand::kubectl(&format!("patch pvc {} --type=merge -p {patch}", claim.name))
     } else {
-        let patch = json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}});
-        format!("patch pv {} -p {patch}", claim.volume_name.as_ref()?)
+        retain_volume_command(claim.volume_name.as_ref()?)
     };
-    (VolumeFate::of(snapshot, claim) == VolumeFate::MayBeDeleted)
-        .then(|| NextCommand::kubectl(&arguments))
+    (VolumeFate::of(snapshot, claim) == VolumeFate::MayBeDeleted).then_some(command)
+}
+
+#[must_use]
+pub fn retain_volume_command(volume: &str) -> NextCommand {
+    let patch = json!({"spec": {"persistentVolumeReclaimPolicy": "Retain"}});
+    NextCommand::kubectl(&format!("patch pv {volume} -p {patch}"))
 }
 
 /// The commands after which each volume is [`VolumeFate::Reserved`], or its PVC stays.

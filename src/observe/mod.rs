@@ -41,6 +41,7 @@ pub use objects::extras::{add_node, read_all_nodes};
 pub use objects::journals::{find_operation_target, find_stop_target, read_stop_record};
 pub use options::{ObserveOptions, unknown_on_timeout};
 pub use volumes::claim_nodes::{add_claim_nodes, add_facts_of_endangered_volumes};
+pub use volumes::reserved::{ReservedVolumeLookup, add_reserved_volumes};
 pub use volumes::storage;
 
 use cluster::members::{apply_samples, member_node_names, observe_members, owned_pods};
@@ -112,6 +113,7 @@ pub async fn observe_named_target(
     if let ObservedTarget::Cluster(snapshot) = &mut found {
         journals.add_to_snapshot(snapshot);
         Box::pin(scheduled.add_with_states(api, snapshot, observe_options.pod_timeout)).await;
+        add_reserved_volumes(api, snapshot, observe_options.pod_timeout).await;
         Box::pin(add_facts_of_endangered_volumes(
             api,
             snapshot,

@@ -11,8 +11,9 @@ use crate::api::exec::{ExecOutcome, exec_command};
 use crate::api::objects::{NamespaceScope, list_events};
 use crate::api::pod_log::{LogPart, read_log_tail};
 use crate::api::sql::connection::SqlConnection;
-use crate::api::writes::{ChangeFailure, ResourceKind, create_object, read_object};
+use crate::api::writes::{ChangeFailure, ResourceKind, read_object};
 use crate::api::{Api, PodRef};
+use crate::carry_out::pod_admission::find_obstacle_to_next_pod;
 use crate::decide::helper::rehearsal::{
     ConfigMapData, PREPARE_CONTAINER_NAME, ProgramCall, Rehearsal, RehearsalOutcome,
     RehearsalRequest, SettingsInUse, mounted_config_maps, reported_missing_programs,
@@ -20,11 +21,11 @@ use crate::decide::helper::rehearsal::{
 };
 use crate::decide::helper::{HELPER_CONTAINER_NAME, HelperBuilder, parse_server_version};
 use crate::decide::operation::lifecycle::rehearsal::RehearsalReport;
-use crate::decide::pod_admission::{build_next_pod, outlasts_present_pod};
 use crate::decide::progress::pod_setup::is_setup_in_time;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::kubernetes::{Container, ContainerState, Event, Pod};
+use crate::observe::credentials::check_pod_credentials;
 
 use super::progress::{HelperPodState, helper_pod_state};
 use super::{CreatedJob, HelperPodError, HelperRunner, LOG_LINES, MAX_OUTPUT_BYTES};
@@ -51,14 +52,22 @@ impl HelperRunner<'_> {
             image: snapshot.layout_of(request.ordinal).image.clone(),
             version: None,
             variables: BTreeMap::new(),
+            passwords: None,
             outcome,
         };
         let rehearsing = async {
             let set = snapshot.workload_of(request.ordinal);
             let reading = read_object(self.api, set.kind.into(), self.namespace, &set.object_name);
             let template = reading.await?["spec"]["template"].take();
-            let next_pod = build_next_pod(snapshot, request.ordinal, &template, request.new_image);
-            if let Some(why) = self.find_rejection_of_next_pod(next_pod).await? {
+            let admission = find_obstacle_to_next_pod(
+                self.api,
+                snapshot,
+                request.ordinal,
+                &template,
+                request.new_image,
+            )
+            .await;
+            if let Ok(Some(why)) = admission {
                 return Ok(report_without_start(RehearsalOutcome::NotAdmitted(why)));
             }
             let rehearsal = self
@@ -69,27 +78,21 @@ impl HelperRunner<'_> {
                 return Err(HelperPodError::from(rejection));
             }
             let job = self.create_job(&rehearsal.helper).await?;
-            let report = self.collect_report(&rehearsal, &job, &member).await;
+            let report = self
+                .collect_report(&rehearsal, &job, snapshot, request)
+                .await;
             self.remove_without_waiting(&job).await;
-            report
+            let mut report = report?;
+            if let (Err(why), RehearsalOutcome::Passed) = (admission, &report.outcome) {
+                report.outcome = RehearsalOutcome::Inconclusive(format!(
+                    "it is unknown whether Kubernetes admits its next pod: {why}"
+                ));
+            }
+            Ok(report)
         };
         Box::pin(rehearsing).await.unwrap_or_else(|error| {
             report_without_start(RehearsalOutcome::Inconclusive(Why::from(error).to_string()))
         })
-    }
-
-    /// Why the API server would reject the result of [`build_next_pod`], if it would.
-    pub async fn find_rejection_of_next_pod(
-        &self,
-        pod: Option<Value>,
-    ) -> Result<Option<String>, ChangeFailure> {
-        let Some(pod) = pod else { return Ok(None) };
-        match create_object(self.api, ResourceKind::Pods, self.namespace, &pod, true).await {
-            // The name is checked after admission.
-            Ok(_) | Err(ChangeFailure::AlreadyExists) => Ok(None),
-            Err(ChangeFailure::Rejected(why)) => Ok(outlasts_present_pod(&why).then_some(why)),
-            Err(other) => Err(other),
-        }
     }
 
     async fn build_rehearsal(
@@ -154,8 +157,10 @@ impl HelperRunner<'_> {
         &self,
         rehearsal: &Rehearsal,
         job: &CreatedJob,
-        member: &PodRef,
+        snapshot: &Snapshot,
+        request: &RehearsalRequest<'_>,
     ) -> Result<RehearsalReport, HelperPodError> {
+        let member = &PodRef::for_member(snapshot, request.ordinal);
         let (pod, mut outcome) = self.wait_for_outcome(rehearsal, job).await?;
         let prepare_log = match self.read_container_log(&pod, PREPARE_CONTAINER_NAME).await {
             Err(error) if outcome == RehearsalOutcome::Passed => return Err(error),
@@ -185,8 +190,25 @@ impl HelperRunner<'_> {
             variables =
                 reported_variables(&self.read_container_log(&pod, HELPER_CONTAINER_NAME).await?);
         }
+        let mut passwords = None;
+        if request.checks_passwords {
+            let next_pod = PodRef {
+                name: pod.name.clone(),
+                ..member.clone()
+            };
+            passwords = Some(
+                Box::pin(check_pod_credentials(
+                    self.api,
+                    snapshot,
+                    Some((request.ordinal, next_pod)),
+                    MEMBER_QUERY_TIMEOUT,
+                ))
+                .await,
+            );
+        }
         Ok(RehearsalReport {
             variables,
+            passwords,
             image: rehearsal.helper.image.clone(),
             version: parse_server_version(&prepare_log).ok(),
             outcome,

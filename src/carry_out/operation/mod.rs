@@ -19,8 +19,10 @@ use serde_json::Value;
 use crate::api::Api;
 use crate::carry_out::executor::handover::SavedTables;
 use crate::decide::galera::component::has_arbitrator;
+use crate::decide::galera::signs::has_signs_of_galera;
 use crate::decide::goal::Goal;
 use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
+use crate::decide::missing_claims::missing_claims;
 use crate::decide::operation::lifecycle::events::{OperationEnd, OperationEvent, StopPoint};
 use crate::decide::operation::lifecycle::journal::Operation;
 use crate::decide::operation::lifecycle::pacing::check_interval_after;
@@ -29,7 +31,6 @@ use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::action::RequiredSnapshots;
 use crate::decide::operation::plan::{Decision, Plan};
 use crate::decide::operation::primary_move::needs_binlog_start_position;
-use crate::decide::operation::stop_start::has_signs_of_galera;
 use crate::decide::progress::describe_stall;
 use crate::decide::progress::transfer::describe_running_sst;
 use crate::failure::{Failure, FailureKind};
@@ -89,6 +90,11 @@ pub async fn take_cluster_snapshot(
         snapshot = Box::pin(observe::observe_stateful_set(api, target, observe_options)).await?;
     }
     observe::add_claim_nodes(api, &mut snapshot, observe_options).await;
+    if !missing_claims(&snapshot).is_empty()
+        || (goal == Goal::Start && snapshot.is_scaled_to_zero())
+    {
+        observe::add_reserved_volumes(api, &mut snapshot, observe_options.pod_timeout).await;
+    }
     if needs_binlog_start_position(&snapshot) {
         Box::pin(observe::add_binlog_starts(
             api,

@@ -187,8 +187,17 @@ impl OperationPreparer<'_> {
             }
             if needs_pod_passwords(goal, &ready.impact()) {
                 let limit = self.observe_options.pod_timeout;
-                let checked =
-                    Box::pin(check_pod_credentials(self.api, &ready.snapshot, limit)).await;
+                let checked = Box::pin(check_pod_credentials(
+                    self.api,
+                    &ready.snapshot,
+                    None,
+                    limit,
+                ))
+                .await;
+                ready.has_unread_passwords = checked
+                    .credentials
+                    .iter()
+                    .any(|it| it.credential.is_in_unread_secret());
                 let objection = judge_pod_passwords(&ready.impact(), &checked);
                 if let Some(refusal) = objection.and_then(|it| ready.heed(it)) {
                     return Ok(OperationPreview::Refused(refusal));

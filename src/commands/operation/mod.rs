@@ -269,34 +269,42 @@ async fn refuse_if_running_elsewhere(
     messages: &OperationMessages<'_>,
     handle: &mut JournalHandle<'_>,
 ) -> Result<Option<OperationOutput>, Failure> {
-    let current_holder = |handle: &JournalHandle<'_>| {
-        handle
-            .journal
-            .current_operation
-            .as_ref()?
-            .lock_holder
-            .clone()
-    };
-    let Some(previous_holder) = current_holder(handle) else {
-        return Ok(None);
-    };
-    let pace = context.takeover_pace(Some(&previous_holder));
-
-    context.printer.print_to_stderr(|out| {
-        messages.render_heartbeat_wait(Some(&previous_holder), pace.silence, out);
-    });
-    let is_heartbeat_stopped = run_until_interrupted(
+    let is_gone = run_until_interrupted(
         context.process.signals,
-        wait_for_stale_heartbeat(handle, pace),
+        is_client_gone(context, messages, handle),
     )
     .await
     .map_err(add_nothing_changed_note)?;
-    Ok((!is_heartbeat_stopped).then(|| {
+    Ok((!is_gone).then(|| {
         messages.refusal_output(
-            &lock_held_refusal(messages.target, current_holder(handle).as_ref()),
+            &lock_held_refusal(messages.target, lock_holder(handle)),
             true,
         )
     }))
+}
+
+fn lock_holder<'a>(handle: &'a JournalHandle<'_>) -> Option<&'a LockHolder> {
+    handle
+        .journal
+        .current_operation
+        .as_ref()?
+        .lock_holder
+        .as_ref()
+}
+
+async fn is_client_gone(
+    context: &mut OperationContext<'_>,
+    messages: &OperationMessages<'_>,
+    handle: &mut JournalHandle<'_>,
+) -> Result<bool, Failure> {
+    let Some(holder) = lock_holder(handle) else {
+        return Ok(true);
+    };
+    let pace = context.takeover_pace(Some(holder));
+    context
+        .printer
+        .print_to_stderr(|out| messages.render_heartbeat_wait(Some(holder), pace.silence, out));
+    wait_for_stale_heartbeat(handle, pace).await
 }
 
 /// Returns the heartbeat counter of the current operation, or 0 if there is none. A client that

@@ -77,6 +77,13 @@ pub async fn begin_operation(
                 pace.patience,
             )
             .await?;
+            Box::pin(disregard_dead_client(
+                context,
+                &messages,
+                &mut handle,
+                intent,
+            ))
+            .await?;
             let prepared =
                 match prepare_when_ready(context, &mut preparation, &set_json, &handle).await? {
                     OperationPreview::Wait { why, limit, .. } if is_dry_run => {
@@ -205,6 +212,24 @@ pub async fn begin_operation(
         context, api, &messages, &set_json, &mut held,
     ))
     .await
+}
+
+/// Treats a restore as unheld if its heartbeat has stopped. This writes nothing: taking the lock
+/// fails if that client has written since.
+async fn disregard_dead_client(
+    context: &mut OperationContext<'_>,
+    messages: &OperationMessages<'_>,
+    handle: &mut JournalHandle<'_>,
+    intent: &Intent,
+) -> Result<(), Failure> {
+    let current = handle.journal.current_operation.as_ref();
+    if current.is_some_and(|it| it.is_held_against(intent.goal()))
+        && super::is_client_gone(context, messages, handle).await?
+        && let Some(operation) = &mut handle.journal.current_operation
+    {
+        operation.lock_holder = None;
+    }
+    Ok(())
 }
 
 /// Prepares the operation, waiting for a cluster that may become ready by itself. Returns

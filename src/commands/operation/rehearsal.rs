@@ -85,7 +85,10 @@ pub(super) async fn rehearse_starts(
     let command_line = intent.command_line(&snapshot.target.name);
     let mut warnings = Vec::new();
     for (request, report) in requests.iter().zip(&reports) {
-        if let Some(refusal) = report.refusal(snapshot, request, &command_line) {
+        if let Some(refusal) = report
+            .refusal(snapshot, request, &command_line)
+            .or_else(|| report.password_refusal(prepared))
+        {
             return Ok(Some(messages.refusal_output(&refusal, false)));
         }
         warnings.extend(report.warnings(snapshot, request));

@@ -289,11 +289,8 @@ fn extend_startup<'a>(context: &AuditContext<'a>, set: &'a Workload, probe: &Pro
 }
 
 pub(super) fn check_helpers(context: &AuditContext) -> Result<CheckOutcome, Why> {
-    let finding = context
-        .facts
-        .helper_rejection
-        .required()?
-        .as_ref()
+    let facts = &context.facts;
+    let finding = facts.helper_rejection.known().and_then(Option::as_ref)
         .map(|why| {
             let finding = Finding::new(
                 &rules::HELPERS_REJECTED,
@@ -307,10 +304,14 @@ pub(super) fn check_helpers(context: &AuditContext) -> Result<CheckOutcome, Why>
             AuditFinding::new(finding, fix)
                 .with_commands([Verb::Explain.command(rules::HELPERS_REJECTED.code)])
         });
-    let rejection = context.facts.next_pod_rejection.required()?.as_ref();
+    let rejection = facts.next_pod_rejection.known().and_then(Option::as_ref);
+    if finding.is_none() && rejection.is_none() {
+        facts.helper_rejection.required()?;
+        facts.next_pod_rejection.required()?;
+    }
     let of_next_pod = rejection.map(|why| {
         let summary =
-            "a server would not come back after a restart: Kubernetes rejects its next pod";
+            "a server would not come back after a restart, because of a policy or a quota";
         let finding =
             Finding::new(&rules::NEXT_POD_REJECTED, summary).with_evidence("dry run", why);
         AuditFinding::new(

@@ -103,6 +103,10 @@ pub fn missing_facts(snapshot: &Snapshot) -> MissingFacts {
         }
     };
     add_optional("persistentvolumeclaims", objects.claims.as_result().err());
+    add_optional(
+        "persistentvolumes",
+        snapshot.storage.reserved_volumes.as_result().err(),
+    );
     add_optional("statefulsets", snapshot.why_peers_unknown.as_ref());
     add_optional("services", objects.services.as_result().err());
     add_optional("endpointslices", objects.endpoint_slices.as_result().err());

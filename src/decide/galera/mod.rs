@@ -4,4 +4,5 @@ pub mod bootstrap_election;
 pub mod bootstrap_switch;
 pub mod component;
 pub mod grastate_report;
+pub mod signs;
 pub mod stop_record;

@@ -97,6 +97,9 @@ impl StoppedWorkload {
 pub struct ServerRoles {
     /// The primary or the single server. `None`: it is unknown, or no member.
     pub primary: Option<Ordinal>,
+    /// The PersistentVolume with the data of the primary, if there are several servers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub primary_volume: Option<String>,
     pub writable_servers: BTreeSet<Ordinal>,
     /// Servers that were down, or did not replicate. A start does not wait for them.
     pub faulty_servers: BTreeSet<Ordinal>,

@@ -155,9 +155,9 @@ If the policy requires labels or annotations, annotate the StatefulSet or Deploy
 `kubectl-mariadb/helper-annotations`. The value is a list such as `team=shop,tier=db`. Refresh your backup schedules afterwards. \
 Otherwise leave room for one small pod in the quota, or exempt the pods with the label `kubectl-mariadb/helper`.";
 
-    NEXT_POD_REJECTED = "MDB564", Warning, "The server's next pod would not be admitted",
+    NEXT_POD_REJECTED = "MDB564", Warning, "A policy or a quota would keep the server's next pod from running",
     "An admission policy or a quota rejects the pod template in a dry run. The running pod is older than that rule. Once it is deleted or \
-evicted, Kubernetes cannot replace it.
+evicted, Kubernetes cannot replace it. A LimitRange can also give the next pod less memory than the server uses.
 
 Add what the message asks for to the pod template, in your manifest or Helm values; this restarts the server. Or change the policy, or \
 raise the quota. The dry run is made in your name: a policy that only forbids you to create pods does no harm here.";

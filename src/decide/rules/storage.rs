@@ -69,6 +69,19 @@ Back up what clients have written since, mount the PVC again, and correct the ma
 are then only in that backup: load it with `restore --into`, and copy them over. If you have \
 gone back on purpose, delete the PVC, or its annotation `kubectl-mariadb/moved-from`.";
 
+    VOLUME_REPLACED = "MDB423", Error, "A PVC was created again, and its earlier volume is not used",
+    "The PVC was deleted, for example by `helm uninstall`, and its volume was retained. Kubernetes \
+does not give that volume to the next PVC, so the server starts empty. This is reported for 30 days, \
+to users who may list PersistentVolumes.
+
+If you wanted a fresh start, or have restored a backup, annotate the PVC with \
+`kubectl-mariadb/keep-volume=true`.
+
+To go back, remove `spec.claimRef.uid` from the volume that you want, as printed. `status` then \
+prints the rest, which deletes neither volume. For a pod without a workload, finally delete the pod \
+and the PVC, and apply their manifest. To get the rows that were written in between, load the \
+backup with `restore --into`, and copy them over.";
+
     FLUSH_NOT_ONE = "MDB431", Info, "Acknowledged rows can be lost in a power failure",
     "`innodb_flush_log_at_trx_commit` is not 1, so commits are acknowledged before they are on \
 disk. A power failure can lose the last second; with 0, so can a killed server. Other Galera \

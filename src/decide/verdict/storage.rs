@@ -3,14 +3,15 @@
 use crate::decide::advice::SpecChange;
 use crate::decide::finding::NextCommand;
 use crate::decide::finding::{Finding, Rule, Verb};
-use crate::decide::missing_claims::commands_to_recreate_claim;
+use crate::decide::missing_claims::{
+    commands_to_recreate_claim, describe_kept_data, find_kept_volume,
+};
 use crate::decide::pod_loss::rescuing_move;
 use crate::decide::pod_loss::{VolumeFate, commands_to_keep_volumes, commands_to_renew_claims};
+use crate::decide::replaced_volumes::{check_replaced_volumes, stop_writes_command};
 use crate::decide::rules::storage as rule;
-use crate::model::cluster::member_lookup::responding_server;
 use crate::model::kubernetes::{Claim, ContainerState, Pod, VolumeSource};
 use crate::model::names::Ordinal;
-use crate::model::sql::session::end_sessions_sql;
 use serde_json::json;
 
 use super::kubernetes::events;
@@ -28,6 +29,7 @@ pub(super) fn storage_findings(context: &VerdictContext) -> Vec<Finding> {
             .filter_map(|(member, pod)| check_terminating_claims(context, member, pod)),
     );
     findings.extend(check_undone_move(context).or_else(|| check_ephemeral_data(context)));
+    findings.extend(check_replaced_volumes(context.snapshot));
     findings.extend(check_flush_log_at_commit(context));
     findings
 }
@@ -80,11 +82,17 @@ fn check_claim_status(context: &VerdictContext, pod: &Pod) -> Option<Finding> {
             &format!("PersistentVolumeClaim/{name}"),
             &["ProvisioningFailed", "FailedBinding"],
         );
-        finding.next_commands.extend(match claim {
-            Some(_) => vec![NextCommand::kubectl(&format!("describe pvc {name}"))],
-            None => commands_to_recreate_claim(context.snapshot, name)
-                .unwrap_or_else(|| vec![NextCommand::kubectl("get pv")]),
-        });
+        finding.next_commands = match (claim, find_kept_volume(context.snapshot, name)) {
+            (Some(_), _) => vec![NextCommand::kubectl(&format!("describe pvc {name}"))],
+            (None, None) => vec![NextCommand::kubectl("get pv")],
+            (None, Some(volume)) => {
+                finding.summary += &format!(
+                    ", but a volume {}",
+                    describe_kept_data(context.snapshot, volume)
+                );
+                commands_to_recreate_claim(volume)
+            }
+        };
         Some(finding.with_pods([&pod.name]))
     })
 }
@@ -271,13 +279,11 @@ fn check_undone_move(context: &VerdictContext) -> Option<Finding> {
         "the data of {} was moved to the PVC {claim}, which it no longer mounts",
         set.name
     );
-    // What clients write after the backup would be left behind.
-    let read_only = format!("SET GLOBAL tx_read_only = 1; {}", end_sessions_sql("TRUE"));
-    let stop_writes = responding_server(snapshot, member)
-        .filter(|it| it.limited_account.is_none() && !it.client_access.tx_read_only)
-        .map(|_| NextCommand::sql_write(&set.name, &pod.name, &read_only));
+
     let mut finding = Finding::new(&rule::MOVE_UNDONE, summary);
-    finding.next_commands.extend(stop_writes);
+    finding
+        .next_commands
+        .extend(stop_writes_command(snapshot, member));
     Some(
         finding
             .with_evidence(

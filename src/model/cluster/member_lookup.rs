@@ -4,7 +4,7 @@ use crate::model::cluster::manager::OperatorObjects;
 use crate::model::cluster::server::{GaleraState, Server};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
-use crate::model::kubernetes::{Claim, Pod};
+use crate::model::kubernetes::{Claim, Pod, Workload};
 use crate::model::names::Ordinal;
 use crate::model::operator::MariaDbObject;
 use crate::model::storage::disk::DataDirState;
@@ -81,4 +81,21 @@ impl Snapshot {
     pub fn pod_list(&self, members: impl IntoIterator<Item: Borrow<Ordinal>>) -> String {
         self.pod_names(members).join(", ")
     }
+}
+
+/// The object that creates the pods of a workload, as events refer to it: `KIND/NAME`.
+#[must_use]
+pub fn creator_of_pods(snapshot: &Snapshot, set: &Workload) -> String {
+    let events = snapshot.objects.events.known_items();
+    let replica_set = events
+        .filter(|it| it.reason == "FailedCreate")
+        .map(|event| &event.involved_object)
+        .rfind(|object| {
+            object
+                .strip_prefix("ReplicaSet/")
+                .is_some_and(|name| set.has_replica_set(name))
+        });
+    replica_set
+        .cloned()
+        .unwrap_or_else(|| format!("{}/{}", set.kind, set.object_name))
 }

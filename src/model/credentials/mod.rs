@@ -162,6 +162,14 @@ pub struct Credential {
 }
 
 impl Credential {
+    #[must_use]
+    pub const fn is_in_unread_secret(&self) -> bool {
+        matches!(
+            (&self.origin, &self.hash),
+            (ValueOrigin::Secret(_), Fact::Unknown(_))
+        ) && !self.is_origin_missing
+    }
+
     /// Whether the cluster's running containers log in with the value that they have.
     #[must_use]
     pub fn is_used_by_pods(&self) -> bool {

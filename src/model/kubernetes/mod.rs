@@ -59,6 +59,9 @@ pub struct Claim {
     pub volume_name: Option<String>,
     /// Whether the PVC never had a volume, and names no source of data for one.
     pub is_blank: bool,
+    /// When it was created, unless its owner has chosen or accepted its volume. Kubernetes gives
+    /// such a PVC any volume, usually an empty one.
+    pub has_arbitrary_volume_since: Option<Timestamp>,
     /// The `Snapshot::data_place` from which `pvc move` has filled it.
     pub moved_from: Option<String>,
     /// The node that the scheduler selected for this PVC's volume. The volume is either on that

@@ -84,8 +84,10 @@ pub struct StorageDetails {
     /// The volumes that are known to outlast a PVC that is being deleted, each with the name of the
     /// future PVC for which it is reserved.
     pub retained_volumes: BTreeMap<String, Option<String>>,
-    /// They are read only if a PVC is missing.
-    pub reserved_volumes: Vec<ReservedVolume>,
+    /// They are read only if a PVC is missing or new.
+    pub reserved_volumes: Fact<Vec<ReservedVolume>>,
+    /// It is read only if the servers may leave their volumes for reserved ones.
+    pub has_user_database: Fact<bool>,
     /// The StorageClasses by name. `Known(None)` if there is no such class.
     pub storage_classes: BTreeMap<String, Fact<Option<StorageClass>>>,
 }
@@ -97,7 +99,8 @@ impl Default for StorageDetails {
             pods_by_pvc: Fact::Unknown(Why::NotRequested),
             reclaim_policies: Fact::Unknown(Why::NotRequested),
             retained_volumes: BTreeMap::new(),
-            reserved_volumes: Vec::new(),
+            reserved_volumes: Fact::Unknown(Why::NotRequested),
+            has_user_database: Fact::Unknown(Why::NotRequested),
             storage_classes: BTreeMap::new(),
         }
     }
@@ -108,11 +111,21 @@ impl Default for StorageDetails {
 pub struct ReservedVolume {
     pub name: String,
     pub claim: String,
-    /// Whether it still refers to the deleted PVC by its uid, which must be removed first.
-    pub is_released: bool,
+    /// The PVC that it still refers to. That reference must be removed first.
+    pub claim_uid: Option<String>,
+    /// Kubernetes records it since 1.29.
+    pub released_at: Option<jiff::Timestamp>,
+    pub created_at: Option<jiff::Timestamp>,
     pub capacity: String,
     pub storage_class: String,
     pub access_modes: Vec<String>,
+}
+
+impl ReservedVolume {
+    #[must_use]
+    pub const fn is_released(&self) -> bool {
+        self.claim_uid.is_some()
+    }
 }
 
 /// A Kubernetes `StorageClass`.

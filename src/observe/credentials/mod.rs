@@ -10,9 +10,10 @@ use serde_json::Value;
 
 use self::server::{LoginPassword, LoginShell, ServerLogins};
 use super::options::unknown_on_timeout;
-use crate::api::Api;
 use crate::api::writes::{ChangeFailure, ResourceKind, read_object};
+use crate::api::{Api, PodRef};
 use crate::model::cluster::snapshot::Snapshot;
+use crate::model::credentials::account::{AuthMethod, LoginOutcome, socket_account};
 use crate::model::credentials::discovery::{CredentialDefinitions, find_credentials};
 use crate::model::credentials::environment::{DataKind, ReferencedData};
 use crate::model::credentials::{
@@ -40,10 +41,12 @@ pub async fn check_credentials(
 }
 
 /// Checks only the credentials that a probe or the plugin needs in a new pod. A slow exec must not
-/// hide a changed one, so the time limit is generous.
+/// hide a changed one, so the time limit is generous. `next_pod` is the rehearsal of a member, whose
+/// container stands in for the Secrets that cannot be read.
 pub async fn check_pod_credentials(
     api: &Api,
     snapshot: &Snapshot,
+    next_pod: Option<(Ordinal, PodRef)>,
     limit: Duration,
 ) -> CheckedCredentials {
     let mut reader = Box::pin(CredentialReader::read(
@@ -59,6 +62,9 @@ pub async fn check_pod_credentials(
         .retain(|it| !it.probes().is_empty() || is_own(it));
     if reader.credentials.is_empty() {
         return CheckedCredentials::default();
+    }
+    if let Some((member, pod)) = next_pod {
+        Box::pin(reader.complete_from_next_pod(member, pod)).await;
     }
     Box::pin(reader.check()).await
 }
@@ -235,6 +241,32 @@ impl<'a> CredentialReader<'a> {
         }
     }
 
+    async fn complete_from_next_pod(&mut self, member: Ordinal, pod: PodRef) {
+        let shell = LoginShell {
+            api: self.api,
+            pod,
+            limit: self.limit,
+        };
+        for credential in self
+            .credentials
+            .iter_mut()
+            .filter(|it| it.is_in_unread_secret())
+        {
+            let usage = credential
+                .uses_of(member)
+                .find(|it| it.container == shell.pod.container);
+            let Some(key) = usage.and_then(setting_key) else {
+                continue;
+            };
+            let (texts, passwords) = [key].into_iter().partition(|it| it.ends_with("_HASH"));
+            if let Ok(settings) = shell.read_settings(&texts, &passwords).await
+                && let Some(hash) = settings.get(key)
+            {
+                credential.hash = Fact::Known(PasswordHash::new(hash.reveal()));
+            }
+        }
+    }
+
     async fn check(self) -> CheckedCredentials {
         let has_credentials = !self.credentials.is_empty();
         let members = self.snapshot.members.keys().filter(|_| has_credentials);
@@ -395,8 +427,18 @@ impl<'a> CredentialReader<'a> {
             _ if is_container_outdated == Fact::Known(false) => declared.clone(),
             (Ok(hash), None) => server.check(user, &hash, password).await,
         };
+        // A plugin's password cannot be tried by its hash. But if the only one works, no other does.
+        let accounts = server.accounts_of(user);
+        let is_another = is_container_outdated == Fact::Known(true)
+            && running == Ok(LoginOutcome::Accepted)
+            && accounts
+                .known()
+                .and_then(|it| socket_account(it))
+                .is_some_and(|it| matches!(it.methods[..], [AuthMethod::Plugin(_)]));
+        let declared =
+            declared.or_else(|why| is_another.then_some(LoginOutcome::WrongPassword).ok_or(why));
         MemberLogin {
-            accounts: server.accounts_of(user),
+            accounts,
             declared: declared.into(),
             running: running.into(),
             is_container_outdated,

@@ -23,11 +23,11 @@ use crate::observe::reading_script::read_with_script;
 /// The default of `max_password_errors`, with which no account is ever blocked.
 const UNLIMITED_ERRORS: &str = "4294967295";
 
-/// A running container of a member.
+/// A running container of a member, or of its rehearsal.
 pub(super) struct LoginShell<'a> {
-    api: &'a Api,
-    pod: PodRef,
-    limit: Duration,
+    pub api: &'a Api,
+    pub pod: PodRef,
+    pub limit: Duration,
 }
 
 /// The password for a real login.

@@ -5,8 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::api::Api;
 use crate::api::disruption::get_local_volumes;
-use crate::api::volumes::{get_retained_volumes, list_reserved_volumes};
-use crate::decide::missing_claims::missing_claims;
+use crate::api::volumes::get_retained_volumes;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
 
@@ -38,13 +37,15 @@ pub async fn add_facts_of_endangered_volumes(
     } else {
         add_retained_volumes(api, snapshot).await;
     }
+    Box::pin(super::reserved::add_present_contents(
+        api,
+        snapshot,
+        observe_options.pod_timeout,
+    ))
+    .await;
 }
 
 async fn add_retained_volumes(api: &Api, snapshot: &mut Snapshot) {
-    if !missing_claims(snapshot).is_empty() {
-        snapshot.storage.reserved_volumes =
-            list_reserved_volumes(api, &snapshot.target.namespace).await;
-    }
     let claims = snapshot.known_claims();
     let volumes: BTreeSet<&str> = claims
         .filter(|claim| claim.deletion_timestamp.is_some())

@@ -161,9 +161,19 @@ impl ClusterWatch {
     ) -> Self {
         let (sender, views) = tokio::sync::watch::channel(None);
         let mut engine = ViewBuilder::new(api, selection, observe_options, sample_interval);
+        let mut volumes = super::ReservedVolumeLookup::default();
         let task = tokio::spawn(async move {
             loop {
-                let view = engine.next_view().await;
+                let mut view = engine.next_view().await;
+                if view.outage.is_none() {
+                    volumes
+                        .add_to(
+                            &engine.watcher.api,
+                            &mut view.clusters,
+                            observe_options.pod_timeout,
+                        )
+                        .await;
+                }
                 if sender.send(Some(view)).is_err() {
                     return;
                 }

@@ -274,6 +274,7 @@ The roles leave Secrets out: grant `get` on single ones (`resourceNames`), not o
 Passwords stay in the container. A command reads a Secret only if `--password-from` names it, if a server rejects its container's outdated
 copy of it, or for the bucket of a `backup/NAME` or `cronjob/NAME` that is read. `password check`, `doctor` and the operations that lead to
 new pods also read the Secrets with the pods' [passwords](runbooks/access-denied.md), and say what is unknown if they may not.
+The [rehearsal](safety.md#rehearsal) then compares the hashes of the passwords that its pod gets.
 `status` and `wait` read those of [a client that shows trouble](diagnosis.md#applications). Commands that change a password look for its
 copies in the Secrets of the namespace's workloads.
 
@@ -293,6 +294,9 @@ const TAIL: &str = "
 
 For a Deployment, read `deployments.apps` in place of `statefulsets.apps`. Its `restart` needs `patch deployments.apps`, and evicts nothing.
 A pod without either needs `get pods`.
+
+`status`, `wait` and `start` list `persistentvolumes` if a PVC is missing or new. Under a full quota, `doctor` and a rehearsal get the pod.
+These permissions are extra.
 
 `status --watch` requires the same as `wait`, `--settled` the same as `status`. Without the verb `watch` they list every ten seconds.
 

@@ -112,6 +112,7 @@ impl World {
                     .map(|name| json!({ "metadata": { "name": name } }))
                     .collect()
             }
+            "limitranges" | "resourcequotas" => Vec::new(),
             "poddisruptionbudgets" => self.collect_objects(scope, SimCluster::disruption_budgets),
             "persistentvolumes" => self.collect_objects(None, SimCluster::persistent_volumes),
             "storageclasses" => self

@@ -44,7 +44,7 @@ pub enum RehearsalOutcome {
     },
     /// The image cannot be pulled, for this reason.
     ImageUnavailable(String),
-    /// The API server would reject the member's own next pod.
+    /// A policy or a quota would reject the member's own next pod, or leave it too little memory.
     NotAdmitted(String),
     /// The rehearsal proves nothing, for this reason.
     Inconclusive(String),

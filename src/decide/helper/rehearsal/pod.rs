@@ -35,6 +35,7 @@ pub struct RehearsalRequest<'a> {
     pub pod: &'a Pod,
     /// The image that an upgrade sets.
     pub new_image: Option<&'a str>,
+    pub checks_passwords: bool,
 }
 
 /// What the member's server reports. Its option files may have changed since its start.

@@ -28,6 +28,7 @@ fn build_rehearsal() -> Rehearsal {
         ordinal,
         pod: snapshot.members[&ordinal].pod.as_ref().unwrap(),
         new_image: Some("mariadb:11.8"),
+        checks_passwords: false,
     };
     HelperBuilder {
         set: snapshot.target_workload(),

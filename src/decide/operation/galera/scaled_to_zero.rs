@@ -54,6 +54,12 @@ pub fn begin_recovery_from_zero(
     };
 
     let declared_size = match operator_members {
+        // This is what remains if `start` finds other files than `stop` has left.
+        Some(declared)
+            if declared == members && current_range.replicas == 0 && stop_record.is_some() =>
+        {
+            None
+        }
         Some(members) => Some(format!(
             "spec.replicas of MariaDB {} is {members}",
             snapshot.target.name
@@ -131,6 +137,7 @@ fn begin_with_range(
         match stop_record {
             Some(stop_record) => Memo {
                 is_stop_record_current: false,
+                original_operator_settings: stop_record.original_operator_settings.clone(),
                 was_pvc_retention_delete: memo.was_pvc_retention_delete
                     || stop_record.had_delete_on_scale_policy,
                 ..memo

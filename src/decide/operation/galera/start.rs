@@ -366,10 +366,6 @@ fn state_files_changed_refusal(
             format!("grastate.dat now: {}", current_grastate.describe()),
         ])
         .suggest_plugin_command(&format!("galera grastate {name}"));
-
-    if memo.original_operator_settings.is_some() {
-        return refusal;
-    }
     refusal.suggest_plugin_command(&format!(
         "galera recover {name} --replicas {}",
         memo.original_ordinal_range.replicas

@@ -3,6 +3,7 @@
 use crate::decide::evidence::start_fault::upgrade_to_rejoin;
 use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::goal::Goal;
+use crate::decide::logins::reset_command;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::member_lookup::responding_server;
@@ -43,6 +44,12 @@ impl Operation {
             let refusal = Refusal::new(&rules::DOES_NOT_COME_UP, summary);
             if let Some(upgrade) = upgrade_to_rejoin(snapshot, *ordinal) {
                 return Some(refusal.suggest(Verb::GiveUp, name).with_command(upgrade));
+            }
+            if fault.contains("Access denied for user 'root'")
+                && self.yields_to_repair()
+                && !self.is_aborting
+            {
+                return Some(refusal.with_command(reset_command(snapshot, "root")));
             }
             let verb = if self.is_aborting {
                 Verb::Abort

@@ -1,16 +1,17 @@
 //! The operation that the user requests, and the decision whether it begins.
 
+use crate::decide::galera::signs::has_signs_of_galera;
 use crate::decide::limited_account::refuse_unconverted_upgrade;
 use crate::decide::operation::password::begin::{PasswordMode, PasswordRequest};
-use crate::decide::operation::procedure::Procedure;
 use crate::decide::operation::pvc::relocate::begin::MoveRequest;
 use crate::decide::operation::repair::begin::RepairRequest;
 use crate::decide::operation::repair::running::TableRepairRequest;
-use crate::decide::operation::stop_start::has_signs_of_galera;
 use crate::decide::operation::stop_start::start::{StartServers, other_size_refusal};
 use crate::decide::operation::stop_start::stop::StopServers;
 use crate::decide::pod_loss::unmovable_refusal;
+use crate::decide::refusal::Refusal;
 use crate::decide::refusal::loss_token::DataLossToken;
+use crate::decide::replaced_volumes::check_start_on_new_volumes;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::kubernetes::other_controllers::OtherControllers;
@@ -179,14 +180,11 @@ impl Intent {
     /// replaced by another failover. An operation on pods never delays a failover.
     #[must_use]
     pub fn can_replace(&self, unfinished: &Operation) -> bool {
-        let repairs = self.goal().repairs_start();
         let supersedes = match (self, &unfinished.task) {
             (Self::Upgrade(request), _) => {
                 request.image.is_some() && unfinished.goal == Goal::Upgrade
             }
-            (_, Task::Restart(restart)) if repairs => restart.primary_move().is_none(),
-            // The stop record stays, so that another `start` does the rest.
-            (_, Task::StartServers(_)) => repairs,
+            _ if self.goal().repairs_start() => unfinished.yields_to_repair(),
             (Self::Failover(_), Task::Switchover(old)) => old.is_failover_before_promotion(),
             _ => false,
         };
@@ -315,6 +313,12 @@ impl Intent {
             {
                 StopServers::begin(snapshot, stop_record)?
                     .map(|stop| Task::StopServers(Box::new(stop)))
+            }
+            Self::Start(_)
+                if let Some(finding) =
+                    check_start_on_new_volumes(snapshot, stop_record.map(|it| it.stopped_at)) =>
+            {
+                BeginDecision::Refuse(Refusal::from_finding(&finding))
             }
             Self::Start(replicas) if is_without_galera => {
                 StartServers::begin(snapshot, stop_record, *replicas)?

@@ -7,6 +7,7 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::decide::operation::procedure::Procedure;
 use crate::model::cluster::journal_summary::RemovedReplicas;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::gitops::record::GitOpsRecord;
@@ -251,6 +252,17 @@ impl Operation {
         self.goal.effect() == GoalEffect::StopsOrStartsPods && !may_be_promoting
     }
 
+    /// Whether a command that repairs a failed start may end this operation.
+    #[must_use]
+    pub fn yields_to_repair(&self) -> bool {
+        match &self.task {
+            Task::Restart(restart) => restart.primary_move().is_none(),
+            // The stop record stays, so that another `start` does the rest.
+            Task::StartServers(_) => true,
+            _ => false,
+        }
+    }
+
     /// Whether an operation with `goal` may run first. Only its own journal can complete or revert half a
     /// restore, so that must not be given up. A cluster that is down runs no step of it.
     #[must_use]
@@ -263,6 +275,16 @@ impl Operation {
                 Goal::Rebuild => is_swapping && self.lock_holder.is_none(),
                 _ => false,
             }
+    }
+
+    /// Whether only its client, which may be dead, keeps it from being suspended.
+    #[must_use]
+    pub fn is_held_against(&self, goal: Goal) -> bool {
+        let unheld = Self {
+            lock_holder: None,
+            ..self.clone()
+        };
+        unheld.can_be_suspended_for(goal) && !self.can_be_suspended_for(goal)
     }
 
     /// Whether the operation can still be aborted.

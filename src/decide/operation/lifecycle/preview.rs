@@ -52,6 +52,8 @@ pub struct PreparedOperation {
     pub memo: Memo,
     pub task: Task,
     pub plan: Plan,
+    /// Whether only a rehearsal can show the passwords of the next pods.
+    pub has_unread_passwords: bool,
 }
 
 impl OperationPreview {
@@ -118,6 +120,7 @@ impl OperationPreview {
                     memo,
                     task,
                     plan,
+                    has_unread_passwords: false,
                 });
                 let objections = find_objections(goal, &prepared.impact(), Scope::WholePlan)?;
                 match objections.into_iter().find_map(|it| prepared.heed(it)) {

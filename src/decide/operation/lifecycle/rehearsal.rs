@@ -6,11 +6,12 @@ use crate::decide::finding::Verb;
 use crate::decide::helper::rehearsal::{RehearsalOutcome, RehearsalRequest};
 use crate::decide::manager::edit_options_command;
 use crate::decide::manager::has_operator;
-use crate::decide::operation::guards::REHEARSAL;
+use crate::decide::operation::guards::{Objection, REHEARSAL, judge_pod_passwords};
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
+use crate::model::credentials::CheckedCredentials;
 use crate::model::names::Ordinal;
 use crate::model::version::{Version, image_repository};
 
@@ -32,6 +33,7 @@ pub fn starts_to_rehearse(prepared: &PreparedOperation) -> Vec<RehearsalRequest<
             ordinal: *ordinal,
             pod: member.pod.as_ref()?,
             new_image,
+            checks_passwords: prepared.has_unread_passwords,
         })
     };
 
@@ -72,6 +74,8 @@ pub struct RehearsalReport {
     /// The variables that applications notice, as far as that server has reported them.
     pub variables: BTreeMap<String, String>,
     pub outcome: RehearsalOutcome,
+    /// The passwords that its pod has got, if the request asks for them.
+    pub passwords: Option<CheckedCredentials>,
 }
 
 impl RehearsalReport {
@@ -130,8 +134,7 @@ impl RehearsalReport {
             }
             RehearsalOutcome::Passed | RehearsalOutcome::Inconclusive(_) => None,
             RehearsalOutcome::NotAdmitted(why) => {
-                let summary =
-                    format!("{pod} would not come back, because Kubernetes rejects its next pod");
+                let summary = format!("{pod} would not come back, because of a policy or a quota");
                 let advice = "adapt the pod template, the policy or the quota; if the policy only forbids you to create pods, add --skip-rehearsal";
                 Some(
                     Refusal::new(&rules::REHEARSAL_FAILED, summary)
@@ -157,6 +160,19 @@ impl RehearsalReport {
                 )
             }
         }
+    }
+
+    /// The refusal if the next pod would get a password that the server rejects.
+    #[must_use]
+    pub fn password_refusal(&self, prepared: &PreparedOperation) -> Option<Refusal> {
+        let Objection::Refusal(refusal) =
+            judge_pod_passwords(&prepared.impact(), self.passwords.as_ref()?)?
+        else {
+            return None;
+        };
+        Some(refusal.with_evidence([
+            "the reset must be run by someone who may read that Secret".to_owned(),
+        ]))
     }
 
     /// What the user should know before the operation continues.

@@ -213,6 +213,10 @@ pub fn unfinished_operation_refusal(
     } else {
         refusal
     };
+    // Half a restore would look healthy afterwards.
+    if operation.goal == Goal::LogicalRestore {
+        return refusal;
+    }
     refusal.suggest(Verb::GiveUp, name)
 }
 

@@ -265,18 +265,23 @@ fn promoted_by_operator_refusal(
 /// The steps that name the new primary in the `MariaDB` object and resume the operator. They need
 /// no new confirmation if another replica is elected.
 fn hand_back_steps(snapshot: &Snapshot, memo: &Memo, primary: Ordinal) -> Vec<Step> {
+    let steps = [record_primary_step(snapshot, primary)]
+        .into_iter()
+        .chain(resume_step(snapshot, memo));
+    steps.map(without_confirmation).collect()
+}
+
+pub fn record_primary_step(snapshot: &Snapshot, primary: Ordinal) -> Step {
     let description = format!(
         "name {} as the primary in the spec and the status of MariaDB {}",
         snapshot.pod_name(primary),
         snapshot.target.name
     );
-    let record = Step::new(
+    Step::new(
         StepId::SetOperatorPrimary,
         description,
         Action::RecordOperatorPrimary { ordinal: primary },
-    );
-    let steps = [record].into_iter().chain(resume_step(snapshot, memo));
-    steps.map(without_confirmation).collect()
+    )
 }
 
 fn resume_step(snapshot: &Snapshot, memo: &Memo) -> Option<Step> {

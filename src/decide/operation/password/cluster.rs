@@ -1,9 +1,9 @@
 //! How `password reset` reaches a Galera cluster in which no member may be able to start alone.
 
+use crate::decide::galera::signs::has_signs_of_galera;
 use crate::decide::manager::mariadb_object;
 use crate::decide::operation::hold::lacks_primary_component;
 use crate::decide::operation::operator_settings::operator_considers_cluster_lost;
-use crate::decide::operation::stop_start::has_signs_of_galera;
 use crate::decide::recover::are_probes_denied;
 use crate::decide::verdict::do_probes_log_in;
 use crate::model::cluster::member_lookup::member_pod;

@@ -3,12 +3,14 @@
 
 use crate::decide::finding::Verb;
 use crate::decide::galera::stop_record::{ServerRoles, StoppedServers};
+use crate::decide::manager::mariadb_object;
 use crate::decide::operation::checks::expected_topology::{
     make_writable_step, permanent_start_failure, verify_pod_ready, verify_replicas_follow,
     verify_server_responds,
 };
 use crate::decide::operation::checks::gates::why_pod_would_not_be_recreated;
 use crate::decide::operation::checks::writable_replicas::{demotion_step, starts_writable};
+use crate::decide::operation::operator::failover::record_primary_step;
 use crate::decide::operation::plan::action::Action;
 use crate::decide::operation::plan::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
 use crate::decide::operation::plan::{Decision, Step, StepId};
@@ -22,6 +24,7 @@ use crate::decide::operation::switchover::roles::source_in_cluster;
 use crate::decide::refusal::Refusal;
 use crate::decide::replication::roles::replica_ahead_of_primary;
 use crate::decide::rules::primary::PRIMARY_UNWRITABLE;
+use crate::model::cluster::folders::StorageMedium;
 use crate::model::cluster::member_lookup::{member_pod, responding_server};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::{PrimaryEvidence, ReplicationPrimary, Topology};
@@ -49,9 +52,18 @@ impl ServerRoles {
         };
         Self {
             primary,
+            primary_volume: primary
+                .filter(|_| snapshot.desired_member_count() > 1)
+                .and_then(|it| data_volume(snapshot, it)),
             writable_servers: snapshot.desired_ordinals().filter(is_writable).collect(),
             faulty_servers: snapshot.desired_ordinals().filter(is_faulty).collect(),
         }
+    }
+
+    /// Whether the primary has got another volume since, on which it may be a replica.
+    pub(super) fn are_of_other_data(&self, snapshot: &Snapshot) -> bool {
+        let present = self.primary.and_then(|it| data_volume(snapshot, it));
+        present.is_some() && self.primary_volume.is_some() && present != self.primary_volume
     }
 
     /// These roles, or, if they name no primary, those that the started servers show.
@@ -78,6 +90,23 @@ impl ServerRoles {
             roles.writable_servers.extend(roles.primary);
         }
         roles
+    }
+
+    /// Once it is resumed, mariadb-operator promotes the server that its object names, whatever that lacks.
+    fn inform_operator(&self, snapshot: &Snapshot) -> Option<Decision> {
+        let object = mariadb_object(snapshot).filter(|it| it.spec.is_suspended)?;
+        let named = object
+            .spec
+            .primary_index
+            .filter(|_| self.do_all_respond(snapshot))?;
+        match self.primary {
+            Some(primary) => (primary != named).then(|| {
+                Decision::take(vec![
+                    record_primary_step(snapshot, primary).into_unconfirmed(),
+                ])
+            }),
+            None => lost_transactions_refusal(snapshot, named).map(Decision::Refuse),
+        }
     }
 
     fn awaited<'a>(&'a self, snapshot: &'a Snapshot) -> impl Iterator<Item = Ordinal> + 'a {
@@ -164,6 +193,17 @@ impl ServerRoles {
     }
 }
 
+fn data_volume(snapshot: &Snapshot, member: Ordinal) -> Option<String> {
+    let StorageMedium::Claim(name) = snapshot.server_folders(member).swap_remove(0).medium else {
+        return None;
+    };
+    snapshot
+        .known_claims()
+        .find(|it| it.name == name)?
+        .volume_name
+        .clone()
+}
+
 pub(super) fn replicates(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
     responding_server(snapshot, ordinal)
         .is_some_and(|server| server.channels.iter().any(ReplicationChannel::is_running))
@@ -224,6 +264,12 @@ impl StoppedServers {
                 _ => None,
             };
             return obstacle.unwrap_or_else(|| Decision::Done.with_steps_appended([step]));
+        }
+
+        if self.roles.primary.is_none()
+            && let Some(decision) = roles.inform_operator(snapshot)
+        {
+            return decision;
         }
 
         let pending = roles

@@ -12,7 +12,9 @@ use crate::decide::galera::stop_record::{
     ClusterStopRecord, ServerRoles, StoppedServers, StoppedWorkload,
 };
 use crate::decide::manager;
-use crate::decide::missing_claims::commands_to_recreate_claim;
+use crate::decide::missing_claims::{
+    commands_to_recreate_claim, describe_kept_data, find_kept_volume,
+};
 use crate::decide::operation::checks::gates::{check_external_changes, wait_for_controller};
 use crate::decide::operation::galera::start::{changed_image_refusal, missing_stop_record_refusal};
 use crate::decide::operation::operator_settings::revert_operator_settings_steps;
@@ -177,7 +179,7 @@ fn still_valid_parts(snapshot: &Snapshot, recorded: &StoppedServers) -> StoppedS
     let is_single = recorded.members().count() == 1;
 
     let mut servers = recorded.clone();
-    if !has_stayed_down && !is_single {
+    if !is_single && (!has_stayed_down || recorded.roles.are_of_other_data(snapshot)) {
         servers.roles = ServerRoles::default();
         servers.pod_labels.clear();
     }
@@ -289,12 +291,15 @@ fn missing_pvc_refusal(
                     format!("the PVC {missing} does not exist, {effect}"),
                 )
             };
-            if let Some(commands) = commands_to_recreate_claim(snapshot, &missing) {
+            if let Some(volume) = find_kept_volume(snapshot, &missing) {
                 let start = format!("start {}", snapshot.target.name);
                 return Some(
-                    refusal("but a volume that it had is kept")
-                        .with_commands(commands)
-                        .suggest_plugin_command(&start),
+                    refusal(&format!(
+                        "but a volume {}",
+                        describe_kept_data(snapshot, volume)
+                    ))
+                    .with_commands(commands_to_recreate_claim(volume))
+                    .suggest_plugin_command(&start),
                 );
             }
             if shared().any(|it| *it == missing) {

@@ -108,3 +108,17 @@ fn the_primary_waits_for_a_starting_replica_but_not_for_a_crashing_one() {
         );
     }
 }
+
+#[test]
+fn recorded_roles_end_with_the_volume_of_the_primary() {
+    for (replaced, have_ended) in [(0, true), (1, false)] {
+        let mut snapshot = healthy_replication();
+        let roles = ServerRoles::from_snapshot(&snapshot);
+        scale_to_zero(&mut snapshot);
+        let Fact::Known(claims) = &mut snapshot.objects.claims else {
+            panic!("no PVCs")
+        };
+        claims[replaced].volume_name = Some("earlier".to_owned());
+        assert_eq!(roles.are_of_other_data(&snapshot), have_ended);
+    }
+}

@@ -2,6 +2,7 @@
 
 use crate::decide::evidence::start_fault::upgrade_to_rejoin;
 use crate::decide::finding::{Finding, NextCommand, Verb};
+use crate::decide::galera::signs::has_signs_of_galera;
 use crate::decide::goal::Goal;
 use crate::decide::rules::{galera, kubernetes, replication};
 use crate::decide::verdict::context::VerdictContext;
@@ -30,6 +31,7 @@ pub(super) fn put_operation_command_first(context: &VerdictContext, findings: &m
         None if is_restore && context.snapshot.is_scaled_to_zero() => {
             NextCommand::plugin(&format!("start {name}"))
         }
+        None if command == resume && must_be_cured_first(context, &findings[0]) => return,
         None if command == resume && would_resume_wait_forever(context, findings) => {
             Verb::GiveUp.command(name)
         }
@@ -39,6 +41,21 @@ pub(super) fn put_operation_command_first(context: &VerdictContext, findings: &m
         .next_commands
         .retain(|other| *other != first_command);
     findings[0].next_commands.insert(0, first_command);
+}
+
+/// Whether the operation waits for a start that fails, and gives way to the command that cures it.
+fn must_be_cured_first(context: &VerdictContext, finding: &Finding) -> bool {
+    match unfinished_operation_goal(context) {
+        Some(Goal::LogicalRestore) => finding
+            .next_commands
+            .first()
+            .is_some_and(|it| it.is_plugin() && it.words()[0] == "repair"),
+        Some(Goal::Start | Goal::Restart) => {
+            finding.rule == &kubernetes::PROBE_DENIED
+                && !has_signs_of_galera(context.snapshot, None)
+        }
+        _ => false,
+    }
 }
 
 fn needs_bootstrap(finding: &Finding) -> bool {

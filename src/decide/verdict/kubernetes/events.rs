@@ -4,26 +4,11 @@ use crate::decide::age::{format_age, seconds_since};
 use crate::decide::finding::Finding;
 use crate::decide::rules::kubernetes as rule;
 use crate::decide::verdict::context::VerdictContext;
-use crate::model::kubernetes::{
-    Container, ContainerState, ContainerTermination, Event, Pod, Workload,
-};
+use crate::model::kubernetes::{Container, ContainerState, ContainerTermination, Event, Pod};
 use crate::model::names::Ordinal;
 
 /// The maximum age, in seconds, of a Kubernetes event that is used as evidence.
 const MAX_EVENT_AGE_SECS: i64 = 900;
-
-/// The object that creates the pods of a workload, as events refer to it: `KIND/NAME`.
-pub(super) fn creator_of_pods(context: &VerdictContext, set: &Workload) -> String {
-    let events = context.snapshot.objects.events.known_items();
-    let replica_set = events.map(|event| &event.involved_object).rfind(|object| {
-        object
-            .strip_prefix("ReplicaSet/")
-            .is_some_and(|name| set.has_replica_set(name))
-    });
-    replica_set
-        .cloned()
-        .unwrap_or_else(|| format!("{}/{}", set.kind, set.name))
-}
 
 /// The recent events of an object (`KIND/NAME`), without those of earlier objects of that name.
 fn recent_events<'a>(

@@ -11,6 +11,7 @@ mod readiness;
 
 use crate::decide::finding::Finding;
 use crate::decide::rules::kubernetes as rule;
+use crate::model::cluster::member_lookup::creator_of_pods;
 use crate::model::kubernetes::{Pod, PodManagement, UpdateStrategy, Workload};
 use crate::model::names::Ordinal;
 
@@ -156,7 +157,7 @@ fn check_missing_pods(context: &VerdictContext, set: &Workload) -> Option<Findin
             events::with_newest_event(
                 context,
                 finding,
-                &events::creator_of_pods(context, set),
+                &creator_of_pods(context.snapshot, set),
                 &["FailedCreate"],
             )
             .suggest_kubectl(&describe)
@@ -186,7 +187,7 @@ fn check_missing_pods(context: &VerdictContext, set: &Workload) -> Option<Findin
     let finding = events::with_newest_event(
         context,
         finding,
-        &events::creator_of_pods(context, set),
+        &creator_of_pods(context.snapshot, set),
         &["FailedCreate"],
     );
     Some(finding.suggest_kubectl(&describe).with_pods(missing_pods))

@@ -4,7 +4,9 @@ use crate::decide::age::{format_age, seconds_since};
 use crate::decide::finding::{Finding, Verb};
 use crate::decide::goal::Goal;
 use crate::decide::manager::rollout::is_rolling_out;
-use crate::decide::missing_claims::{commands_to_recreate_claim, missing_claims};
+use crate::decide::missing_claims::{
+    commands_to_recreate_claim, describe_kept_data, find_kept_volume, missing_claims,
+};
 use crate::decide::rules::kubernetes as rule;
 use crate::decide::verdict::context::VerdictContext;
 use crate::model::cluster::journal_summary::UnfinishedOperation;
@@ -86,11 +88,12 @@ pub(super) fn scaled_to_zero_finding(context: &VerdictContext) -> Finding {
     }
 
     for claim in missing_claims(snapshot) {
-        if let Some(commands) = commands_to_recreate_claim(snapshot, &claim) {
+        if let Some(volume) = find_kept_volume(snapshot, &claim) {
             let finding = finding(&format!(
-                "; PVC {claim} is gone, but a volume that it had is kept"
+                "; PVC {claim} is gone, but a volume {}",
+                describe_kept_data(snapshot, volume)
             ));
-            return commands
+            return commands_to_recreate_claim(volume)
                 .into_iter()
                 .fold(finding, Finding::with_command)
                 .suggest_plugin_command(&format!("start {set}"));

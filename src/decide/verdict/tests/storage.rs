@@ -1,5 +1,6 @@
 //! Storage, and what could not be read.
 
+use crate::decide::replaced_volumes::check_start_on_new_volumes;
 use crate::decide::rules::{storage as rule, unreadable};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, SqlObstacle, Why};
@@ -73,6 +74,12 @@ pub(super) fn storage_cases() -> Vec<RuleCase> {
                 snapshot.target_workload_mut().pod_layout.mounts[0].source = VolumeSource::EmptyDir;
             },
             near_miss: |snapshot| claims_of(snapshot)[0].moved_from = Some("db:".to_owned()),
+        },
+        RuleCase {
+            rule: &rule::VOLUME_REPLACED,
+            base,
+            trigger: |snapshot| replace_volumes(snapshot, 3, true),
+            near_miss: |snapshot| replace_volumes(snapshot, 2, true),
         },
         RuleCase {
             rule: &rule::LOST_WITH_POD,
@@ -285,32 +292,26 @@ fn a_terminating_pvc_is_critical_and_the_next_command_saves_its_volume() {
 fn a_missing_pvc_is_created_again_only_if_its_volume_is_certain() {
     let mut snapshot = single_server_snapshot();
     claims_of(&mut snapshot).clear();
-    let volume = ReservedVolume {
-        name: "pv-0".to_owned(),
-        claim: "data-db-0".to_owned(),
-        is_released: false,
-        capacity: "1Gi".to_owned(),
-        storage_class: String::new(),
-        access_modes: vec!["ReadWriteOnce".to_owned()],
-    };
+
     for (are_released, command) in [
         (&[][..], "get pv"),
         (&[false], "create -f -"),
         (&[false, false], "get pv"),
         (
             &[true],
-            r#"patch pv pv-0 -p {"spec":{"claimRef":{"uid":null}}}"#,
+            r#"patch pv old-0 -p {"spec":{"claimRef":{"uid":null}}}"#,
         ),
         (&[true, false], "create -f -"),
         (&[true, true], "get pv"),
     ] {
         snapshot.storage.reserved_volumes =
-            Vec::from_iter(are_released.iter().map(|it| ReservedVolume {
-                is_released: *it,
-                ..volume.clone()
-            }));
+            Fact::Known(are_released.iter().map(|it| kept_volume(0, *it)).collect());
         let finding = compute_verdict(&snapshot).findings.remove(0);
         assert_eq!(finding.next_commands[0].words().join(" "), command);
+        assert_eq!(
+            finding.summary.contains("as of 10 min ago"),
+            are_released == [true]
+        );
     }
 }
 
@@ -324,4 +325,69 @@ fn a_data_directory_below_its_mount_is_on_that_volume() {
         finding_codes(&snapshot).contains("MDB421"),
         "no volume is mounted there"
     );
+}
+
+fn kept_volume(member: u32, is_released: bool) -> ReservedVolume {
+    ReservedVolume {
+        name: format!("old-{member}"),
+        claim: format!("data-db-{member}"),
+        claim_uid: is_released.then(|| "deleted".to_owned()),
+        released_at: is_released.then(|| time_at(-600)),
+        capacity: "1Gi".to_owned(),
+        created_at: Some(time_at(-9000)),
+        storage_class: String::new(),
+        access_modes: vec!["ReadWriteOnce".to_owned()],
+    }
+}
+
+fn replace_volumes(snapshot: &mut Snapshot, count: u32, are_released: bool) {
+    for claim in claims_of(snapshot) {
+        claim.has_arbitrary_volume_since = Some(time_at(-60));
+    }
+    snapshot.storage.reserved_volumes =
+        Fact::Known((0..count).map(|it| kept_volume(it, are_released)).collect());
+}
+
+#[test]
+fn the_way_back_to_an_earlier_volume_follows_only_the_users_choice() {
+    let verbs = |is_released, change: fn(&mut Claim)| {
+        let mut snapshot = single_server_snapshot();
+        replace_volumes(&mut snapshot, 1, is_released);
+        change(&mut claims_of(&mut snapshot)[0]);
+        let commands = compute_verdict(&snapshot)
+            .focus(None)
+            .into_iter()
+            .flat_map(|it| it.command_chain);
+        Vec::from_iter(commands.map(|it| it.words()[0].clone())).join(" ")
+    };
+    assert_eq!(verbs(true, |_| ()), "patch");
+    assert_eq!(
+        verbs(false, |_| ()),
+        "patch sql backup stop delete create start"
+    );
+    assert_eq!(verbs(false, |it| it.volume_name = None), "");
+    assert_eq!(
+        verbs(true, |it| it.volume_name = Some("old-0".to_owned())),
+        ""
+    );
+    assert_eq!(verbs(true, |it| it.has_arbitrary_volume_since = None), "");
+    assert_eq!(
+        verbs(true, |it| it.has_arbitrary_volume_since =
+            Some(time_at(-31 * 86_400))),
+        ""
+    );
+}
+
+#[test]
+fn a_server_that_has_run_on_its_new_volume_may_start_again() {
+    for (is_released, stopped_at, is_refused) in
+        [(true, -30, false), (true, -90, true), (false, -30, true)]
+    {
+        let mut snapshot = single_server_snapshot();
+        replace_volumes(&mut snapshot, 1, is_released);
+        assert_eq!(
+            check_start_on_new_volumes(&snapshot, Some(time_at(stopped_at))).is_some(),
+            is_refused
+        );
+    }
 }

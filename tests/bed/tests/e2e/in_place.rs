@@ -519,3 +519,22 @@ pub fn rows_of_another_member(stage: &TestStage) -> Result<()> {
     }
     drop_databases(stage)
 }
+
+/// The repaired server accepts writes before the restore is resumed. Those to other tables stay.
+pub fn repair_after_kill(stage: &TestStage) -> Result<()> {
+    let script = r#"set -e
+        sql() { kubectl mariadb sql db --write -e "$1"; }
+        sql 'CREATE DATABASE a; CREATE SEQUENCE a.s; CREATE DATABASE b; USE b; CREATE TABLE t SELECT 1 i; CREATE TABLE w SELECT 20 i;
+            CREATE VIEW v AS SELECT * FROM w; CREATE TRIGGER twice BEFORE INSERT ON w FOR EACH ROW SET NEW.i = 2 * NEW.i'
+        echo 'CREATE TABLE a.n (i INT); USE b; UPDATE t SET i = i + 1; COMMIT; DO SLEEP(10);' >slow.sql
+        "$PLUGIN" restore db --from slow.sql -y -n "$NAMESPACE" --pod-timeout=15s &
+        until kubectl mariadb sql db -e 'SHOW PROCESSLIST' | grep 'DO SLEEP'; do kill -0 $!; done; kill -9 $!
+        kubectl patch deployment db -p '{"spec":{"strategy":{"type":"Recreate","rollingUpdate":null},
+            "template":{"spec":{"containers":[{"name":"mariadb","command":null,"args":["--max-conections=50"]}]}}}}'
+        until kubectl mariadb status db | grep '→ kubectl mariadb repair'; do [ $SECONDS -lt 300 ]; sleep 3; done
+        kubectl mariadb repair db
+        sql 'INSERT INTO b.w VALUES (100); CREATE TABLE b.late SELECT 2000 i'
+        kubectl mariadb operation resume db
+        sql 'USE b; INSERT INTO w VALUES (10000); SELECT SUM(v.i) + MAX(t.i + late.i) FROM v, t, late' | grep 22222"#;
+    crate::documents::page::run_in_shell(stage, script, &[0]).map(drop)
+}

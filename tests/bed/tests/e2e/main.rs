@@ -23,6 +23,7 @@ mod disturbed;
 mod doctor;
 mod documents;
 mod dumps;
+mod earlier_volume;
 mod exactness;
 mod examples;
 mod failover;

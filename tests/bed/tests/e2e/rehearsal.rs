@@ -3,6 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
+use crate::documents::page::run_in_shell;
 use crate::operations::{describe_output, run_expecting_exit, stdout_contains};
 use crate::stage::TestStage;
 use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
@@ -62,4 +63,44 @@ pub fn judges_options(stage: &TestStage) -> Result<()> {
         "{output}"
     );
     Ok(())
+}
+
+/// The user may do everything but read Secrets.
+pub fn finds_change_of_unread_secret(stage: &TestStage) -> Result<()> {
+    let run = |script: &str| run_in_shell(stage, &format!("set -e; {script}"), &[0]).map(drop);
+    run(
+        r#"kubectl create role on-call --verb='*' --resource=pods,pods/exec,pods/log,cm,pvc,svc,deploy,sts,jobs,events
+        kubectl create rolebinding on-call --role on-call --user on-call
+        kubectl mariadb restart db --as on-call
+        kubectl patch secret db-passwords -p '{"stringData":{"root":"Another-one-8"}}'"#,
+    )?;
+    run(
+        "kubectl mariadb restart db --as on-call --timeout 90s 2>&1 | tee /dev/stderr | grep 'may read that Secret'",
+    )?;
+    run(
+        "kubectl mariadb password reset db; kubectl mariadb restart db --as on-call; kubectl mariadb sql db --as on-call -e 'SELECT 1'",
+    )
+}
+
+/// A full quota admits the next pod, until a LimitRange makes that larger than another quota allows.
+pub fn judges_quotas(stage: &TestStage) -> Result<()> {
+    let run = |script: &str| run_in_shell(stage, &format!("set -e; {script}"), &[0]).map(drop);
+    run(
+        "kubectl create quota count --hard pods=$(kubectl get pods -o name | wc -l)
+        kubectl create quota disk --hard limits.ephemeral-storage=1Gi
+        kubectl wait quota --all --for=jsonpath={.status.used}; kubectl mariadb restart db",
+    )?;
+    stage.cluster.apply(&[json!({
+        "apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "disk"},
+        "spec": {"limits": [{"type": "Container", "default": {"ephemeral-storage": "2Gi"}}]},
+    })])?;
+    run("kubectl mariadb doctor db | grep MDB564")?;
+    run("kubectl mariadb restart db --timeout 40s 2>&1 | tee /dev/stderr | grep 'quota disk'")?;
+    run(r#"kubectl delete quota --all; kubectl mariadb stop db
+        kubectl patch deployment db -p '{"spec":{"template":{"spec":{"containers":[{"name":"mariadb","resources":null}]}}}}'
+        kubectl mariadb start db
+        kubectl create quota sets --hard count/replicasets.apps=1; kubectl wait quota --all --for=jsonpath={.status.used}
+        kubectl mariadb restart db --timeout 40s 2>&1 | tee /dev/stderr | grep count/replicasets; kubectl delete quota --all
+        kubectl patch limitrange disk -p '{"spec":{"limits":[{"type":"Container","default":{"memory":"32Mi"}}]}}'
+        kubectl mariadb restart db --timeout 40s 2>&1 | tee /dev/stderr | grep 'limit of 32Mi'"#)
 }

@@ -13,6 +13,7 @@ use crate::decide::rules::galera::BOOTSTRAP_SWITCH;
 use crate::decide::rules::kubernetes::SERVER_OLDER_THAN_DATA;
 use crate::decide::rules::operations as rules;
 use crate::decide::rules::replication::INDEPENDENT;
+use crate::decide::rules::storage::VOLUME_REPLACED;
 use crate::decide::verdict::compute_verdict_ignoring_sessions;
 use crate::model::cluster::galera::GaleraComponents;
 use crate::model::cluster::member_lookup::{member_pod, responding_server};
@@ -173,7 +174,7 @@ fn is_rollback_to_old_image(snapshot: &Snapshot, target: &RolloutSettings) -> bo
 
 /// Refuses an upgrade if the `status` command would report an error (safety D4). This includes
 /// errors that leave all members healthy, such as a full volume or a setting that forces a
-/// bootstrap. Missing facts and independent servers do not count, nor does a downgrade, which the
+/// bootstrap. Missing facts, independent servers and unused volumes do not count, nor does a downgrade, which the
 /// upgrade corrects.
 pub fn status_error_refusal(snapshot: &Snapshot) -> Option<Refusal> {
     let verdict = compute_verdict_ignoring_sessions(snapshot);
@@ -184,7 +185,7 @@ pub fn status_error_refusal(snapshot: &Snapshot) -> Option<Refusal> {
         .then(|| snapshot.pod_name(set.ordinal(1)));
     let mut errors = verdict.findings.iter().filter(|finding| {
         finding.rule.severity == Severity::Error
-            && ![&INDEPENDENT, &SERVER_OLDER_THAN_DATA].contains(&finding.rule)
+            && ![&INDEPENDENT, &SERVER_OLDER_THAN_DATA, &VOLUME_REPLACED].contains(&finding.rule)
             && second_pod
                 .as_ref()
                 .is_none_or(|pod| !finding.pods.contains(pod))

@@ -27,6 +27,37 @@ pub(super) fn manual_groups() -> Vec<TestGroup> {
         trial("typed::galera", &galera, documents::typed),
         trial("typed::replication", &replication, documents::typed),
         trial(
+            "earlier_volume::deployment",
+            &deployment,
+            crate::earlier_volume::leads_back,
+        ),
+        trial(
+            "earlier_volume::galera",
+            &galera,
+            crate::earlier_volume::leads_back,
+        ),
+        trial(
+            "earlier_volume::operator",
+            &ClusterShape::operator(ClusterKind::Galera, V11_8),
+            crate::earlier_volume::leads_back,
+        ),
+        trial(
+            "earlier_volume::primary",
+            &ClusterShape::operator(ClusterKind::Replication, V11_8),
+            crate::earlier_volume::keeps_the_earlier_primary,
+        ),
+        trial(
+            "repair_during_restore",
+            &deployment,
+            crate::in_place::repair_after_kill,
+        ),
+        trial(
+            "unread_secret",
+            &deployment,
+            crate::rehearsal::finds_change_of_unread_secret,
+        ),
+        trial("quotas", &deployment, crate::rehearsal::judges_quotas),
+        trial(
             "admission_policy",
             &deployment,
             crate::doctor::admission_policy,
