@@ -1,4 +1,4 @@
-//! Which tables a load in place can have changed. Its revert leaves the others alone, because a
+//! Which objects a load in place can have changed. Its revert leaves the others alone, because a
 //! server that has restarted in between has accepted writes to them.
 //!
 //! Every word of a statement counts as a name, in any database and letter case. So in doubt, a table
@@ -12,15 +12,19 @@ use crate::model::dump::DumpStatement;
 use crate::model::dump::effects::find_named_databases;
 use crate::model::dump::inventory::{DumpInventory, ObjectKey};
 use crate::model::dump::meaning::{ObjectKind, ObjectName, StatementMeaning};
-use crate::model::dump::qualified_names::find_qualified_objects;
+use crate::model::dump::qualified_names::{find_object_positions, find_qualified_objects};
 use crate::model::dump::references::find_references;
+use crate::model::dump::tokens::Token;
 
 use super::job::RestoreInputs;
 
 /// The journal has to hold them.
-const MAX_NAMES: usize = 5000;
-/// Stands for the functions that rows may call. The inventory does not keep their statements.
+const MAX_NAME_BYTES: usize = 100_000;
+/// Stands for the writing functions that rows may call. The inventory does not keep their statements.
 const ANY_FUNCTION: &str = "";
+const WRITING_KEYWORDS: [&str; 5] = ["INSERT", "REPLACE", "UPDATE", "DELETE", "CALL"];
+/// Stands for all such names, which a file in another character set spells differently.
+const ANY_NAME_BEYOND_ASCII: &str = " ";
 
 /// The names of all that a load can change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +44,14 @@ impl Reach {
                 .databases
                 .iter()
                 .all(|it| !it.exists_on_cluster || it.is_replaced_entirely)
+        {
+            return None;
+        }
+        if dump.has_routine_rows
+            && scope
+                .databases
+                .iter()
+                .any(|it| it.selected_tables.is_empty())
         {
             return None;
         }
@@ -82,14 +94,16 @@ impl Reach {
             .flat_map(|it| it.objects.values())
             .any(|it| it.table_details.insert_bytes > 0);
         names.extend(has_rows.then(|| ANY_FUNCTION.to_owned()));
-        (names.len() <= MAX_NAMES).then_some(Self(names))
+        if names.iter().any(|it| !it.is_ascii()) {
+            names.insert(ANY_NAME_BEYOND_ASCII.to_owned());
+        }
+        (names.iter().map(String::len).sum::<usize>() <= MAX_NAME_BYTES).then_some(Self(names))
     }
 
     /// Adds what the views, routines, triggers and foreign keys of the saved databases lead to.
     #[must_use]
     pub fn extended_by(&self, saved: &DumpInventory) -> Option<Self> {
         let mut definitions = BTreeMap::<String, Vec<&DumpStatement>>::new();
-        let mut views = Vec::new();
         for (statement, _) in &saved.non_row_statements {
             let StatementMeaning::Create(creation) = &statement.meaning else {
                 continue;
@@ -107,9 +121,16 @@ impl Reach {
                     let sequences = find_qualified_objects(&Vec::from_iter(statement.tokens()));
                     ways_in.extend(sequences.iter().map(|it| it.1.unquoted()));
                 }
-                ObjectKind::View => views.push(creation.name.name.to_lowercase()),
-                ObjectKind::Procedure | ObjectKind::Trigger | ObjectKind::Event => {}
-                _ => ways_in.push(ANY_FUNCTION.to_owned()),
+                ObjectKind::View
+                | ObjectKind::Procedure
+                | ObjectKind::Trigger
+                | ObjectKind::Event => {}
+                _ => ways_in.extend(
+                    statement
+                        .tokens()
+                        .skip_past(&WRITING_KEYWORDS)
+                        .map(|_| ANY_FUNCTION.to_owned()),
+                ),
             }
             for name in ways_in {
                 definitions
@@ -120,7 +141,9 @@ impl Reach {
         }
 
         let (mut names, mut pending) = (BTreeSet::new(), Vec::from_iter(self.0.clone()));
-        pending.extend(definitions.keys().filter(|it| !it.is_ascii()).cloned());
+        if self.0.contains(ANY_NAME_BEYOND_ASCII) {
+            pending.extend(definitions.keys().filter(|it| !it.is_ascii()).cloned());
+        }
         // These run in any case. `DO SETVAL` never lowers a sequence.
         for statement in saved
             .unclassified_statements()
@@ -134,21 +157,24 @@ impl Reach {
             }
             names.insert(name);
         }
-        // A dump creates a table in the place of each view first.
-        names.extend(views);
+
         Some(Self(names))
     }
 
-    /// A dump in another character set spells names beyond ASCII differently.
     #[must_use]
-    pub fn includes(&self, table: &str) -> bool {
-        !table.is_ascii() || self.0.contains(&table.to_lowercase())
+    pub fn includes(&self, name: &str) -> bool {
+        self.0.contains(&name.to_lowercase())
+            || !name.is_ascii() && self.0.contains(ANY_NAME_BEYOND_ASCII)
     }
 }
 
 /// `None` if the statement builds SQL, may drop a database, or leads to a database whose definitions are not known.
 fn names_in(statement: &DumpStatement, is_saved: impl Fn(&str) -> bool) -> Option<Vec<String>> {
-    let is_known = |it: &String| is_saved(it) || it == "information_schema";
+    let is_known = |it: &String| {
+        is_saved(it)
+            || ["information_schema", "performance_schema", "mysql"]
+                .contains(&it.to_lowercase().as_str())
+    };
     let tokens = Vec::from_iter(statement.tokens());
     let hides_drop = matches!(
         statement.meaning,
@@ -161,12 +187,41 @@ fn names_in(statement: &DumpStatement, is_saved: impl Fn(&str) -> bool) -> Optio
             .tokens()
             .skip_past(&["EXECUTE", "BINLOG"])
             .is_none()
-        && find_named_databases(statement).iter().all(is_known);
-    // With ANSI_QUOTES, that is a name too.
-    let names = tokens
+        && (is_plain_table(statement) || find_named_databases(statement).iter().all(is_known));
+    is_confined.then(|| possible_names(statement, &tokens))
+}
+
+/// Whether it defines a table that neither copies nor merges others.
+fn is_plain_table(statement: &DumpStatement) -> bool {
+    matches!(&statement.meaning, StatementMeaning::Create(it) if it.kind == ObjectKind::Table)
+        && statement.tokens().skip_past(&["SELECT", "UNION"]).is_none()
+}
+
+/// Text in double quotes is a name with `ANSI_QUOTES`. It counts only where an object can stand, so
+/// that no password gets into the journal. So do the words of a table's definition, most of which are columns.
+fn possible_names(statement: &DumpStatement, tokens: &[Token<'_>]) -> Vec<String> {
+    let is_plain_table = is_plain_table(statement);
+    let positions = find_object_positions(tokens);
+    let is_at =
+        |index: usize, words: &[&str]| tokens.get(index).is_some_and(|it| it.is_one_of(words));
+    let may_be_object = |index: usize| {
+        positions[index]
+            || is_at(index.wrapping_sub(1), &["."])
+            || is_at(index.wrapping_sub(2), &["RENAME"])
+            || !is_plain_table && is_at(index + 1, &[".", "("])
+    };
+    tokens
         .iter()
-        .filter(|it| it.is_identifier() || it.bytes.starts_with(b"\""));
-    is_confined.then(|| names.map(|it| it.unquoted().to_lowercase()).collect())
+        .enumerate()
+        .filter(|(index, it)| {
+            if may_be_object(*index) {
+                it.is_identifier() || it.bytes.starts_with(b"\"")
+            } else {
+                it.is_identifier() && !it.bytes.starts_with(b"0x") && !is_plain_table
+            }
+        })
+        .map(|(_, it)| it.unquoted().to_lowercase())
+        .collect()
 }
 
 #[cfg(test)]
@@ -195,19 +250,42 @@ mod tests {
     }
 
     #[test]
+    fn the_journal_gets_no_string_of_the_script() {
+        let script = r#"SET @p = "hush", @q = 0x6875; CALL add_user("app", "hush"); UPDATE t a SET a.p = SHA1("hush");
+        CREATE PROCEDURE p() GRANT ALL ON t TO app IDENTIFIED VIA pam AS "hush""#;
+        let reach = reach_of(script, RestoreSelection::default()).unwrap();
+        assert!(reach.includes("t") && !reach.includes("hush") && !reach.includes("0x6875"));
+    }
+
+    #[test]
+    fn names_beyond_ascii_are_reached_only_by_a_file_that_has_one() {
+        let reaches = |script| {
+            reach_of(script, RestoreSelection::default())
+                .unwrap()
+                .includes("größe")
+        };
+        assert_eq!(
+            ["TRUNCATE a", "TRUNCATE grÃ¶ÃŸe"].map(reaches),
+            [false, true]
+        );
+    }
+
+    #[test]
     fn a_script_reaches_what_it_names_and_what_those_definitions_lead_to() {
         let scan = |text: &str| {
             DumpInventory::scan(DumpReader::from_text(format!("USE shop; {text};"))).unwrap()
         };
         let saved = scan(
-            "CREATE TABLE a (i INT); CREATE TABLE b (i INT, FOREIGN KEY (i) REFERENCES a (i)); \
-            CREATE TABLE c (i INT); CREATE TABLE d (i INT); CREATE TABLE e (i INT); CREATE VIEW v AS SELECT i FROM d; \
+            "CREATE TABLE a (i INT DEFAULT 4.99); CREATE TABLE b (i INT, FOREIGN KEY (i) REFERENCES a (i)); \
+            CREATE TABLE c (i INT); CREATE TABLE d (i INT); CREATE TABLE e (a INT, KEY c (a)); CREATE VIEW v AS SELECT i FROM d; \
             CREATE TRIGGER log AFTER INSERT ON c FOR EACH ROW INSERT INTO d VALUES (NEW.i); \
+            CREATE FUNCTION total() RETURNS INT RETURN (SELECT SUM(a) FROM e); \
             CREATE PROCEDURE tidy() DELETE FROM e; CREATE PROCEDURE run() EXECUTE IMMEDIATE @s",
         );
         for (script, reached) in [
             ("DELETE FROM a", "ab"),
             ("TRUNCATE B", "ab"),
+            (r#"RENAME TABLE "e" TO shop."f""#, "ef"),
             ("INSERT INTO c VALUES (1)", "cd"),
             ("DROP TRIGGER log", "cd"),
             ("UPDATE v SET i = 1", "d"),

@@ -115,7 +115,7 @@ pub enum RestoreSelectionError {
     )]
     UsedFromServerDatabase(String, DumpLocation),
     #[error(
-        "it builds SQL from strings, and the one in {1} may lead to another database than {0}: write {0} there, or, if that is intended, begin the file with `USE` and omit --into"
+        "it builds SQL from strings, and {1} may lead to another database than {0}: write that SQL out for {0}, or restore the file on a separate server"
     )]
     LeavesTarget(String, DumpLocation),
     #[error("it contains {0}, and --into takes one database: choose it with -D")]
@@ -172,9 +172,9 @@ pub struct RestoredDatabase {
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[serde(rename = "kept")]
     pub kept_objects: BTreeSet<ObjectKey>,
-    /// In a revert: the only tables that are loaded or dropped.
+    /// In a revert: the only objects that are loaded or dropped.
     #[serde(skip)]
-    pub(super) reverted_tables: Option<Reach>,
+    pub(super) reverted_objects: Option<Reach>,
 }
 
 impl RestoreScope {
@@ -216,32 +216,45 @@ impl RestoreScope {
             starts_in_renamed_database: new_name.is_some()
                 && selection.named_databases().is_empty(),
         };
-        if let Some(into) = &selection.target_database {
-            let sql = inventory.dynamic_sql(|it| scope.runs_unclassified_in(&it.database));
-            let mut others = survey
-                .databases
-                .keys()
-                .filter(|it| is_user_database(it) && scope.restored_as(it).is_none());
-            if let Some(at) =
-                others.find_map(|it| sql.find_name(it).or_else(|| sql.find_computed_name(into)))
-            {
-                return Err(RestoreSelectionError::LeavesTarget(
-                    into.clone(),
-                    at.clone(),
-                ));
-            }
+        if let Some(into) = &selection.target_database
+            && let Some(at) = scope.find_way_out(into, inventory, survey)
+        {
+            return Err(RestoreSelectionError::LeavesTarget(into.clone(), at));
         }
         Ok(scope)
     }
 
-    /// Limits this load of saved databases to the tables that the load `first` can have changed.
+    /// Where SQL from strings may lead to an existing database other than `into`.
+    fn find_way_out(
+        &self,
+        into: &str,
+        inventory: &DumpInventory,
+        survey: &PreRestoreState,
+    ) -> Option<DumpLocation> {
+        let sql = inventory.dynamic_sql(|it| self.runs_unclassified_in(&it.database));
+        let others = Vec::from_iter(
+            survey
+                .databases
+                .keys()
+                .filter(|it| is_user_database(it) && self.restored_as(it).is_none()),
+        );
+        let has_original = others.iter().any(|it| self.find_database(it).is_some());
+        others
+            .iter()
+            .find_map(|it| sql.find_name(it))
+            .or_else(|| sql.find_computed_name(into).filter(|_| !others.is_empty()))
+            .or_else(|| sql.find_hidden_text().filter(|_| has_original))
+            .cloned()
+    }
+
+    /// Limits this load of saved databases to the objects that the load `first` can have changed.
     pub fn confine_revert(&mut self, first: &Self, reach: &Reach) {
         for database in &mut self.databases {
             if first
                 .restored_as(&database.name_on_cluster)
                 .is_none_or(|it| !it.is_replaced_entirely)
             {
-                database.reverted_tables = Some(reach.clone());
+                database.reverted_objects = Some(reach.clone());
                 self.is_whole_dump = false;
             }
         }
@@ -433,7 +446,7 @@ impl RestoredDatabase {
                         && (dumped.is_created || !dumped.objects.is_empty())),
             selected_tables,
             kept_objects: BTreeSet::new(),
-            reverted_tables: None,
+            reverted_objects: None,
         };
 
         let replaces_created = dumped.is_dropped || !database.selected_tables.is_empty();
@@ -464,7 +477,9 @@ impl RestoredDatabase {
 
     #[must_use]
     pub fn drops_program_first(&self, key: &ObjectKey, inventory: &DumpInventory) -> bool {
-        self.is_emptied_first(inventory) && matches!(key.kind, ObjectKind::View | ObjectKind::Event)
+        self.is_emptied_first(inventory)
+            && matches!(key.kind, ObjectKind::View | ObjectKind::Event)
+            && !self.is_spared(key, None)
     }
 
     /// The routines of a replaced database that the dump does not create by a statement.
@@ -481,22 +496,22 @@ impl RestoredDatabase {
         };
         live.keys()
             .filter(|key| {
-                key.kind.is_routine() && self.is_emptied_first(inventory) && !is_created(key)
+                key.kind.is_routine()
+                    && self.is_emptied_first(inventory)
+                    && !is_created(key)
+                    && !self.is_spared(key, None)
             })
             .cloned()
             .collect()
     }
 
-    /// Whether a revert leaves this table, or this trigger of a table, as it is.
+    /// Whether a revert leaves this object as it is. A trigger goes with its table.
     #[must_use]
     pub fn is_spared(&self, key: &ObjectKey, trigger_table: Option<&String>) -> bool {
-        let table = trigger_table.or((key.kind == ObjectKind::Table).then_some(&key.name));
-        self.reverted_tables
+        let name = trigger_table.unwrap_or(&key.name);
+        self.reverted_objects
             .as_ref()
-            .zip(table)
-            .is_some_and(|(reach, table)| {
-                !reach.includes(table) && !table.starts_with(SCRATCH_DATABASE_PREFIX)
-            })
+            .is_some_and(|it| !it.includes(name) && !name.starts_with(SCRATCH_DATABASE_PREFIX))
     }
 
     /// Whether the user has selected this object of the dump for the restore.

@@ -67,6 +67,8 @@ pub fn find_qualified_objects<'a>(tokens: &[Token<'a>]) -> Vec<(Token<'a>, Token
         .filter(|index| tokens[*index].is_identifier())
         .partition(|index| is_at(index + 1, &["."]));
     qualifiers.retain(|&index| index == 0 || !is_at(index - 1, &[".", "@"]));
+    // The point of a number, as in `4.99`.
+    qualifiers.retain(|&index| !tokens[index].bytes.iter().all(u8::is_ascii_digit));
     if qualifiers.is_empty() {
         return Vec::new();
     }
@@ -98,7 +100,8 @@ enum Clause {
 }
 
 /// For each token, whether the grammar expects the name of an object there.
-fn find_object_positions(tokens: &[Token<'_>]) -> Vec<bool> {
+#[must_use]
+pub fn find_object_positions(tokens: &[Token<'_>]) -> Vec<bool> {
     let mut positions = Vec::with_capacity(tokens.len());
     let mut enclosing_clauses = Vec::new();
     let mut clause = Clause::Other;

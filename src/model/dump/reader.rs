@@ -95,6 +95,11 @@ impl DumpStatement {
         Tokens::new(&self.text, self.quoting)
     }
 
+    #[must_use]
+    pub fn contains_token(&self, word: &str) -> bool {
+        self.tokens().any(|it| it.is_keyword_or_symbol(word))
+    }
+
     /// The database of an object that this statement names.
     #[must_use]
     pub fn database_of<'a>(&'a self, object: &'a ObjectName) -> &'a str {

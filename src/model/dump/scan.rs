@@ -130,7 +130,7 @@ struct InventoryBuilder {
 
 impl InventoryBuilder {
     fn may_use_existing_table(&self, statement: &DumpStatement) -> bool {
-        let has = |word| contains_token(statement, word);
+        let has = |word| statement.contains_token(word);
         let is_existing = |table: &ObjectName| {
             let database = statement.database_of(table);
             let object = self
@@ -201,7 +201,7 @@ impl InventoryBuilder {
                 }
             }
             StatementMeaning::AlterTable(table) => {
-                self.has_foreign_keys |= contains_token(&statement, "REFERENCES");
+                self.has_foreign_keys |= statement.contains_token("REFERENCES");
                 if let Some(object) = self.object_entry(&statement, ObjectKind::Table, table) {
                     object.table_details.size.add_definition(&statement, table);
                     follows_rows = object.table_details.insert_bytes > 0;
@@ -209,9 +209,9 @@ impl InventoryBuilder {
                     object.table_details.is_modified = true;
                     object.table_details.is_altered = true;
                     object.table_details.overrides_rows |= may_overwrite_rows(&statement);
-                    object.table_details.is_truncated |= contains_token(&statement, "TRUNCATE");
+                    object.table_details.is_truncated |= statement.contains_token("TRUNCATE");
                     // The rows must not be loaded in another engine than the file expects.
-                    if contains_token(&statement, "ENGINE") {
+                    if statement.contains_token("ENGINE") {
                         object.table_details.has_primary_key = false;
                     }
                 }
@@ -256,9 +256,9 @@ impl InventoryBuilder {
     fn add_session_statement(&mut self, statement: &DumpStatement) {
         let is_set = matches!(statement.meaning, StatementMeaning::Set(_));
         let stores_result =
-            is_set || contains_token(statement, "INTO") || contains_token(statement, "@");
+            is_set || statement.contains_token("INTO") || statement.contains_token("@");
         self.inventory.depends_on_load_order |= stores_result
-            && contains_token(statement, "FROM")
+            && statement.contains_token("FROM")
             && is_user_database(&statement.database);
 
         let mut tokens = statement.tokens();
@@ -371,9 +371,9 @@ impl InventoryBuilder {
                     .size
                     .add_definition(statement, &creation.name);
                 record_table_properties(statement, &mut object.table_details);
-                self.has_foreign_keys |= contains_token(statement, "REFERENCES");
+                self.has_foreign_keys |= statement.contains_token("REFERENCES");
                 self.inventory.depends_on_load_order |=
-                    is_repeated || contains_token(statement, "SELECT");
+                    is_repeated || statement.contains_token("SELECT");
             }
             _ => {}
         }
@@ -501,15 +501,9 @@ fn has_session_dependent_values(statement: &DumpStatement) -> bool {
         .any(|it| (it.is_identifier() || it.bytes == b"@") && it.is_one_of(&KEYWORDS))
 }
 
-fn contains_token(statement: &DumpStatement, word: &str) -> bool {
-    statement
-        .tokens()
-        .any(|token| token.is_keyword_or_symbol(word))
-}
-
 fn record_table_properties(creation: &DumpStatement, rows: &mut DumpedTableDetails) {
     rows.row_end_column = RowEndColumn::from_create_table(creation);
-    rows.has_primary_key = contains_token(creation, "PRIMARY");
+    rows.has_primary_key = creation.contains_token("PRIMARY");
     rows.enum_columns = EnumColumns::from_create_table(creation);
 
     let mut tokens = creation.tokens();

@@ -1,6 +1,6 @@
 //! The steps of a restore directly into the live databases.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
 use std::path::Path;
 
@@ -22,6 +22,7 @@ use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::plan::action_results::PreRestoreDump;
 use crate::decide::operation::plan::staged_restore::RestoreStepResult;
 use crate::decide::operation::restore::in_place::InPlaceRestore;
+use crate::decide::operation::restore::in_place::revert::SparedObjects;
 use crate::decide::restore::affected_tables::AffectedTables;
 use crate::decide::restore::job::{RestoreInputs, RestoreJob};
 use crate::decide::restore::scope::{RestoreScope, RestoreSelection};
@@ -227,6 +228,22 @@ impl StepExecutor<'_> {
         })
     }
 
+    async fn confine_revert(
+        &self,
+        session: &mut RestoreSession,
+        snapshot: &Snapshot,
+        revert: &mut RestoreInputs,
+    ) -> Result<Option<SparedObjects>, ChangeFailure> {
+        let mut live = BTreeMap::new();
+        for database in &revert.scope.databases {
+            let name = &database.name_on_cluster;
+            live.insert(name.clone(), read_database_objects(session, name).await?);
+        }
+        Ok(self
+            .in_place_restore()
+            .map(|it| it.confine_revert(revert, &live, &snapshot.target.name)))
+    }
+
     async fn drop_and_load(
         &self,
         session: &mut RestoreSession,
@@ -285,17 +302,20 @@ impl StepExecutor<'_> {
             }));
         };
         let planned_job = first_job.filter(|job| job.dump_path == file);
+        let mut remarks = Vec::new();
         let job = if let Some(job) = planned_job {
             job.clone()
         } else {
-            let mut job = build_full_restore_job(
-                snapshot,
-                ordinal,
-                (file, dump),
-                survey,
-                self.in_place_restore(),
-            )
-            .await?;
+            let mut inputs = read_own_dump((file, dump), survey).await?;
+            match self.confine_revert(session, snapshot, &mut inputs).await? {
+                Some(SparedObjects::MustBeLoaded) => {
+                    return Ok(RestoreStepResult::FullRevertNeeded);
+                }
+                Some(SparedObjects::SomeDropped(remark)) => remarks.push(remark),
+                Some(SparedObjects::Exist) | None => {}
+            }
+            let mut job = RestoreJob::new(&inputs, snapshot, ordinal);
+            job.accounts_to_create.clear();
             job.temporary_settings.extend(
                 first_job
                     .iter()
@@ -318,7 +338,7 @@ impl StepExecutor<'_> {
                 .in_place_restore()
                 .is_some_and(|it| !it.ignores_writers);
         saved.write_counts.take_if(|_| !is_guarded);
-        let remarks = match restorer.load_in_place(self, session, saved).await {
+        match restorer.load_in_place(self, session, saved).await {
             Err(RestoreStepError::LoadFailed(error @ LoadError::Rejected { .. }))
                 if planned_job.is_some()
                     && self
@@ -327,8 +347,8 @@ impl StepExecutor<'_> {
             {
                 return Ok(RestoreStepResult::StatementRejected(error.to_string()));
             }
-            loaded => loaded?,
-        };
+            loaded => remarks.extend(loaded?),
+        }
 
         let schemas = ServerSchemas::read(self.api, &pod, &mut session.connection).await?;
         let is_expected = |name: &&String| planned_job.is_none() && is_database_name(name);
@@ -347,32 +367,18 @@ impl StepExecutor<'_> {
     }
 }
 
-/// Builds a restore job that loads a dump made by this plugin, without renaming
-/// anything. It is used to load the safety copy of replaced data, and to resume restores that an
-/// older release of the plugin started.
-async fn build_full_restore_job(
-    snapshot: &Snapshot,
-    ordinal: Ordinal,
+/// Prepares the load of a dump made by this plugin: the saved databases, or the backup of a restore
+/// that an older release has begun.
+async fn read_own_dump(
     (file, dump): (&str, &BackupFileInfo),
     pre_restore_state: PreRestoreState,
-    restore: Option<&InPlaceRestore>,
-) -> Result<RestoreJob, RestoreStepError> {
+) -> Result<RestoreInputs, RestoreStepError> {
     let read_options = DumpReadOptions::default();
     let inventory = scan_unchanged_dump(file, dump, &read_options).await?;
     let selection = RestoreSelection::default();
-    let mut scope = RestoreScope::new("unused", &selection, &inventory, &pre_restore_state)
+    let scope = RestoreScope::new("unused", &selection, &inventory, &pre_restore_state)
         .map_err(|error| ChangeFailure::Rejected(format!("{file} cannot be loaded: {error}")))?;
-    if let Some(InPlaceRestore {
-        job: Some(first),
-        reach: Some(reach),
-        ..
-    }) = restore.filter(|it| it.can_revert_without_loss())
-        && let Some(reach) = reach.extended_by(&inventory)
-    {
-        scope.confine_revert(&first.scope, &reach);
-    }
-
-    let situation = RestoreInputs {
+    Ok(RestoreInputs {
         dump_path: file.to_owned(),
         dump: dump.clone(),
         read_options,
@@ -382,10 +388,7 @@ async fn build_full_restore_job(
         pre_restore_state,
         selection,
         scope,
-    };
-    let mut job = RestoreJob::new(&situation, snapshot, ordinal);
-    job.accounts_to_create.clear();
-    Ok(job)
+    })
 }
 
 async fn save_to(task: &BackupTask<'_>, file: &str) -> Result<BackupDescription, ChangeFailure> {

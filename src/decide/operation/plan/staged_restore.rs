@@ -47,6 +47,9 @@ pub enum RestoreStepResult {
     StatementRejected(String),
     /// A load in place has not begun, because a client wrote after the save. Holds that as a message.
     SaveOutdated(String),
+    /// A revert has not begun, because it must load all saved tables. The journal has to say so first,
+    /// or the next revert would spare half-loaded ones.
+    FullRevertNeeded,
 }
 
 impl RestoreStep {

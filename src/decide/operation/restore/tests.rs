@@ -390,7 +390,7 @@ fn an_abort_after_the_load_first_saves_what_clients_have_written_since() {
         plan.steps[2]
             .description
             .full
-            .ends_with("this loses the history of shop.t")
+            .ends_with("this can lose the history of shop.t")
     );
 }
 

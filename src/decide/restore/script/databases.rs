@@ -37,7 +37,7 @@ impl LoadTaskTranslator {
         let is_in_place = self.task == LoadTask::InPlace;
         let may_drop = is_whole
             && is_in_place
-            && database.reverted_tables.is_none()
+            && database.reverted_objects.is_none()
             && self.must_drop_database(source);
         let renamed = |span: &Range<usize>, name: &str| {
             StatementRewrite::new(statement)

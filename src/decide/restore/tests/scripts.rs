@@ -80,6 +80,35 @@ fn sql_from_strings_is_refused_only_if_it_may_reach_the_original() {
             true,
         ),
         ("CALL sys.execute_prepared_stmt('DROP DATABASE shop')", true),
+        ("SELECT 'run this on shop'; EXECUTE IMMEDIATE 'DO 1'", false),
+        (
+            "SELECT CASE db WHEN 1 THEN 'DO 1' ELSE 'DO 2' END INTO @s FROM t; EXECUTE IMMEDIATE @s",
+            false,
+        ),
+        (
+            "SELECT DATABASE(); EXECUTE IMMEDIATE CONCAT('TRUNCATE ', @db, '.t')",
+            true,
+        ),
+        (
+            "EXECUTE IMMEDIATE CONCAT('DROP DATABASE `', @db, '`')",
+            true,
+        ),
+        (
+            "SELECT CONCAT('TRUNCATE ', table_schema, '.t') INTO @s FROM information_schema.tables WHERE table_schema <> DATABASE(); EXECUTE IMMEDIATE @s",
+            true,
+        ),
+        (
+            "SELECT CONCAT('TRUNCATE ', table_schema, '.t') INTO @s FROM INFORMATION_SCHEMA.TABLES WHERE table_schema = DATABASE(); EXECUTE IMMEDIATE @s",
+            false,
+        ),
+        (
+            "CREATE PROCEDURE p(db TEXT) EXECUTE IMMEDIATE CONCAT('TRUNCATE ', db, '.t'); CALL p(DATABASE())",
+            false,
+        ),
+        (
+            "SELECT IFNULL(MAX(id), 1) INTO @n FROM t; EXECUTE IMMEDIATE CONCAT('ALTER TABLE t AUTO_INCREMENT=', @n)",
+            false,
+        ),
         (&format!("{procedure}; SET @a = 'shop'"), false),
         ("CREATE PROCEDURE p(s TEXT) DO s; CALL p('shop')", false),
         (
@@ -105,5 +134,22 @@ fn sql_from_strings_is_refused_only_if_it_may_reach_the_original() {
         assert!(build_situation(&file, RestoreSelection::default()).is_ok());
         let without_use = build_situation(&file.replace("USE shop;", ""), selection_into("shop-2"));
         assert_eq!(without_use.is_err(), is_refused, "{statements}");
+    }
+}
+
+#[test]
+fn a_copy_runs_no_sql_that_the_file_does_not_show() {
+    for source in [
+        "(SELECT db FROM t)",
+        "0x444f2031",
+        "X'444f2031'",
+        "FROM_BASE64('RE8gMQ==')",
+    ] {
+        let file = format!("CREATE TABLE t (db TEXT); SET @s = {source}; EXECUTE IMMEDIATE @s;");
+        assert!(
+            build_situation(&format!("USE shop; {file}"), selection_into("copy")).is_err(),
+            "{source}"
+        );
+        assert!(build_situation(&file, selection_into("new")).is_ok());
     }
 }

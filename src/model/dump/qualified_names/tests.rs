@@ -21,6 +21,7 @@ fn a_table_or_alias_with_the_name_of_a_database_is_not_the_database() {
         "CREATE TRIGGER DB.t AFTER UPDATE ON DB.blog FOR EACH ROW SET @a = old.a, @blog.a = new.a",
         "BEGIN DECLARE blog ROW TYPE OF DB.a; IF blog.a THEN CALL DB.p; TRUNCATE DB.a; END IF; END",
         "SHOW COLUMNS IN DB.a",
+        "CALL DB.p(4.99, 1.5e3)",
     ] {
         let statement = marked.replace("DB", "blog");
         let tokens: Vec<_> = Tokens::new(statement.as_bytes(), Quoting::default()).collect();

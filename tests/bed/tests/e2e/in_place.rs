@@ -538,3 +538,29 @@ pub fn repair_after_kill(stage: &TestStage) -> Result<()> {
         sql 'USE b; INSERT INTO w VALUES (10000); SELECT SUM(v.i) + MAX(t.i + late.i) FROM v, t, late' | grep 22222"#;
     crate::documents::page::run_in_shell(stage, script, &[0]).map(drop)
 }
+
+/// Between a killed restore and its abort, the database is dropped. The second time, a client changes
+/// only what the file does not name.
+pub fn abort_after_drops(stage: &TestStage) -> Result<()> {
+    let script = r#"set -e
+        sql() { kubectl mariadb sql db --write -e "$1"; }
+        interrupt_restore() {
+            "$PLUGIN" restore db --from slow.sql -y -n "$NAMESPACE" --pod-timeout=15s &
+            until kubectl mariadb sql db -e 'SHOW PROCESSLIST' | grep 'DO SLEEP'; do kill -0 $!; done; kill -9 $!
+            kubectl scale deployment db --replicas 0; kubectl delete $(kubectl get pods -o name | grep /db-) --ignore-not-found
+            kubectl scale deployment db --replicas 1; kubectl rollout status deployment/db
+        }
+        sql 'CREATE DATABASE b; USE b; CREATE TABLE t (p FLOAT DEFAULT 4.99) SELECT 1 i; CREATE TABLE w SELECT 20 i; CREATE TABLE x SELECT 300 i'
+        echo 'USE b; SET @p = "hush"; UPDATE t SET i = i + 1; COMMIT; DO SLEEP(10);' >slow.sql
+        interrupt_restore; sql 'DROP DATABASE b'
+        kubectl mariadb operation abort db
+        sql 'USE b; SELECT t.i + w.i + x.i FROM t, w, x' | grep 321
+        sql 'USE b; CREATE TABLE gone (i INT); CREATE VIEW broken AS SELECT i FROM gone; DROP TABLE gone; CREATE VIEW on_x AS SELECT i FROM x'
+        interrupt_restore; sql 'DROP TABLE b.x; UPDATE b.w SET i = 50'
+        sql 'USE b; CREATE FUNCTION f() RETURNS INT DETERMINISTIC RETURN 4000; CREATE VIEW late AS SELECT f() i'
+        [ "$(kubectl get configmaps -o yaml | grep -c hush)" = 0 ]
+        kubectl mariadb operation abort db >result
+        eval "kubectl mariadb $(tr '\n' ' ' <result | grep -o 'restore db --from[^`]*')"
+        sql 'USE b; SELECT t.i + w.i + on_x.i + late.i FROM t, w, on_x, late' | grep 4351"#;
+    crate::documents::page::run_in_shell(stage, script, &[0]).map(drop)
+}

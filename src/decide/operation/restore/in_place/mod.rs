@@ -4,6 +4,7 @@
 //! and an abort loads the first of these files again.
 
 mod procedure;
+pub mod revert;
 mod steps;
 pub mod writers;
 
@@ -55,7 +56,9 @@ pub struct InPlaceRestore {
     pub databases: Vec<String>,
     /// `None` if a revert has to load all tables of these databases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reach: Option<Reach>,
+    reach: Option<Reach>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    planned_at: Option<jiff::Timestamp>,
     #[serde(rename = "saveTo")]
     pub pre_restore_dump_path: String,
     /// The saved former contents of the databases. `None`: they have not been saved yet.
@@ -185,6 +188,7 @@ impl InPlaceRestore {
                 .chain(situation.other_named_databases())
                 .collect(),
             reach: Reach::of_restore(situation),
+            planned_at: Some(snapshot.taken_at),
             job: Some(job),
             backup_source_name: request.backup_source_name.clone(),
             backup_time: request.backup_time.clone(),
@@ -224,7 +228,7 @@ impl InPlaceRestore {
 
     fn loss_of_revert(&self) -> String {
         self.unsaved_parts()
-            .map_or_else(String::new, |parts| format!("; this loses {parts}"))
+            .map_or_else(String::new, |parts| format!("; this can lose {parts}"))
     }
 
     fn later_write_remarks(&self) -> Vec<String> {

@@ -190,6 +190,10 @@ impl Procedure for InPlaceRestore {
         if let Some(RestoreStepResult::SaveOutdated(reason)) = &results.restore_step_result {
             return self.record_outdated_save(reason);
         }
+        if results.restore_step_result == Some(RestoreStepResult::FullRevertNeeded) {
+            self.reach = None;
+            return;
+        }
         if let Some(RestoreStepResult::StatementRejected(error)) = &results.restore_step_result {
             self.rejection_error = Some(error.clone());
             return;

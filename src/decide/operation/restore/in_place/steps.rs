@@ -25,7 +25,7 @@ impl InPlaceRestore {
         let exceptions = self.loss_of_revert();
         let description = (
             format!("load {file} on {}", snapshot.pod_name(ordinal)),
-            format!(": the databases as they were before{exceptions}"),
+            format!(": it undoes what the restore has changed{exceptions}"),
         );
         let added = self
             .databases

@@ -56,6 +56,11 @@ pub(super) fn manual_groups() -> Vec<TestGroup> {
             &deployment,
             crate::rehearsal::finds_change_of_unread_secret,
         ),
+        trial(
+            "abort_after_drops",
+            &deployment,
+            crate::in_place::abort_after_drops,
+        ),
         trial("quotas", &deployment, crate::rehearsal::judges_quotas),
         trial(
             "admission_policy",
