@@ -328,7 +328,7 @@ impl RawMemberClaim {
             || annotations.moved_from.is_some()
             || (spec.origin.volume_name().is_some() && annotations.bound_by_controller.is_none());
         let claim = model::Claim {
-            has_arbitrary_volume_since: metadata.creation_timestamp.filter(|_| !is_volume_chosen),
+            unconfirmed_since: metadata.creation_timestamp.filter(|_| !is_volume_chosen),
             name: metadata.name,
             uid: metadata.uid,
             status_changed_at: metadata

@@ -432,6 +432,29 @@ pub async fn apply_merge_patch(
     .map_err(ChangeFailure::from)
 }
 
+/// Adds an ephemeral container to a running pod. That restarts nothing.
+pub async fn add_ephemeral_container(
+    api: &Api,
+    namespace: &str,
+    pod: &str,
+    container: &Value,
+) -> Result<(), ChangeFailure> {
+    let api_request = ApiRequest {
+        resource: "pods/ephemeralcontainers",
+        ..ResourceKind::Pods.api_request("patch", namespace, Some(pod))
+    };
+    let patch = json!({"spec": {"ephemeralContainers": [container]}});
+    send_patch(
+        api,
+        api_request,
+        "application/strategic-merge-patch+json",
+        &patch,
+        false,
+    )
+    .await?;
+    Ok(())
+}
+
 /// Merges `status` into the status of a `MariaDB` object.
 pub async fn patch_mariadb_status(
     api: &Api,

@@ -12,6 +12,7 @@ pub mod helper;
 mod in_pod;
 pub mod lease;
 pub mod maintenance;
+pub mod next_passwords;
 pub mod operation;
 pub mod passwords;
 pub mod pod_admission;

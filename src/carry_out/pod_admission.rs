@@ -9,7 +9,7 @@ use crate::api::exec::{ExecOutcome, exec_command};
 use crate::api::writes::ResourceKind::{LimitRanges, Pods, Quotas};
 use crate::api::writes::{ChangeFailure, create_object, read_all_objects, read_object};
 use crate::api::{Api, PodRef};
-use crate::decide::pod_admission::{build_next_pod, find_new_memory_limit};
+use crate::decide::pod_admission::{build_next_pod, find_new_memory_limit, first_obstacle};
 use crate::decide::pod_quota::{Replacement, judge_replica_set_quotas};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
@@ -36,24 +36,51 @@ pub async fn find_obstacle_to_next_pod(
         read_all_objects(api, LimitRanges, namespace),
     ))
     .await;
-    if snapshot.workload_of(member).kind == WorkloadKind::Deployment
-        && let Ok(quotas) = &quotas
-        && let Some(why) = judge_replica_set_quotas(quotas)?
-    {
-        return Ok(Some(why));
-    }
-    if let Ok(ranges) = &limit_ranges
-        && let Some(limit) = find_new_memory_limit(snapshot, member, &pod, ranges)
-    {
-        let used = read_used_memory(api, &PodRef::for_member(snapshot, member)).await?;
-        if used > limit.bytes {
-            return Ok(Some(format!(
-                "a LimitRange gives it a memory limit of {limit}, but the server uses {}Mi",
-                used >> 20
-            )));
+    let of_replica_sets = match &quotas {
+        Ok(quotas) if snapshot.workload_of(member).kind == WorkloadKind::Deployment => {
+            judge_replica_set_quotas(quotas)
         }
-    }
+        _ => Ok(None),
+    };
+    let of_memory = judge_memory(
+        api,
+        snapshot,
+        member,
+        &pod,
+        limit_ranges.as_deref().unwrap_or_default(),
+    )
+    .await;
+    let of_dry_run = judge_dry_run(api, namespace, &pod, dry_run, quotas, limit_ranges).await;
+    first_obstacle([of_replica_sets, of_memory, of_dry_run])
+}
 
+async fn judge_memory(
+    api: &Api,
+    snapshot: &Snapshot,
+    member: Ordinal,
+    pod: &Value,
+    limit_ranges: &[Value],
+) -> Result<Option<String>, Why> {
+    let Some(limit) = find_new_memory_limit(snapshot, member, pod, limit_ranges) else {
+        return Ok(None);
+    };
+    let used = read_used_memory(api, &PodRef::for_member(snapshot, member)).await?;
+    Ok((used > limit.bytes).then(|| {
+        format!(
+            "a LimitRange gives it a memory limit of {limit}, but the server uses {}Mi",
+            used >> 20
+        )
+    }))
+}
+
+async fn judge_dry_run(
+    api: &Api,
+    namespace: &str,
+    pod: &Value,
+    dry_run: Result<Value, ChangeFailure>,
+    quotas: Result<Vec<Value>, ChangeFailure>,
+    limit_ranges: Result<Vec<Value>, ChangeFailure>,
+) -> Result<Option<String>, Why> {
     let rejection = match dry_run {
         // The name is checked after admission.
         Ok(_) | Err(ChangeFailure::AlreadyExists) => {

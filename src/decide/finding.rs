@@ -70,6 +70,8 @@ pub struct Finding {
     /// The commands to run next, without connection flags. The flags that the user gave are added
     /// when the commands are printed.
     pub next_commands: Vec<NextCommand>,
+    /// What the user may choose instead of all those. Each is a choice of its own.
+    pub alternatives: Vec<NextCommand>,
     /// Why a container does not start, from its log.
     pub start_error: Option<LoggedStartError>,
     /// Whether the kubelet ends the server because of its liveness probe.
@@ -94,6 +96,7 @@ impl Finding {
             pods: Vec::new(),
             evidence: Vec::new(),
             next_commands: Vec::new(),
+            alternatives: Vec::new(),
             start_error: None,
             is_liveness_kill: false,
         }

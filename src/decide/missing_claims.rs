@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::decide::age::format_age;
 use crate::decide::finding::NextCommand;
 use crate::decide::pod_loss::reserve_volume_command;
 use crate::model::cluster::snapshot::Snapshot;
+use crate::model::kubernetes::Claim;
 use crate::model::storage::volumes::ReservedVolume;
 
 /// The missing PVCs of the pods, or of the first pod that a start would create.
@@ -61,17 +62,13 @@ pub fn describe_kept_data(snapshot: &Snapshot, volume: &ReservedVolume) -> Strin
 /// The commands that create a PVC for its kept volume.
 #[must_use]
 pub fn commands_to_recreate_claim(volume: &ReservedVolume) -> Vec<NextCommand> {
-    let claim = json!({
-        "apiVersion": "v1",
-        "kind": "PersistentVolumeClaim",
-        "metadata": {"name": volume.claim},
-        "spec": {
-            "accessModes": volume.access_modes,
-            "resources": {"requests": {"storage": volume.capacity}},
-            "storageClassName": volume.storage_class,
-            "volumeName": volume.name,
-        },
-    });
+    let mut claim = claim_manifest(
+        &volume.claim,
+        &volume.access_modes,
+        &volume.capacity,
+        &volume.storage_class,
+    );
+    claim["spec"]["volumeName"] = json!(volume.name);
     let mut commands = Vec::from_iter(
         volume
             .is_released()
@@ -79,4 +76,35 @@ pub fn commands_to_recreate_claim(volume: &ReservedVolume) -> Vec<NextCommand> {
     );
     commands.push(NextCommand::Create(claim.to_string()));
     commands
+}
+
+/// The command that creates a PVC like `claim`, for a new volume. `None` if no provisioner would make one.
+#[must_use]
+pub fn command_to_create_blank_claim(claim: &Claim) -> Option<NextCommand> {
+    claim.provisioner.as_ref()?;
+    let manifest = claim_manifest(
+        &claim.name,
+        &claim.access_modes,
+        claim.capacity.as_ref()?,
+        claim.storage_class.as_ref()?,
+    );
+    Some(NextCommand::Create(manifest.to_string()))
+}
+
+fn claim_manifest(
+    name: &str,
+    access_modes: &[String],
+    capacity: &str,
+    storage_class: &str,
+) -> Value {
+    json!({
+        "apiVersion": "v1",
+        "kind": "PersistentVolumeClaim",
+        "metadata": {"name": name},
+        "spec": {
+            "accessModes": access_modes,
+            "resources": {"requests": {"storage": capacity}},
+            "storageClassName": storage_class,
+        },
+    })
 }

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use crate::decide::operation::rebuild::replica_pod::build_member_pod;
 use crate::model::cluster::member_lookup::{creator_of_pods, member_pod};
 use crate::model::cluster::snapshot::Snapshot;
+use crate::model::fact::Why;
 use crate::model::json::items;
 use crate::model::kubernetes::WorkloadKind;
 use crate::model::names::Ordinal;
@@ -60,6 +61,17 @@ pub fn build_next_pod(
     Some(pod)
 }
 
+/// Combines checks. One that has failed does not hide what another has found.
+pub fn first_obstacle(
+    checks: impl IntoIterator<Item = Result<Option<String>, Why>>,
+) -> Result<Option<String>, Why> {
+    checks
+        .into_iter()
+        .filter_map(Result::transpose)
+        .min_by_key(Result::is_err)
+        .transpose()
+}
+
 /// The memory limit that a LimitRange would give the server in `pod`, if it is below the present one.
 #[must_use]
 pub fn find_new_memory_limit(
@@ -101,4 +113,19 @@ pub fn find_creation_failure(snapshot: &Snapshot, since: jiff::Timestamp) -> Opt
         .max_by_key(|it| it.last_seen_at)
         // Each attempt of a ReplicaSet has another pod name before the reason.
         .and_then(|it| it.message.splitn(2, "is forbidden: ").last())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_check_hides_no_obstacle() {
+        let (unknown, found) = (Err(Why::NotRequested), Ok(Some("a policy".to_owned())));
+        assert_eq!(
+            first_obstacle([Ok(None), unknown.clone(), found.clone()]),
+            found
+        );
+        assert_eq!(first_obstacle([Ok(None), unknown.clone()]), unknown);
+    }
 }

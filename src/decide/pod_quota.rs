@@ -30,8 +30,8 @@ impl Replacement<'_> {
             .zip(amounts("used: ")?)
             .zip(amounts("limited: ")?);
         for (((resource, requested), (_, used)), (_, limit)) in rows {
-            if parse(used)? + parse(requested)?
-                > parse(limit)? + usage(self.present, resource, &[])?
+            if parse_amount(used)? + parse_amount(requested)?
+                > parse_amount(limit)? + charged_amount(self.present, resource, &[])?
             {
                 return Ok(Some(describe_excess(quota_name(excess), resource, limit)));
             }
@@ -59,11 +59,12 @@ impl Replacement<'_> {
             let counts_present = is_in_scope(quota, self.present, &[])?;
             for (resource, limit) in quota["status"]["hard"].as_object().into_iter().flatten() {
                 let limit = limit.as_str().unwrap_or_default();
-                let requested = usage(&next, resource, &defaults)?;
-                let freed = u128::from(counts_present) * usage(self.present, resource, &[])?;
+                let requested = charged_amount(&next, resource, &defaults)?;
+                let freed =
+                    u128::from(counts_present) * charged_amount(self.present, resource, &[])?;
                 if requested > 0
-                    && amount(&quota["status"]["used"][resource])? + requested
-                        > parse(limit)? + freed
+                    && amount_or_zero(&quota["status"]["used"][resource])? + requested
+                        > parse_amount(limit)? + freed
                 {
                     return Ok(Some(describe_excess(name, resource, limit)));
                 }
@@ -94,7 +95,7 @@ pub fn judge_replica_set_quotas(quotas: &[Value]) -> Result<Option<String>, Why>
     let resource = "count/replicasets.apps";
     for quota in quotas {
         if let Some(limit) = quota["status"]["hard"][resource].as_str()
-            && amount(&quota["status"]["used"][resource])? >= parse(limit)?
+            && amount_or_zero(&quota["status"]["used"][resource])? >= parse_amount(limit)?
         {
             return Ok(Some(describe_excess(
                 quota["metadata"]["name"].as_str().unwrap_or_default(),
@@ -114,19 +115,19 @@ fn describe_excess(quota: &str, resource: &str, limit: &str) -> String {
     format!("it exceeds {resource}={limit} of the quota {quota}, even without the present pod")
 }
 
-fn parse(text: &str) -> Result<u128, Why> {
+fn parse_amount(text: &str) -> Result<u128, Why> {
     parse_thousandths(text)
         .ok_or_else(|| Why::Failed(format!("the amount {text} is not understood")))
 }
 
-fn amount(value: &Value) -> Result<u128, Why> {
-    value.as_str().map_or(Ok(0), parse)
+fn amount_or_zero(value: &Value) -> Result<u128, Why> {
+    value.as_str().map_or(Ok(0), parse_amount)
 }
 
 /// What a quota charges for a pod, in thousandths. `defaults` are the entries of LimitRanges.
-fn usage(spec: &Value, resource: &str, defaults: &[&Value]) -> Result<u128, Why> {
+fn charged_amount(spec: &Value, resource: &str, defaults: &[&Value]) -> Result<u128, Why> {
     let (kind, default, name) = match resource.split_once('.') {
-        _ if ["pods", "count/pods"].contains(&resource) => return parse("1"),
+        _ if ["pods", "count/pods"].contains(&resource) => return parse_amount("1"),
         Some(("limits", name)) => ("limits", "default", name),
         Some(("requests", name)) => ("requests", "defaultRequest", name),
         _ => ("requests", "defaultRequest", resource),
@@ -136,7 +137,9 @@ fn usage(spec: &Value, resource: &str, defaults: &[&Value]) -> Result<u128, Why>
         let mut sources = own
             .into_iter()
             .chain(defaults.iter().map(|it| &it[default]));
-        sources.find_map(|it| it.get(name)).map_or(Ok(0), amount)
+        sources
+            .find_map(|it| it.get(name))
+            .map_or(Ok(0), amount_or_zero)
     };
 
     let (mut running, mut peak) = (0, 0);
@@ -151,12 +154,13 @@ fn usage(spec: &Value, resource: &str, defaults: &[&Value]) -> Result<u128, Why>
     }
     let total = spec["resources"][kind]
         .get(name)
-        .map_or(Ok(peak.max(running)), amount)?;
-    Ok(total + amount(&spec["overhead"][name])?)
+        .map_or(Ok(peak.max(running)), amount_or_zero)?;
+    Ok(total + amount_or_zero(&spec["overhead"][name])?)
 }
 
 fn is_in_scope(quota: &Value, spec: &Value, defaults: &[&Value]) -> Result<bool, Why> {
-    let is_best_effort = usage(spec, "cpu", defaults)? + usage(spec, "memory", defaults)? == 0;
+    let is_best_effort =
+        charged_amount(spec, "cpu", defaults)? + charged_amount(spec, "memory", defaults)? == 0;
     let class = &spec["priorityClassName"];
     let holds = |scope: &Value| match scope.get("scopeName").unwrap_or(scope).as_str() {
         Some("NotTerminating") => true,

@@ -13,6 +13,7 @@ use crate::api::pod_log::{LogPart, read_log_tail};
 use crate::api::sql::connection::SqlConnection;
 use crate::api::writes::{ChangeFailure, ResourceKind, read_object};
 use crate::api::{Api, PodRef};
+use crate::carry_out::next_passwords::{NextPasswords, check_next_passwords};
 use crate::carry_out::pod_admission::find_obstacle_to_next_pod;
 use crate::decide::helper::rehearsal::{
     ConfigMapData, PREPARE_CONTAINER_NAME, ProgramCall, Rehearsal, RehearsalOutcome,
@@ -52,7 +53,7 @@ impl HelperRunner<'_> {
             image: snapshot.layout_of(request.ordinal).image.clone(),
             version: None,
             variables: BTreeMap::new(),
-            passwords: None,
+            passwords: Fact::Unknown(Why::NotRequested),
             outcome,
         };
         let rehearsing = async {
@@ -90,9 +91,21 @@ impl HelperRunner<'_> {
             }
             Ok(report)
         };
-        Box::pin(rehearsing).await.unwrap_or_else(|error| {
+        let mut report = Box::pin(rehearsing).await.unwrap_or_else(|error| {
             report_without_start(RehearsalOutcome::Inconclusive(Why::from(error).to_string()))
-        })
+        });
+        if request.checks_passwords
+            && report
+                .why_passwords_are_unread(snapshot, request.ordinal)
+                .is_some()
+        {
+            match Box::pin(check_next_passwords(self.api, snapshot, request.ordinal)).await {
+                Ok(NextPasswords::Checked(checked)) => report.passwords = Fact::Known(checked),
+                Ok(NextPasswords::Missing(why)) => report.outcome = RehearsalOutcome::Failed(why),
+                Err(why) => report.passwords = Fact::Unknown(why),
+            }
+        }
+        report
     }
 
     async fn build_rehearsal(
@@ -190,13 +203,13 @@ impl HelperRunner<'_> {
             variables =
                 reported_variables(&self.read_container_log(&pod, HELPER_CONTAINER_NAME).await?);
         }
-        let mut passwords = None;
+        let mut passwords = Fact::Unknown(Why::NotRequested);
         if request.checks_passwords {
             let next_pod = PodRef {
                 name: pod.name.clone(),
                 ..member.clone()
             };
-            passwords = Some(
+            passwords = Fact::Known(
                 Box::pin(check_pod_credentials(
                     self.api,
                     snapshot,

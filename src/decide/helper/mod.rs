@@ -9,6 +9,7 @@ mod host_name;
 mod log;
 mod maintenance;
 mod manifest;
+pub mod password_container;
 mod plan;
 mod refusal;
 pub mod rehearsal;

@@ -137,7 +137,9 @@ member. Without Galera, give `start` the number of servers with `--replicas`.";
 PVCs at a `kubectl scale` if `persistentVolumeClaimRetentionPolicy.whenScaled` is `Delete`.
 
 If `kubectl get pv` still shows the volume, remove its `spec.claimRef.uid`, and create a PVC of the same name with that \
-`volumeName`. If the server has run since that volume was released, a backup may be newer. Otherwise start \
+`volumeName`. If the server has run since that volume was released, a backup may be newer.
+
+If the volume is gone, start \
 empty servers, and restore a backup.";
 
     FILES_CHANGED = "MDB715", Error, "The state files have changed since the stop",

@@ -78,7 +78,7 @@ If you wanted a fresh start, or have restored a backup, annotate the PVC with \
 `kubectl-mariadb/keep-volume=true`.
 
 To go back, remove `spec.claimRef.uid` from the volume that you want, as printed. `status` then \
-prints the rest, which deletes neither volume. For a pod without a workload, finally delete the pod \
+prints the rest, which deletes neither volume. A member's other new PVCs are replaced too, because they may be on another node. For a pod without a workload, finally delete the pod \
 and the PVC, and apply their manifest. To get the rows that were written in between, load the \
 backup with `restore --into`, and copy them over.";
 

@@ -56,8 +56,6 @@ pub struct Focus {
     pub cause: usize,
     /// The next command. Several are one chain, in which each runs if the previous one succeeded.
     pub command_chain: Vec<NextCommand>,
-    /// What the user may choose instead.
-    pub alternatives: Vec<NextCommand>,
     /// The warnings and errors that are no consequence of another finding.
     pub other_problems: Vec<usize>,
 }
@@ -97,16 +95,14 @@ impl Verdict {
             .find(lends_command)
             .unwrap_or(problems[0]);
 
-        let mut command_chain = match first_command(&findings[0]) {
+        let command_chain = match first_command(&findings[0]) {
             Some(command) if command.is_about_operation() => vec![command.clone()],
             // The saved manifest is only the first step in creating the PVC again.
             Some(NextCommand::KubectlToFile { .. }) if worst.rule == &storage::CLAIM_DELETED => {
                 worst.next_commands.clone()
             }
             Some(NextCommand::Create(_)) => worst.next_commands.clone(),
-            _ if findings[cause].rule == &storage::VOLUME_REPLACED => {
-                findings[cause].next_commands.clone()
-            }
+            _ if !findings[cause].alternatives.is_empty() => findings[cause].next_commands.clone(),
             _ if RULES_WITH_COMMAND_SEQUENCE.contains(&worst.rule)
                 || super::clients::APPLICATION_RULES.contains(&worst.rule) =>
             {
@@ -115,22 +111,10 @@ impl Verdict {
             _ => Vec::from_iter(first_command(worst).cloned()),
         };
 
-        // The way back is a chain, followed by one other choice. Before it, each command is a choice.
-        let mut alternatives = Vec::new();
-        if findings[cause].rule == &storage::VOLUME_REPLACED && command_chain.len() > 1 {
-            let is_way_back = command_chain.iter().any(NextCommand::is_plugin);
-            alternatives = command_chain.split_off(if is_way_back {
-                command_chain.len() - 1
-            } else {
-                1
-            });
-        }
-
         let is_separate = |index: &usize| {
             *index != cause && !is_solved_by(&findings[*index], command_chain.first())
         };
         Some(Focus {
-            alternatives,
             cause,
             other_problems: problems.iter().copied().filter(is_separate).collect(),
             command_chain,

@@ -61,7 +61,7 @@ pub struct Claim {
     pub is_blank: bool,
     /// When it was created, unless its owner has chosen or accepted its volume. Kubernetes gives
     /// such a PVC any volume, usually an empty one.
-    pub has_arbitrary_volume_since: Option<Timestamp>,
+    pub unconfirmed_since: Option<Timestamp>,
     /// The `Snapshot::data_place` from which `pvc move` has filled it.
     pub moved_from: Option<String>,
     /// The node that the scheduler selected for this PVC's volume. The volume is either on that

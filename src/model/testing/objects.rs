@@ -188,7 +188,7 @@ pub(crate) fn bound_claim(ordinal: u32) -> Claim {
         volume_name: Some(format!("pv-{ordinal}")),
         is_blank: false,
         moved_from: None,
-        has_arbitrary_volume_since: None,
+        unconfirmed_since: None,
         status_changed_at: None,
         selected_node: None,
         is_node_local: None,

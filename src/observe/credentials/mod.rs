@@ -254,16 +254,21 @@ impl<'a> CredentialReader<'a> {
         {
             let usage = credential
                 .uses_of(member)
-                .find(|it| it.container == shell.pod.container);
+                .find(|it| it.container == self.snapshot.layout_of(member).server_container);
             let Some(key) = usage.and_then(setting_key) else {
                 continue;
             };
             let (texts, passwords) = [key].into_iter().partition(|it| it.ends_with("_HASH"));
-            if let Ok(settings) = shell.read_settings(&texts, &passwords).await
-                && let Some(hash) = settings.get(key)
-            {
-                credential.hash = Fact::Known(PasswordHash::new(hash.reveal()));
-            }
+            let settings = shell.read_settings(&texts, &passwords).await;
+            credential.hash = Fact::from(settings.and_then(|it| {
+                let hash = it.get(key).map(|it| PasswordHash::new(it.reveal()));
+                hash.ok_or_else(|| {
+                    Why::Failed(format!(
+                        "the container {} has no {key}",
+                        shell.pod.container
+                    ))
+                })
+            }));
         }
     }
 

@@ -37,12 +37,6 @@ pub async fn add_facts_of_endangered_volumes(
     } else {
         add_retained_volumes(api, snapshot).await;
     }
-    Box::pin(super::reserved::add_present_contents(
-        api,
-        snapshot,
-        observe_options.pod_timeout,
-    ))
-    .await;
 }
 
 async fn add_retained_volumes(api: &Api, snapshot: &mut Snapshot) {

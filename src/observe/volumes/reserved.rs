@@ -10,6 +10,7 @@ use crate::api::sql::connection::SqlConnection;
 use crate::api::volumes::list_reserved_volumes;
 use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
+use crate::decide::finding::Verb;
 use crate::decide::missing_claims::missing_claims;
 use crate::decide::replaced_volumes::{check_replaced_volumes, new_claims};
 use crate::model::cluster::snapshot::Snapshot;
@@ -60,6 +61,7 @@ impl ReservedVolumeLookup {
                     .unwrap_or_default()
             });
             snapshot.storage.reserved_volumes = own.into();
+            Box::pin(add_present_contents(api, snapshot, limit)).await;
         }
         self.0 = Some(list);
     }
@@ -72,8 +74,14 @@ pub async fn add_reserved_volumes(api: &Api, snapshot: &mut Snapshot, limit: Dur
 }
 
 /// Asks whether the present volumes have anything that a backup would save.
-pub(super) async fn add_present_contents(api: &Api, snapshot: &mut Snapshot, limit: Duration) {
-    let member = check_replaced_volumes(snapshot).and_then(|_| snapshot.servers_by_member().next());
+async fn add_present_contents(api: &Api, snapshot: &mut Snapshot, limit: Duration) {
+    let member = check_replaced_volumes(snapshot)
+        .filter(|it| {
+            it.next_commands
+                .iter()
+                .any(|it| it.verb() == Some(Verb::CreateBackup))
+        })
+        .and_then(|_| snapshot.servers_by_member().next());
     let Some(pod) = member.map(|it| PodRef::for_member(snapshot, it.0)) else {
         return;
     };

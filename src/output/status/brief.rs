@@ -68,7 +68,6 @@ pub(super) struct BriefSelection {
     overview: Option<String>,
     cause: Option<usize>,
     command_chain: Vec<String>,
-    alternatives: Vec<String>,
     other_problems: Vec<usize>,
 }
 
@@ -86,11 +85,6 @@ impl BriefSelection {
             cause: focus.as_ref().map(|focus| focus.cause),
             command_chain: commands
                 .map(|command| flags.format_command(command, namespace))
-                .collect(),
-            alternatives: focus
-                .iter()
-                .flat_map(|it| &it.alternatives)
-                .map(|it| flags.format_command(it, namespace))
                 .collect(),
             other_problems: focus.map(|focus| focus.other_problems).unwrap_or_default(),
         }
@@ -198,9 +192,8 @@ impl<'a> BriefScreen<'a> {
             out.push_plain("  → ")
                 .push_line(TextStyle::Command, commands.join(" && "));
         }
-        for command in &self.status.brief.alternatives {
-            out.push_plain(" or ")
-                .push_line(TextStyle::Command, command);
+        if *commands == cause.next_commands {
+            cause.render_alternatives(out);
         }
     }
 
@@ -349,8 +342,7 @@ impl<'a> BriefScreen<'a> {
         parts.dedup();
 
         let has_others = self.other_problems().next().is_some();
-        let chain_length =
-            self.status.brief.command_chain.len() + self.status.brief.alternatives.len();
+        let chain_length = self.status.brief.command_chain.len();
         if has_others || self.merged_evidence().len() > self.detail.list_items {
             parts.push("evidence");
         }

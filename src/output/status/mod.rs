@@ -250,6 +250,9 @@ pub struct FindingStatus {
     /// Commands to run next, quoted for a POSIX shell.
     #[serde(rename = "next")]
     pub next_commands: Vec<String>,
+    /// Commands of which the user may choose one instead of `next`. Absent if there is no choice.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub alternatives: Vec<String>,
     /// Why a container does not start, according to its log. Absent if the finding is not about a
     /// failed start, or if the log shows no reason.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -490,6 +493,7 @@ impl FindingStatus {
             value: evidence.value.clone(),
         };
 
+        let format = |command| flags.format_command(command, &target.namespace);
         Self {
             code: finding.rule.code.to_owned(),
             severity: finding.rule.severity,
@@ -497,11 +501,8 @@ impl FindingStatus {
             summary: finding.summary.clone(),
             pods: finding.pods.clone(),
             evidence: finding.evidence.iter().map(evidence).collect(),
-            next_commands: finding
-                .next_commands
-                .iter()
-                .map(|command| flags.format_command(command, &target.namespace))
-                .collect(),
+            next_commands: finding.next_commands.iter().map(format).collect(),
+            alternatives: finding.alternatives.iter().map(format).collect(),
             start_failure: finding
                 .start_error
                 .as_ref()

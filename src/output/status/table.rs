@@ -189,8 +189,22 @@ impl FindingStatus {
     }
 
     pub(in crate::output) fn render_commands(&self, out: &mut StyledText) {
-        for command in &self.next_commands {
+        // Beside other choices, these commands are one, which must stop at the first that fails.
+        let per_line = if self.alternatives.is_empty() {
+            1
+        } else {
+            usize::MAX
+        };
+        for commands in self.next_commands.chunks(per_line) {
             out.push_plain("  → ")
+                .push_line(TextStyle::Command, commands.join(" && "));
+        }
+        self.render_alternatives(out);
+    }
+
+    pub(super) fn render_alternatives(&self, out: &mut StyledText) {
+        for command in &self.alternatives {
+            out.push_plain(" or ")
                 .push_line(TextStyle::Command, command);
         }
     }

@@ -27,12 +27,13 @@ async fn the_page_has_the_measured_permissions() {
         verb,
         is_namespaced: true,
     }));
-    // For `repair` and `password reset`, which the trials of `repair` check, and for clients in trouble.
+    // For `repair` and `password reset`, which the trials of `repair` check, for clients in trouble, and for unreadable Secrets.
     for (group, resource, verb) in [
         ("apps", "controllerrevisions", "list"),
         ("apps", "replicasets", "list"),
         ("apps", "daemonsets", "list"),
         ("", "events", "create"),
+        ("", "pods/ephemeralcontainers", "patch"),
         ("networking.k8s.io", "networkpolicies", "list"),
         ("k8s.mariadb.com", "users", "get"),
         ("k8s.mariadb.com", "users", "list"),
@@ -274,7 +275,8 @@ The roles leave Secrets out: grant `get` on single ones (`resourceNames`), not o
 Passwords stay in the container. A command reads a Secret only if `--password-from` names it, if a server rejects its container's outdated
 copy of it, or for the bucket of a `backup/NAME` or `cronjob/NAME` that is read. `password check`, `doctor` and the operations that lead to
 new pods also read the Secrets with the pods' [passwords](runbooks/access-denied.md), and say what is unknown if they may not.
-The [rehearsal](safety.md#rehearsal) then compares the hashes of the passwords that its pod gets.
+The [rehearsal](safety.md#rehearsal) then compares the hashes of the passwords that its pod gets. If that pod cannot run, an ephemeral
+container in the server's pod takes its place, which requires `patch pods/ephemeralcontainers`. It ends after two minutes, and stays listed in the pod.
 `status` and `wait` read those of [a client that shows trouble](diagnosis.md#applications). Commands that change a password look for its
 copies in the Secrets of the namespace's workloads.
 

@@ -1,5 +1,6 @@
 //! Ends the wait for a pod whose fault no waiting clears.
 
+use crate::decide::age::seconds_since;
 use crate::decide::evidence::start_fault::upgrade_to_rejoin;
 use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::goal::Goal;
@@ -17,6 +18,8 @@ use super::task::Task;
 
 /// After this many failures of a probe or a container, the next attempt is not awaited.
 const REPEATED_FAILURE_COUNT: u32 = 3;
+/// On an empty volume, a server rejects its password until the start script has set it.
+const SETUP_SECS: i64 = 60;
 
 impl Operation {
     /// The refusal to wait any longer for pods to start.
@@ -27,6 +30,9 @@ impl Operation {
             .as_result()
             .map_or(&[][..], Vec::as_slice);
         snapshot.members.iter().find_map(|(ordinal, member)| {
+            if let Some(refusal) = self.rejected_password_refusal(snapshot, *ordinal) {
+                return Some(refusal);
+            }
             let pod = member
                 .pod
                 .as_ref()
@@ -64,6 +70,31 @@ impl Operation {
                     .with_command(NextCommand::replace_pod(snapshot, *ordinal))
                     .suggest(verb, name),
             )
+        })
+    }
+
+    /// A pod whose probes need no password becomes Ready although its server rejects the plugin.
+    fn rejected_password_refusal(&self, snapshot: &Snapshot, ordinal: Ordinal) -> Option<Refusal> {
+        let member = &snapshot.members[&ordinal];
+        let why = member
+            .server
+            .as_result()
+            .err()
+            .filter(|it| it.is_wrong_password())?;
+        let pod = member
+            .pod
+            .as_ref()
+            .filter(|it| it.is_ready && it.deletion_timestamp.is_none())?;
+        let is_final = matches!(self.task, Task::StartServers(_))
+            && !self.is_aborting
+            && !self.task.tolerates_failed_start(ordinal)
+            && seconds_since(snapshot.taken_at, pod.created_at) >= SETUP_SECS;
+        is_final.then(|| {
+            Refusal::new(
+                &rules::DOES_NOT_COME_UP,
+                format!("{} runs, but {why}", pod.name),
+            )
+            .with_command(reset_command(snapshot, "root"))
         })
     }
 
@@ -169,5 +200,35 @@ impl Operation {
                 (event.count >= REPEATED_FAILURE_COUNT && (lacks_program || has_client_error))
                     .then(|| redact_log_line(&message.replace('\n', " ")))
             })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::decide::operation::lifecycle::intent::Intent;
+    use crate::decide::operation::testing::begin_test_operation;
+    use crate::model::fact::{Fact, SqlObstacle, Why};
+    use crate::model::testing::single_server_snapshot;
+
+    #[test]
+    fn a_start_does_not_wait_for_a_ready_server_that_keeps_rejecting_its_password() {
+        let mut snapshot = single_server_snapshot();
+        let mut stopped = snapshot.clone();
+        stopped.members.clear();
+        stopped.target_workload_mut().replicas = 0;
+        let start = begin_test_operation(&Intent::Start(None), &stopped);
+        for (age, is_refused) in [(10, false), (70, true)] {
+            let member = snapshot.members.values_mut().next().unwrap();
+            member.server = Fact::Unknown(Why::SqlUnavailable {
+                obstacle: SqlObstacle::WrongPassword,
+                message: "ERROR 1045".to_owned(),
+            });
+            member.pod.as_mut().unwrap().created_at =
+                snapshot.taken_at - jiff::SignedDuration::from_secs(age);
+            let leads_to_reset = start
+                .failed_start_refusal(&snapshot)
+                .is_some_and(|it| it.suggested_commands[0].words()[0] == "password");
+            assert_eq!(leads_to_reset, is_refused);
+        }
     }
 }

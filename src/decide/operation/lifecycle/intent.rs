@@ -9,7 +9,6 @@ use crate::decide::operation::repair::running::TableRepairRequest;
 use crate::decide::operation::stop_start::start::{StartServers, other_size_refusal};
 use crate::decide::operation::stop_start::stop::StopServers;
 use crate::decide::pod_loss::unmovable_refusal;
-use crate::decide::refusal::Refusal;
 use crate::decide::refusal::loss_token::DataLossToken;
 use crate::decide::replaced_volumes::check_start_on_new_volumes;
 use crate::model::cluster::snapshot::Snapshot;
@@ -315,10 +314,10 @@ impl Intent {
                     .map(|stop| Task::StopServers(Box::new(stop)))
             }
             Self::Start(_)
-                if let Some(finding) =
+                if let Some(refusal) =
                     check_start_on_new_volumes(snapshot, stop_record.map(|it| it.stopped_at)) =>
             {
-                BeginDecision::Refuse(Refusal::from_finding(&finding))
+                BeginDecision::Refuse(refusal)
             }
             Self::Start(replicas) if is_without_galera => {
                 StartServers::begin(snapshot, stop_record, *replicas)?

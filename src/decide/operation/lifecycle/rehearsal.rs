@@ -12,6 +12,7 @@ use crate::decide::rules::operations as rules;
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::credentials::CheckedCredentials;
+use crate::model::fact::{Fact, Why};
 use crate::model::names::Ordinal;
 use crate::model::version::{Version, image_repository};
 
@@ -75,7 +76,7 @@ pub struct RehearsalReport {
     pub variables: BTreeMap<String, String>,
     pub outcome: RehearsalOutcome,
     /// The passwords that its pod has got, if the request asks for them.
-    pub passwords: Option<CheckedCredentials>,
+    pub passwords: Fact<CheckedCredentials>,
 }
 
 impl RehearsalReport {
@@ -166,13 +167,36 @@ impl RehearsalReport {
     #[must_use]
     pub fn password_refusal(&self, prepared: &PreparedOperation) -> Option<Refusal> {
         let Objection::Refusal(refusal) =
-            judge_pod_passwords(&prepared.impact(), self.passwords.as_ref()?)?
+            judge_pod_passwords(&prepared.impact(), self.passwords.known()?)?
         else {
             return None;
         };
         Some(refusal.with_evidence([
-            "the reset must be run by someone who may read that Secret".to_owned(),
+            "someone who may read that Secret must run the reset, with their own login".to_owned(),
         ]))
+    }
+
+    /// Why a password of the server's container is still unknown, unless the outcome ends the command anyway.
+    #[must_use]
+    pub fn why_passwords_are_unread(&self, snapshot: &Snapshot, member: Ordinal) -> Option<&Why> {
+        if !matches!(
+            self.outcome,
+            RehearsalOutcome::Passed | RehearsalOutcome::Inconclusive(_)
+        ) {
+            return None;
+        }
+        let server = &snapshot.layout_of(member).server_container;
+        match &self.passwords {
+            Fact::Unknown(why) => Some(why),
+            Fact::Known(checked) => checked
+                .credentials
+                .iter()
+                .map(|it| &it.credential)
+                .filter(|it| {
+                    it.is_in_unread_secret() && it.uses_of(member).any(|it| it.container == *server)
+                })
+                .find_map(|it| it.hash.as_result().err()),
+        }
     }
 
     /// What the user should know before the operation continues.
@@ -182,6 +206,13 @@ impl RehearsalReport {
         let mut warnings = Vec::new();
         if let RehearsalOutcome::Inconclusive(why) = &self.outcome {
             warnings.push(format!("the start of {pod} could not be rehearsed: {why}"));
+        }
+        if request.checks_passwords
+            && let Some(why) = self.why_passwords_are_unread(snapshot, request.ordinal)
+        {
+            warnings.push(format!(
+                "the next passwords of {pod} could not be checked: {why}"
+            ));
         }
         if let Some((running, next)) = self.unrequested_version_change(snapshot, request) {
             warnings.push(format!(

@@ -9,17 +9,21 @@ use crate::decide::evidence::wait_reason::WaitReason;
 use crate::decide::galera::component::verify_component_allowing_arbitrator;
 use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::goal::Goal;
+use crate::decide::operation::operator::failover::record_primary_step;
 use crate::decide::operation::plan::Decision;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::memo::Memo;
 use crate::decide::operation::plan::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
+use crate::decide::operation::switchover::roles::source_in_cluster;
 use crate::decide::refusal::Refusal;
+use crate::decide::replication::errant::find_replication_primary;
 use crate::decide::rules::operations as rules;
 use crate::model::cluster::galera::GaleraComponents;
 use crate::model::cluster::member_lookup::galera_state_of;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
+use crate::model::names::Ordinal;
 use crate::model::operator::{ClusterMode, MariaDbObject, OperatorControls};
 
 use crate::decide::manager::mariadb_object;
@@ -138,6 +142,9 @@ fn decide_unsuspend(snapshot: &Snapshot, view: &MariaDbObject, memo: &Memo) -> D
         }
         let steps =
             resume_operator_steps(snapshot, view, final_settings, memo.original_ordinal_range);
+        if let Some(primary) = source_of_named_primary(snapshot, view) {
+            return Decision::take([vec![record_primary_step(snapshot, primary)], steps].concat());
+        }
         return Decision::take_with_notes(steps, pending_change_notes(snapshot, view));
     }
 
@@ -173,6 +180,17 @@ fn decide_unsuspend(snapshot: &Snapshot, view: &MariaDbObject, memo: &Memo) -> D
             MEMBER_JOIN_TIMEOUT,
         ),
     }
+}
+
+/// The true primary, if the operator takes one of its replicas for it. The operator would promote
+/// that replica, whatever it lacks.
+fn source_of_named_primary(snapshot: &Snapshot, view: &MariaDbObject) -> Option<Ordinal> {
+    let named = view.status.current_primary_index.filter(|_| {
+        view.spec.mode == ClusterMode::Replication
+            && !view.status.is_condition_false("PrimarySwitched")
+    })?;
+    source_in_cluster(snapshot, named)
+        .filter(|it| *it != named && find_replication_primary(snapshot) == Some(*it))
 }
 
 fn suspension_notes(snapshot: &Snapshot) -> Vec<String> {

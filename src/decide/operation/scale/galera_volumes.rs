@@ -85,8 +85,14 @@ impl<'a> RunningGaleraMembers<'a> {
         state_uuid: Uuid,
         current: OrdinalRange,
     ) -> Result<Self, Why> {
+        let of_other_sets = snapshot.desired_ordinals().filter(|it| {
+            !snapshot.target_workload().owns_member(*it)
+                && galera_state_of(snapshot, *it)
+                    .is_some_and(|it| it.status.cluster_state_uuid == state_uuid)
+        });
         let possible_donor_statuses: Vec<&WsrepStatus> = current
             .ordinals()
+            .chain(of_other_sets)
             .filter_map(|ordinal| galera_state_of(snapshot, ordinal))
             .map(|galera| &galera.status)
             .collect();

@@ -4,7 +4,7 @@ use crate::decide::evidence::start_fault::upgrade_to_rejoin;
 use crate::decide::finding::{Finding, NextCommand, Verb};
 use crate::decide::galera::signs::has_signs_of_galera;
 use crate::decide::goal::Goal;
-use crate::decide::rules::{galera, kubernetes, replication};
+use crate::decide::rules::{galera, kubernetes, replication, unreadable};
 use crate::decide::verdict::context::VerdictContext;
 
 /// If an operation is unfinished, makes the command that resumes or ends it the first suggestion.
@@ -37,6 +37,10 @@ pub(super) fn put_operation_command_first(context: &VerdictContext, findings: &m
         }
         None => command,
     };
+    // A choice is printed as one chain, which the operation would stop halfway.
+    if !std::mem::take(&mut findings[0].alternatives).is_empty() {
+        findings[0].next_commands.clear();
+    }
     findings[0]
         .next_commands
         .retain(|other| *other != first_command);
@@ -51,7 +55,7 @@ fn must_be_cured_first(context: &VerdictContext, finding: &Finding) -> bool {
             .first()
             .is_some_and(|it| it.is_plugin() && it.words()[0] == "repair"),
         Some(Goal::Start | Goal::Restart) => {
-            finding.rule == &kubernetes::PROBE_DENIED
+            [&kubernetes::PROBE_DENIED, &unreadable::WRONG_PASSWORD].contains(&finding.rule)
                 && !has_signs_of_galera(context.snapshot, None)
         }
         _ => false,

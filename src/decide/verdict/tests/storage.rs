@@ -8,7 +8,8 @@ use crate::model::kubernetes::{Claim, ContainerState, VolumeSource};
 use crate::model::storage::disk::DiskSpace;
 use crate::model::storage::volumes::ReservedVolume;
 use crate::model::testing::{
-    healthy_galera, member_files_mut, server_report_mut, single_server_snapshot,
+    healthy_galera, healthy_replication, member_files_mut, server_report_mut,
+    single_server_snapshot,
 };
 use crate::model::unsupported::UnsupportedServer;
 
@@ -342,7 +343,7 @@ fn kept_volume(member: u32, is_released: bool) -> ReservedVolume {
 
 fn replace_volumes(snapshot: &mut Snapshot, count: u32, are_released: bool) {
     for claim in claims_of(snapshot) {
-        claim.has_arbitrary_volume_since = Some(time_at(-60));
+        claim.unconfirmed_since = Some(time_at(-60));
     }
     snapshot.storage.reserved_volumes =
         Fact::Known((0..count).map(|it| kept_volume(it, are_released)).collect());
@@ -370,9 +371,9 @@ fn the_way_back_to_an_earlier_volume_follows_only_the_users_choice() {
         verbs(true, |it| it.volume_name = Some("old-0".to_owned())),
         ""
     );
-    assert_eq!(verbs(true, |it| it.has_arbitrary_volume_since = None), "");
+    assert_eq!(verbs(true, |it| it.unconfirmed_since = None), "");
     assert_eq!(
-        verbs(true, |it| it.has_arbitrary_volume_since =
+        verbs(true, |it| it.unconfirmed_since =
             Some(time_at(-31 * 86_400))),
         ""
     );
@@ -388,6 +389,79 @@ fn a_server_that_has_run_on_its_new_volume_may_start_again() {
         assert_eq!(
             check_start_on_new_volumes(&snapshot, Some(time_at(stopped_at))).is_some(),
             is_refused
+        );
+    }
+}
+
+#[test]
+fn each_choice_has_the_volumes_of_one_installation() {
+    let mut snapshot = healthy_galera();
+    replace_volumes(&mut snapshot, 3, true);
+    // The first two members of the installation b were rebuilt.
+    let volumes = [
+        ("a", 0..3, -7000),
+        ("rebuilt", 0..1, -5000),
+        ("rebuilt", 1..2, -4000),
+        ("b", 0..3, -600),
+    ]
+    .into_iter()
+    .flat_map(|(name, members, released)| {
+        members.map(move |it| ReservedVolume {
+            name: format!("{name}{it}"),
+            released_at: Some(time_at(released + i64::from(it))),
+            ..kept_volume(it, true)
+        })
+    });
+    snapshot.storage.reserved_volumes = Fact::Known(volumes.collect());
+    let finding = compute_verdict(&snapshot).findings.remove(0);
+    let lines = [finding.next_commands, finding.alternatives]
+        .map(|list| Vec::from_iter(list.iter().map(|it| it.words()[2..4].join(" "))));
+    assert_eq!(
+        lines,
+        [
+            vec!["b0 b1"],
+            vec!["a0 a1", "data-db-0 kubectl-mariadb/keep-volume=true"]
+        ]
+    );
+}
+
+#[test]
+fn the_last_backup_of_new_volumes_follows_the_end_of_all_writes() {
+    for (mut snapshot, writers) in [(healthy_replication(), 1), (healthy_galera(), 3)] {
+        replace_volumes(&mut snapshot, 3, false);
+        let commands = compute_verdict(&snapshot).findings.remove(0).next_commands;
+        let verbs = Vec::from_iter(commands.iter().map(|it| it.words().remove(0))).join(" ");
+        assert!(
+            verbs.starts_with(&format!("patch {}backup stop", "sql ".repeat(writers))),
+            "{verbs}"
+        );
+    }
+}
+
+#[test]
+fn a_second_pvc_goes_back_too_unless_it_has_outlived_the_first() {
+    for (created, is_replaced) in [(-60, true), (-9000, false)] {
+        let mut snapshot = single_server_snapshot();
+        replace_volumes(&mut snapshot, 1, false);
+        snapshot
+            .target_workload_mut()
+            .claim_template_names
+            .push("config".to_owned());
+        let second = Claim {
+            name: "config-db-0".to_owned(),
+            unconfirmed_since: Some(time_at(created)),
+            ..claims_of(&mut snapshot)[0].clone()
+        };
+        let earlier = ReservedVolume {
+            claim: second.name.clone(),
+            ..kept_volume(1, true)
+        };
+        claims_of(&mut snapshot).push(second);
+        snapshot.storage.reserved_volumes = Fact::Known(vec![kept_volume(0, false), earlier]);
+        let commands = format!("{:?}", compute_verdict(&snapshot).findings[0].next_commands);
+        assert_eq!(
+            commands.contains("config-db-0") && commands.contains("old-1"),
+            is_replaced
         );
     }
 }

@@ -17,6 +17,9 @@ pub fn leads_back(stage: &TestStage) -> Result<()> {
         r#"{RETAIN}
         kubectl patch $(kubectl get pvc -o name) --dry-run=client -o json -p '{{"metadata":{{"annotations":null}},"spec":{{"volumeName":null}}}}' >claims
         kubectl get mariadb db -o json >object || true
+        # One member's second volume is not retained.
+        if second=$(kubectl get pvc galera-db-0 -o jsonpath={{..volumeName}}); then
+          kubectl patch pv $second -p '{{"spec":{{"persistentVolumeReclaimPolicy":"Delete"}}}}'; fi
         kubectl mariadb stop db; kubectl delete pvc --all; kubectl create -f claims
         kubectl mariadb start db 2>&1 | grep MDB423
         if [ -s object ]; then kubectl delete mariadb db; kubectl delete pvc --all; kubectl create -f object

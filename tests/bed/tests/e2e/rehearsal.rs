@@ -69,14 +69,17 @@ pub fn judges_options(stage: &TestStage) -> Result<()> {
 pub fn finds_change_of_unread_secret(stage: &TestStage) -> Result<()> {
     let run = |script: &str| run_in_shell(stage, &format!("set -e; {script}"), &[0]).map(drop);
     run(
-        r#"kubectl create role on-call --verb='*' --resource=pods,pods/exec,pods/log,cm,pvc,svc,deploy,sts,jobs,events
+        r#"kubectl create role on-call --verb='*' --resource=pods,pods/exec,pods/log,pods/ephemeralcontainers,cm,pvc,svc,deploy,sts,jobs,events
         kubectl create rolebinding on-call --role on-call --user on-call
         kubectl mariadb restart db --as on-call
         kubectl patch secret db-passwords -p '{"stringData":{"root":"Another-one-8"}}'"#,
     )?;
+    let is_refused = "kubectl mariadb restart db --as on-call --timeout 90s 2>&1 | tee /dev/stderr | grep 'may read that Secret'";
+    run(is_refused)?;
     run(
-        "kubectl mariadb restart db --as on-call --timeout 90s 2>&1 | tee /dev/stderr | grep 'may read that Secret'",
+        "kubectl create quota jobs --hard count/jobs.batch=0; kubectl wait quota --all --for=jsonpath={.status.used}",
     )?;
+    run(is_refused)?;
     run(
         "kubectl mariadb password reset db; kubectl mariadb restart db --as on-call; kubectl mariadb sql db --as on-call -e 'SELECT 1'",
     )

@@ -1,9 +1,13 @@
 use super::*;
+use crate::decide::operation::lifecycle::intent::Intent;
+use crate::decide::operation::plan::action::Action;
+use crate::decide::operation::testing::begin_test_operation;
 use crate::model::cluster::manager::{ClusterManager, OperatorObjects};
 use crate::model::fact::Fact;
 use crate::model::operator::{Condition, MaintenanceMode};
 use crate::model::testing::{
-    galera_state_mut, healthy_galera, healthy_operator_view, make_unresponsive, noon,
+    galera_state_mut, healthy_galera, healthy_operator_view, healthy_replication,
+    make_unresponsive, noon,
 };
 
 /// A Galera cluster with a suspended operator. `galera_ready` is the last value of its
@@ -166,4 +170,28 @@ fn what_happens_after_the_confirmation_is_refused_too() {
         refusal.rule.code == "MDB733" && refusal.summary.contains("db lost"),
         "{refusal:?}"
     );
+}
+
+#[test]
+fn an_operator_that_takes_a_replica_for_the_primary_is_corrected_first() {
+    for named in [0, 1] {
+        let mut snapshot = healthy_replication();
+        let ClusterManager::Operator(mut operator) = suspended_galera_cluster(None).objects.manager
+        else {
+            panic!("no operator")
+        };
+        let mut view = healthy_operator_view();
+        (view.spec.mode, view.spec.is_suspended) = (ClusterMode::Replication, true);
+        view.status.current_primary_index = Some(snapshot.target_workload().ordinal(named));
+        operator.mariadb_object = Fact::Known(view);
+        snapshot.objects.manager = ClusterManager::Operator(operator);
+
+        let Ok(Decision::Proceed(plan)) =
+            begin_test_operation(&Intent::Unsuspend, &snapshot).decide_next(&snapshot)
+        else {
+            panic!("no plan")
+        };
+        let is_corrected = matches!(plan.steps[0].action, Action::RecordOperatorPrimary { ordinal } if ordinal.number() == 0);
+        assert_eq!(is_corrected, named == 1);
+    }
 }
