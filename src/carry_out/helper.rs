@@ -24,8 +24,8 @@ use crate::api::script::SCRIPT_LOADER_ARGV;
 use crate::api::writes::{ChangeFailure, ResourceKind, create_object, read_object};
 use crate::api::{Api, PodRef};
 use crate::decide::helper::{
-    GrastateChange, HELPER_CONTAINER_NAME, Helper, check_admitted_pod, confirm_grastate_written,
-    confirm_gvwstate_written, missing_galera_library, parse_server_version,
+    GrastateChange, HELPER_CONTAINER_NAME, Helper, HelperLogError, check_admitted_pod,
+    confirm_grastate_written, missing_galera_library, parse_server_version,
 };
 use crate::decide::operation::plan::action_results::ImageTestResult;
 use crate::model::cluster::snapshot::Snapshot;
@@ -250,15 +250,17 @@ impl<'a> HelperRunner<'a> {
         }
     }
 
-    /// Writes `gvwstate.dat`. After an error, the file may or may not have been written.
-    pub async fn write_gvwstate(&self, helper: &Helper) -> Result<(), HelperPodError> {
+    /// Runs a helper that changes a file, and checks its log. After an error, the file may or may not have changed.
+    pub async fn run_confirmed(
+        &self,
+        helper: &Helper,
+        confirm: fn(&str) -> Result<(), HelperLogError>,
+    ) -> Result<(), HelperPodError> {
         match self
             .with_helper_pod(helper, |pod| self.read_log(pod))
             .await?
         {
-            Fact::Known(log) => {
-                confirm_gvwstate_written(&log).map_err(HelperPodError::WriteNotConfirmed)
-            }
+            Fact::Known(log) => confirm(&log).map_err(HelperPodError::WriteNotConfirmed),
             Fact::Unknown(why) => Err(HelperPodError::LogUnreadable(why)),
         }
     }

@@ -10,10 +10,12 @@ use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::carry_out::backup::schemas::read_hidden_databases;
 use crate::carry_out::random_password::generate_password;
+use crate::decide::backup::undeclared_accounts::find_undeclared_account;
 use crate::decide::schedules::{RootAccess, ScheduleAccount, ServerAccess};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::{ReplicationPrimary, Topology};
 use crate::model::quote::quote_string;
+use crate::observe::applications::client_access::read_operator_users;
 
 /// An account without access to the database `mysql` sees only its own privileges.
 const ACCESS_QUERY: &str = "SELECT /* backup */ @@port, MAX(PRIVILEGE_TYPE = 'CREATE USER'), \
@@ -48,6 +50,28 @@ pub async fn read_server_access(
         root,
         new_password: generate_password()?,
     })
+}
+
+/// An account that mariadb-operator would not create again. `None` also if that cannot be read.
+pub async fn read_undeclared_account(
+    api: &Api,
+    snapshot: &Snapshot,
+    limit: Duration,
+) -> Option<String> {
+    let reading = async {
+        let rows = execute(
+            api,
+            snapshot,
+            &["SELECT /* backup */ DISTINCT CAST(User AS CHAR) FROM mysql.global_priv"],
+        )
+        .await
+        .ok()?;
+        find_undeclared_account(
+            rows.into_iter().flatten().flatten().collect(),
+            &read_operator_users(api, snapshot).await.ok()?,
+        )
+    };
+    timeout(limit, Box::pin(reading)).await.ok()?
 }
 
 pub async fn create_account(

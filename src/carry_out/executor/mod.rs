@@ -147,6 +147,9 @@ impl StepExecutor<'_> {
                 self.write_grastate(set, *ordinal, datadir, change, dry_run)
                     .await?;
             }
+            Action::RemoveBootstrapFile { ordinal, path } => {
+                self.remove_file(set, *ordinal, path, dry_run).await?;
+            }
             Action::WriteGvwstate {
                 bootstrap_node,
                 datadir,

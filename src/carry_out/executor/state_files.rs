@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::api::writes::ChangeFailure;
 use crate::decide::galera::stop_record::{BootstrapNode, StoppedGrastate};
 use crate::decide::helper::{GrastateChange, Helper, HelperKind};
+use crate::decide::helper::{confirm_file_removed, confirm_gvwstate_written};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::galera::recovered::RecoveredPosition;
@@ -134,6 +135,30 @@ impl StepExecutor<'_> {
         })
     }
 
+    pub(super) async fn remove_file(
+        &self,
+        set: &Workload,
+        ordinal: Ordinal,
+        path: &str,
+        dry_run: bool,
+    ) -> Result<(), ChangeFailure> {
+        let helper = self
+            .helper_builder(set)
+            .remove_file_helper(ordinal, path)
+            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
+        let Some(runner) = self
+            .prepare_helpers(set, std::slice::from_ref(&helper), dry_run)
+            .await?
+        else {
+            return Ok(());
+        };
+
+        let result = runner.run_confirmed(&helper, confirm_file_removed).await;
+        result.map_err(|error| {
+            runner.build_change_failure(format!("{path} of {}: {error}", ordinal.name()))
+        })
+    }
+
     pub(super) async fn write_gvwstate(
         &self,
         set: &Workload,
@@ -156,7 +181,9 @@ impl StepExecutor<'_> {
             return Ok(());
         };
 
-        let result = runner.write_gvwstate(&helper).await;
+        let result = runner
+            .run_confirmed(&helper, confirm_gvwstate_written)
+            .await;
         result.map_err(|error| {
             runner.build_change_failure(format!("gvwstate.dat of {}: {error}", ordinal.name()))
         })

@@ -13,7 +13,7 @@ use crate::carry_out::backup::job::{JobClient, JobError};
 use crate::carry_out::backup::new_volume::ensure_volume_can_be_had;
 use crate::carry_out::backup::schedule::ScheduleObjects;
 use crate::carry_out::backup::schedule_account::{
-    create_account, drop_account, read_server_access,
+    create_account, drop_account, read_server_access, read_undeclared_account,
 };
 use crate::carry_out::backup::storage::encryption::BackupKey;
 use crate::carry_out::client_site::{ClientTarget, NoClientSite};
@@ -24,6 +24,7 @@ use crate::cli::write::DryRun;
 use crate::commands::cluster::select_target_to_change;
 use crate::commands::confirm::ensure_confirmed;
 use crate::decide::helper::HelperBuilder;
+use crate::decide::manager::mariadb_object;
 use crate::decide::schedules::ScheduleEncryption;
 use crate::decide::schedules::{
     NewPvcSpec, RootAccess, S3BucketAccess, ScheduleError, ScheduleManifests, ScheduleName,
@@ -35,7 +36,7 @@ use crate::failure::FailureKind;
 use crate::failure::{Exit, Failure};
 use crate::model::backup::encryption::KeySource;
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::operator::BackupKind;
+use crate::model::operator::{BackupKind, ClusterMode};
 use crate::model::quote::shell_quote_if_needed;
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
@@ -362,6 +363,20 @@ async fn plan_schedule(
         });
     };
 
+    let unsaved_account = match scheduler {
+        None => {
+            find_account_needing_cron_job(
+                objects.job_client.api,
+                snapshot,
+                &request,
+                &existing,
+                pod_timeout,
+            )
+            .await
+        }
+        Some(_) => None,
+    };
+    let scheduler = scheduler.or(unsaved_account.as_ref().map(|_| Scheduler::Cronjob));
     let mut wanted = build_schedule_manifests(
         objects,
         snapshot,
@@ -371,6 +386,7 @@ async fn plan_schedule(
         pod_timeout,
     )
     .await?;
+    wanted.notes.extend(unsaved_account.map(|it| format!("A CronJob makes the backups, because those of mariadb-operator would lack the account {it}.")));
     // An interrupted command may have created it already.
     if uses_secret(&wanted.objects) && !uses_secret(&existing) {
         objects
@@ -420,6 +436,23 @@ async fn plan_schedule(
         changes,
         refreshed_objects: Vec::new(),
     })
+}
+
+/// An account that the operator's dumps would lack. A schedule that is a `Backup` already stays one.
+async fn find_account_needing_cron_job(
+    api: &Api,
+    snapshot: &Snapshot,
+    request: &ScheduleRequest,
+    existing: &[Value],
+    pod_timeout: Duration,
+) -> Option<String> {
+    if mariadb_object(snapshot)?.spec.mode != ClusterMode::Galera
+        || request.kind != BackupKind::Logical
+        || existing.iter().any(|it| it["kind"] == "Backup")
+    {
+        return None;
+    }
+    read_undeclared_account(api, snapshot, pod_timeout.max(Duration::from_secs(15))).await
 }
 
 async fn build_schedule_manifests(

@@ -11,3 +11,4 @@ pub mod route;
 pub mod saved_accounts;
 pub mod source;
 pub mod trial_load;
+pub mod undeclared_accounts;

@@ -11,7 +11,7 @@ use super::dump_plan::format_name_list;
 
 /// The names of the built-in database users. They are created by MariaDB itself, by its images and
 /// packages, or for a temporary server.
-const BUILT_IN_USERS: [&str; 7] = [
+pub(super) const BUILT_IN_USERS: [&str; 7] = [
     "",
     "PUBLIC",
     "root",

@@ -60,6 +60,24 @@ pub fn upgrade_to_rejoin(snapshot: &Snapshot, ordinal: Ordinal) -> Option<NextCo
     )))
 }
 
+/// Describes an option of the current configuration that a member rejects. No recovery that
+/// restarts the members can succeed with it.
+#[must_use]
+pub fn describe_rejected_option(snapshot: &Snapshot) -> Option<String> {
+    snapshot
+        .desired_ordinals()
+        .filter(|it| !has_outdated_pod(snapshot, *it))
+        .find_map(|member| {
+            let fault =
+                StartFault::find(snapshot, member).filter(|it| it.cure() == Some(Cure::Option))?;
+            Some(format!(
+                "{} does not start: {}",
+                snapshot.pod_name(member),
+                fault.explain()
+            ))
+        })
+}
+
 impl StartFault {
     #[must_use]
     pub fn find(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Self> {

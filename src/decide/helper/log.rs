@@ -57,6 +57,15 @@ pub fn confirm_gvwstate_written(log: &str) -> Result<(), HelperLogError> {
     ))
 }
 
+pub fn confirm_file_removed(log: &str) -> Result<(), HelperLogError> {
+    match log.lines().last() {
+        Some("kubectl-mariadb: removed") => Ok(()),
+        other => Err(HelperLogError::ScriptRefused(
+            other.unwrap_or("the log is empty").to_owned(),
+        )),
+    }
+}
+
 /// The path of the Galera library that the image lacks, according to the log of a `CheckImage`
 /// helper.
 #[must_use]

@@ -173,6 +173,22 @@ impl HelperBuilder<'_> {
         self.data_writing_helper(ordinal, HelperKind::WriteStateFile, None, datadir, &command)
     }
 
+    /// Builds a helper that removes a file from a PVC of one ordinal.
+    pub fn remove_file_helper(
+        &self,
+        ordinal: Ordinal,
+        path: &str,
+    ) -> Result<Helper, PodTemplateError> {
+        let script = r#"rm -f "$1" && sync "${1%/*}" && echo 'kubectl-mariadb: removed'"#;
+        self.data_writing_helper(
+            ordinal,
+            HelperKind::WriteStateFile,
+            None,
+            path,
+            &json!(["sh", "-c", script, "remove", path]),
+        )
+    }
+
     /// Builds a helper that removes the position from the data directory of one ordinal.
     pub fn reset_position_helper(
         &self,

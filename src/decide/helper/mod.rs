@@ -38,8 +38,8 @@ pub use backups::{
     place_with_other_pvc_users, remove_disk_limit, requested_claim_size,
 };
 pub use log::{
-    HelperLogError, confirm_copy_task_finished, confirm_grastate_written, confirm_gvwstate_written,
-    missing_galera_library, parse_server_version,
+    HelperLogError, confirm_copy_task_finished, confirm_file_removed, confirm_grastate_written,
+    confirm_gvwstate_written, missing_galera_library, parse_server_version,
 };
 pub use maintenance::MaintenancePurpose;
 pub use manifest::{

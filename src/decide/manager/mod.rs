@@ -148,6 +148,22 @@ pub fn has_operator(snapshot: &Snapshot) -> bool {
     snapshot.operator().is_some()
 }
 
+/// While mariadb-operator is suspended, it does not copy `spec.myCnf` to the ConfigMap that the servers read.
+#[must_use]
+pub fn edit_copied_options_command(snapshot: &Snapshot, member: Ordinal) -> Option<NextCommand> {
+    let object = mariadb_object(snapshot).filter(|it| it.spec.is_suspended)?;
+    let generated = format!("{}-config-", object.name);
+    let files = snapshot
+        .layout_of(member)
+        .option_files
+        .iter()
+        .find(|it| !it.config_map.starts_with(&generated))?;
+    Some(NextCommand::kubectl(&format!(
+        "edit configmap {}",
+        files.config_map
+    )))
+}
+
 /// The command that opens the option file of a server, if only one object can have it.
 #[must_use]
 pub fn edit_options_command(snapshot: &Snapshot, member: Ordinal) -> Option<NextCommand> {

@@ -57,7 +57,7 @@ pub fn operator_manifests(
         (BackupKind::Physical, None) => spec["schedule"]["immediate"] = json!(false),
     }
 
-    let notes = vec![
+    let mut notes = vec![
         format!(
             "mariadb-operator deletes all of its older {} backups in {}, also those of other clusters.",
             if request.kind == BackupKind::Logical { "logical" } else { "physical" },
@@ -67,6 +67,9 @@ pub fn operator_manifests(
          PointInTimeRecovery object of mariadb-operator 26.3 or later."
             .to_owned(),
     ];
+    if request.kind == BackupKind::Logical && mariadb["spec"]["galera"]["enabled"] == true {
+        notes.push("With Galera, the operator's dumps have no accounts. If you create accounts by SQL, use --by cronjob.".to_owned());
+    }
     Ok(ScheduleManifests {
         objects: vec![object],
         own_account: None,

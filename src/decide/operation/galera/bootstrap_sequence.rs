@@ -12,7 +12,7 @@ use crate::decide::evidence::start_fault::{StartFault, logged_failure};
 use crate::decide::finding::Verb;
 use crate::decide::galera::component::verify_component_allowing_external_members;
 use crate::decide::helper::BootstrapTestResult;
-use crate::decide::manager::edit_options_command;
+use crate::decide::manager::{edit_copied_options_command, edit_options_command};
 use crate::decide::operation::plan::waiting::{
     CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision, wait_for_shutdown,
 };
@@ -364,7 +364,15 @@ fn repeated_failure_refusal(snapshot: &Snapshot, member: Ordinal, pod: Option<&P
     let edit = entry
         .as_ref()
         .filter(|it| matches!(it.cure, Cure::Option | Cure::BufferPool))
-        .and_then(|_| edit_options_command(snapshot, member));
+        .into_iter()
+        .flat_map(|_| {
+            [
+                edit_options_command(snapshot, member),
+                edit_copied_options_command(snapshot, member),
+            ]
+        })
+        .flatten()
+        .collect();
     Refusal::new(
         &rules::BOOTSTRAP_ENDED,
         format!("the server in {} has ended again{cause}", pod.name),
@@ -372,7 +380,7 @@ fn repeated_failure_refusal(snapshot: &Snapshot, member: Ordinal, pod: Option<&P
     .with_evidence(describe_server_exit(snapshot, pod))
     .with_evidence(entry.map(|it| format!("to do: {}", it.advice)))
     .suggest_kubectl(&format!("logs {}", pod.name))
-    .with_commands(Vec::from_iter(edit))
+    .with_commands(edit)
     .suggest(Verb::Resume, name)
 }
 

@@ -199,7 +199,12 @@ pub(super) fn bootstrap_command_line(
 ) -> String {
     let replicas_flag =
         requested_members.map_or_else(String::new, |count| format!(" --replicas {count}"));
-    format!("galera bootstrap {pod}{replicas_flag} --accept-data-loss={loss_token}")
+    let command = format!("galera bootstrap {pod}{replicas_flag}");
+    if loss_token.is_empty() {
+        command
+    } else {
+        format!("{command} --accept-data-loss={loss_token}")
+    }
 }
 
 /// Whether the user has passed an `--accept-data-loss` value for each data directory that could not
@@ -223,6 +228,33 @@ pub fn accepts_loss_of_unreadable_data(
         && election.unread_members().keys().all(|ordinal| {
             accepted.contains(&loss_token_for_unreadable_data(snapshot, *ordinal).as_str())
         })
+}
+
+/// The `galera bootstrap` commands for the most advanced member of each history. If all databases
+/// have one history, that member loses nothing: a failed bootstrap has only changed its `grastate.dat`.
+pub fn commands_keeping_each_history(
+    snapshot: &Snapshot,
+    requested_members: Option<u32>,
+    election: &Election,
+) -> Vec<String> {
+    let mut candidates = Vec::from_iter(election.candidates.iter().filter_map(|(member, it)| {
+        Some((it.electable_position()?, member, &it.data_lost_if_elected))
+    }));
+    candidates.sort_by_key(|(position, _, losses)| {
+        (position.uuid, Reverse(position.seqno), losses.len())
+    });
+    candidates.dedup_by_key(|it| it.0.uuid);
+    candidates
+        .iter()
+        .filter(|(.., losses)| candidates.len() == 1 || !losses.is_empty())
+        .map(|(_, member, losses)| {
+            bootstrap_command_line(
+                &snapshot.pod_name(**member),
+                requested_members,
+                &loss_token_for(snapshot, election, losses).0,
+            )
+        })
+        .collect()
 }
 
 /// The `galera bootstrap` command to suggest when unreadable data prevents an election. The command

@@ -216,7 +216,7 @@ mod tests {
         let mut stopped = snapshot.clone();
         stopped.members.clear();
         stopped.target_workload_mut().replicas = 0;
-        let start = begin_test_operation(&Intent::Start(None), &stopped);
+        let start = begin_test_operation(&Intent::Start(None), &stopped).into_operation();
         for (age, is_refused) in [(10, false), (70, true)] {
             let member = snapshot.members.values_mut().next().unwrap();
             member.server = Fact::Unknown(Why::SqlUnavailable {

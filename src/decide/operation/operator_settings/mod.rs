@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
+use crate::decide::evidence::start_fault::describe_rejected_option;
 use crate::decide::evidence::wait_reason::WaitReason;
 use crate::decide::galera::component::verify_component_allowing_arbitrator;
 use crate::decide::galera::stop_record::ClusterStopRecord;
@@ -196,6 +197,17 @@ pub fn begin_operator_recovery(
 
     let operator_recovers = view.recovers_galera();
     let leave_to_operator = || {
+        if let Some(fault) = describe_rejected_option(snapshot) {
+            let refusal = Refusal::new(
+                &rules::DOES_NOT_COME_UP,
+                format!("mariadb-operator cannot recover {name}, because {fault}"),
+            );
+            return Some(BeginDecision::Refuse(
+                refusal
+                    .suggest_plugin_command(&format!("suspend {name}"))
+                    .suggest_plugin_command(&format!("repair {name}")),
+            ));
+        }
         if are_probes_denied(snapshot) {
             let summary = format!(
                 "mariadb-operator cannot recover {name}: the servers reject its root password"

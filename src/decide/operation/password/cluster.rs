@@ -1,5 +1,6 @@
 //! How `password reset` reaches a Galera cluster in which no member may be able to start alone.
 
+use crate::decide::evidence::start_fault::describe_rejected_option;
 use crate::decide::galera::signs::has_signs_of_galera;
 use crate::decide::manager::mariadb_object;
 use crate::decide::operation::hold::lacks_primary_component;
@@ -44,7 +45,10 @@ pub fn choose_reset_route(snapshot: &Snapshot) -> ResetRoute {
             .and_then(|it| it.bootstrap_pod.as_ref());
         // That pod bootstraps at each start, so it is restarted only if no other has joined it.
         let member = bootstrap_pod.and_then(|pod| denying().min_by_key(|it| it.name() == *pod));
-        return member.map_or(ResetRoute::AwaitOperator, ResetRoute::UnblockOperator);
+        // Our recovery says what to do about a fault that the operator would never get past.
+        let otherwise = describe_rejected_option(snapshot)
+            .map_or(ResetRoute::AwaitOperator, |_| ResetRoute::Recovery);
+        return member.map_or(otherwise, ResetRoute::UnblockOperator);
     }
 
     if snapshot.desired_member_count() < 2 || !has_signs_of_galera(snapshot, None) {

@@ -135,6 +135,8 @@ pub enum Action {
         datadir: String,
         change: GrastateChange,
     },
+    /// Removes the option file with which mariadb-operator bootstraps a member.
+    RemoveBootstrapFile { ordinal: Ordinal, path: String },
     /// Writes a `gvwstate.dat` that names only the bootstrap node.
     #[serde(rename = "form")]
     WriteGvwstate {

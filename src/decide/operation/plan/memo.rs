@@ -233,6 +233,11 @@ impl VolumeReadResults {
                     disk.grastate = StateFile::Parsed(after.clone());
                 }
             }
+            Action::RemoveBootstrapFile { ordinal, path } => {
+                if let Some(disk) = self.data_directories.get_mut(ordinal) {
+                    disk.bootstrap_settings.retain(|it| !it.ends_with(path));
+                }
+            }
             Action::InvalidateGaleraPosition { ordinal, .. } => {
                 self.unreadable_directories.remove(ordinal);
             }

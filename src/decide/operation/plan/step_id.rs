@@ -150,6 +150,7 @@ step_ids! {
     StopSecondCluster(member: Ordinal) = "stop the second cluster in {}",
     TestStartOf(member: Ordinal) = "try the start of {}",
     UpgradeTables(member: Ordinal) = "convert {}",
+    RemoveBootstrapFile(member: Ordinal) = "take the bootstrap file from {}",
     WriteGrastate(member: Ordinal) = "write grastate.dat of {}",
     WriteGvwstate(member: Ordinal) = "write gvwstate.dat of {}",
 

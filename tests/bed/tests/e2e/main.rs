@@ -38,6 +38,7 @@ mod logs;
 mod mixes;
 mod object_store;
 mod operations;
+mod operator_leftovers;
 mod password_check;
 mod permissions;
 mod point_in_time;

@@ -4,6 +4,7 @@ use crate::decide::galera::bootstrap_election::{
     BootstrapDataLoss, BootstrapEligibility, Election, ElectionCandidate, ElectionOutcome,
 };
 use crate::decide::galera::stop_record::BootstrapNode;
+use crate::decide::manager::has_operator;
 use crate::decide::operation::galera::bootstrap_sequence::{
     bootstrap_sequence_steps, cleanup_steps,
 };
@@ -20,6 +21,7 @@ use crate::decide::recover::{plan_grastate_changes, possibly_diverged_members};
 use crate::decide::refusal::loss_token::DataLossToken;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
+use crate::model::galera::bootstrap_switch::OPERATOR_BOOTSTRAP_FILE;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::names::Ordinal;
 
@@ -216,6 +218,36 @@ fn record_election_step(bootstrap_node: BootstrapNode, description: (String, Str
     )
 }
 
+/// A recovery of mariadb-operator that has not ended leaves its switch on a volume. That member
+/// would never join.
+fn steps_to_remove_bootstrap_files(snapshot: &Snapshot, memo: &Memo) -> Vec<Step> {
+    let directories = memo.volume_read_results.data_directories.iter();
+    directories
+        .filter(|_| has_operator(snapshot))
+        .filter_map(|(&ordinal, disk)| {
+            let mut files = disk
+                .bootstrap_settings
+                .iter()
+                .filter_map(|it| it.strip_prefix("file "));
+            let path = files
+                .find(|it| it.ends_with(OPERATOR_BOOTSTRAP_FILE))?
+                .to_owned();
+            let description = (
+                format!(
+                    "remove {OPERATOR_BOOTSTRAP_FILE} from {}",
+                    snapshot.pod_name(ordinal)
+                ),
+                ", which mariadb-operator has left there",
+            );
+            Some(Step::new(
+                StepId::RemoveBootstrapFile(ordinal),
+                description,
+                Action::RemoveBootstrapFile { ordinal, path },
+            ))
+        })
+        .collect()
+}
+
 /// All steps from the election to the running cluster.
 pub(super) fn steps_after_election(
     snapshot: &Snapshot,
@@ -231,6 +263,8 @@ pub(super) fn steps_after_election(
         progress,
         bootstrap_node.ordinal,
     ));
+
+    steps.extend(steps_to_remove_bootstrap_files(snapshot, memo));
 
     let bootstrap_position = election.candidates[&bootstrap_node.ordinal].known_position();
     let is_behind = |ordinal: Ordinal| {

@@ -6,7 +6,9 @@ use crate::decide::galera::bootstrap_election::{
     BootstrapEligibility, Disqualification, Election, ElectionCandidate, NoElectionReason,
     ReportedPosition,
 };
-use crate::decide::operation::galera::chosen_bootstrap_node::command_accepting_unreadable_data_loss;
+use crate::decide::operation::galera::chosen_bootstrap_node::{
+    command_accepting_unreadable_data_loss, commands_keeping_each_history,
+};
 use crate::decide::operation::galera::progress::RecoveryProgress;
 use crate::decide::recover::RecoveryStrategy;
 use crate::decide::refusal::Refusal;
@@ -143,6 +145,11 @@ pub(super) fn election_impossible_refusal(
     }
     for command in super::zero_uuid::choices_after_stop(election, members) {
         refusal = refusal.suggest_plugin_command(&command);
+    }
+    if let [NoElectionReason::SeveralStateUuids(_)] = reasons {
+        for command in commands_keeping_each_history(snapshot, members, election) {
+            refusal = refusal.suggest_plugin_command(&command);
+        }
     }
     // To be run after the abort: it accepts the loss of the data that could not be read.
     if let Some(command) = command_accepting_unreadable_data_loss(snapshot, members, election) {

@@ -145,12 +145,12 @@ impl Action {
                 required_snapshots: RequiredSnapshots::TwoConsecutive,
                 ..VOLUME_WRITE_ACTION_PROPERTIES
             },
-            Self::WriteGvwstate { .. } | Self::InvalidateGaleraPosition { .. } => {
-                ActionProperties {
-                    is_safe_to_retry: true,
-                    ..VOLUME_WRITE_ACTION_PROPERTIES
-                }
-            }
+            Self::WriteGvwstate { .. }
+            | Self::RemoveBootstrapFile { .. }
+            | Self::InvalidateGaleraPosition { .. } => ActionProperties {
+                is_safe_to_retry: true,
+                ..VOLUME_WRITE_ACTION_PROPERTIES
+            },
             Self::ClearSafeToBootstrap { .. }
             | Self::MakeReadOnly { .. }
             | Self::ResetBinaryLog { .. }

@@ -24,9 +24,8 @@ const LIVES_SECTION: &str = "\
 A [life](../tests/bed/lives/README.md) is a random installation and a random sequence of commands, faults and mistakes, on real servers. An
 application writes meanwhile. After each event, the life checks every acknowledged row, the application, the backups, and what `status` says.
 
-**The last 50 lives showed no harm**: 48 passed, and two were inconclusive, because most of their commands could do little without root's
-password. They had fresh seeds (`cargo bed life --within 38m --clusters 5`); 39 ran on `ca95c3c2`, and the others on earlier commits of
-0.2.0. Some earlier lives did show harm, so expect that rare faults remain.
+**Two of the last 15 lives showed harm**, both with mariadb-operator and Galera: a scheduled backup without accounts, and advice that led
+nowhere after two faults at once. They had fresh seeds (`cargo bed life --within 22m --clusters 5`). Expect that rare faults remain.
 ";
 
 const MISSING_ROWS_HEADER: &str = "\

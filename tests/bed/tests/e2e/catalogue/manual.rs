@@ -61,6 +61,11 @@ pub(super) fn manual_groups() -> Vec<TestGroup> {
             &deployment,
             crate::in_place::abort_after_drops,
         ),
+        trial(
+            "operator_leftovers",
+            &ClusterShape::operator(ClusterKind::Galera, V11_8),
+            crate::operator_leftovers::recovery_ends_healthy,
+        ),
         trial("quotas", &deployment, crate::rehearsal::judges_quotas),
         trial(
             "admission_policy",
