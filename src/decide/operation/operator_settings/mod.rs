@@ -205,7 +205,7 @@ pub fn begin_operator_recovery(
             return Some(BeginDecision::Refuse(
                 refusal
                     .suggest_plugin_command(&format!("suspend {name}"))
-                    .suggest_plugin_command(&format!("repair {name}")),
+                    .suggest_plugin_command(&format!("galera recover {name}")),
             ));
         }
         if are_probes_denied(snapshot) {
