@@ -23,7 +23,8 @@ impl DynamicSql<'_> {
     #[must_use]
     pub fn find_name(&self, database: &str) -> Option<&DumpLocation> {
         self.find(|statement| {
-            strings(statement).any(|it| contains_name(&statement.normalize_name(&it), database))
+            string_literals(statement)
+                .any(|it| contains_name(&statement.normalize_name(&it), database))
         })
     }
 
@@ -44,7 +45,7 @@ impl DynamicSql<'_> {
             .is_some();
         self.find(|statement| {
             let is_routine = matches!(statement.meaning, StatementMeaning::Create(_));
-            strings(statement).any(|it| adjoins_database_name(&it))
+            string_literals(statement).any(|it| adjoins_database_name(&it))
                 && !(refers_to_own(statement) || is_routine && is_passed)
         })
     }
@@ -99,7 +100,7 @@ impl DumpInventory {
     }
 }
 
-fn strings(statement: &DumpStatement) -> impl Iterator<Item = String> {
+fn string_literals(statement: &DumpStatement) -> impl Iterator<Item = String> {
     statement
         .tokens()
         .filter(|it| it.kind == SqlTokenKind::StringLiteral)

@@ -80,7 +80,8 @@ impl Action {
             Self::WriteGrastate { ordinal, .. }
             | Self::InvalidateGaleraPosition { ordinal, .. }
             | Self::ReplaceDataWithCopy { ordinal, .. }
-            | Self::RemoveBootstrapFile { ordinal, .. } | Self::DiscardDonorCopy { ordinal, .. } => vec![Mounts(*ordinal)],
+            | Self::RemoveBootstrapFile { ordinal, .. }
+            | Self::DiscardDonorCopy { ordinal, .. } => vec![Mounts(*ordinal)],
             Self::WriteGvwstate { bootstrap_node, .. } => vec![Mounts(bootstrap_node.ordinal)],
             Self::Maintain { ordinal, work, .. } => maintenance_effects(snapshot, *ordinal, work),
             Self::PhysicalRestoreStep { volumes, action } => match action {

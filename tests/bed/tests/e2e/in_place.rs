@@ -560,7 +560,7 @@ pub fn abort_after_drops(stage: &TestStage) -> Result<()> {
         sql 'USE b; CREATE FUNCTION f() RETURNS INT DETERMINISTIC RETURN 4000; CREATE VIEW late AS SELECT f() i'
         [ "$(kubectl get configmaps -o yaml | grep -c hush)" = 0 ]
         kubectl mariadb operation abort db >result
-        eval "kubectl mariadb $(tr '\n' ' ' <result | grep -o 'restore db --from[^`]*')"
+        eval "kubectl mariadb $(tr '\n' ' ' <result | grep -o 'restore db [^`]*' | sed -n "s/-n $NAMESPACE//p")"
         sql 'USE b; SELECT t.i + w.i + on_x.i + late.i FROM t, w, on_x, late' | grep 4351"#;
     crate::documents::page::run_in_shell(stage, script, &[0]).map(drop)
 }

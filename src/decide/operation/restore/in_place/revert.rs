@@ -78,7 +78,7 @@ impl InPlaceRestore {
         let advice = if flags.is_empty() {
             format!("take the definition from {file}")
         } else {
-            format!("run `restore {cluster} --from {file} {flags}`")
+            format!("run `kubectl mariadb restore {cluster} --from {file} {flags}`")
         };
         format!(
             "Not brought back: {names}, which another session has dropped or renamed. If that was a mistake, {advice}."
