@@ -73,12 +73,12 @@ impl InPlaceRestore {
         let tables = dropped
             .iter()
             .filter(|it| matches!(it.0, ObjectKind::Table | ObjectKind::View));
-        let flags =
-            Vec::from_iter(tables.map(|it| format!("--table {}", shell_quote(&it.1)))).join(" ");
-        let advice = if flags.is_empty() {
+        let tables = Vec::from_iter(tables.map(|it| shell_quote(&it.1))).join(" --table ");
+        let advice = if tables.is_empty() {
             format!("take the definition from {file}")
         } else {
-            format!("run `kubectl mariadb restore {cluster} --from {file} {flags}`")
+            let arguments = format!("restore {cluster} --from {file} --table {tables}");
+            format!("run `kubectl mariadb {arguments}`")
         };
         format!(
             "Not brought back: {names}, which another session has dropped or renamed. If that was a mistake, {advice}."
