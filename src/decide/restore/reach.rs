@@ -97,7 +97,24 @@ impl Reach {
         if names.iter().any(|it| !it.is_ascii()) {
             names.insert(ANY_NAME_BEYOND_ASCII.to_owned());
         }
+        Self::if_small(names)
+    }
+
+    fn if_small(names: BTreeSet<String>) -> Option<Self> {
         (names.iter().map(String::len).sum::<usize>() <= MAX_NAME_BYTES).then_some(Self(names))
+    }
+
+    /// The name that stands for all objects of a database.
+    #[must_use]
+    pub fn all_of(database: &str) -> String {
+        format!("{}.*", database.escape_default())
+    }
+
+    /// `None` stands for everything: the names are too many, or add nothing.
+    #[must_use]
+    pub fn widened_to(&self, names: &[String]) -> Option<Self> {
+        let added = names.iter().map(|it| it.to_lowercase());
+        Self::if_small(added.chain(self.0.clone()).collect()).filter(|it| it != self)
     }
 
     /// Adds what the views, routines, triggers and foreign keys of the saved databases lead to.

@@ -253,6 +253,7 @@ impl RestoreScope {
             if first
                 .restored_as(&database.name_on_cluster)
                 .is_none_or(|it| !it.is_replaced_entirely)
+                && !reach.includes(&Reach::all_of(&database.name_on_cluster))
             {
                 database.reverted_objects = Some(reach.clone());
                 self.is_whole_dump = false;

@@ -308,8 +308,8 @@ impl StepExecutor<'_> {
         } else {
             let mut inputs = read_own_dump((file, dump), survey).await?;
             match self.confine_revert(session, snapshot, &mut inputs).await? {
-                Some(SparedObjects::MustBeLoaded) => {
-                    return Ok(RestoreStepResult::FullRevertNeeded);
+                Some(SparedObjects::MustBeLoaded(reach)) => {
+                    return Ok(RestoreStepResult::WiderRevertNeeded(reach));
                 }
                 Some(SparedObjects::SomeDropped(remark)) => remarks.push(remark),
                 Some(SparedObjects::Exist) | None => {}

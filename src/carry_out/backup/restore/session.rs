@@ -65,7 +65,7 @@ impl RestoreSession {
                 | RestoreStepResult::SaveOutdated(message),
             )
             | Err(ChangeFailure::OutcomeUnknown(message)) => message.push_str(&suffix),
-            Ok(RestoreStepResult::FullRevertNeeded) => {}
+            Ok(RestoreStepResult::WiderRevertNeeded(_)) => {}
             Err(failure) => *failure = ChangeFailure::Rejected(format!("{failure}{suffix}")),
         }
         outcome

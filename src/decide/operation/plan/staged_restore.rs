@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::decide::restore::reach::Reach;
+
 /// The steps of a staged restore, followed by the steps of its abort. A staged restore loads the
 /// dump into temporary staging databases, then swaps their tables with the live ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -47,9 +49,9 @@ pub enum RestoreStepResult {
     StatementRejected(String),
     /// A load in place has not begun, because a client wrote after the save. Holds that as a message.
     SaveOutdated(String),
-    /// A revert has not begun, because it must load all saved tables. The journal has to say so first,
+    /// A revert has not begun, because it must load more saved tables. The journal has to say so first,
     /// or the next revert would spare half-loaded ones.
-    FullRevertNeeded,
+    WiderRevertNeeded(Option<Reach>),
 }
 
 impl RestoreStep {

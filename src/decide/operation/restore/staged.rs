@@ -375,7 +375,7 @@ impl Procedure for StagedRestore {
             RestoreStepResult::StatementRejected(error) => {
                 self.rejection_error = Some(error.clone());
             }
-            RestoreStepResult::SaveOutdated(_) | RestoreStepResult::FullRevertNeeded => {}
+            RestoreStepResult::SaveOutdated(_) | RestoreStepResult::WiderRevertNeeded(_) => {}
         }
     }
 }

@@ -551,10 +551,11 @@ pub fn abort_after_drops(stage: &TestStage) -> Result<()> {
             kubectl scale deployment db --replicas 1; kubectl rollout status deployment/db
         }
         sql 'CREATE DATABASE b; USE b; CREATE TABLE t (p FLOAT DEFAULT 4.99) SELECT 1 i; CREATE TABLE w SELECT 20 i; CREATE TABLE x SELECT 300 i'
-        echo 'USE b; SET @p = "hush"; UPDATE t SET i = i + 1; COMMIT; DO SLEEP(10);' >slow.sql
-        interrupt_restore; sql 'DROP DATABASE b'
+        sql 'CREATE DATABASE c; CREATE TABLE c.t SELECT 1 i; CREATE TABLE c.w SELECT 1 i'
+        echo 'USE c; UPDATE t SET i = 2; USE b; SET @p = "hush"; UPDATE t SET i = i + 1; COMMIT; DO SLEEP(10);' >slow.sql
+        interrupt_restore; sql 'DROP DATABASE b; UPDATE c.w SET i = 7000'
         kubectl mariadb operation abort db
-        sql 'USE b; SELECT t.i + w.i + x.i FROM t, w, x' | grep 321
+        sql 'USE b; SELECT t.i + w.i + x.i + o.i FROM t, w, x, c.w o' | grep 7321
         sql 'USE b; CREATE TABLE gone (i INT); CREATE VIEW broken AS SELECT i FROM gone; DROP TABLE gone; CREATE VIEW on_x AS SELECT i FROM x'
         interrupt_restore; sql 'DROP TABLE b.x; UPDATE b.w SET i = 50'
         sql 'USE b; CREATE FUNCTION f() RETURNS INT DETERMINISTIC RETURN 4000; CREATE VIEW late AS SELECT f() i'

@@ -190,8 +190,8 @@ impl Procedure for InPlaceRestore {
         if let Some(RestoreStepResult::SaveOutdated(reason)) = &results.restore_step_result {
             return self.record_outdated_save(reason);
         }
-        if results.restore_step_result == Some(RestoreStepResult::FullRevertNeeded) {
-            self.reach = None;
+        if let Some(RestoreStepResult::WiderRevertNeeded(reach)) = &results.restore_step_result {
+            self.reach.clone_from(reach);
             return;
         }
         if let Some(RestoreStepResult::StatementRejected(error)) = &results.restore_step_result {

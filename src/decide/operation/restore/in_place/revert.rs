@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::decide::restore::job::RestoreInputs;
+use crate::decide::restore::reach::Reach;
 use crate::decide::restore::scope::RestoredDatabase;
 use crate::decide::restore::survey::LiveDatabaseObjects;
 use crate::model::backup::join_database_names;
@@ -18,8 +19,9 @@ pub enum SparedObjects {
     Exist,
     /// Holds a remark for the user.
     SomeDropped(String),
-    /// They have gone with their database or the data directory, or cannot be spared after all.
-    MustBeLoaded,
+    /// Some have gone with their database, or cannot be spared after all. Holds the reach that
+    /// includes them, or `None` for all objects.
+    MustBeLoaded(Option<Reach>),
 }
 
 impl InPlaceRestore {
@@ -41,25 +43,30 @@ impl InPlaceRestore {
             return SparedObjects::Exist;
         };
         if self.planned_at.is_some() && revert.pre_restore_state.created_at > self.planned_at {
-            return SparedObjects::MustBeLoaded;
+            return SparedObjects::MustBeLoaded(None);
         }
         revert.scope.confine_revert(&first.scope, &reach);
 
-        let mut dropped = Vec::new();
+        let (mut dropped, mut needed) = (Vec::new(), Vec::new());
         for database in &revert.scope.databases {
             let live = &live[&database.name_on_cluster];
             if !is_complete && reaches_unsaved_view(database, saved, live) {
-                return SparedObjects::MustBeLoaded;
+                return SparedObjects::MustBeLoaded(None);
             }
             for key in spared_objects(database, saved).filter(|it| !live.contains_key(it)) {
-                if live.is_empty() || is_needed_by_load(key, saved) {
-                    return SparedObjects::MustBeLoaded;
+                if live.is_empty() {
+                    needed.push(Reach::all_of(&database.name_on_cluster));
+                } else if is_needed_by_load(key, saved) {
+                    needed.push(key.name.clone());
                 }
                 dropped.push((
                     key.kind,
                     format!("{}.{}", database.name_on_cluster, key.name),
                 ));
             }
+        }
+        if !needed.is_empty() {
+            return SparedObjects::MustBeLoaded(reach.widened_to(&needed));
         }
         if dropped.is_empty() {
             return SparedObjects::Exist;
