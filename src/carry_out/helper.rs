@@ -24,8 +24,8 @@ use crate::api::script::SCRIPT_LOADER_ARGV;
 use crate::api::writes::{ChangeFailure, ResourceKind, create_object, read_object};
 use crate::api::{Api, PodRef};
 use crate::decide::helper::{
-    GrastateChange, HELPER_CONTAINER_NAME, Helper, HelperLogError, check_admitted_pod,
-    confirm_grastate_written, missing_galera_library, parse_server_version,
+    HELPER_CONTAINER_NAME, Helper, HelperLogError, check_admitted_pod, missing_galera_library,
+    parse_server_version,
 };
 use crate::decide::operation::plan::action_results::ImageTestResult;
 use crate::model::cluster::snapshot::Snapshot;
@@ -232,29 +232,11 @@ impl<'a> HelperRunner<'a> {
         join_all(recoveries).await.into_iter().collect()
     }
 
-    /// Changes `grastate.dat`, and reads it back. After an error, the change may or may not have
-    /// been made.
-    pub async fn write_grastate(
-        &self,
-        helper: &Helper,
-        change: &GrastateChange,
-    ) -> Result<(), HelperPodError> {
-        let log = self
-            .with_helper_pod(helper, |pod| self.read_log(pod))
-            .await?;
-        match log {
-            Fact::Known(log) => {
-                confirm_grastate_written(&log, change).map_err(HelperPodError::WriteNotConfirmed)
-            }
-            Fact::Unknown(why) => Err(HelperPodError::LogUnreadable(why)),
-        }
-    }
-
     /// Runs a helper that changes a file, and checks its log. After an error, the file may or may not have changed.
     pub async fn run_confirmed(
         &self,
         helper: &Helper,
-        confirm: fn(&str) -> Result<(), HelperLogError>,
+        confirm: impl FnOnce(&str) -> Result<(), HelperLogError>,
     ) -> Result<(), HelperPodError> {
         match self
             .with_helper_pod(helper, |pod| self.read_log(pod))

@@ -11,7 +11,7 @@ use super::pod_name::PodName;
 ///
 /// Stops the server, finds the first cause in a helper pod, and does the least that helps: against
 /// a bad option, a missing image, too little memory, the wrong owner, or damaged logs and system
-/// tables. No file is deleted, and `operation abort` puts the originals back. Damaged InnoDB files
+/// tables. No data file is deleted, and `operation abort` puts the originals back. Damaged InnoDB files
 /// are read on a copy, and saved as a backup.
 ///
 /// On running servers it runs mariadb-upgrade if that is due, or repairs the tables of --table.

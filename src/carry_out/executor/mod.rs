@@ -148,7 +148,7 @@ impl StepExecutor<'_> {
                     .await?;
             }
             Action::RemoveBootstrapFile { ordinal, path } => {
-                self.remove_file(set, *ordinal, path, dry_run).await?;
+                self.remove_file(snapshot, *ordinal, path, dry_run).await?;
             }
             Action::WriteGvwstate {
                 bootstrap_node,

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use crate::api::writes::ChangeFailure;
 use crate::decide::galera::stop_record::{BootstrapNode, StoppedGrastate};
-use crate::decide::helper::{GrastateChange, Helper, HelperKind};
-use crate::decide::helper::{confirm_file_removed, confirm_gvwstate_written};
+use crate::decide::helper::{GrastateChange, Helper, HelperKind, HelperLogError, PodTemplateError};
+use crate::decide::helper::{
+    confirm_file_removed, confirm_grastate_written, confirm_gvwstate_written,
+};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
 use crate::model::galera::recovered::RecoveredPosition;
@@ -120,43 +122,32 @@ impl StepExecutor<'_> {
     ) -> Result<(), ChangeFailure> {
         let helper = self
             .helper_builder(set)
-            .write_grastate_helper(ordinal, None, datadir, change)
-            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
-        let Some(runner) = self
-            .prepare_helpers(set, std::slice::from_ref(&helper), dry_run)
-            .await?
-        else {
-            return Ok(());
-        };
-
-        let result = runner.write_grastate(&helper, change).await;
-        result.map_err(|error| {
-            runner.build_change_failure(format!("grastate.dat of {}: {error}", ordinal.name()))
-        })
+            .write_grastate_helper(ordinal, None, datadir, change);
+        self.change_file(
+            set,
+            (ordinal, "grastate.dat"),
+            helper,
+            |log| confirm_grastate_written(log, change),
+            dry_run,
+        )
+        .await
     }
 
     pub(super) async fn remove_file(
         &self,
-        set: &Workload,
+        snapshot: &Snapshot,
         ordinal: Ordinal,
         path: &str,
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
-        let helper = self
-            .helper_builder(set)
-            .remove_file_helper(ordinal, path)
-            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
-        let Some(runner) = self
-            .prepare_helpers(set, std::slice::from_ref(&helper), dry_run)
-            .await?
-        else {
-            return Ok(());
-        };
-
-        let result = runner.run_confirmed(&helper, confirm_file_removed).await;
-        result.map_err(|error| {
-            runner.build_change_failure(format!("{path} of {}: {error}", ordinal.name()))
-        })
+        let set = snapshot.workload_of(ordinal);
+        let helper = self.helper_builder(set).remove_file_helper(
+            ordinal,
+            scheduled_pod(snapshot, ordinal),
+            path,
+        );
+        self.change_file(set, (ordinal, path), helper, confirm_file_removed, dry_run)
+            .await
     }
 
     pub(super) async fn write_gvwstate(
@@ -172,21 +163,15 @@ impl StepExecutor<'_> {
         } = bootstrap_node;
         let helper = self
             .helper_builder(set)
-            .write_gvwstate_helper(ordinal, datadir, state_uuid)
-            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
-        let Some(runner) = self
-            .prepare_helpers(set, std::slice::from_ref(&helper), dry_run)
-            .await?
-        else {
-            return Ok(());
-        };
-
-        let result = runner
-            .run_confirmed(&helper, confirm_gvwstate_written)
-            .await;
-        result.map_err(|error| {
-            runner.build_change_failure(format!("gvwstate.dat of {}: {error}", ordinal.name()))
-        })
+            .write_gvwstate_helper(ordinal, datadir, state_uuid);
+        self.change_file(
+            set,
+            (ordinal, "gvwstate.dat"),
+            helper,
+            confirm_gvwstate_written,
+            dry_run,
+        )
+        .await
     }
 
     pub(super) async fn reset_grastate(
@@ -197,10 +182,25 @@ impl StepExecutor<'_> {
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let set = snapshot.workload_of(ordinal);
-        let helper = self
-            .helper_builder(set)
-            .reset_position_helper(ordinal, scheduled_pod(snapshot, ordinal), datadir)
-            .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
+        let helper = self.helper_builder(set).reset_position_helper(
+            ordinal,
+            scheduled_pod(snapshot, ordinal),
+            datadir,
+        );
+        let confirm = |log: &str| confirm_grastate_written(log, &GrastateChange::reset());
+        self.change_file(set, (ordinal, "grastate.dat"), helper, confirm, dry_run)
+            .await
+    }
+
+    async fn change_file(
+        &self,
+        set: &Workload,
+        (ordinal, file): (Ordinal, &str),
+        helper: Result<Helper, PodTemplateError>,
+        confirm: impl FnOnce(&str) -> Result<(), HelperLogError>,
+        dry_run: bool,
+    ) -> Result<(), ChangeFailure> {
+        let helper = helper.map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
         let Some(runner) = self
             .prepare_helpers(set, std::slice::from_ref(&helper), dry_run)
             .await?
@@ -208,11 +208,9 @@ impl StepExecutor<'_> {
             return Ok(());
         };
 
-        let result = runner
-            .write_grastate(&helper, &GrastateChange::reset())
-            .await;
+        let result = runner.run_confirmed(&helper, confirm).await;
         result.map_err(|error| {
-            runner.build_change_failure(format!("grastate.dat of {}: {error}", ordinal.name()))
+            runner.build_change_failure(format!("{file} of {}: {error}", ordinal.name()))
         })
     }
 }

@@ -114,7 +114,10 @@ impl HeldMember<'_> {
         }
         patch_if_unchanged(self.executor.api, kind, &before, &after, self.dry_run).await?;
 
-        if edit.object == EditedObject::MariaDb && !self.dry_run {
+        if edit.object == EditedObject::MariaDb
+            && !self.dry_run
+            && mariadb_object(self.snapshot).is_some_and(|it| !it.spec.is_suspended)
+        {
             for _ in 0..MAX_OPERATOR_POLLS {
                 if self.read(&EditedObject::Workload).await?.1["spec"]["template"]
                     != *self.sources.template()

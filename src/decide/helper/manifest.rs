@@ -177,13 +177,14 @@ impl HelperBuilder<'_> {
     pub fn remove_file_helper(
         &self,
         ordinal: Ordinal,
+        pod: Option<&Pod>,
         path: &str,
     ) -> Result<Helper, PodTemplateError> {
         let script = r#"rm -f "$1" && sync "${1%/*}" && echo 'kubectl-mariadb: removed'"#;
         self.data_writing_helper(
             ordinal,
             HelperKind::WriteStateFile,
-            None,
+            pod,
             path,
             &json!(["sh", "-c", script, "remove", path]),
         )

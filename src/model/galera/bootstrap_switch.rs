@@ -4,6 +4,12 @@ use std::collections::BTreeSet;
 
 /// The option file with which mariadb-operator bootstraps. Only the operator removes it.
 pub const OPERATOR_BOOTSTRAP_FILE: &str = "1-bootstrap.cnf";
+/// What makes a member bootstrap again after a failed attempt of the operator: that file, and a
+/// saved view in which the member is alone.
+pub const OPERATOR_BOOTSTRAP_LEFTOVERS: [&str; 2] = [
+    "/etc/mysql/mariadb.conf.d/1-bootstrap.cnf",
+    "/var/lib/mysql/gvwstate.dat",
+];
 
 const SWITCH_KEYWORDS: [&str; 3] = ["gcomm://", "wsrep_new_cluster", "wsrep-new-cluster"];
 /// The signs that a script checks the data directory, or searches for other members.

@@ -158,7 +158,32 @@ pub fn elect_from_files(
             },
         )
     });
-    elect_among(snapshot, &participants.collect(), recovered)
+    let mut election = elect_among(snapshot, &participants.collect(), recovered);
+    if let Some(ordinal) = member_that_failed_to_bootstrap(&election) {
+        election.outcome = ElectionOutcome::Elected {
+            ordinal,
+            tied_members: BTreeSet::new(),
+        };
+    }
+    election
+}
+
+/// A bootstrap that fails before it serves leaves a new state UUID only in `grastate.dat`. The
+/// databases still have one history, so that member can be elected unless another one is ahead.
+fn member_that_failed_to_bootstrap(election: &Election) -> Option<Ordinal> {
+    let ElectionOutcome::Refused(reasons) = &election.outcome else {
+        return None;
+    };
+    let [NoElectionReason::SeveralStateUuids(histories)] = &reasons[..] else {
+        return None;
+    };
+    election.candidates.iter().find_map(|(ordinal, candidate)| {
+        let of_database = candidate.electable_position()?.uuid;
+        let is_only_deviation = histories
+            .iter()
+            .all(|(uuid, members)| *uuid == of_database || members.iter().eq([ordinal]));
+        (is_only_deviation && candidate.data_lost_if_elected.is_empty()).then_some(*ordinal)
+    })
 }
 
 fn elect_among(

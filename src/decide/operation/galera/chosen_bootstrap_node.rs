@@ -230,8 +230,7 @@ pub fn accepts_loss_of_unreadable_data(
         })
 }
 
-/// The `galera bootstrap` commands for the most advanced member of each history. If all databases
-/// have one history, that member loses nothing: a failed bootstrap has only changed its `grastate.dat`.
+/// The `galera bootstrap` commands for the most advanced member of each history.
 pub fn commands_keeping_each_history(
     snapshot: &Snapshot,
     requested_members: Option<u32>,

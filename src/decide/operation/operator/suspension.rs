@@ -142,10 +142,12 @@ fn decide_unsuspend(snapshot: &Snapshot, view: &MariaDbObject, memo: &Memo) -> D
         }
         let steps =
             resume_operator_steps(snapshot, view, final_settings, memo.original_ordinal_range);
-        if let Some(primary) = source_of_named_primary(snapshot, view) {
-            return Decision::take([vec![record_primary_step(snapshot, primary)], steps].concat());
-        }
-        return Decision::take_with_notes(steps, pending_change_notes(snapshot, view));
+        let correction =
+            source_of_named_primary(snapshot, view).map(|it| record_primary_step(snapshot, it));
+        return Decision::take_with_notes(
+            correction.into_iter().chain(steps).collect(),
+            pending_change_notes(snapshot, view),
+        );
     }
 
     if let Some(why) = pending_operator_work(snapshot, view, &final_settings) {
@@ -210,6 +212,7 @@ fn pending_change_notes(snapshot: &Snapshot, view: &MariaDbObject) -> Vec<String
     let current = view.status.current_primary_index;
     if let (Some(desired), Some(current)) = (desired, current)
         && desired != current
+        && source_of_named_primary(snapshot, view).is_none()
     {
         notes.push(format!(
             "It then moves the primary from {} to {}.",

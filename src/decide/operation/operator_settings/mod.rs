@@ -159,6 +159,13 @@ pub fn suspend_operator_step(view: &MariaDbObject) -> Step {
     }
 }
 
+/// The member that an unfinished recovery of mariadb-operator has given its bootstrap switch.
+pub fn member_bootstrapped_by_operator(snapshot: &Snapshot) -> Option<Ordinal> {
+    let object = mariadb_object(snapshot).filter(|it| operator_considers_cluster_lost(it))?;
+    let pod = object.status.recovery.as_ref()?.bootstrap_pod.as_ref()?;
+    snapshot.desired_ordinals().find(|it| it.name() == *pod)
+}
+
 /// Checks that the suspended mariadb-operator has finished its current work, which it reports
 /// through the Ready condition.
 ///

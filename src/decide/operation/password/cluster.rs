@@ -4,7 +4,9 @@ use crate::decide::evidence::start_fault::describe_rejected_option;
 use crate::decide::galera::signs::has_signs_of_galera;
 use crate::decide::manager::mariadb_object;
 use crate::decide::operation::hold::lacks_primary_component;
-use crate::decide::operation::operator_settings::operator_considers_cluster_lost;
+use crate::decide::operation::operator_settings::{
+    member_bootstrapped_by_operator, operator_considers_cluster_lost,
+};
 use crate::decide::recover::are_probes_denied;
 use crate::decide::verdict::do_probes_log_in;
 use crate::model::cluster::member_lookup::member_pod;
@@ -37,14 +39,10 @@ pub fn choose_reset_route(snapshot: &Snapshot) -> ResetRoute {
     };
     let denying = || snapshot.members.keys().copied().filter(denies);
     let operator = mariadb_object(snapshot).filter(|it| it.recovers_galera());
-    if let Some(object) = operator.filter(|it| operator_considers_cluster_lost(it)) {
-        let bootstrap_pod = object
-            .status
-            .recovery
-            .as_ref()
-            .and_then(|it| it.bootstrap_pod.as_ref());
+    if operator.is_some_and(operator_considers_cluster_lost) {
         // That pod bootstraps at each start, so it is restarted only if no other has joined it.
-        let member = bootstrap_pod.and_then(|pod| denying().min_by_key(|it| it.name() == *pod));
+        let member = member_bootstrapped_by_operator(snapshot)
+            .and_then(|first| denying().min_by_key(|it| *it == first));
         // Our recovery says what to do about a fault that the operator would never get past.
         let otherwise = describe_rejected_option(snapshot)
             .map_or(ResetRoute::AwaitOperator, |_| ResetRoute::Recovery);

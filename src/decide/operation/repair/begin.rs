@@ -8,7 +8,8 @@ use crate::decide::advice::SpecChange;
 use crate::decide::evidence::exit::{ServerAvailability, server_availability};
 use crate::decide::evidence::start_fault::{StartFault, has_outdated_pod};
 use crate::decide::finding::NextCommand;
-use crate::decide::operation::hold::ServerHold;
+use crate::decide::operation::hold::{ServerHold, lacks_primary_component};
+use crate::decide::operation::operator_settings::member_bootstrapped_by_operator;
 use crate::decide::operation::plan::begin_decision::BeginDecision;
 use crate::decide::operation::plan::maintenance::{Diagnosis, Remedy, Treatment};
 use crate::decide::refusal::Refusal;
@@ -16,6 +17,7 @@ use crate::decide::rules::operations::NOT_REPAIRABLE;
 use crate::decide::verdict::compute_verdict;
 use crate::model::cluster::member_lookup::{member_datadir_state, member_pod};
 use crate::model::cluster::snapshot::Snapshot;
+use crate::model::galera::bootstrap_switch::OPERATOR_BOOTSTRAP_LEFTOVERS;
 use crate::model::kubernetes::WorkloadKind;
 use crate::model::names::Ordinal;
 use crate::model::start_failure::Cure;
@@ -55,13 +57,21 @@ pub fn member_to_repair(snapshot: &Snapshot) -> Option<Ordinal> {
         snapshot.desired_member_count() == 1
             && server_availability(snapshot, *it) == ServerAvailability::NotAcceptingSql
     };
-    first(&|fault| fault.cure() != Some(Cure::GaleraRecovery))
+    member_with_operators_switch(snapshot)
+        .filter(|it| StartFault::find(snapshot, *it).is_some())
+        .or_else(|| first(&|fault| fault.cure() != Some(Cure::GaleraRecovery)))
         .or_else(|| first(&|_| true))
         .or_else(|| {
             snapshot.desired_ordinals().find(|it| {
                 is_parked(it) || (has_no_server(it) && !is_server_process_running(snapshot, *it))
             })
         })
+}
+
+/// Each failed start has given it another state UUID. Once the fault is gone, it would found a
+/// second history, and the other members would discard their data.
+fn member_with_operators_switch(snapshot: &Snapshot) -> Option<Ordinal> {
+    member_bootstrapped_by_operator(snapshot).filter(|_| lacks_primary_component(snapshot))
 }
 
 /// False for a server that merely cannot be queried.
@@ -224,6 +234,11 @@ impl RepairRequest {
             remarks: Vec::new(),
             running_since: None,
             has_upgraded_tables: false,
+            bootstrap_files: member_with_operators_switch(snapshot)
+                .filter(|it| *it == ordinal)
+                .map_or_else(Vec::new, |_| {
+                    OPERATOR_BOOTSTRAP_LEFTOVERS.map(str::to_owned).into()
+                }),
         })
     }
 

@@ -59,6 +59,9 @@ pub struct StartRepair {
     remarks: Vec<String>,
     running_since: Option<Timestamp>,
     has_upgraded_tables: bool,
+    /// The paths of files that are still to be removed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    bootstrap_files: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -86,6 +89,18 @@ impl StartRepair {
             Maintenance::TestStart,
         );
         step.into_unconfirmed()
+    }
+
+    fn removal_step(&self, path: &str) -> Step {
+        let text = format!("remove {path}");
+        Step::new(
+            StepId::Repair(text.clone()),
+            (text, ", with which it would start a second cluster"),
+            Action::RemoveBootstrapFile {
+                ordinal: self.hold.ordinal,
+                path: path.to_owned(),
+            },
+        )
     }
 
     fn remedy_steps(&self, remedy: &Remedy) -> Vec<Step> {
@@ -282,7 +297,10 @@ impl Procedure for StartRepair {
                 .unwrap_or_else(|| self.decide_after_release(snapshot)));
         }
 
-        let mut decision = self.hold.decide_around(snapshot, work);
+        let removals = self.bootstrap_files.iter().map(|it| self.removal_step(it));
+        let mut decision = self
+            .hold
+            .decide_around(snapshot, removals.chain(work).collect());
         if let Decision::Proceed(plan) = &mut decision {
             plan.notes.push(format!(
                 "{} does not start: {}.",
@@ -294,7 +312,7 @@ impl Procedure for StartRepair {
             if snapshot.desired_member_count() > 1 && matches!(remedy, Some(Remedy::Edit(_))) {
                 plan.notes.push("The change applies to all members. If it is in the pod template, they are restarted one at a time afterwards.".to_owned());
             }
-            plan.notes.push("No file is deleted. If the test finds another fault, you get a new plan to confirm.".to_owned());
+            plan.notes.push("No data file is deleted. If the test finds another fault, you get a new plan to confirm.".to_owned());
         }
         Ok(decision)
     }
@@ -401,6 +419,9 @@ impl Procedure for StartRepair {
 
     fn record_result(&mut self, action: &Action, results: &ActionResults, _: bool) {
         self.has_upgraded_tables |= matches!(action, Action::UpgradeSystemTables { .. });
+        if let Action::RemoveBootstrapFile { path, .. } = action {
+            self.bootstrap_files.retain(|it| it != path);
+        }
         let Action::Maintain { work, .. } = action else {
             return;
         };

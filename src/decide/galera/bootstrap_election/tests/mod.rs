@@ -268,6 +268,34 @@ fn an_incomplete_copy_is_not_elected_even_if_all_others_are_unreadable() {
 }
 
 #[test]
+fn a_failed_bootstrap_founds_no_history() {
+    let mut snapshot = stopped_cluster([
+        &grastate_text(STATE_UUID, 56, 0),
+        &grastate_text(STATE_UUID, 57, 0),
+        &grastate_text(OTHER_STATE_UUID, -1, 1),
+    ]);
+    let files = BTreeMap::from_iter((0..3).map(|it| {
+        (
+            Ordinal::new(it),
+            member_files_mut(&mut snapshot, it).clone(),
+        )
+    }));
+    let outcome = |uuid, seqno| {
+        let recovered = recovered_positions([None, None, Some(&format!("{uuid}:{seqno}"))]);
+        elect_from_files(&snapshot, &files, &BTreeMap::new(), &recovered).outcome
+    };
+    assert_eq!(outcome(STATE_UUID, 58), elected(2, &[]));
+    assert!(matches!(
+        outcome(STATE_UUID, 56),
+        ElectionOutcome::Refused(_)
+    ));
+    assert!(matches!(
+        outcome(OTHER_STATE_UUID, 58),
+        ElectionOutcome::Refused(_)
+    ));
+}
+
+#[test]
 fn different_state_uuids_prevent_an_election() {
     let snapshot = stopped_cluster([
         &grastate_text(STATE_UUID, 58, 1),

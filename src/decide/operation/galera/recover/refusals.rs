@@ -10,6 +10,7 @@ use crate::decide::operation::galera::chosen_bootstrap_node::{
     command_accepting_unreadable_data_loss, commands_keeping_each_history,
 };
 use crate::decide::operation::galera::progress::RecoveryProgress;
+use crate::decide::operation::operator_settings::member_bootstrapped_by_operator;
 use crate::decide::recover::RecoveryStrategy;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
@@ -147,6 +148,14 @@ pub(super) fn election_impossible_refusal(
         refusal = refusal.suggest_plugin_command(&command);
     }
     if let [NoElectionReason::SeveralStateUuids(_)] = reasons {
+        // A resume would find the same histories.
+        refusal
+            .suggested_commands
+            .retain(|it| *it != Verb::Resume.command(name));
+        refusal.evidence.extend(member_bootstrapped_by_operator(snapshot).map(|it| format!("mariadb-operator has bootstrapped {}, which can give the same data a new state UUID", it.name())));
+        refusal
+            .evidence
+            .push("abort, then run one `galera bootstrap`: it keeps that member's data".to_owned());
         for command in commands_keeping_each_history(snapshot, members, election) {
             refusal = refusal.suggest_plugin_command(&command);
         }
