@@ -11,11 +11,13 @@ use crate::api::volumes::list_provisioning_classes;
 use crate::api::writes::ChangeFailure;
 use crate::api::writes::ResourceKind;
 use crate::api::writes::read_object;
+use crate::carry_out::backup::schedule_account::read_undeclared_account;
 use crate::carry_out::backup::schemas::read_hidden_databases;
 use crate::carry_out::helper::HelperRunner;
 use crate::carry_out::pod_admission::find_obstacle_to_next_pod;
 use crate::cli::CommandLine;
 use crate::cli::doctor::DoctorArgs;
+use crate::decide::backup::undeclared_accounts::schedule_without_accounts;
 use crate::decide::doctor::{audit_cluster, audit_without_stateful_set};
 use crate::decide::helper::HelperBuilder;
 use crate::decide::helper::HelperKind;
@@ -137,6 +139,9 @@ async fn read_clusters(
                     .await
                     .map_err(Into::into)
                     .into();
+            }
+            if schedule_without_accounts(snapshot).is_some() {
+                facts.undeclared_account = read_undeclared_account(&api, snapshot, limit).await;
             }
             facts.missing_backup_keys = find_missing_keys(&api, snapshot, &facts).await;
             (facts.helper_rejection, facts.next_pod_rejection) = tokio::join!(

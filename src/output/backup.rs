@@ -210,6 +210,8 @@ pub struct OperatorBackupReport {
     pub job: Option<String>,
     #[serde(rename = "seconds")]
     pub duration_seconds: u64,
+    /// Whether the operator has left the accounts out, as it does in dumps of Galera.
+    pub omits_accounts: bool,
 }
 
 impl OperatorBackupReport {
@@ -220,6 +222,7 @@ impl OperatorBackupReport {
         object: &str,
         job: Option<String>,
         elapsed: Duration,
+        omits_accounts: bool,
     ) -> Self {
         let Target {
             namespace,
@@ -232,6 +235,7 @@ impl OperatorBackupReport {
             object_name: object.to_owned(),
             job,
             duration_seconds: elapsed.as_secs(),
+            omits_accounts,
         }
     }
 }
@@ -252,6 +256,9 @@ impl CommandOutput for OperatorBackupReport {
                 .map_or_else(String::new, |job| format!(" (Job {job})"))
         );
         out.push_wrapped(Vec::new(), TextStyle::Good, &text);
+        if self.omits_accounts {
+            out.push_wrapped(Vec::new(), TextStyle::Warning, "It has no accounts. To save those without a User object, back up to a local file, a PVC or a bucket.");
+        }
     }
 
     fn name_lines(&self) -> Vec<String> {

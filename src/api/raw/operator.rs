@@ -230,6 +230,7 @@ impl RawOperatorBackup {
             uid: metadata.uid,
             created_at: metadata.creation_timestamp,
             schedule: string_at(&spec, "/schedule/cron"),
+            ignores_global_priv: bool_at(&spec, "/ignoreGlobalPriv"),
             is_suspended: bool_at(&spec, "/schedule/suspend").unwrap_or(false),
             complete_condition: parse_conditions(&status)
                 .into_iter()

@@ -10,12 +10,15 @@ use crate::api::writes::ChangeFailure;
 use crate::api::{Api, PodRef};
 use crate::carry_out::backup::schemas::read_hidden_databases;
 use crate::carry_out::random_password::generate_password;
+use crate::decide::backup::saved_accounts::managed_users;
 use crate::decide::backup::undeclared_accounts::find_undeclared_account;
 use crate::decide::schedules::{RootAccess, ScheduleAccount, ServerAccess};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::cluster::topology::{ReplicationPrimary, Topology};
+use crate::model::fact::{Fact, Why};
 use crate::model::quote::quote_string;
 use crate::observe::applications::client_access::read_operator_users;
+use crate::observe::unknown_on_timeout;
 
 /// An account without access to the database `mysql` sees only its own privileges.
 const ACCESS_QUERY: &str = "SELECT /* backup */ @@port, MAX(PRIVILEGE_TYPE = 'CREATE USER'), \
@@ -52,26 +55,31 @@ pub async fn read_server_access(
     })
 }
 
-/// An account that mariadb-operator would not create again. `None` also if that cannot be read.
+/// An account that mariadb-operator would not create again.
 pub async fn read_undeclared_account(
     api: &Api,
     snapshot: &Snapshot,
     limit: Duration,
-) -> Option<String> {
+) -> Fact<Option<String>> {
     let reading = async {
         let rows = execute(
             api,
             snapshot,
             &["SELECT /* backup */ DISTINCT CAST(User AS CHAR) FROM mysql.global_priv"],
         )
-        .await
-        .ok()?;
-        find_undeclared_account(
-            rows.into_iter().flatten().flatten().collect(),
-            &read_operator_users(api, snapshot).await.ok()?,
-        )
+        .await?;
+        let managed = managed_users(snapshot, snapshot.ordinal_range().first);
+        let names = rows
+            .into_iter()
+            .flatten()
+            .flatten()
+            .filter(|it| !managed.contains(it));
+        Ok::<_, Why>(find_undeclared_account(
+            names.collect(),
+            &read_operator_users(api, snapshot).await?,
+        ))
     };
-    timeout(limit, Box::pin(reading)).await.ok()?
+    unknown_on_timeout(limit, Box::pin(async { reading.await.into() })).await
 }
 
 pub async fn create_account(

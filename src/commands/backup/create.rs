@@ -17,6 +17,7 @@ use crate::decide::backup::databases::select_databases;
 use crate::decide::backup::request::{BackupRequest, choose_backup_location};
 use crate::decide::backup::saved_accounts::AccountScope;
 use crate::decide::backup::source::{catch_up_target, choose_backup_source};
+use crate::decide::backup::undeclared_accounts::operator_omits_accounts;
 use crate::decide::goal::Goal;
 use crate::decide::limited_account::{ADMINISTRATOR_HINT, limited_account};
 use crate::decide::unsupported::ensure_is_supported;
@@ -191,7 +192,8 @@ fn run_operator_backup(
             ObserveOptions::new(request.pod_timeout, process.clock).with_exec(false),
         );
 
-        let manager = observation.await?.objects.manager;
+        let snapshot = observation.await?;
+        let manager = &snapshot.objects.manager;
         // A scheduled dump is made by a Job alone.
         if kind == BackupKind::Physical
             && manager
@@ -238,6 +240,7 @@ fn run_operator_backup(
             name,
             job,
             started_at.elapsed(),
+            operator_omits_accounts(&snapshot, kind, name),
         ))
     };
     match run_async(false, work) {

@@ -23,8 +23,8 @@ use crate::cli::backup::{ScheduleArgs, ScheduleSettings, ScheduledMethod, Schedu
 use crate::cli::write::DryRun;
 use crate::commands::cluster::select_target_to_change;
 use crate::commands::confirm::ensure_confirmed;
+use crate::decide::backup::undeclared_accounts::operator_omits_accounts;
 use crate::decide::helper::HelperBuilder;
-use crate::decide::manager::mariadb_object;
 use crate::decide::schedules::ScheduleEncryption;
 use crate::decide::schedules::{
     NewPvcSpec, RootAccess, S3BucketAccess, ScheduleError, ScheduleManifests, ScheduleName,
@@ -36,7 +36,8 @@ use crate::failure::FailureKind;
 use crate::failure::{Exit, Failure};
 use crate::model::backup::encryption::KeySource;
 use crate::model::cluster::snapshot::Snapshot;
-use crate::model::operator::{BackupKind, ClusterMode};
+use crate::model::fact::Fact;
+use crate::model::operator::BackupKind;
 use crate::model::quote::shell_quote_if_needed;
 use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
@@ -374,9 +375,21 @@ async fn plan_schedule(
             )
             .await
         }
-        Some(_) => None,
+        Some(_) => Fact::Known(None),
     };
-    let scheduler = scheduler.or(unsaved_account.as_ref().map(|_| Scheduler::Cronjob));
+    let (scheduler, note) = match unsaved_account {
+        Fact::Known(None) => (scheduler, None),
+        Fact::Known(Some(account)) => (
+            Some(Scheduler::Cronjob),
+            Some(format!(
+                "A CronJob makes the backups, because those of mariadb-operator would lack the account {account}."
+            )),
+        ),
+        Fact::Unknown(why) => (
+            scheduler,
+            Some(format!("Whether there are such accounts is unknown: {why}")),
+        ),
+    };
     let mut wanted = build_schedule_manifests(
         objects,
         snapshot,
@@ -386,7 +399,7 @@ async fn plan_schedule(
         pod_timeout,
     )
     .await?;
-    wanted.notes.extend(unsaved_account.map(|it| format!("A CronJob makes the backups, because those of mariadb-operator would lack the account {it}.")));
+    wanted.notes.extend(note);
     // An interrupted command may have created it already.
     if uses_secret(&wanted.objects) && !uses_secret(&existing) {
         objects
@@ -445,12 +458,11 @@ async fn find_account_needing_cron_job(
     request: &ScheduleRequest,
     existing: &[Value],
     pod_timeout: Duration,
-) -> Option<String> {
-    if mariadb_object(snapshot)?.spec.mode != ClusterMode::Galera
-        || request.kind != BackupKind::Logical
+) -> Fact<Option<String>> {
+    if !operator_omits_accounts(snapshot, request.kind, request.name.as_str())
         || existing.iter().any(|it| it["kind"] == "Backup")
     {
-        return None;
+        return Fact::Known(None);
     }
     read_undeclared_account(api, snapshot, pod_timeout.max(Duration::from_secs(15))).await
 }

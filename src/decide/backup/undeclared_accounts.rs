@@ -4,6 +4,40 @@
 use serde_json::Value;
 
 use crate::decide::backup::saved_accounts::BUILT_IN_USERS;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::operator::{BackupKind, ClusterMode};
+
+/// Whether the backup object of this name leaves the accounts out. It need not exist yet.
+#[must_use]
+pub fn operator_omits_accounts(snapshot: &Snapshot, kind: BackupKind, name: &str) -> bool {
+    let mut objects = snapshot
+        .operator()
+        .into_iter()
+        .flat_map(|it| it.backups.known_items());
+    let setting = objects
+        .find(|it| it.kind == kind && it.name == name)
+        .and_then(|it| it.ignores_global_priv);
+    kind == BackupKind::Logical
+        && setting.unwrap_or_else(|| {
+            snapshot
+                .mariadb_object()
+                .is_some_and(|it| it.spec.mode == ClusterMode::Galera)
+        })
+}
+
+/// The name of a scheduled `Backup`, if no schedule of the operator saves the accounts.
+#[must_use]
+pub fn schedule_without_accounts(snapshot: &Snapshot) -> Option<&str> {
+    let mut active = snapshot
+        .operator()?
+        .backups
+        .known_items()
+        .filter(|it| it.schedule.is_some() && !it.is_suspended);
+    let first = active.clone().next()?;
+    active
+        .all(|it| operator_omits_accounts(snapshot, it.kind, &it.name))
+        .then_some(&first.name)
+}
 
 /// The first of a server's users and roles that a new cluster would lack.
 #[must_use]

@@ -1,5 +1,6 @@
 //! Checks the age of the last backup, and whether its schedules work and are up to date.
 
+use crate::decide::backup::undeclared_accounts::schedule_without_accounts;
 use crate::decide::check::{AuditFinding, CheckOutcome};
 use crate::decide::finding::{Finding, NextCommand, Verb};
 use crate::decide::limited_account::limited_account;
@@ -36,6 +37,7 @@ pub(super) fn check_backups(context: &AuditContext) -> Result<CheckOutcome, Why>
         })
         .collect();
     of_schedules.dedup();
+    of_schedules.extend(check_saved_accounts(context));
     of_schedules.extend(
         cron_jobs
             .clone()
@@ -98,6 +100,32 @@ fn check_partial_schedule(context: &AuditContext, job: &BackupCronJob) -> Option
     Some(
         AuditFinding::new(finding.with_evidence("not backed up", lack), fix)
             .with_commands([Verb::Explain.command("MDB910")]),
+    )
+}
+
+fn check_saved_accounts(context: &AuditContext) -> Option<AuditFinding> {
+    let mut cron_jobs = context.facts.backup_cron_jobs.known_items();
+    let has_own_schedule =
+        cron_jobs.any(|it| it.installed.is_some() && !it.is_suspended && !it.copies_binlogs);
+    let object = schedule_without_accounts(context.snapshot).filter(|_| !has_own_schedule)?;
+    let account = match &context.facts.undeclared_account {
+        Fact::Known(account) => account.clone()?,
+        Fact::Unknown(why) => format!("unknown: {why}"),
+    };
+    let finding = Finding::new(
+        &rules::SCHEDULE_PARTIAL,
+        format!(
+            "backup/{object} saves no accounts: those created by SQL would be missing after a restore"
+        ),
+    );
+    let fix = "Run `backup schedule` with --by cronjob, or declare each account as a User object.";
+    Some(
+        AuditFinding::new(finding.with_evidence("first such account", account), fix).with_commands(
+            [NextCommand::plugin(&format!(
+                "backup show {}",
+                context.cluster_name()
+            ))],
+        ),
     )
 }
 

@@ -68,6 +68,7 @@ impl Cluster {
                 .map(|it| (it, Fact::Known(ServerSettings::default())))
                 .collect(),
             hidden_databases: Fact::Known(Vec::new()),
+            undeclared_account: Fact::Known(None),
             missing_backup_keys: Vec::new(),
             helper_rejection: Fact::Known(None),
             next_pod_rejection: Fact::Known(None),

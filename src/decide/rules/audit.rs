@@ -188,9 +188,12 @@ annotations that you have chosen for helper pods, a policy may reject it.
 
 `kubectl mariadb backup schedule NAME --refresh` renews all these, and keeps all other settings.";
 
-    SCHEDULE_PARTIAL = "MDB615", Warning, "A backup schedule leaves databases out",
+    SCHEDULE_PARTIAL = "MDB615", Warning, "A backup schedule leaves databases or accounts out",
     "The server had no known root password, so the Jobs log in with the account of the application. That account sees neither other \
 databases nor accounts, and no backup has them.
 
-Give root a password (MDB910), and repeat `backup schedule` with its options and `--password-from`.";
+Give root a password (MDB910), and repeat `backup schedule` with its options and `--password-from`.
+
+The dumps that mariadb-operator makes of Galera have no accounts either. A new cluster gets only those with a `User` object. \
+`backup schedule` with `--by cronjob` saves all.";
 }

@@ -18,6 +18,8 @@ pub struct OperatorBackup {
     /// Whether `spec.schedule.suspend` is set: the object is only a template, or its schedule is
     /// switched off.
     pub is_suspended: bool,
+    /// `spec.ignoreGlobalPriv`, which leaves the accounts out of a dump.
+    pub ignores_global_priv: Option<bool>,
     /// Where the backup's files are stored, in the form that `backup list` accepts.
     pub storage_location: Option<String>,
     /// The object's `Complete` condition. Up to operator version 26.6, it is `True` even if the Job

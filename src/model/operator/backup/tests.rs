@@ -31,6 +31,7 @@ fn nightly_backup(complete: Option<(bool, &str, &str)>, runs: Vec<BackupRun>) ->
         complete_condition,
         last_scheduled_at: None,
         last_one_off_success_at: None,
+        ignores_global_priv: None,
         runs: Fact::Known(runs),
     }
 }

@@ -66,6 +66,11 @@ pub(super) fn manual_groups() -> Vec<TestGroup> {
             &ClusterShape::operator(ClusterKind::Galera, V11_8),
             crate::operator_leftovers::recovery_ends_healthy,
         ),
+        trial(
+            "unsaved_accounts",
+            &ClusterShape::operator(ClusterKind::Galera, V11_8),
+            crate::operator_leftovers::unsaved_accounts_are_found,
+        ),
         trial("quotas", &deployment, crate::rehearsal::judges_quotas),
         trial(
             "admission_policy",
