@@ -16,10 +16,12 @@ use crate::decide::helper::{
     HELPER_CONTAINER_NAME, Helper, HelperBuilder, exclusive_mount_conflict,
 };
 use crate::decide::memory::{ClientProgram, ContainerMemory};
+use crate::model::backup::Database;
 use crate::model::cluster::member_lookup::{member_pod, responding_server};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::Pod;
 use crate::model::names::Ordinal;
+use crate::model::quote::to_hex;
 use crate::process::Clock;
 
 const SCRIPT: &str = include_str!("client_site.sh");
@@ -115,12 +117,21 @@ pub struct ClientTarget<'a> {
     pub snapshot: &'a Snapshot,
     pub member: Ordinal,
     pub clock: Clock,
+    /// Those whose rows a dump reads. Empty: all.
+    pub databases: &'a [Database],
 }
 
 impl ClientTarget<'_> {
     fn container(self) -> ClientSite {
         let ip = member_pod(self.snapshot, self.member).and_then(|it| it.ip.clone());
-        ClientSite::beside(&PodRef::for_member(self.snapshot, self.member), ip)
+        let mut site = ClientSite::beside(&PodRef::for_member(self.snapshot, self.member), ip);
+        let names = self
+            .databases
+            .iter()
+            .map(|it| format!("_utf8 X'{}'", to_hex(it.name.as_bytes())));
+        site.variables
+            .push(("measured_databases", Vec::from_iter(names).join(", ")));
+        site
     }
 
     /// `None` if the container has no memory limit.
@@ -149,6 +160,7 @@ impl ClientTarget<'_> {
                 unfilled_pool: pool << 10,
                 data_on_disk: data << 10,
                 largest_possible_row: row << 10,
+                loses_data_with_pod: self.snapshot.folder_lost_with_pod(self.member).is_some(),
                 logs_changes: responding_server(self.snapshot, self.member)
                     .is_none_or(|it| it.binlog.is_enabled || it.galera.is_some()),
             };
@@ -176,24 +188,31 @@ impl ClientTarget<'_> {
             })
     }
 
-    /// Fails if the server has no room to send its rows, even to a client in another pod.
-    pub async fn ensure_dump_is_safe(self) -> Result<(), NoClientSite> {
-        match self.measure(ClientProgram::Dump).await? {
-            Some(mut measured) => self.ensure_rows_fit(&mut measured.memory).await,
-            None => Ok(()),
+    /// Fails if the server is known to have no room to send its rows, even to a client in another pod.
+    pub async fn ensure_dump_is_safe(self) -> Result<(), String> {
+        if let Ok(Some(mut measured)) = self.measure(ClientProgram::Dump).await
+            && let Err(NoClientSite::NoRoom(why)) = self.ensure_rows_fit(&mut measured.memory).await
+        {
+            return Err(why);
         }
+        Ok(())
     }
 
     async fn ensure_rows_fit(self, memory: &mut ContainerMemory) -> Result<(), NoClientSite> {
         let check = |it: &ContainerMemory| it.ensure_server_survives(ClientProgram::Dump, false);
-        // An estimate is no reason to refuse a backup.
-        if check(memory).is_err() {
+        // An estimate is no reason to refuse a backup, unless the measurement is a risk itself.
+        if check(memory).is_err() && memory.can_measure_rows() {
             memory.largest_possible_row = Box::pin(self.measure_largest_row()).await?;
         }
         let pod = self.snapshot.pod_name(self.member);
+        let has = if memory.can_measure_rows() {
+            "has"
+        } else {
+            "may have"
+        };
         check(memory).map_err(|it| {
             NoClientSite::NoRoom(format!(
-                "{pod} has rows so large that {it}; `backup create --method physical` reads no \
+                "{pod} {has} rows so large that {it}; `backup create --method physical` reads no \
                  rows"
             ))
         })

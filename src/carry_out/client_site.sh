@@ -1,5 +1,7 @@
 # shellcheck shell=sh disable=SC2154
 # Tells whether a client fits beside the server, and whether one in another pod has the same privileges. After client.sh and common.sh.
+# Set by the caller: measured_databases (SQL strings, separated by commas; empty for all).
+is_measured="TABLE_SCHEMA NOT IN ('information_schema', 'mysql', 'performance_schema', 'sys')${measured_databases:+ AND CONCAT(TABLE_SCHEMA) IN ($measured_databases)}"
 
 print_login() {
   find_server
@@ -15,9 +17,9 @@ measure_memory() {
   home=$(ask 'SELECT @@datadir')
   largest_table=0
   [ "$1" != rows ] || largest_table="(SELECT 1048576 + COALESCE(MAX(DATA_LENGTH), 0) FROM information_schema.TABLES
-    WHERE TABLE_SCHEMA NOT IN ('information_schema', 'mysql', 'performance_schema', 'sys') AND TABLE_NAME IN
+    WHERE $is_measured AND TABLE_NAME IN
       (SELECT TABLE_NAME FROM information_schema.COLUMNS WHERE CHARACTER_OCTET_LENGTH > 1048576
-        AND TABLE_SCHEMA NOT IN ('information_schema', 'mysql', 'performance_schema', 'sys')))"
+        AND $is_measured))"
   of_server=$(ask "SELECT @@port, LEAST(@@max_allowed_packet, $largest_table) DIV 1024, VARIABLE_VALUE * @@innodb_page_size DIV 1024
     FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'INNODB_BUFFER_POOL_PAGES_FREE'")
   echo "kubectl-mariadb: memory $of_server $(print_used_memory) $(du -sk "$home"/*/ "$home"/ibdata* 2>/dev/null | sum_first_words)"
@@ -25,13 +27,13 @@ measure_memory() {
 }
 
 print_length_queries() {
-  query --raw <<'SQL'
+  query --raw <<SQL
 SET group_concat_max_len = 1048576;
 SELECT CONCAT('SELECT GREATEST(@n, IFNULL(MAX(',
-    GROUP_CONCAT('IFNULL(LENGTH(`', REPLACE(COLUMN_NAME, '`', '``'), '`), 0)' SEPARATOR '+'),
-    '), 0)) INTO @n FROM `', REPLACE(TABLE_SCHEMA, '`', '``'), '`.`', REPLACE(TABLE_NAME, '`', '``'), '`;')
+    GROUP_CONCAT('IFNULL(LENGTH(\`', REPLACE(COLUMN_NAME, '\`', '\`\`'), '\`), 0)' SEPARATOR '+'),
+    '), 0)) INTO @n FROM \`', REPLACE(TABLE_SCHEMA, '\`', '\`\`'), '\`.\`', REPLACE(TABLE_NAME, '\`', '\`\`'), '\`;')
   FROM information_schema.COLUMNS WHERE CHARACTER_OCTET_LENGTH > 1048576
-    AND TABLE_SCHEMA NOT IN ('information_schema', 'mysql', 'performance_schema', 'sys')
+    AND $is_measured
     AND (TABLE_SCHEMA, TABLE_NAME) IN (SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES WHERE DATA_LENGTH > 1048576)
   GROUP BY BINARY TABLE_SCHEMA, BINARY TABLE_NAME;
 SQL

@@ -36,13 +36,27 @@ pub struct ContainerMemory {
     pub largest_possible_row: u64,
     /// Whether it has a binary log, or is a member of Galera.
     pub logs_changes: bool,
+    pub loses_data_with_pod: bool,
 }
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the server could be OOMKilled at its memory limit of {}Mi: raise that to {}Mi or more, or lower innodb_buffer_pool_size", .limit / MIB, .required.div_ceil(MIB))]
+#[error("the server could be OOMKilled at its memory limit of {}Mi: {}", .limit / MIB, self.advice())]
 pub struct MemoryShortage {
     limit: u64,
     required: u64,
+    loses_data_with_pod: bool,
+}
+
+impl MemoryShortage {
+    fn advice(&self) -> String {
+        if self.loses_data_with_pod {
+            return "lower innodb_buffer_pool_size with SET GLOBAL, because a new limit would delete the pod with its data".to_owned();
+        }
+        format!(
+            "raise that to {}Mi or more, or lower innodb_buffer_pool_size",
+            self.required.div_ceil(MIB)
+        )
+    }
 }
 
 impl ContainerMemory {
@@ -88,6 +102,11 @@ impl ContainerMemory {
         self.free_for(program) >= self.generous_need(program)
     }
 
+    /// Measuring the rows takes a client and one copy of a row, which the server may keep.
+    pub const fn can_measure_rows(self) -> bool {
+        self.used + RESERVE_BYTES <= self.limit
+    }
+
     /// The size at which a dump in the container is to fail. The rest is for the server's copies of a row.
     pub fn dump_allowance(self) -> u64 {
         (self.free_for(ClientProgram::Dump) / 2).max(SMALL_CLIENT_BYTES)
@@ -104,7 +123,11 @@ impl ContainerMemory {
             ClientProgram::Load {
                 largest_statement_bytes: bytes @ ORDINARY_STATEMENT_BYTES..,
                 ..
-            } => self.logging_need(bytes) + bytes * if is_in_container { 9 } else { 6 },
+            } => {
+                RESERVE_BYTES
+                    + self.logging_need(bytes)
+                    + bytes * if is_in_container { 9 } else { 6 }
+            }
             // The server keeps two copies of the largest row, and probes must still fit beside them.
             ClientProgram::Dump
                 if is_in_container || self.largest_possible_row >= ORDINARY_STATEMENT_BYTES =>
@@ -119,6 +142,7 @@ impl ContainerMemory {
         }
         Err(MemoryShortage {
             limit: self.limit,
+            loses_data_with_pod: self.loses_data_with_pod,
             required: used + RESERVE_BYTES + self.generous_need(program),
         })
     }

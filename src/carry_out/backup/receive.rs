@@ -60,7 +60,10 @@ impl BackupTask<'_> {
             _ => ClientProgram::PhysicalCopy,
         };
         match self.member {
-            Some(member) => Box::pin(member.with_room_for(program, work)).await,
+            Some(mut member) => {
+                member.databases = &self.contents.databases;
+                Box::pin(member.with_room_for(program, work)).await
+            }
             None => Ok(Box::pin(work(&ClientSite::beside(&self.pod, None))).await),
         }
     }

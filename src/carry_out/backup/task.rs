@@ -192,6 +192,7 @@ impl<'a> BackupTask<'a> {
                 snapshot,
                 member: ordinal,
                 clock,
+                databases: &[],
             }),
             member_traffic_encryption: MemberTrafficEncryption::from_snapshot(snapshot),
             method,

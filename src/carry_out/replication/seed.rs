@@ -178,6 +178,7 @@ impl StepExecutor<'_> {
                 snapshot,
                 member: donor,
                 clock: self.clock,
+                databases: &[],
             },
             member_traffic_encryption: MemberTrafficEncryption::from_snapshot(snapshot),
             datadir,

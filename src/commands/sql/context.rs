@@ -138,6 +138,7 @@ impl SqlContext {
             snapshot,
             member,
             clock,
+            databases: &[],
         }
         .measure(program)
         .await;

@@ -7,6 +7,7 @@ const STARTED: ContainerMemory = ContainerMemory {
     data_on_disk: 30 * MIB,
     largest_possible_row: 16 * MIB,
     logs_changes: false,
+    loses_data_with_pod: false,
 };
 
 #[test]
@@ -27,8 +28,10 @@ fn a_large_statement_needs_a_helper_and_a_huge_one_the_named_limit() {
         total_bytes: 900 * MIB,
     };
     assert!(STARTED.has_ample_room(load(1)));
-    assert!(STARTED.ensure_server_survives(load(14), true).is_err());
-    assert!(STARTED.ensure_server_survives(load(14), false).is_ok());
+    assert!(STARTED.ensure_server_survives(load(10), true).is_err());
+    assert!(STARTED.ensure_server_survives(load(10), false).is_ok());
+    // Its copies alone would just fit.
+    assert!(STARTED.ensure_server_survives(load(14), false).is_err());
 
     let limit = STARTED
         .ensure_server_survives(load(60), false)
@@ -82,4 +85,19 @@ fn a_binary_log_needs_room_for_further_copies_of_a_large_row() {
             .ensure_server_survives(load, true)
             .is_ok()
     );
+}
+
+#[test]
+fn a_higher_limit_is_no_advice_for_data_in_the_pod() {
+    let full = ContainerMemory {
+        used: 497 * MIB,
+        loses_data_with_pod: true,
+        ..STARTED
+    };
+    assert!(!full.can_measure_rows());
+    let message = full
+        .ensure_server_survives(ClientProgram::Dump, false)
+        .unwrap_err()
+        .to_string();
+    assert!(message.contains("SET GLOBAL") && !message.contains("raise"));
 }

@@ -286,6 +286,7 @@ impl Restorer<'_> {
             snapshot: self.snapshot,
             member: self.ordinal,
             clock: self.clock,
+            databases: &[],
         };
         let program = load_program(&self.job.scope, inventory);
         Box::pin(server.with_room_for(program, async |site| work(site, encoding).await))

@@ -12,6 +12,7 @@ use crate::api::PodRef;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::backup::storage::local::remove_local_backup;
 use crate::carry_out::backup::{BackupTask, read_server_contents};
+use crate::carry_out::client_site::ClientTarget;
 use crate::cli::CommandLine;
 use crate::cli::copy::CopyArgs;
 use crate::cli::operation::ClusterChangeArgs;
@@ -154,6 +155,19 @@ impl<'a> CopyRun<'a> {
             .databases;
         let selected = select_databases(all.clone(), &args.database, &pod.name)?;
         copy.check_databases(&select_databases(all, &[], &pod.name)?, &selected)?;
+        // The pause of the writes runs further clients in the container, before the dump checks this.
+        if args.is_final {
+            let dumped = ClientTarget {
+                api: &source.cluster.api,
+                snapshot: &source.snapshot,
+                member: server,
+                clock: process.clock,
+                databases: &selected,
+            };
+            Box::pin(dumped.ensure_dump_is_safe())
+                .await
+                .map_err(Failure::refused)?;
+        }
 
         let mut restore_args = RestoreArgs {
             // The local files are named after this.

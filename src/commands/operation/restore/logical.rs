@@ -481,6 +481,7 @@ impl LogicalRestorePreparation<'_> {
             snapshot,
             member: server,
             clock: site.process.clock,
+            databases: &[],
         };
         let program = load_program(&scope, &inventory);
         if let Some(measured) = target
