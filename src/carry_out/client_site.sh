@@ -11,12 +11,20 @@ print_login() {
   echo "kubectl-mariadb: login $user $host_name $(ask 'SHOW GRANTS' | sed -n 's/ TO .*//p' | grep -v '^GRANT PROXY' | sort | tr '\n' ' ')"
 }
 
+# An SQL expression for the size of a table. Its statistics can lack a few large rows for good, so its file counts too.
+print_table_size() {
+  echo "GREATEST(DATA_LENGTH, CASE CONCAT(CAST(CONVERT(TABLE_SCHEMA USING filename) AS BINARY), '/', CAST(CONVERT(TABLE_NAME USING filename) AS BINARY))"
+  (cd "$(ask 'SELECT @@datadir')" && find . -name '*.ibd' -size +4096k -exec du -k {} +) 2>/dev/null |
+    sed -n "s|^\([0-9]*\)[[:space:]]*\./\([A-Za-z0-9_@/]*\)[#.].*|WHEN '\2' THEN \1 * 1024|p"
+  echo "WHEN '' THEN 0 ELSE 0 END)"
+}
+
 # The numbers of the line "memory" are the port, and then KiB. With the argument "rows", their possible size is estimated.
 measure_memory() {
   print_login
   home=$(ask 'SELECT @@datadir')
   largest_table=0
-  [ "$1" != rows ] || largest_table="(SELECT 1048576 + COALESCE(MAX(DATA_LENGTH), 0) FROM information_schema.TABLES
+  [ "$1" != rows ] || largest_table="(SELECT 1048576 + COALESCE(MAX($(print_table_size)), 0) FROM information_schema.TABLES
     WHERE $is_measured AND TABLE_NAME IN
       (SELECT TABLE_NAME FROM information_schema.COLUMNS WHERE CHARACTER_OCTET_LENGTH > 1048576
         AND $is_measured))"
@@ -34,7 +42,7 @@ SELECT CONCAT('SELECT GREATEST(@n, IFNULL(MAX(',
     '), 0)) INTO @n FROM \`', REPLACE(TABLE_SCHEMA, '\`', '\`\`'), '\`.\`', REPLACE(TABLE_NAME, '\`', '\`\`'), '\`;')
   FROM information_schema.COLUMNS WHERE CHARACTER_OCTET_LENGTH > 1048576
     AND $is_measured
-    AND (TABLE_SCHEMA, TABLE_NAME) IN (SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES WHERE DATA_LENGTH > 1048576)
+    AND (TABLE_SCHEMA, TABLE_NAME) IN (SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES WHERE $(print_table_size) > 1048576)
   GROUP BY BINARY TABLE_SCHEMA, BINARY TABLE_NAME;
 SQL
 }

@@ -112,6 +112,12 @@ impl ContainerMemory {
         (self.free_for(ClientProgram::Dump) / 2).max(SMALL_CLIENT_BYTES)
     }
 
+    /// `pvc move` sends the files from the container, and then counts all rows, which fills the buffer pool.
+    pub fn ensure_move_fits(self) -> Result<(), MemoryShortage> {
+        self.ensure_server_survives(ClientProgram::PhysicalCopy, true)?;
+        self.ensure_server_survives(ClientProgram::Dump, true)
+    }
+
     /// Fails if what the program is likely to take does not fit. A server holds six copies of a statement.
     pub fn ensure_server_survives(
         self,

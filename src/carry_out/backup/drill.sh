@@ -183,7 +183,8 @@ check() {
   echo "$done"
 }
 
-# Makes the files fit for every server of a cluster, and shuts the server down. $events: a list in SQL of the scheduled events that ran.
+# Makes the files fit for every server of a cluster, and shuts the server down. $events: a list in SQL of the scheduled events that ran,
+# each as DATABASE.NAME, or as .NAME for any database.
 # $made: the version that made the backup, if it is known.
 #
 # The events are disabled, and marked by originator 0 for the one server that will run them. The probes of the official image have an account whose
@@ -201,7 +202,7 @@ finish() {
   query >&2 <<SQL || fail "the restored files could not be adapted to the cluster"
 SET GLOBAL gtid_slave_pos = '';
 $(ask "SELECT CONCAT('DROP DATABASE ', SCHEMA_NAME, ';') FROM information_schema.SCHEMATA WHERE SCHEMA_NAME RLIKE '^kubectl_mariadb_[a-z0-9_]*\$'")
-UPDATE mysql.event SET originator = IF(status = 'ENABLED' OR name IN ($events), 0, 4294967295), status = 'SLAVESIDE_DISABLED' WHERE status <> 'DISABLED';
+UPDATE mysql.event SET originator = IF(status = 'ENABLED' OR CONCAT(db, '.', name) IN ($events) OR CONCAT('.', name) IN ($events), 0, 4294967295), status = 'SLAVESIDE_DISABLED' WHERE status <> 'DISABLED';
 SET @probes = (SELECT COUNT(*) FROM mysql.global_priv WHERE $probes);
 UPDATE mysql.global_priv SET Priv = JSON_SET(Priv, '\$.authentication_string', PASSWORD('$probe')) WHERE $probes AND @probes = 3;
 DROP USER '$MARIADB_ROOT_USER'@localhost;

@@ -164,7 +164,7 @@ impl PreparedDump {
     pub(super) fn shell_commands(
         &self,
         databases: &[String],
-        events: &[String],
+        events: &[(Option<&str>, &str)],
         options: &DumpOptions,
     ) -> String {
         let plan = &self.plan;
@@ -297,7 +297,7 @@ fn printf_command(text: &str) -> String {
 
 /// Builds a `sed` program that rewrites a dump so that the scheduled `events` are enabled in it. It
 /// is for dumps of a server on which they are disabled.
-fn sed_program_to_enable_events(events: &[String]) -> String {
+fn sed_program_to_enable_events(events: &[(Option<&str>, &str)]) -> String {
     let escape = |letter: char| {
         if "/\\.*[]^$".contains(letter) {
             vec!['\\', letter]
@@ -305,17 +305,21 @@ fn sed_program_to_enable_events(events: &[String]) -> String {
             vec![letter]
         }
     };
-    let command = |name: &String| {
-        let name: String = quote_name(name).chars().flat_map(escape).collect();
+    let pattern = |name: &str| String::from_iter(quote_name(name).chars().flat_map(escape));
+    // The hold space has the latest `USE`.
+    let command = |(database, name): &(Option<&str>, &str)| {
+        let database = database
+            .filter(|it| !it.contains('\n'))
+            .map_or_else(|| "^".to_owned(), |it| format!("^USE {};", pattern(it)));
         format!(
-            "/^\\/\\*!50106 CREATE\\*\\/ .* EVENT {name} ON SCHEDULE /s/ PRESERVE DISABLE ON SLAVE / PRESERVE ENABLE /\n"
+            "/^\\/\\*!50106 CREATE\\*\\/ .* EVENT {} ON SCHEDULE /{{x;/{database}/{{x;s/ PRESERVE DISABLE ON SLAVE / PRESERVE ENABLE /;x;}};x;}}\n",
+            pattern(name)
         )
     };
 
-    events
-        .iter()
-        .filter(|name| !name.contains('\n'))
-        .map(command)
+    let commands = events.iter().filter(|it| !it.1.contains('\n')).map(command);
+    std::iter::once("/^USE `/h\n".to_owned())
+        .chain(commands)
         .collect()
 }
 

@@ -238,14 +238,15 @@ impl PhysicalRestoreStep<'_> {
         // that.
         let has_recorded_events =
             backup.origin.is_some() && backup.method != BackupCreationMethod::Offline;
-        let enabled_events = if has_recorded_events {
-            backup.contents.events.clone()
-        } else {
-            read_enabled_events(api, self.snapshot).await
-        };
+        let mut contents = backup.contents.clone();
+        if !has_recorded_events {
+            contents.set_enabled_events(read_enabled_events(api, self.snapshot).await);
+        }
         let event_literals: Vec<String> = [quote_string("")]
             .into_iter()
-            .chain(enabled_events.iter().map(|name| quote_string(name)))
+            .chain(contents.enabled_events().iter().map(|(database, name)| {
+                quote_string(&format!("{}.{name}", database.unwrap_or("")))
+            }))
             .collect();
         let backup_version = backup
             .origin

@@ -86,9 +86,9 @@ pub async fn read_server_contents(
     })
 }
 
-/// Returns the names of the scheduled events that are enabled on any server that is not a replica.
+/// Returns the database and name of each event that is enabled on any server that is not a replica.
 /// Servers that cannot be queried are skipped.
-pub async fn read_enabled_events(api: &Api, snapshot: &Snapshot) -> Vec<String> {
+pub async fn read_enabled_events(api: &Api, snapshot: &Snapshot) -> Vec<(String, String)> {
     let is_source = |server: &Server| server.channels.is_empty();
     let sources = snapshot
         .members
@@ -100,15 +100,12 @@ pub async fn read_enabled_events(api: &Api, snapshot: &Snapshot) -> Vec<String> 
             .await
             .ok()?;
         let rows = connection
-            .execute("SELECT EVENT_NAME FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'")
+            .execute("SELECT EVENT_SCHEMA, EVENT_NAME FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'")
             .await
             .ok()?;
         connection.close();
         Some(
-            rows.into_iter()
-                .flatten()
-                .flatten()
-                .collect::<Vec<String>>(),
+            rows.into_iter().filter_map(|row| { let [database, name] = row.try_into().ok()?; database.zip(name) })
         )
     });
 
@@ -314,7 +311,7 @@ impl<'a> BackupTask<'a> {
             notes += &format_note_lines("missing", &dump.plan.missing_parts);
             notes += &format_note_lines("left out", &dump.plan.omission_notes);
             notes += &format_note_lines("account", &dump.account_names);
-            dump.shell_commands(&databases, &self.contents.events, options)
+            dump.shell_commands(&databases, &self.contents.enabled_events(), options)
         } else {
             "copy".to_owned()
         };

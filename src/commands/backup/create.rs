@@ -299,7 +299,7 @@ pub(in crate::commands) async fn prepare_backup_task<'a>(
     server_contents.databases =
         select_databases(server_contents.databases, databases, &task.pod.name)?;
     server_contents.has_all_databases = Some(databases.is_empty());
-    server_contents.events = events;
+    server_contents.set_enabled_events(events);
     server_contents.data_directories = Some(data_directories);
     server_contents.server_settings = settings.map_err(|it| unobserved_error(it.into()))?;
     if snapshot

@@ -125,6 +125,9 @@ impl DumpExtraction<'_> {
                 );
                 contents.events.clone_from(&backup.contents.events);
                 contents
+                    .qualified_events
+                    .clone_from(&backup.contents.qualified_events);
+                contents
                     .data_directories
                     .clone_from(&backup.contents.data_directories);
                 contents.server_settings = changes

@@ -4,18 +4,25 @@ use super::context::{OperationContext, run_with_context};
 use super::new_operation::begin_operation;
 use crate::api::Api;
 use crate::carry_out::backup::new_volume::ensure_volume_can_be_had;
+use crate::carry_out::client_site::ClientTarget;
 use crate::carry_out::maintenance::read_move_facts;
 use crate::carry_out::operation::prepare::missing_information_failure;
 use crate::cli::CommandLine;
 use crate::cli::pvc::PvcMoveArgs;
+use crate::decide::finding::NextCommand;
+use crate::decide::memory::ClientProgram;
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::pvc::relocate::begin::{MoveRequest, MoveTarget};
-use crate::decide::pod_loss::unmovable_refusal;
+use crate::decide::pod_loss::{copies_running_server, unmovable_refusal};
+use crate::decide::refusal::Refusal;
+use crate::decide::rules::volumes::NOT_MOVABLE;
 use crate::failure::{Exit, Failure};
+use crate::model::cluster::member_lookup::responding_server;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Target;
 use crate::observe::observe_cluster;
 use crate::output::Printer;
-use crate::process::{Process, run_until_interrupted};
+use crate::process::{Clock, Process, run_until_interrupted};
 
 pub fn run_pvc_move(
     request: &CommandLine,
@@ -46,6 +53,36 @@ pub fn run_pvc_move(
     )
 }
 
+/// The files of a running server are read in its container, whose end may delete them.
+async fn memory_refusal(
+    api: &Api,
+    snapshot: &Snapshot,
+    clock: Clock,
+) -> Result<Option<Refusal>, Failure> {
+    let member = snapshot.ordinal_range().first;
+    if !copies_running_server(snapshot, member) || responding_server(snapshot, member).is_none() {
+        return Ok(None);
+    }
+    let server = ClientTarget {
+        api,
+        snapshot,
+        member,
+        clock,
+        databases: &[],
+    };
+    let measured = server
+        .measure(ClientProgram::PhysicalCopy)
+        .await
+        .map_err(|it| missing_information_failure(it.into()))?;
+    let shortage = measured.and_then(|it| it.memory.ensure_move_fits().err());
+    Ok(shortage.map(|shortage| {
+        let shrinking = "SET GLOBAL innodb_buffer_pool_size = @@innodb_buffer_pool_size DIV 2";
+        Refusal::new(&NOT_MOVABLE, format!("during the move, {shortage}")).with_command(
+            NextCommand::sql_write(&snapshot.target.name, &snapshot.pod_name(member), shrinking),
+        )
+    }))
+}
+
 async fn read_request(
     context: &OperationContext<'_>,
     api: &Api,
@@ -62,6 +99,9 @@ async fn read_request(
         refusal: unmovable_refusal(&snapshot),
         ..MoveRequest::default()
     };
+    if request.refusal.is_none() {
+        request.refusal = Box::pin(memory_refusal(api, &snapshot, context.process.clock)).await?;
+    }
     if request.refusal.is_some() {
         return Ok(request);
     }

@@ -95,6 +95,7 @@ fn a_higher_limit_is_no_advice_for_data_in_the_pod() {
         ..STARTED
     };
     assert!(!full.can_measure_rows());
+    assert!(STARTED.ensure_move_fits().is_ok() && full.ensure_move_fits().is_err());
     let message = full
         .ensure_server_survives(ClientProgram::Dump, false)
         .unwrap_err()

@@ -111,7 +111,8 @@ request to anything above the current size.";
 
     NOT_MOVABLE = "MDB779", Error, "The data cannot be moved to another volume in place",
     "`pvc move` works for one server in a Deployment or StatefulSet, whose files are on one volume. \
-No other pod may mount a PVC that it fills or renames.
+No other pod may mount a PVC that it fills or renames. A server whose data goes with its pod needs \
+40 MiB of free memory: shrink its buffer pool with the printed command, and move again.
 
 With mariadb-operator or several servers, install a second cluster on the new storage. Then stop \
 the writers, make a backup, and restore it there with `--accounts`.";

@@ -133,6 +133,9 @@ pub struct BackupContents {
     /// listed because replicas have them disabled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub events: Vec<String>,
+    /// The same with their databases, which may have events of one name. Older backups lack this.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub qualified_events: Vec<(String, String)>,
     /// Whether the backup includes all user databases. `None` if an older version made the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub has_all_databases: Option<bool>,
@@ -151,6 +154,23 @@ pub struct BackupContents {
 }
 
 impl BackupContents {
+    pub fn set_enabled_events(&mut self, events: Vec<(String, String)>) {
+        self.events = events.iter().map(|it| it.1.clone()).collect();
+        self.qualified_events = events;
+    }
+
+    /// The database, if it is known, and the name of each event that was enabled.
+    #[must_use]
+    pub fn enabled_events(&self) -> Vec<(Option<&str>, &str)> {
+        if self.qualified_events.is_empty() {
+            return self.events.iter().map(|it| (None, it.as_str())).collect();
+        }
+        self.qualified_events
+            .iter()
+            .map(|it| (Some(it.0.as_str()), it.1.as_str()))
+            .collect()
+    }
+
     /// The size of all rows, as far as it is known.
     #[must_use]
     pub fn data_bytes(&self) -> u64 {

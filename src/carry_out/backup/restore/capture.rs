@@ -136,11 +136,11 @@ impl Restorer<'_> {
     async fn mark_events_enabled_elsewhere(&self, records: &mut [DatabaseSwapRecord]) {
         const DISABLED_ON_REPLICA_CLAUSE: &str = " PRESERVE DISABLE ON SLAVE ";
 
-        let programs = records
-            .iter_mut()
-            .flat_map(|record| &mut record.replaced_programs);
+        let programs = records.iter_mut().flat_map(|record| {
+            std::iter::repeat(&record.database.name_on_cluster).zip(&mut record.replaced_programs)
+        });
         let disabled: Vec<_> = programs
-            .filter(|it| {
+            .filter(|(_, it)| {
                 it.key.kind == ObjectKind::Event
                     && it.definition.contains(DISABLED_ON_REPLICA_CLAUSE)
             })
@@ -150,10 +150,10 @@ impl Restorer<'_> {
         }
 
         let running = read_enabled_events(self.api, self.snapshot).await;
-        for event in disabled {
+        for (database, event) in disabled {
             if running
                 .iter()
-                .any(|name| name.to_lowercase() == event.key.name)
+                .any(|it| it.0 == *database && it.1.to_lowercase() == event.key.name)
             {
                 event.definition =
                     event

@@ -187,7 +187,8 @@ impl StepExecutor<'_> {
         task.contents
             .databases
             .retain(|it| names.contains(&it.name));
-        task.contents.events = read_enabled_events(self.api, snapshot).await;
+        task.contents
+            .set_enabled_events(read_enabled_events(self.api, snapshot).await);
         task.contents.has_only_replaced_tables = true;
         task.options.has_no_concurrent_writes = true;
         task.options.other_members.clear();

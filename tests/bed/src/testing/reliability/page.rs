@@ -24,8 +24,9 @@ const LIVES_SECTION: &str = "\
 A [life](../tests/bed/lives/README.md) is a random installation and a random sequence of commands, faults and mistakes, on real servers. An
 application writes meanwhile. After each event, the life checks every acknowledged row, the application, the backups, and what `status` says.
 
-**Two of the last 15 lives showed harm**, both with mariadb-operator and Galera: a scheduled backup without accounts, and advice that led
-nowhere after two faults at once. They had fresh seeds (`cargo bed life --within 22m --clusters 5`). Expect that rare faults remain.
+**Seven of the last 100 lives showed harm**: four on servers near their memory limit, one with events on Galera, and two with advice that led
+nowhere. Four more were inconclusive. All had fresh seeds (`cargo bed life --within 60m --clusters 5`). One cause remains: mariadb-operator
+can leave two Galera clusters, one with a zero UUID, and the printed commands do not join them. Expect further rare faults.
 ";
 
 const MISSING_ROWS_HEADER: &str = "\
