@@ -278,13 +278,7 @@ pub fn do_probes_log_in(snapshot: &Snapshot, member: Ordinal) -> bool {
 
 /// Whether `failure` of a probe was a denied login, and the restarted container logs in again.
 pub(super) fn is_denial_over(context: &VerdictContext, member: Ordinal, failure: &Event) -> bool {
-    // The agent of mariadb-operator gives no reason, so only its first kill is taken for that.
-    let is_first_by_agent = context.snapshot.operator().is_some()
-        && failure.message.contains("statuscode: 500")
-        && context
-            .database_container(member)
-            .is_some_and(|it| it.restart_count == 1);
-    (is_first_by_agent || DeniedLogin::parse(&failure.message).is_some())
+    DeniedLogin::parse(&failure.message).is_some()
         && context
             .database_container(member)
             .is_some_and(|it| it.is_ready)

@@ -61,8 +61,8 @@ impl Player<'_> {
             Some(Cause::Jobs(_)) | None => {
                 if let Some(before) = setup.filter(|_| !self.is_over)
                     // The application may be between two connections.
-&& !(args[0] == "kill" && result.summary().ends_with("has no sessions"))
-&& let Some(problem) = self.judge_effects(&args, &result, &before)?
+                    && !(args[0] == "kill" && result.summary().ends_with("has no sessions"))
+                    && let Some(problem) = self.judge_effects(&args, &result, &before)?
                 {
                     self.note_harm(Rule::Command, &problem);
                     self.is_over |= result.code.is_none();

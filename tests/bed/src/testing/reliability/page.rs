@@ -25,7 +25,7 @@ A [life](../tests/bed/lives/README.md) is a random installation and a random seq
 application writes meanwhile. After each event, the life checks every acknowledged row, the application, the backups, and what `status` says.
 
 **Seven of the last 100 lives showed harm**: four on servers near their memory limit, one with events on Galera, and two with advice that led
-nowhere. Four more were inconclusive. All had fresh seeds (`cargo bed life --within 60m --clusters 5`). One cause remains: mariadb-operator
+nowhere. Four more were inconclusive. All had fresh seeds (`cargo bed life --within 60m --clusters 5`). Not all are fixed: mariadb-operator
 can leave two Galera clusters, one with a zero UUID, and the printed commands do not join them. Expect further rare faults.
 ";
 
