@@ -153,11 +153,13 @@ impl ClientTarget<'_> {
         let parse = || {
             let words = find_reported_value(&output, "memory")?.split_whitespace();
             let numbers: Vec<u64> = words.map(|it| it.parse().ok()).collect::<Option<_>>()?;
-            let [port, row, pool, used, data] = numbers.try_into().ok()?;
+            let [port, row, unfilled, pool, dumped, used, data] = numbers.try_into().ok()?;
             let memory = ContainerMemory {
                 limit,
                 used: used << 10,
-                unfilled_pool: pool << 10,
+                unfilled_pool: unfilled << 10,
+                pool_size: pool << 10,
+                dumped_bytes: dumped << 10,
                 data_on_disk: data << 10,
                 largest_possible_row: row << 10,
                 loses_data_with_pod: self.snapshot.folder_lost_with_pod(self.member).is_some(),
@@ -188,12 +190,21 @@ impl ClientTarget<'_> {
             })
     }
 
-    /// Fails if the server is known to have no room to send its rows, even to a client in another pod.
-    pub async fn ensure_dump_is_safe(self) -> Result<(), String> {
-        if let Ok(Some(mut measured)) = self.measure(ClientProgram::Dump).await
-            && let Err(NoClientSite::NoRoom(why)) = self.ensure_rows_fit(&mut measured.memory).await
+    /// Fails if the server has no room to send its rows, even to a client in another pod.
+    pub async fn ensure_dump_is_safe(self) -> Result<(), NoClientSite> {
+        let Some(before) = self.measure(ClientProgram::Dump).await? else {
+            return Ok(());
+        };
+        let mut memory = before.memory;
+        self.ensure_rows_fit(&mut memory).await?;
+        // Measuring the rows may have taken the memory that the dump will ask for.
+        if memory.largest_possible_row != before.memory.largest_possible_row
+            && let Some(mut after) = self.measure(ClientProgram::Dump).await?
         {
-            return Err(why);
+            if after.memory.can_measure_rows() {
+                after.memory.largest_possible_row = memory.largest_possible_row;
+            }
+            self.ensure_rows_fit(&mut after.memory).await?;
         }
         Ok(())
     }
@@ -210,11 +221,12 @@ impl ClientTarget<'_> {
         } else {
             "may have"
         };
+        let physical =
+            memory.ensure_server_survives(ClientProgram::PhysicalCopy, memory.loses_data_with_pod);
+        let alternative =
+            physical.map_or("", |()| "; `backup create --method physical` reads no rows");
         check(memory).map_err(|it| {
-            NoClientSite::NoRoom(format!(
-                "{pod} {has} rows so large that {it}; `backup create --method physical` reads no \
-                 rows"
-            ))
+            NoClientSite::NoRoom(format!("{pod} {has} {} that {it}{alternative}", it.cause()))
         })
     }
 

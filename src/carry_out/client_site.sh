@@ -23,12 +23,15 @@ print_table_size() {
 measure_memory() {
   print_login
   home=$(ask 'SELECT @@datadir')
+  dumped=0
+  [ "$1" != rows ] || dumped="(SELECT COALESCE(SUM(DATA_LENGTH), 0) FROM information_schema.TABLES WHERE $is_measured AND ENGINE = 'InnoDB')"
   largest_table=0
   [ "$1" != rows ] || largest_table="(SELECT 1048576 + COALESCE(MAX($(print_table_size)), 0) FROM information_schema.TABLES
     WHERE $is_measured AND TABLE_NAME IN
       (SELECT TABLE_NAME FROM information_schema.COLUMNS WHERE CHARACTER_OCTET_LENGTH > 1048576
         AND $is_measured))"
-  of_server=$(ask "SELECT @@port, LEAST(@@max_allowed_packet, $largest_table) DIV 1024, VARIABLE_VALUE * @@innodb_page_size DIV 1024
+  of_server=$(ask "SELECT @@port, LEAST(@@max_allowed_packet, $largest_table) DIV 1024, VARIABLE_VALUE * @@innodb_page_size DIV 1024,
+    @@innodb_buffer_pool_size DIV 1024, $dumped DIV 1024
     FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'INNODB_BUFFER_POOL_PAGES_FREE'")
   echo "kubectl-mariadb: memory $of_server $(print_used_memory) $(du -sk "$home"/*/ "$home"/ibdata* 2>/dev/null | sum_first_words)"
   echo "$done"

@@ -10,8 +10,10 @@ const SMALL_CLIENT_BYTES: u64 = 16 * MIB;
 const LARGEST_EXPECTED_ROW_BYTES: u64 = 64 * MIB;
 /// Up to this size, a statement costs a server no more than its daily work.
 pub const ORDINARY_STATEMENT_BYTES: u64 = 4 * MIB;
-/// `mariadb-backup` and its compressor, for a small database.
-const SMALL_COPY_BYTES: u64 = 40 * MIB;
+/// What a server usually needs beside its buffer pool, at most.
+const BARE_SERVER_BYTES: u64 = 128 * MIB;
+/// For a small database: 52 MiB of `mariadb-backup`, 9 MiB of the server, and the compressor.
+const SMALL_COPY_BYTES: u64 = 64 * MIB;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientProgram {
@@ -31,7 +33,10 @@ pub struct ContainerMemory {
     pub used: u64,
     /// The part of the buffer pool that takes memory only when pages are read into it.
     pub unfilled_pool: u64,
+    pub pool_size: u64,
     pub data_on_disk: u64,
+    /// The pages that a dump is known to read.
+    pub dumped_bytes: u64,
     /// Measured, or estimated from the types and sizes of the tables.
     pub largest_possible_row: u64,
     /// Whether it has a binary log, or is a member of Galera.
@@ -42,15 +47,26 @@ pub struct ContainerMemory {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the server could be OOMKilled at its memory limit of {}Mi: {}", .limit / MIB, self.advice())]
 pub struct MemoryShortage {
+    /// Whether the buffer pool outgrows the limit, whatever the size of the rows.
+    is_pool_too_large: bool,
     limit: u64,
     required: u64,
     loses_data_with_pod: bool,
 }
 
 impl MemoryShortage {
+    /// The words between "it has" and "that the server could be OOMKilled".
+    pub const fn cause(&self) -> &'static str {
+        if self.is_pool_too_large {
+            "so much data"
+        } else {
+            "rows so large"
+        }
+    }
+
     fn advice(&self) -> String {
         if self.loses_data_with_pod {
-            return "lower innodb_buffer_pool_size with SET GLOBAL, because a new limit would delete the pod with its data".to_owned();
+            return "lower innodb_buffer_pool_size with SET GLOBAL; until `pvc move` is done, a new limit would delete the data with the pod".to_owned();
         }
         format!(
             "raise that to {}Mi or more, or lower innodb_buffer_pool_size",
@@ -90,7 +106,7 @@ impl ContainerMemory {
         SMALL_CLIENT_BYTES
             + match program {
                 ClientProgram::Dump => 8 * self.largest_possible_row,
-                ClientProgram::PhysicalCopy => 3 * SMALL_COPY_BYTES,
+                ClientProgram::PhysicalCopy => 2 * SMALL_COPY_BYTES,
                 ClientProgram::Load {
                     largest_statement_bytes,
                     ..
@@ -103,8 +119,14 @@ impl ContainerMemory {
     }
 
     /// Measuring the rows takes a client and one copy of a row, which the server may keep.
-    pub const fn can_measure_rows(self) -> bool {
-        self.used + RESERVE_BYTES <= self.limit
+    pub fn can_measure_rows(self) -> bool {
+        let copy = if self.loses_data_with_pod {
+            self.largest_possible_row.min(LARGEST_EXPECTED_ROW_BYTES)
+        } else {
+            0
+        };
+        self.used + copy + RESERVE_BYTES <= self.limit
+            && !self.does_pool_outgrow_limit(ClientProgram::Dump)
     }
 
     /// The size at which a dump in the container is to fail. The rest is for the server's copies of a row.
@@ -114,8 +136,30 @@ impl ContainerMemory {
 
     /// `pvc move` sends the files from the container, and then counts all rows, which fills the buffer pool.
     pub fn ensure_move_fits(self) -> Result<(), MemoryShortage> {
-        self.ensure_server_survives(ClientProgram::PhysicalCopy, true)?;
+        self.ensure_room(
+            ClientProgram::PhysicalCopy,
+            SMALL_CLIENT_BYTES + RESERVE_BYTES,
+        )?;
         self.ensure_server_survives(ClientProgram::Dump, true)
+    }
+
+    /// Judges by the likely number of new pages, whereas [`Self::used_after`] takes the highest.
+    fn does_pool_outgrow_limit(self, program: ClientProgram) -> bool {
+        let filled = self.pool_size.saturating_sub(self.unfilled_pool);
+        let growth = self.unfilled_pool.min(match program {
+            ClientProgram::Dump => self
+                .dumped_bytes
+                .min(self.data_on_disk.saturating_sub(filled)),
+            ClientProgram::PhysicalCopy => 0,
+            ClientProgram::Load { total_bytes, .. } => total_bytes + total_bytes / 2,
+        });
+        // The free pages of dropped tables are in `used` already, so a pool that suits the limit is
+        // trusted, unless a kill would erase the data.
+        let is_trusted =
+            self.pool_size + BARE_SERVER_BYTES <= self.limit && !self.loses_data_with_pod;
+        !is_trusted
+            && growth > ORDINARY_STATEMENT_BYTES
+            && self.used + growth + RESERVE_BYTES > self.limit
     }
 
     /// Fails if what the program is likely to take does not fit. A server holds six copies of a statement.
@@ -125,7 +169,7 @@ impl ContainerMemory {
         is_in_container: bool,
     ) -> Result<(), MemoryShortage> {
         let need = match program {
-            ClientProgram::PhysicalCopy if is_in_container => SMALL_COPY_BYTES,
+            ClientProgram::PhysicalCopy if is_in_container => SMALL_COPY_BYTES + RESERVE_BYTES,
             ClientProgram::Load {
                 largest_statement_bytes: bytes @ ORDINARY_STATEMENT_BYTES..,
                 ..
@@ -140,16 +184,28 @@ impl ContainerMemory {
             {
                 SMALL_CLIENT_BYTES + 2 * self.largest_possible_row.min(LARGEST_EXPECTED_ROW_BYTES)
             }
+            _ if self.does_pool_outgrow_limit(program) => SMALL_CLIENT_BYTES,
             _ => return Ok(()),
         };
+        self.ensure_room(program, need)
+    }
+
+    fn ensure_room(self, program: ClientProgram, need: u64) -> Result<(), MemoryShortage> {
+        let is_pool_too_large = self.does_pool_outgrow_limit(program);
         let used = self.used_after(program);
-        if used + need <= self.limit {
+        if used + need <= self.limit && !is_pool_too_large {
             return Ok(());
         }
+        let advised_room = if program == ClientProgram::Dump {
+            2 * need
+        } else {
+            self.generous_need(program)
+        };
         Err(MemoryShortage {
+            is_pool_too_large,
             limit: self.limit,
             loses_data_with_pod: self.loses_data_with_pod,
-            required: used + RESERVE_BYTES + self.generous_need(program),
+            required: used + RESERVE_BYTES + advised_room,
         })
     }
 }

@@ -16,7 +16,7 @@ use crate::carry_out::backup::schedule_account::{
     create_account, drop_account, read_server_access, read_undeclared_account,
 };
 use crate::carry_out::backup::storage::encryption::BackupKey;
-use crate::carry_out::client_site::ClientTarget;
+use crate::carry_out::client_site::{ClientTarget, NoClientSite};
 use crate::carry_out::operation::prepare::read_workload_json;
 use crate::cli::CommandLine;
 use crate::cli::backup::{ScheduleArgs, ScheduleSettings, ScheduledMethod, Scheduler};
@@ -251,7 +251,10 @@ async fn ensure_jobs_spare_server(
         clock: process.clock,
         databases: &[],
     };
-    target.ensure_dump_is_safe().await.map_err(Failure::refused)
+    match Box::pin(target.ensure_dump_is_safe()).await {
+        Err(NoClientSite::NoRoom(why)) => Err(Failure::refused(why)),
+        Ok(()) | Err(NoClientSite::Unmeasured(_)) => Ok(()),
+    }
 }
 
 async fn observe_cluster(

@@ -4,7 +4,9 @@ const STARTED: ContainerMemory = ContainerMemory {
     limit: 512 * MIB,
     used: 100 * MIB,
     unfilled_pool: 320 * MIB,
+    pool_size: 330 * MIB,
     data_on_disk: 30 * MIB,
+    dumped_bytes: 30 * MIB,
     largest_possible_row: 16 * MIB,
     logs_changes: false,
     loses_data_with_pod: false,
@@ -101,4 +103,55 @@ fn a_higher_limit_is_no_advice_for_data_in_the_pod() {
         .unwrap_err()
         .to_string();
     assert!(message.contains("SET GLOBAL") && !message.contains("raise"));
+}
+
+#[test]
+fn small_rows_are_refused_only_if_they_fill_the_pool_beyond_the_limit() {
+    for (pool, data, fits) in [
+        (1024, 600, false),
+        (1024, 400, false),
+        (1024, 200, true),
+        (380, 600, true),
+    ] {
+        let memory = ContainerMemory {
+            pool_size: pool * MIB,
+            unfilled_pool: (pool - 10) * MIB,
+            data_on_disk: 900 * MIB,
+            dumped_bytes: data * MIB,
+            largest_possible_row: MIB,
+            ..STARTED
+        };
+        let load = ClientProgram::Load {
+            largest_statement_bytes: MIB,
+            total_bytes: data * MIB,
+        };
+        for program in [ClientProgram::Dump, load] {
+            assert_eq!(
+                memory.ensure_server_survives(program, false).is_ok(),
+                fits,
+                "{pool} {data} {program:?}"
+            );
+        }
+    }
+}
+
+/// Servers were OOMKilled with these figures.
+#[test]
+fn a_physical_copy_in_the_container_needs_more_than_a_move() {
+    for used in [190, 210] {
+        let memory = ContainerMemory {
+            limit: 256 * MIB,
+            used: used * MIB,
+            unfilled_pool: 0,
+            largest_possible_row: MIB,
+            loses_data_with_pod: true,
+            ..STARTED
+        };
+        assert!(
+            memory
+                .ensure_server_survives(ClientProgram::PhysicalCopy, true)
+                .is_err()
+        );
+        assert!(memory.ensure_move_fits().is_ok());
+    }
 }

@@ -116,7 +116,7 @@ impl SharedWorld {
             .last()
             .is_some_and(|line| line.starts_with("measure_memory"))
         {
-            exec.write_stdout("kubectl-mariadb: login root\nkubectl-mariadb: memory 3306 1024 0 90000 0\nkubectl-mariadb: done\n").await;
+            exec.write_stdout("kubectl-mariadb: login root\nkubectl-mariadb: memory 3306 1024 0 131072 0 90000 0\nkubectl-mariadb: done\n").await;
             return exec.exit(0).await;
         }
         if script.last().is_some_and(|line| line == "find_zstd") {

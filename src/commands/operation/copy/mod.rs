@@ -12,7 +12,7 @@ use crate::api::PodRef;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::backup::storage::local::remove_local_backup;
 use crate::carry_out::backup::{BackupTask, read_server_contents};
-use crate::carry_out::client_site::ClientTarget;
+use crate::carry_out::client_site::{ClientTarget, NoClientSite};
 use crate::cli::CommandLine;
 use crate::cli::copy::CopyArgs;
 use crate::cli::operation::ClusterChangeArgs;
@@ -166,7 +166,10 @@ impl<'a> CopyRun<'a> {
             };
             Box::pin(dumped.ensure_dump_is_safe())
                 .await
-                .map_err(Failure::refused)?;
+                .map_err(|error| match error {
+                    NoClientSite::NoRoom(why) => Failure::refused(why),
+                    NoClientSite::Unmeasured(failure) => unread(failure),
+                })?;
         }
 
         let mut restore_args = RestoreArgs {

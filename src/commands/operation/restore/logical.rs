@@ -491,7 +491,7 @@ impl LogicalRestorePreparation<'_> {
         {
             let fits = measured.memory.ensure_server_survives(program, false);
             fits.map_err(|it| {
-                Failure::refused(format!("{} has rows so large that {it}", self.args.from))
+                Failure::refused(format!("{} has {} that {it}", self.args.from, it.cause()))
                     .with_detail("nothing was changed")
             })?;
         }
