@@ -4,6 +4,7 @@ use crate::decide::age::{format_age, seconds_since};
 use crate::decide::finding::Finding;
 use crate::decide::rules::kubernetes as rule;
 use crate::decide::verdict::context::VerdictContext;
+use crate::model::cluster::member_lookup::responding_server;
 use crate::model::kubernetes::{Container, ContainerState, ContainerTermination, Event, Pod};
 use crate::model::names::Ordinal;
 
@@ -98,6 +99,10 @@ pub(super) fn check_probe_kills(
     if probe_kind == "startup" && container.is_ready {
         return None;
     }
+    if has_outlived_liveness_kill(context, ordinal, last_failure.unwrap_or(evidence)) == Some(true)
+    {
+        return None;
+    }
 
     let summary = format!(
         "the kubelet ends the server of {} because its {probe_kind} probe fails ({} restarts)",
@@ -129,6 +134,31 @@ pub(super) fn check_probe_kills(
         finding
             .suggest_kubectl(&format!("describe pod {}", pod.name))
             .with_pods([&pod.name]),
+    )
+}
+
+/// Whether the new container has passed its probe for longer than a kill takes. After several
+/// restarts it must also have run twice as long as the last one. MDB115 still reports the restart.
+fn has_outlived_liveness_kill(
+    context: &VerdictContext,
+    ordinal: Ordinal,
+    newest_failure: &Event,
+) -> Option<bool> {
+    let snapshot = context.snapshot;
+    responding_server(snapshot, ordinal)?;
+    let container = context.database_container(ordinal)?;
+    let probe = snapshot.layout_of(ordinal).liveness_probe.as_ref()?;
+    let last_run = container.last_termination.as_ref()?;
+    let age = super::pods::container_age_secs(context, ordinal)?;
+    let secs_without_failure = age.min(seconds_since(
+        snapshot.taken_at,
+        newest_failure.last_seen_at?,
+    ));
+    let last_run_secs = seconds_since(last_run.finished_at?, last_run.started_at?);
+    Some(
+        container.is_ready
+            && secs_without_failure > probe.seconds_until_kill().into()
+            && (container.restart_count == 1 || age > 2 * last_run_secs),
     )
 }
 

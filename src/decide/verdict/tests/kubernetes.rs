@@ -5,7 +5,7 @@ use crate::decide::rules::kubernetes as rule;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, SqlObstacle, Why};
 use crate::model::kubernetes::{
-    ContainerState, Event, NodeReady, Probe, ProbeHandler, UpdateStrategy,
+    ContainerState, ContainerTermination, Event, NodeReady, Probe, ProbeHandler, UpdateStrategy,
 };
 use crate::model::names::Ordinal;
 use crate::model::testing::{
@@ -631,5 +631,46 @@ fn an_event_of_an_earlier_pod_is_no_evidence() {
         }
         let mut findings = compute_verdict(&snapshot).findings.into_iter();
         assert_eq!(findings.any(|it| it.rule == &rule::PROBE_KILLS), expected);
+    }
+}
+
+#[test]
+fn a_liveness_kill_is_over_once_the_new_server_has_outlived_its_probe() {
+    for (restarts, age, failed_ago, expected) in [
+        (1, 60, 65, false),
+        (1, 20, 25, true),
+        (1, 60, 5, true),
+        (3, 150, 155, true),
+        (3, 250, 255, false),
+    ] {
+        let mut snapshot = healthy_galera();
+        snapshot.target_workload_mut().pod_layout.liveness_probe = Some(Probe {
+            initial_delay_seconds: 0,
+            period_seconds: 10,
+            failure_threshold: 3,
+            handler: ProbeHandler::Network("/liveness".into()),
+        });
+        let container = &mut pod_of(&mut snapshot, 2).containers[0];
+        container.restart_count = restarts;
+        container.state = ContainerState::Running {
+            since: Some(time_at(-age)),
+        };
+        container.last_termination = Some(ContainerTermination {
+            exit_code: 0,
+            signal: None,
+            reason: "Completed".into(),
+            started_at: Some(time_at(-age - 100)),
+            finished_at: Some(time_at(-age)),
+        });
+        let kill = "Container mariadb failed liveness probe, will be restarted";
+        add_event(&mut snapshot, "Pod/db-2", "Killing", kill, age + 5);
+        let failure = "Liveness probe failed: HTTP probe failed with statuscode: 500";
+        add_event(&mut snapshot, "Pod/db-2", "Unhealthy", failure, failed_ago);
+
+        assert_eq!(
+            warning_codes(&snapshot).contains(&"MDB128"),
+            expected,
+            "{restarts} {age} {failed_ago}"
+        );
     }
 }
