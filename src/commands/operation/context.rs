@@ -173,7 +173,7 @@ async fn exit_on_second_interrupt<T>(
         biased;
         result = work => result,
         () = second_interrupt => Err(Failure::new(FailureKind::Interrupted, "exited at once; the current step may be incomplete")
-            .with_hint("`kubectl mariadb operation show` shows its progress; `operation resume` continues it")),
+            .with_hint("`kubectl mariadb operation show` shows its progress; `operation resume` continues it, and ends any pause of writes")),
     }
 }
 

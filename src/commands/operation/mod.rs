@@ -32,7 +32,7 @@ use crate::commands::cluster::select_target_to_change;
 use crate::decide::evidence::exit::ensure_exec_is_permitted;
 use crate::decide::goal::Goal;
 use crate::decide::operation::lifecycle::events::JournalWriteError;
-use crate::decide::operation::lifecycle::journal::{LockHolder, Operation};
+use crate::decide::operation::lifecycle::journal::{LockHolder, Operation, Outcome};
 use crate::decide::operation::lifecycle::resumption::{
     lock_held_refusal, unfinished_operation_refusal,
 };
@@ -157,13 +157,19 @@ async fn resume_operation(
     };
 
     let messages = OperationMessages::from_operation(target, &current, context.flags.clone());
-    if handle.journal.stateful_set_uid != set_json["metadata"]["uid"].as_str().unwrap_or_default() {
-        return Ok(messages.orphaned_operation_output());
-    }
-
     if let Some(output) = refuse_if_running_elsewhere(context, &messages, &mut handle).await? {
         return Ok(output);
     }
+    if handle.journal.stateful_set_uid != set_json["metadata"]["uid"].as_str().unwrap_or_default() {
+        if context.change_flags.dry_run == DryRun::None
+            && let Err(JournalWriteError::Failed(failure)) =
+                handle.end_operation(Outcome::StatefulSetDeleted).await
+        {
+            return Err(failure);
+        }
+        return Ok(messages.orphaned_operation_output());
+    }
+
     let Some(mut operation) = handle.journal.current_operation.clone() else {
         return Ok(OperationMessages::nothing_to_resume_output(target));
     };

@@ -437,8 +437,7 @@ impl OperationMessages<'_> {
     pub fn orphaned_operation_output(&self) -> OperationOutput {
         let name = &self.target.name;
         let message = format!(
-            "The unfinished {} belongs to an older StatefulSet {name} that was deleted: there is nothing to continue. The next operation \
-             on {name} moves it to the history.",
+            "{name} was created again after the {} began: there is nothing to continue.",
             self.goal.command_name()
         );
         OperationOutput::Ended(self.new_report("nothingToDo", Exit::Ok, message))

@@ -35,7 +35,12 @@ impl Player<'_> {
             return self.play_copy(&args, interruption);
         }
         let setup = self.is_sound().then(|| self.read_setup()).transpose()?;
-        let result = self.run_command(&args, interruption)?;
+        let mut result = self.run_command(&args, interruption)?;
+        // The application may be between two connections.
+        if args[0] == "kill" && result.summary().ends_with("has no sessions") {
+            thread::sleep(AFTERMATH);
+            result = self.run_command(&args, interruption)?;
+        }
         self.report.refusals += usize::from(result.is_refusal());
         if interruption.is_some() && !result.was_interrupted {
             self.site
@@ -60,8 +65,6 @@ impl Player<'_> {
             Some(Cause::Hangup | Cause::Sleep) => {}
             Some(Cause::Jobs(_)) | None => {
                 if let Some(before) = setup.filter(|_| !self.is_over)
-                    // The application may be between two connections.
-                    && !(args[0] == "kill" && result.summary().ends_with("has no sessions"))
                     && let Some(problem) = self.judge_effects(&args, &result, &before)?
                 {
                     self.note_harm(Rule::Command, &problem);
