@@ -180,7 +180,10 @@ impl HelperBuilder<'_> {
         pod: Option<&Pod>,
         path: &str,
     ) -> Result<Helper, PodTemplateError> {
-        let script = r#"rm -f "$1" && sync "${1%/*}" && echo 'kubectl-mariadb: removed'"#;
+        // Without `gvwstate.dat`, the seqno of a killed server would pass for that of a graceful stop.
+        let script = r#"state=${1%/gvwstate.dat}/grastate.dat
+if [ -e "$1" ] && grep -qs '^seqno: *[0-9]' "$state"; then sed -i 's/^seqno:.*/seqno:   -1/' "$state" && sync "$state" || exit; fi
+rm -f "$1" && sync "${1%/*}" && echo 'kubectl-mariadb: removed'"#;
         self.data_writing_helper(
             ordinal,
             HelperKind::WriteStateFile,

@@ -60,8 +60,8 @@ pub fn possibly_diverged_members(
 /// Two kinds of member have their position erased instead, which forces an SST. One is ahead of a
 /// bootstrap node that the user chose. The other may have been Primary without the bootstrap node.
 ///
-/// Files that are already correct stay unchanged. A joiner keeps a zero UUID: it was killed during
-/// DDL, which may have left its tables in another state, or its whole cluster had that UUID.
+/// Files that are already correct stay unchanged. A joiner keeps a zero or other UUID: it was killed
+/// during DDL, which may have left its tables in another state, or its cluster had a zero UUID.
 #[must_use]
 pub fn plan_grastate_changes(
     bootstrap_node: Ordinal,
@@ -106,7 +106,7 @@ pub fn plan_grastate_changes(
             // If only the seqno were removed, a start script that recovers positions would restore
             // it, and the server would abort ("Reversing history", 11.8). Only a zero UUID makes it
             // request an SST.
-            let needs_sst = before.uuid.is_nil() && ordinal != bootstrap_node;
+            let needs_sst = before.uuid != bootstrap_position.uuid && ordinal != bootstrap_node;
             // A start script would bootstrap a second cluster from a member with this flag.
             if needs_sst && before.safe_to_bootstrap != Some(true) {
                 return None;
@@ -132,5 +132,25 @@ pub fn plan_grastate_changes(
                 },
             ))
         })
+        .chain(
+            election
+                .candidates
+                .iter()
+                .filter_map(|(ordinal, candidate)| {
+                    // The last member of a second cluster would bootstrap that again.
+                    let is_of_other_cluster =
+                        candidate.known_position()?.uuid != bootstrap_position.uuid;
+                    let before = files.get(ordinal)?.grastate.parsed()?;
+                    let change = GrastateChange {
+                        before: Some(before.clone()),
+                        after: Some(Grastate {
+                            safe_to_bootstrap: Some(false),
+                            ..before.clone()
+                        }),
+                    };
+                    (is_of_other_cluster && before.safe_to_bootstrap == Some(true))
+                        .then_some((*ordinal, change))
+                }),
+        )
         .collect()
 }

@@ -118,14 +118,23 @@ pub fn choose_recovery_strategy(snapshot: &Snapshot) -> RecoveryStrategy {
     choose_strategy_with(snapshot, false)
 }
 
-/// Whether there is a primary component, and none with a state UUID.
+/// Whether a primary component has no state UUID. There may be another one beside it.
 #[must_use]
 pub fn runs_with_zero_uuid(snapshot: &Snapshot) -> bool {
-    let components = GaleraComponents::from_snapshot(snapshot);
-    components.has_primary()
-        && components
-            .primary_components()
-            .all(|it| it.state_uuid.is_nil())
+    GaleraComponents::from_snapshot(snapshot)
+        .primary_components()
+        .any(|it| it.state_uuid.is_nil())
+}
+
+/// Whether `finding` says that members may have different rows, which keeping one of them ends.
+#[must_use]
+pub fn is_about_diverged_members(finding: &Finding) -> bool {
+    [
+        &galera::ZERO_UUID,
+        &galera::TWO_CLUSTERS,
+        &galera::SPLIT_BRAIN,
+    ]
+    .contains(&finding.rule)
 }
 
 /// Like [`choose_recovery_strategy`]. With `may_replace_zero_uuid`, a cluster that runs with a zero
@@ -137,7 +146,7 @@ pub fn choose_strategy_with(snapshot: &Snapshot, may_replace_zero_uuid: bool) ->
     let is_locked_out = are_probes_denied(snapshot);
     if let Some(blocking) = findings.iter().find(|finding| {
         FINDING_CODES_FORBIDDING_RECOVERY.contains(&finding.rule.code)
-            && !(replaces_uuid && finding.rule == &galera::ZERO_UUID)
+            && !(replaces_uuid && is_about_diverged_members(finding))
             && !(is_locked_out && finding.rule == &galera::PRIMARY_UNCERTAIN)
     }) {
         return RecoveryStrategy::Refused(Box::new(blocking.clone()));

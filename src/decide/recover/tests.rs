@@ -136,6 +136,24 @@ fn after_a_clean_stop_only_safe_to_bootstrap_is_written() {
     );
 }
 
+#[test]
+fn the_last_member_of_a_second_cluster_loses_its_bootstrap_flag() {
+    let (kept, other) = (Ordinal::new(0), Ordinal::new(1));
+    let mut files = BTreeMap::from([kept, other].map(|it| (it, data_directory(Some(57)))));
+    let StateFile::Parsed(state) = &mut files.get_mut(&other).unwrap().grastate else {
+        panic!("parsed")
+    };
+    (state.uuid, state.safe_to_bootstrap) = (Uuid::max(), Some(true));
+    let election = elect_among_stopped_members(&healthy_galera(), &files, &BTreeMap::new());
+
+    let changes = plan_grastate_changes(kept, &election, &files);
+    let after = changes[&other].after.as_ref().unwrap();
+    assert_eq!(
+        (after.uuid, after.safe_to_bootstrap),
+        (Uuid::max(), Some(false))
+    );
+}
+
 /// A joiner that is ahead of its group would abort, or continue with rows that no other member has.
 #[test]
 fn a_member_ahead_of_the_chosen_bootstrap_node_takes_an_sst() {

@@ -50,7 +50,8 @@ Both accept writes, and their positions cannot be compared.
 
 Restart nothing: a member that joins the other cluster loses all of its data. Stop the clients of \
 the wrong cluster, dump what only it has, and remove the bootstrap switch. Then run `kubectl \
-mariadb rebuild POD` for each of its members.";
+mariadb rebuild POD` for each of its members. If one cluster has a zero UUID (MDB207), `kubectl \
+mariadb galera recover NAME` prints the commands that save both and keep one.";
 
     PRIMARY_UNCERTAIN = "MDB206", Error, "No member that responds is Primary, and some could not be queried",
     "The members that respond are `non-Primary`. The others may be down, or may be the primary \

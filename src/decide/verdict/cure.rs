@@ -73,6 +73,15 @@ fn repair_commands(context: &VerdictContext, finding: &Finding) -> Vec<NextComma
                 plugin("galera recover")
             }
         }
+        // Members with a zero UUID cannot be the donors of a rebuild.
+        cluster::SPLIT_BRAIN | cluster::TWO_CLUSTERS
+            if context
+                .components
+                .primary_components()
+                .any(|it| it.state_uuid.is_nil()) =>
+        {
+            plugin("galera recover")
+        }
         cluster::SPLIT_BRAIN | cluster::TWO_CLUSTERS => rebuild_lone_member_command(context)
             .map_or_else(|| plugin("galera grastate"), |command| vec![command]),
         cluster::SEVERAL_SAFE_TO_BOOTSTRAP => plugin("galera grastate"),

@@ -314,14 +314,17 @@ fn most_reliable_position(
 const ZERO_UUID_IN_DATA: &str = "its data has a zero UUID, so its position cannot be compared";
 
 impl ElectionCandidate {
+    #[must_use]
+    pub fn has_zero_uuid_in_data(&self) -> bool {
+        matches!(&self.position, ReportedPosition::Unknown(why) if why == ZERO_UUID_IN_DATA)
+    }
+
     /// Whether only a zero UUID, in `grastate.dat` or in the data, keeps it from being compared.
     #[must_use]
     pub fn has_only_zero_uuid(&self) -> bool {
         match &self.eligibility {
             BootstrapEligibility::Disqualified(reasons) => *reasons == [Disqualification::ZeroUuid],
-            BootstrapEligibility::Eligible => {
-                matches!(&self.position, ReportedPosition::Unknown(why) if why == ZERO_UUID_IN_DATA)
-            }
+            BootstrapEligibility::Eligible => self.has_zero_uuid_in_data(),
             BootstrapEligibility::FilesUnreadable(_) => false,
         }
     }

@@ -292,6 +292,12 @@ pub fn operator_considers_cluster_lost(view: &MariaDbObject) -> bool {
     view.spec.mode == ClusterMode::Galera && view.status.is_condition_false("GaleraReady")
 }
 
+/// Whether mariadb-operator is working towards a bootstrap of its own.
+pub fn is_operator_recovering(snapshot: &Snapshot) -> bool {
+    mariadb_object(snapshot)
+        .is_some_and(|it| it.recovers_galera() && operator_considers_cluster_lost(it))
+}
+
 /// The settings to give mariadb-operator once the cluster is healthy. These are the original
 /// settings without `forceClusterBootstrapInPod`, which would lose rows at the next outage.
 fn final_operator_settings(original: &OperatorControls) -> OperatorControls {

@@ -8,6 +8,7 @@ use crate::decide::galera::bootstrap_election::{
     elect_bootstrap_node,
 };
 use crate::decide::manager::mariadb_object;
+use crate::decide::recover::runs_with_zero_uuid;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::galera::position::GaleraPosition;
 use crate::model::names::Ordinal;
@@ -21,6 +22,10 @@ pub enum UnsafeOperatorRecovery {
          ignores the UUID"
     )]
     SeveralStateUuids,
+    #[error(
+        "members serve with a zero UUID, and mariadb-operator would bootstrap a second cluster"
+    )]
+    ServesWithZeroUuid,
     #[error("mariadb-operator would start from {pod} ({basis}): {risk}")]
     WrongBootstrapNode {
         pod: String,
@@ -61,6 +66,9 @@ pub enum BootstrapRisk {
 pub fn ensure_operator_recovery_is_lossless(
     snapshot: &Snapshot,
 ) -> Result<(), UnsafeOperatorRecovery> {
+    if super::is_operator_recovering(snapshot) && runs_with_zero_uuid(snapshot) {
+        return Err(UnsafeOperatorRecovery::ServesWithZeroUuid);
+    }
     let election = elect_bootstrap_node(snapshot, &BTreeMap::new());
     let recovery = mariadb_object(snapshot)
         .filter(|view| view.status.is_condition_false("GaleraReady"))

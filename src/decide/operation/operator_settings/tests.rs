@@ -7,6 +7,7 @@ use crate::model::galera::position::GaleraPosition;
 use crate::model::operator::GaleraRecovery;
 use crate::model::testing::{
     healthy_galera, operator_condition, operator_managed_replication, operator_view_mut,
+    zero_uuid_galera,
 };
 
 #[test]
@@ -68,4 +69,17 @@ fn the_operators_choice_is_right_if_it_has_read_no_higher_position() {
         "what db-2 holds was not read"
     );
     assert!(!is_highest(&[]));
+}
+
+#[test]
+fn the_operator_is_not_awaited_while_members_serve_with_a_zero_uuid() {
+    let mut snapshot = operator_managed_replication();
+    snapshot.members = zero_uuid_galera().members;
+    let object = operator_view_mut(&mut snapshot);
+    (object.spec.mode, object.spec.recovery_enabled) = (ClusterMode::Galera, Some(true));
+    object.status.conditions = vec![operator_condition("GaleraReady", false, "GaleraNotReady")];
+
+    let risk = ensure_operator_recovery_is_lossless(&snapshot).unwrap_err();
+    assert!(risk.to_string().contains("second cluster"), "{risk}");
+    assert!(begin_operator_recovery(&snapshot, None).is_none());
 }

@@ -27,6 +27,41 @@ pub fn recovery_ends_healthy(stage: &TestStage) -> Result<()> {
     run_in_shell(stage, script, &[0]).map(drop)
 }
 
+/// Two members form a cluster with a zero UUID, and the operator bootstraps the third beside it. That
+/// is a race, so the state files are written by hand. Each side is kept once, and both are saved.
+pub fn one_of_two_clusters_is_kept(stage: &TestStage) -> Result<()> {
+    let script = r##"set -e; cd "$(mktemp -d -p .)"
+        await() { until kubectl mariadb status db | grep "$1"; do [ $SECONDS -lt 200 ]; sleep 2; done; }
+        sql() { kubectl exec "$1" -c mariadb -- sh -c 'mariadb -N -uroot -p"$MARIADB_ROOT_PASSWORD" -e "$0"' "$2"; }
+        kubectl mariadb suspend db
+        kubectl scale statefulset db --replicas 0; kubectl wait --for=delete pod db-0 db-1 db-2 --timeout 90s
+        image=$(kubectl get mariadb db -o jsonpath={.spec.image}) id=1111111-1111-1111-1111-111111111111
+        for n in 0 1 2; do
+          view="my_uuid: $n$id|#vwbeg|view_id: 3 0$id 9|bootstrap: 0|member: 0$id 0|member: 1$id 0|#vwend"
+          work="sed -i 's/^seqno.*/seqno: -1/; s/strap: 1/strap: 0/' grastate.dat; echo '$view' | tr '|' '\\\\n' >gvwstate.dat"
+          [ $n != 2 ] || work="sed -i 's/strap: 0/strap: 1/' grastate.dat; (echo '[galera]'; echo wsrep_new_cluster=ON) >/c/1-bootstrap.cnf"
+          echo "{apiVersion: v1, kind: Pod, metadata: {name: edit-$n}, spec: {restartPolicy: Never, securityContext: {runAsUser: 999},
+            volumes: [{name: d, persistentVolumeClaim: {claimName: storage-db-$n}}, {name: c, persistentVolumeClaim: {claimName: galera-db-$n}}],
+            containers: [{name: edit, image: '$image', workingDir: /d, command: [sh, -ec, \"$work\"],
+              volumeMounts: [{name: d, mountPath: /d}, {name: c, mountPath: /c}]}]}}" | sed '1i ---' | kubectl create -f -
+        done
+        kubectl wait --for=jsonpath={.status.phase}=Succeeded pod edit-{0,1,2} --timeout 60s; kubectl delete pod edit-{0,1,2}
+        kubectl scale statefulset db --replicas 2; await MDB207
+        kubectl scale statefulset db --replicas 3; await MDB205
+        kubectl exec db-2 -c mariadb -- rm /etc/mysql/mariadb.conf.d/1-bootstrap.cnf
+        for pod in db-0 db-2; do sql $pod "CREATE OR REPLACE DATABASE kept; CREATE TABLE kept.t (a CHAR(9) PRIMARY KEY) SELECT 'on $pod' a"; done
+        kubectl mariadb galera recover db 2>&1 | tee /dev/stderr | sed -n 's,.*\(kubectl mariadb .*\) -n .*,\1,p' >printed
+        eval "$(grep 'backup create' printed)"
+        for pod in db-0 db-2; do gzip -dc $pod.sql.gz | grep "'on $pod'"; done
+        eval "$(grep "bootstrap $kept" printed)"
+        for pod in db-0 db-1 db-2; do [ "$(sql $pod 'SELECT a FROM kept.t')" = "on $kept" ]; done
+        kubectl mariadb unsuspend db"##;
+    for kept in ["db-0", "db-2"] {
+        run_in_shell(stage, &format!("kept={kept}; {script}"), &[0])?;
+    }
+    Ok(())
+}
+
 pub fn unsaved_accounts_are_found(stage: &TestStage) -> Result<()> {
     let script = r#"set -e
         schedule() { kubectl mariadb backup schedule db --cron @monthly --to pvc/backups --size 1Gi --keep 7d "$@"; }

@@ -51,21 +51,23 @@ pub(super) fn plan_bootstrap_of_chosen_member(
         .as_ref()
         .map(ExternalMembersComparison::loss_tokens_and_descriptions)
         .unwrap_or_default();
-    other_losses.extend(losses_of_isolated_members(
-        snapshot,
-        memo,
-        choice.ordinal,
-        &election,
-    ));
+
     if let Some(chosen) = election.candidates.get_mut(&choice.ordinal)
         && memo.new_state_uuid.is_some()
     {
-        // The accepted loss includes the write sets after the chosen member has stopped.
+        // The accepted loss includes later write sets, and those of a second cluster.
         chosen
             .data_lost_if_elected
-            .retain(|it| !matches!(it, BootstrapDataLoss::WriteSets { .. }));
+            .retain(|it| matches!(it, BootstrapDataLoss::Unknown { .. }));
         let description = "lost: all that only the other members have".to_owned();
         other_losses.push((super::zero_uuid::loss_token(choice.ordinal), description));
+    } else {
+        other_losses.extend(losses_of_isolated_members(
+            snapshot,
+            memo,
+            choice.ordinal,
+            &election,
+        ));
     }
     let members = progress.recovery.member_count_from_user;
     let (bootstrap_node, loss) =
@@ -305,7 +307,14 @@ pub(super) fn steps_after_election(
                     ": the cluster keeps its state UUID"
                 },
             )
-        } else if change.before.as_ref().is_some_and(|it| it.uuid.is_nil()) {
+        } else if change
+            .before
+            .as_ref()
+            .is_some_and(|it| it.uuid != bootstrap_node.state_uuid)
+            || election.candidates[&ordinal]
+                .known_position()
+                .is_some_and(|it| it.uuid != bootstrap_node.state_uuid)
+        {
             (
                 format!("write safe_to_bootstrap 0 into grastate.dat of {pod}"),
                 ", so that it joins with an SST",

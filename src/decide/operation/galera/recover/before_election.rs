@@ -38,9 +38,15 @@ pub(super) fn decide_before_election(
     current_range: OrdinalRange,
 ) -> Result<Decision, Why> {
     let replaces_uuid = memo.new_state_uuid.is_some();
-    if GaleraComponents::from_snapshot(snapshot).has_primary()
-        && !(replaces_uuid && runs_with_zero_uuid(snapshot))
-    {
+    let components = GaleraComponents::from_snapshot(snapshot);
+    let may_stop_primary = replaces_uuid
+        && if progress.recovery.bootstrap_choice.is_some() {
+            // Of two clusters, the one with a state UUID may be the last to stop.
+            runs_with_zero_uuid(snapshot) || current_range.replicas == 0
+        } else {
+            runs_with_zero_uuid(snapshot) && components.split_brain_components().is_empty()
+        };
+    if components.has_primary() && !may_stop_primary {
         return Ok(decide_after_primary_component_returned(
             snapshot,
             memo,

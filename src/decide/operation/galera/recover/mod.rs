@@ -25,9 +25,9 @@ use crate::decide::operation::galera::scaled_to_zero::pvcs_outside_range;
 use crate::decide::operation::plan::waiting::wait_decision;
 use crate::decide::recover::{
     RecoveryStrategy, are_all_members_synced, are_probes_denied, choose_recovery_strategy,
-    choose_strategy_with, plan_grastate_changes,
+    choose_strategy_with, is_about_diverged_members, plan_grastate_changes, runs_with_zero_uuid,
 };
-use crate::decide::rules::galera::ZERO_UUID;
+
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::galera::grastate::Grastate;
@@ -118,8 +118,12 @@ fn begin_recovery_by_plugin(
     let bootstrap_choice = request.bootstrap_choice.clone();
     let replaces_uuid = zero_uuid::new_state_uuid(request, snapshot).is_some();
     Ok(match choose_strategy_with(snapshot, replaces_uuid) {
-        RecoveryStrategy::Refused(finding) if finding.rule == &ZERO_UUID => {
-            BeginDecision::Refuse(zero_uuid::choice_required_refusal(request, snapshot))
+        RecoveryStrategy::Refused(finding)
+            if is_about_diverged_members(&finding) && runs_with_zero_uuid(snapshot) =>
+        {
+            BeginDecision::Refuse(zero_uuid::choice_required_refusal(
+                request, snapshot, &finding,
+            ))
         }
         RecoveryStrategy::NotNeeded => BeginDecision::NothingToDo(format!(
             "{} is healthy: there is nothing to recover",

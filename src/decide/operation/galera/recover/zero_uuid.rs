@@ -2,7 +2,8 @@
 //!
 //! Its members have counted seqnos together since then, but may have differed before. So the seqnos
 //! elect a member only if all have the same rows; otherwise the user chooses one. That member gets a
-//! new state UUID, and the others take an SST from it.
+//! new state UUID, and the others take an SST from it. The user also chooses if a second cluster
+//! runs beside it, which mariadb-operator can bootstrap.
 
 #[cfg(test)]
 mod tests;
@@ -10,21 +11,24 @@ mod tests;
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-use crate::decide::galera::bootstrap_election::Election;
+use crate::decide::finding::Finding;
+use crate::decide::galera::bootstrap_election::{Election, ElectionCandidate};
 use crate::decide::operation::galera::chosen_bootstrap_node::{
     RecoveryRequest, bootstrap_command_line,
 };
+use crate::decide::operation::operator_settings::is_operator_recovering;
 use crate::decide::operation::plan::memo::VolumeReadResults;
 use crate::decide::refusal::Refusal;
 use crate::decide::refusal::loss_token::DataLossToken;
 use crate::decide::rules::galera::ZERO_UUID;
+use crate::model::cluster::galera::GaleraComponents;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Fact;
 use crate::model::names::Ordinal;
 use crate::model::storage::disk::StateFile;
 
 pub(super) const STOP_NOTE: &str = "The cluster has a zero UUID. Clients cannot connect until one \
-    member is bootstrapped with a new one; the others then take an SST from it. The command asks \
+    member is bootstrapped with a valid one; the others then take an SST from it. The command asks \
     again before that. Once the members have stopped, an abort may leave them down.";
 
 /// The loss of all that only other members than `kept` have.
@@ -67,15 +71,41 @@ pub(super) fn replace_zero_uuid(volumes: &mut VolumeReadResults, uuid: Uuid) {
 }
 
 /// The refusal for a running cluster whose members may have different rows.
-pub(super) fn choice_required_refusal(request: &RecoveryRequest, snapshot: &Snapshot) -> Refusal {
+pub(super) fn choice_required_refusal(
+    request: &RecoveryRequest,
+    snapshot: &Snapshot,
+    finding: &Finding,
+) -> Refusal {
     let name = &snapshot.target.name;
-    let summary =
-        format!("{name} has a zero UUID, and its members are not known to have the same rows");
+    let is_split = finding.rule != &ZERO_UUID;
+    let summary = if is_split {
+        finding.summary.clone()
+    } else {
+        format!("{name} has a zero UUID, and its members are not known to have the same rows")
+    };
     let advice = "stop the clients that write, compare the members, and choose one to keep: rows \
                   that only the others have are erased";
-    let refusal = Refusal::new(&ZERO_UUID, summary)
-        .with_evidence([advice.to_owned()])
-        .suggest_plugin_command(&format!("verify-data {name}"));
+    let mut refusal = Refusal::new(finding.rule, summary).with_evidence([advice.to_owned()]);
+    if is_operator_recovering(snapshot) {
+        let risk = "suspend mariadb-operator first: its recovery would erase the newest rows";
+        refusal = refusal
+            .with_evidence([risk.to_owned()])
+            .suggest_plugin_command(&format!("suspend {name}"));
+    }
+    if is_split {
+        let components = GaleraComponents::from_snapshot(snapshot);
+        for member in components
+            .primary_components()
+            .filter_map(|it| it.ordinals.first())
+        {
+            let pod = member.name();
+            refusal = refusal.suggest_plugin_command(&format!(
+                "backup create {name} --from {pod} --to {pod}.sql.gz"
+            ));
+        }
+    } else {
+        refusal = refusal.suggest_plugin_command(&format!("verify-data {name}"));
+    }
     let choice = request.bootstrap_choice.as_ref();
     let members = snapshot
         .desired_ordinals()
@@ -85,12 +115,12 @@ pub(super) fn choice_required_refusal(request: &RecoveryRequest, snapshot: &Snap
     })
 }
 
-/// The commands to choose from if all members have stopped with a zero UUID.
+/// The commands to choose from if all members have stopped, and a cluster had a zero UUID.
 pub(super) fn choices_after_stop(election: &Election, member_count: Option<u32>) -> Vec<String> {
-    if election
-        .candidates
-        .values()
-        .any(|it| !it.has_only_zero_uuid())
+    let candidates = || election.candidates.values();
+    let had_zero_uuid = candidates().any(ElectionCandidate::has_zero_uuid_in_data);
+    if !candidates()
+        .all(|it| it.has_only_zero_uuid() || had_zero_uuid && it.electable_position().is_some())
     {
         return Vec::new();
     }

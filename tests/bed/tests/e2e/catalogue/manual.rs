@@ -67,6 +67,11 @@ pub(super) fn manual_groups() -> Vec<TestGroup> {
             crate::operator_leftovers::recovery_ends_healthy,
         ),
         trial(
+            "two_clusters_of_the_operator",
+            &ClusterShape::operator(ClusterKind::Galera, V11_8),
+            crate::operator_leftovers::one_of_two_clusters_is_kept,
+        ),
+        trial(
             "unsaved_accounts",
             &ClusterShape::operator(ClusterKind::Galera, V11_8),
             crate::operator_leftovers::unsaved_accounts_are_found,

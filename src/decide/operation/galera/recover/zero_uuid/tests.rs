@@ -1,7 +1,8 @@
 use super::super::{BeginDecision, begin_recovery};
 use super::*;
+use crate::decide::finding::NextCommand;
 use crate::decide::operation::galera::progress::BootstrapChoice;
-use crate::model::testing::zero_uuid_galera;
+use crate::model::testing::{galera_state_mut, split_brain_galera, zero_uuid_galera};
 
 #[test]
 fn a_zero_uuid_is_replaced_only_with_identical_rows_or_an_accepted_loss() {
@@ -28,5 +29,40 @@ fn a_zero_uuid_is_replaced_only_with_identical_rows_or_an_accepted_loss() {
             BeginDecision::Refuse(refusal) => assert!(!begins && refusal.rule == &ZERO_UUID),
             _ => panic!("{request:?} neither begins nor is refused"),
         }
+    }
+}
+
+#[test]
+fn one_of_two_clusters_can_be_kept_if_one_has_a_zero_uuid() {
+    let mut snapshot = split_brain_galera();
+    for member in [0, 1] {
+        galera_state_mut(&mut snapshot, member)
+            .status
+            .cluster_state_uuid = Uuid::nil();
+    }
+    let begin = |bootstrap_choice| {
+        let request = RecoveryRequest {
+            bootstrap_choice,
+            ..RecoveryRequest::default()
+        };
+        begin_recovery(&request, &snapshot, None).unwrap()
+    };
+    let BeginDecision::Refuse(refusal) = begin(None) else {
+        panic!("a side was chosen without the user")
+    };
+    for ordinal in snapshot.desired_ordinals() {
+        assert!(
+            refusal
+                .suggested_commands
+                .contains(&NextCommand::plugin(&command_keeping(ordinal, None)))
+        );
+        let accepted_loss = Some(loss_token(ordinal));
+        assert!(matches!(
+            begin(Some(BootstrapChoice {
+                ordinal,
+                accepted_loss
+            })),
+            BeginDecision::Begin(..)
+        ));
     }
 }
