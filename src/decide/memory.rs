@@ -162,7 +162,8 @@ impl ContainerMemory {
             && self.used + growth + RESERVE_BYTES > self.limit
     }
 
-    /// Fails if what the program is likely to take does not fit. A server holds six copies of a statement.
+    /// Fails if what the program is likely to take does not fit. A server keeps six copies of a
+    /// statement, and needs two more when a backup or a client next reads that row.
     pub fn ensure_server_survives(
         self,
         program: ClientProgram,
@@ -176,7 +177,7 @@ impl ContainerMemory {
             } => {
                 RESERVE_BYTES
                     + self.logging_need(bytes)
-                    + bytes * if is_in_container { 9 } else { 6 }
+                    + bytes * if is_in_container { 9 } else { 8 }
             }
             // The server keeps two copies of the largest row, and probes must still fit beside them.
             ClientProgram::Dump

@@ -30,10 +30,10 @@ fn a_large_statement_needs_a_helper_and_a_huge_one_the_named_limit() {
         total_bytes: 900 * MIB,
     };
     assert!(STARTED.has_ample_room(load(1)));
-    assert!(STARTED.ensure_server_survives(load(10), true).is_err());
-    assert!(STARTED.ensure_server_survives(load(10), false).is_ok());
-    // Its copies alone would just fit.
-    assert!(STARTED.ensure_server_survives(load(14), false).is_err());
+    assert!(STARTED.ensure_server_survives(load(8), true).is_err());
+    assert!(STARTED.ensure_server_survives(load(8), false).is_ok());
+    // The load would fit, but not the next backup.
+    assert!(STARTED.ensure_server_survives(load(10), false).is_err());
 
     let limit = STARTED
         .ensure_server_survives(load(60), false)
@@ -70,7 +70,7 @@ fn no_helper_saves_a_server_without_room_for_its_own_rows() {
 #[test]
 fn a_binary_log_needs_room_for_further_copies_of_a_large_row() {
     let load = ClientProgram::Load {
-        largest_statement_bytes: 9 * MIB,
+        largest_statement_bytes: 8 * MIB,
         total_bytes: 900 * MIB,
     };
     let logging = ContainerMemory {
