@@ -132,25 +132,30 @@ pub fn plan_grastate_changes(
                 },
             ))
         })
-        .chain(
-            election
-                .candidates
-                .iter()
-                .filter_map(|(ordinal, candidate)| {
-                    // The last member of a second cluster would bootstrap that again.
-                    let is_of_other_cluster =
-                        candidate.known_position()?.uuid != bootstrap_position.uuid;
-                    let before = files.get(ordinal)?.grastate.parsed()?;
-                    let change = GrastateChange {
-                        before: Some(before.clone()),
-                        after: Some(Grastate {
-                            safe_to_bootstrap: Some(false),
-                            ..before.clone()
-                        }),
-                    };
-                    (is_of_other_cluster && before.safe_to_bootstrap == Some(true))
-                        .then_some((*ordinal, change))
-                }),
-        )
+        .chain(clear_flags_of_other_clusters(
+            bootstrap_position.uuid,
+            election,
+            files,
+        ))
         .collect()
+}
+
+/// With `safe_to_bootstrap: 1`, the last member of a second cluster would bootstrap that again.
+fn clear_flags_of_other_clusters(
+    kept: Uuid,
+    election: &Election,
+    files: &BTreeMap<Ordinal, DataDirState>,
+) -> impl Iterator<Item = (Ordinal, GrastateChange)> {
+    files.iter().filter_map(move |(ordinal, disk)| {
+        let uuid = election.candidates.get(ordinal)?.known_position()?.uuid;
+        let before = disk.grastate.parsed()?;
+        let change = GrastateChange {
+            before: Some(before.clone()),
+            after: Some(Grastate {
+                safe_to_bootstrap: Some(false),
+                ..before.clone()
+            }),
+        };
+        (uuid != kept && before.safe_to_bootstrap == Some(true)).then_some((*ordinal, change))
+    })
 }

@@ -46,6 +46,8 @@ pub fn one_of_two_clusters_is_kept(stage: &TestStage) -> Result<()> {
               volumeMounts: [{name: d, mountPath: /d}, {name: c, mountPath: /c}]}]}}" | sed '1i ---' | kubectl create -f -
         done
         kubectl wait --for=jsonpath={.status.phase}=Succeeded pod edit-{0,1,2} --timeout 60s; kubectl delete pod edit-{0,1,2}
+        kubectl scale statefulset db --replicas 1
+        until kubectl logs db-0 -c mariadb | grep NON-PRIMARY; do [ $SECONDS -lt 200 ]; sleep 2; done
         kubectl scale statefulset db --replicas 2; await MDB207
         kubectl scale statefulset db --replicas 3; await MDB205
         kubectl exec db-2 -c mariadb -- rm /etc/mysql/mariadb.conf.d/1-bootstrap.cnf

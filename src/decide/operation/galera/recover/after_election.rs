@@ -52,8 +52,12 @@ pub(super) fn plan_bootstrap_of_chosen_member(
         .map(ExternalMembersComparison::loss_tokens_and_descriptions)
         .unwrap_or_default();
 
+    let had_zero_uuid = memo.new_state_uuid.is_some_and(|uuid| {
+        let mut candidates = election.candidates.values();
+        candidates.any(|it| it.state_uuids.contains(&uuid))
+    });
     if let Some(chosen) = election.candidates.get_mut(&choice.ordinal)
-        && memo.new_state_uuid.is_some()
+        && had_zero_uuid
     {
         // The accepted loss includes later write sets, and those of a second cluster.
         chosen

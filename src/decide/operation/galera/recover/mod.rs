@@ -27,7 +27,6 @@ use crate::decide::recover::{
     RecoveryStrategy, are_all_members_synced, are_probes_denied, choose_recovery_strategy,
     choose_strategy_with, is_about_diverged_members, plan_grastate_changes, runs_with_zero_uuid,
 };
-
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 use crate::model::galera::grastate::Grastate;
