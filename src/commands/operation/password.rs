@@ -313,12 +313,29 @@ async fn plan_change(
             holders,
             user_objects,
             pause_obstacles,
+            new_secret_name: choose_secret_name(api, &snapshot).await,
             readers: find_readers(api, &snapshot, &keys).await.into(),
             configuration: serde_json::json!([sources.template(), sources.config_maps]).to_string(),
         }
         .request(mode, account)
     };
     reading.await.map_err(missing_information_failure)
+}
+
+/// An existing Secret may hold the only copy of the present password, so it is not to be replaced.
+async fn choose_secret_name(api: &Api, snapshot: &Snapshot) -> String {
+    let name = format!("{}-root", snapshot.target.name);
+    match read_object(
+        api,
+        ResourceKind::Secrets,
+        &snapshot.target.namespace,
+        &name,
+    )
+    .await
+    {
+        Ok(_) => format!("{name}-{}", snapshot.taken_at.strftime("%Y%m%d%H%M%S")),
+        Err(_) => name,
+    }
 }
 
 async fn find_readers(

@@ -66,6 +66,8 @@ pub struct PasswordFacts<'a> {
     pub user_objects: Fact<Vec<Value>>,
     /// By user, why its `User` object cannot be changed.
     pub pause_obstacles: BTreeMap<String, Why>,
+    /// The name to suggest for a Secret with a root password, if the pods declare none.
+    pub new_secret_name: String,
 }
 
 #[derive(Clone, Debug)]
@@ -241,15 +243,16 @@ impl PasswordFacts<'_> {
             return refuse(format!("{} does not exist", missing.credential.origin))
                 .suggest_plugin_command(&format!("password check {name}"));
         }
+        let secret = &self.new_secret_name;
         refuse(format!(
             "the pods of {name} declare no root password that could be set"
         ))
         .with_evidence(["choose one, and write it to the file PASSWORD_FILE".to_owned()])
         .suggest_kubectl(&format!(
-            "create secret generic {name}-root --from-file=password=PASSWORD_FILE"
+            "create secret generic {secret} --from-file=password=PASSWORD_FILE"
         ))
         .suggest_plugin_command(&format!(
-            "password reset {name} --password-from secret/{name}-root:password"
+            "password reset {name} --password-from secret/{secret}:password"
         ))
     }
 
