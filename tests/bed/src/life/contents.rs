@@ -46,6 +46,33 @@ struct Key {
     part: String,
 }
 
+/// The checksums of `files`, by the server's run and the table's version. A server keeps the buffer of
+/// a blob for each thread that has read one, so reading them after every event would get it OOMKilled.
+#[derive(Default)]
+pub struct BlobChecksums(BTreeMap<Vec<String>, Vec<Vec<String>>>);
+
+impl BlobChecksums {
+    fn read(&mut self, server: &mut Conn, database: &str) -> Result<Vec<Vec<String>>> {
+        let source = format!("`{database}`.files");
+        // The high bits of UUID_SHORT() are the time of the server's start. Blobs have negative ids.
+        let version = format!(
+            "SELECT @@hostname, UUID_SHORT() >> 24, table_id, update_time, (SELECT COUNT(*) FROM {source}) \
+             FROM tables, innodb_sys_tables WHERE table_schema = '{database}' AND table_name = 'files' \
+             AND name = '{database}/files' AND EXISTS (SELECT 1 FROM {source} WHERE id < 0)"
+        );
+        let version = query_text(server, &version)?.pop();
+        if let Some(known) = version.as_ref().and_then(|it| self.0.get(it)) {
+            return Ok(known.clone());
+        }
+        let checksum = format!(
+            "SELECT 'count and checksum', COUNT(*), SUM(CRC32(content) ^ CRC32(id)) FROM {source}"
+        );
+        let rows = query_text(server, &checksum)?;
+        self.0.extend(version.map(|it| (it, rows.clone())));
+        Ok(rows)
+    }
+}
+
 /// What a restore was asked to replace.
 #[derive(Debug)]
 pub enum Scope<'a> {
@@ -63,7 +90,7 @@ pub enum Scope<'a> {
 
 impl Contents {
     /// Reads the rows of all databases, and the definitions in those of the application.
-    pub fn read(server: &mut Conn) -> Result<Self> {
+    pub fn read(server: &mut Conn, blobs: &mut BlobChecksums) -> Result<Self> {
         server.query_drop("SET time_zone = '+00:00', sql_mode = '', wsrep_sync_wait = 1")?;
         server.select_db("information_schema")?;
         let mut contents = Self::default();
@@ -85,7 +112,7 @@ impl Contents {
         )?;
         for (database, table, engine) in tables {
             contents.insert(&database, &table, "table".to_owned(), engine.as_slice());
-            contents.read_rows(server, &database, &table)?;
+            contents.read_rows(server, blobs, &database, &table)?;
         }
 
         // 11.3 has added SHOW CREATE ROUTINE to ALL.
@@ -107,21 +134,25 @@ impl Contents {
         Ok(contents)
     }
 
-    fn read_rows(&mut self, server: &mut Conn, database: &str, table: &str) -> Result<()> {
+    fn read_rows(
+        &mut self,
+        server: &mut Conn,
+        blobs: &mut BlobChecksums,
+        database: &str,
+        table: &str,
+    ) -> Result<()> {
         let source = format!("`{database}`.`{table}`");
-        let query = match table {
+        let rows = match table {
             "visits" if database == WRITER_DATABASE => {
                 let intact = format!("SELECT id FROM {source} WHERE page = BINARY MD5(id)");
                 self.visits.extend(server.query::<u64, _>(intact)?);
                 return Ok(());
             }
             "visits" => return Ok(()),
-            "files" => format!(
-                "SELECT 'count and checksum', COUNT(*), SUM(CRC32(content) ^ CRC32(id)) FROM {source}"
-            ),
-            _ => format!("SELECT * FROM {source}"),
+            "files" => blobs.read(server, database)?,
+            _ => query_text(server, &format!("SELECT * FROM {source}"))?,
         };
-        for row in query_text(server, &query)? {
+        for row in rows {
             self.insert(database, table, format!("row {}", row[0]), &row[1..]);
         }
         Ok(())

@@ -186,7 +186,10 @@ impl Player<'_> {
     fn read_contents(&self, pod: &str) -> Result<Contents> {
         let mut contents = Err(anyhow!("not read"));
         wait_until(&format!("{pod} can be read"), MOMENT, || {
-            contents = Ok(Contents::read(&mut self.site.connect_auditor(pod)?)?);
+            contents = Ok(Contents::read(
+                &mut self.site.connect_auditor(pod)?,
+                &mut self.blob_checksums.borrow_mut(),
+            )?);
             Ok(())
         })?;
         contents

@@ -8,7 +8,7 @@ use mysql::Conn;
 use super::checks::differences;
 use super::{Player, Service};
 use crate::life::backups::BACKUP_FOLDER;
-use crate::life::contents::Contents;
+use crate::life::contents::{BlobChecksums, Contents};
 use crate::life::installation::Installation;
 use crate::life::report::Rule;
 use crate::life::script::Interruption;
@@ -60,7 +60,7 @@ impl Player<'_> {
         let problem = if result.is_success() {
             differences(
                 &backup.contents,
-                &Contents::read(&mut self.connect_spare()?)?,
+                &Contents::read(&mut self.connect_spare()?, &mut BlobChecksums::default())?,
             )
         } else {
             Some(result.summary())
@@ -109,9 +109,10 @@ impl Player<'_> {
             if args.iter().any(|it| it == "--final") {
                 self.expect_acknowledged_visits();
             }
-            if let Some(problem) =
-                differences(&self.expected, &Contents::read(&mut self.connect_spare()?)?)
-            {
+            if let Some(problem) = differences(
+                &self.expected,
+                &Contents::read(&mut self.connect_spare()?, &mut BlobChecksums::default())?,
+            ) {
                 self.note_harm(Rule::Data, &format!("in the copy: {problem}"));
             }
             let way_back = items(&result.document["notes"])

@@ -6,6 +6,7 @@ mod commands;
 mod effects;
 mod elsewhere;
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::mpsc::channel;
@@ -20,7 +21,7 @@ use jiff::Timestamp;
 use super::application::Application;
 use super::backups::{BACKUP_FOLDER, Backups};
 use super::command::CommandResult;
-use super::contents::Contents;
+use super::contents::{BlobChecksums, Contents};
 use super::faults::{Fault, wait_for_effects};
 use super::installation::RootPassword;
 use super::installation::Topology;
@@ -60,6 +61,7 @@ struct Player<'a> {
     /// The servers must have one of these. If a restore did not succeed, its results follow the
     /// state before it.
     expected: Vec<Contents>,
+    blob_checksums: RefCell<BlobChecksums>,
     has_unfinished_restore: bool,
     /// The contents at the end of some seconds, for `--to-time`.
     history: Vec<(Timestamp, Contents)>,
@@ -99,6 +101,7 @@ pub fn play(
         is_over: false,
         condition: Condition::Down,
         expected: Vec::new(),
+        blob_checksums: RefCell::default(),
         has_unfinished_restore: false,
         history: Vec::new(),
         backups: Backups::default(),
