@@ -24,9 +24,9 @@ const LIVES_SECTION: &str = "\
 A [life](../tests/bed/lives/README.md) is a random installation and a random sequence of commands, faults and mistakes, on real servers. An
 application writes meanwhile. After each event, the life checks every acknowledged row, the application, the backups, and what `status` says.
 
-**Seven of the last 100 lives showed harm**: four on servers near their memory limit, one with events on Galera, and two with advice that led
-nowhere. Four more were inconclusive. All had fresh seeds (`cargo bed life --within 60m --clusters 5`). Not all are fixed: mariadb-operator
-can leave two Galera clusters, one with a zero UUID, and the printed commands do not join them. Expect further rare faults.
+**Five of the last 100 lives showed harm**: three on servers near their memory limit, and two with advice that did not work. Three more were
+inconclusive. All had fresh seeds (`cargo bed life --within DURATION`, up to six at once). Near a memory limit, a scheduled backup can still
+get the server OOMKilled, and `copy --final` can fail after it has paused the writes. Expect further rare faults.
 ";
 
 const MISSING_ROWS_HEADER: &str = "\
