@@ -10,8 +10,8 @@ const SMALL_CLIENT_BYTES: u64 = 16 * MIB;
 const LARGEST_EXPECTED_ROW_BYTES: u64 = 64 * MIB;
 /// Up to this size, a statement costs a server no more than its daily work.
 pub const ORDINARY_STATEMENT_BYTES: u64 = 4 * MIB;
-/// What a server usually needs beside its buffer pool, at most.
-const BARE_SERVER_BYTES: u64 = 128 * MIB;
+/// What a server with few connections uses beside its buffer pool.
+pub const BASE_MEMORY_BYTES: u64 = 128 * MIB;
 /// For a small database: 52 MiB of `mariadb-backup`, 9 MiB of the server, and the compressor.
 const SMALL_COPY_BYTES: u64 = 64 * MIB;
 
@@ -156,7 +156,7 @@ impl ContainerMemory {
         // The free pages of dropped tables are in `used` already, so a pool that suits the limit is
         // trusted, unless a kill would erase the data.
         let is_trusted =
-            self.pool_size + BARE_SERVER_BYTES <= self.limit && !self.loses_data_with_pod;
+            self.pool_size + BASE_MEMORY_BYTES <= self.limit && !self.loses_data_with_pod;
         !is_trusted
             && growth > ORDINARY_STATEMENT_BYTES
             && self.used + growth + RESERVE_BYTES > self.limit

@@ -7,7 +7,7 @@ use super::context::{OperationContext, run_with_context};
 use super::new_operation::begin_operation;
 use crate::api::Api;
 use crate::api::workloads::get_workload;
-use crate::api::writes::{ResourceKind, read_all_objects, read_object};
+use crate::api::writes::{ChangeFailure, ResourceKind, read_all_objects, read_object};
 use crate::carry_out::maintenance::read_pod_sources;
 use crate::carry_out::operation::prepare::missing_information_failure;
 use crate::carry_out::passwords::find_pause_obstacles;
@@ -333,8 +333,8 @@ async fn choose_secret_name(api: &Api, snapshot: &Snapshot) -> String {
     )
     .await
     {
-        Ok(_) => format!("{name}-{}", snapshot.taken_at.strftime("%Y%m%d%H%M%S")),
-        Err(_) => name,
+        Err(ChangeFailure::NotFound) => name,
+        Ok(_) | Err(_) => format!("{name}-{}", snapshot.taken_at.strftime("%Y%m%d%H%M%S")),
     }
 }
 

@@ -7,6 +7,7 @@ use crate::decide::check::{AuditFinding, CheckOutcome};
 use crate::decide::finding::Finding;
 use crate::decide::finding::Verb;
 use crate::decide::manager::mariadb_object;
+use crate::decide::memory::BASE_MEMORY_BYTES;
 use crate::decide::operation::scale::probes::{
     SUGGESTED_SST_TIME_LIMIT_SECONDS, probe_that_limits_sst,
 };
@@ -21,8 +22,6 @@ use crate::model::names::Ordinal;
 use super::context::{AuditContext, MIB, required};
 use super::fix::{PodChange, fix_by_pod_change, known_release};
 
-/// What a server with few connections uses beside its buffer pool.
-const BASE_MEMORY_BYTES: u64 = 128 * MIB;
 const BASE_SHUTDOWN_SECONDS: u64 = 10;
 const FLUSH_BYTES_PER_SECOND: u64 = 100 * MIB;
 const SUGGESTED_GRACE_SECONDS: u64 = 300;

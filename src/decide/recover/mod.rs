@@ -121,9 +121,7 @@ pub fn choose_recovery_strategy(snapshot: &Snapshot) -> RecoveryStrategy {
 /// Whether a primary component has no state UUID. There may be another one beside it.
 #[must_use]
 pub fn runs_with_zero_uuid(snapshot: &Snapshot) -> bool {
-    GaleraComponents::from_snapshot(snapshot)
-        .primary_components()
-        .any(|it| it.state_uuid.is_nil())
+    GaleraComponents::from_snapshot(snapshot).has_primary_with_zero_uuid()
 }
 
 /// Whether `finding` says that members may have different rows, which keeping one of them ends.

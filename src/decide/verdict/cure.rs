@@ -75,10 +75,7 @@ fn repair_commands(context: &VerdictContext, finding: &Finding) -> Vec<NextComma
         }
         // Members with a zero UUID cannot be the donors of a rebuild.
         cluster::SPLIT_BRAIN | cluster::TWO_CLUSTERS
-            if context
-                .components
-                .primary_components()
-                .any(|it| it.state_uuid.is_nil()) =>
+            if context.components.has_primary_with_zero_uuid() =>
         {
             plugin("galera recover")
         }

@@ -139,6 +139,11 @@ impl GaleraComponents {
             .collect()
     }
 
+    #[must_use]
+    pub fn has_primary_with_zero_uuid(&self) -> bool {
+        self.primary_components().any(|it| it.state_uuid.is_nil())
+    }
+
     /// Whether the membership was changing while the servers were queried. This shows as two
     /// different Primary views that share a member.
     #[must_use]
