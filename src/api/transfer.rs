@@ -222,7 +222,11 @@ impl ScriptStderr {
         }
 
         TransferError::ScriptFailed {
-            stderr_tail: lines[lines.len().saturating_sub(STDERR_LINES_IN_ERROR)..].join("; "),
+            stderr_tail: lines[lines.len().saturating_sub(STDERR_LINES_IN_ERROR)..]
+                .join("; ")
+                .replace(char::is_control, " ")
+                .trim()
+                .to_owned(),
             reported_cause: find_reported_cause(&self.0).map(str::to_owned),
         }
     }

@@ -15,7 +15,7 @@ use crate::api::{Api, PodRef};
 use crate::decide::helper::{
     HELPER_CONTAINER_NAME, Helper, HelperBuilder, exclusive_mount_conflict,
 };
-use crate::decide::memory::{ClientProgram, ContainerMemory};
+use crate::decide::memory::{ClientProgram, ContainerMemory, LARGEST_EXPECTED_ROW_BYTES};
 use crate::model::backup::Database;
 use crate::model::cluster::member_lookup::{member_pod, responding_server};
 use crate::model::cluster::snapshot::Snapshot;
@@ -37,6 +37,8 @@ pub struct ClientSite {
     pub ip: Option<String>,
     /// What is left in the server's container. `None` if that has no limit.
     pub free_memory_bytes: Option<u64>,
+    /// Why a dump here may end at its allowance, and what helps.
+    pub dump_shortage: Option<String>,
     server: PodRef,
     variables: Vec<(&'static str, String)>,
 }
@@ -47,6 +49,7 @@ impl ClientSite {
             pod: server.clone(),
             ip,
             free_memory_bytes: None,
+            dump_shortage: None,
             server: server.clone(),
             variables: Vec::new(),
         }
@@ -209,6 +212,36 @@ impl ClientTarget<'_> {
         Ok(())
     }
 
+    /// Fails if a dump would have to run in the container, and could run out of memory there. It may
+    /// start a helper pod to find that out.
+    pub async fn ensure_dump_completes(self) -> Result<(), NoClientSite> {
+        let check = async |row: Option<u64>| {
+            let measured = Box::pin(self.measure(ClientProgram::Dump)).await?;
+            Ok::<_, ChangeFailure>(measured.map_or(
+                Ok(()),
+                |MemoryMeasurement { mut memory, .. }| {
+                    memory.largest_possible_row = row.unwrap_or(memory.largest_possible_row);
+                    self.check_dump_in_container(memory)
+                },
+            ))
+        };
+        let is_helper = async |site: &ClientSite| site.pod.name != site.server.name;
+        if check(None).await?.is_ok()
+            || Box::pin(self.with_room_for(ClientProgram::Dump, is_helper)).await?
+        {
+            return Ok(());
+        }
+        let row = Box::pin(self.measure_largest_row()).await?;
+        check(Some(row)).await?.map_err(NoClientSite::NoRoom)
+    }
+
+    fn check_dump_in_container(self, memory: ContainerMemory) -> Result<(), String> {
+        let pod = self.snapshot.pod_name(self.member);
+        memory
+            .ensure_dump_completes_in_container()
+            .map_err(|it| format!("{pod} has {} that {it}", it.cause()))
+    }
+
     async fn ensure_rows_fit(self, memory: &mut ContainerMemory) -> Result<(), NoClientSite> {
         let check = |it: &ContainerMemory| it.ensure_server_survives(ClientProgram::Dump, false);
         // An estimate is no reason to refuse a backup, unless the measurement is a risk itself.
@@ -295,6 +328,9 @@ impl ClientTarget<'_> {
             site.variables.push(("is_cramped", "yes".to_owned()));
         }
         if program == ClientProgram::Dump {
+            memory.largest_possible_row =
+                memory.largest_possible_row.min(LARGEST_EXPECTED_ROW_BYTES);
+            site.dump_shortage = self.check_dump_in_container(memory).err();
             site.variables.push((
                 "dump_allowance",
                 (memory.dump_allowance() >> 10).to_string(),

@@ -24,7 +24,9 @@ measure_memory() {
   print_login
   home=$(ask 'SELECT @@datadir')
   dumped=0
-  [ "$1" != rows ] || dumped="(SELECT COALESCE(SUM(DATA_LENGTH), 0) FROM information_schema.TABLES WHERE $is_measured AND ENGINE = 'InnoDB')"
+  # A restart right after a load leaves the statistics of the empty table.
+  [ "$1" != rows ] || dumped="(SELECT COALESCE(SUM(GREATEST(DATA_LENGTH, 0.9 * $(print_table_size) - DATA_FREE - INDEX_LENGTH - 4194304)), 0)
+    FROM information_schema.TABLES WHERE $is_measured AND ENGINE = 'InnoDB')"
   largest_table=0
   [ "$1" != rows ] || largest_table="(SELECT 1048576 + COALESCE(MAX($(print_table_size)), 0) FROM information_schema.TABLES
     WHERE $is_measured AND TABLE_NAME IN

@@ -1,5 +1,7 @@
 //! Finds the volume that holds the data directory, and the node on which it depends.
 
+use jiff::Timestamp;
+
 use crate::decide::finding::{NextCommand, Verb};
 use crate::model::cluster::folders::is_within_folder;
 use crate::model::cluster::snapshot::Snapshot;
@@ -82,6 +84,32 @@ pub fn data_volume_name(snapshot: &Snapshot) -> Option<&str> {
     Some(&mount?.volume)
 }
 
+/// Whether a member may still have the data of that time, because none of its server's volumes is newer.
+pub fn may_have_data_from(set: &Workload, claims: &[Claim], time: Timestamp) -> bool {
+    let has_old_volume = |claim: &Claim| {
+        // A volume that is provisioned for a PVC is named after its uid.
+        claim
+            .unconfirmed_since
+            .is_none_or(|created| created <= time)
+            || claim
+                .volume_name
+                .as_ref()
+                .is_some_and(|it| !it.contains(&claim.uid))
+    };
+    let is_old = |name: String| {
+        claims
+            .iter()
+            .any(|it| it.name == name && has_old_volume(it))
+    };
+    let layout = &set.pod_layout;
+    let mut shared = layout
+        .mounts
+        .iter()
+        .filter_map(|it| layout.shared_pvcs_by_volume.get(&it.volume).cloned());
+    let mut members = set.desired_ordinals().chain([set.first_ordinal()]);
+    shared.all(is_old) && members.any(|it| set.server_claim_names(it).all(is_old))
+}
+
 fn find_claim_template<'a>(set: &'a Workload, volume: &str) -> Option<&'a str> {
     set.claim_template_names
         .iter()
@@ -100,3 +128,6 @@ pub fn commands_to_save_each_server(snapshot: &Snapshot) -> impl Iterator<Item =
         Verb::CreateBackup.command(&format!("{name} --from {pod} --to {pod}.sql.zst"))
     })
 }
+
+#[cfg(test)]
+mod tests;

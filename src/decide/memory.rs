@@ -7,7 +7,7 @@ const RESERVE_BYTES: u64 = 24 * MIB;
 /// A client with statements of the usual size, and its compressor.
 const SMALL_CLIENT_BYTES: u64 = 16 * MIB;
 /// Servers that accept larger rows rarely have them.
-const LARGEST_EXPECTED_ROW_BYTES: u64 = 64 * MIB;
+pub const LARGEST_EXPECTED_ROW_BYTES: u64 = 64 * MIB;
 /// Up to this size, a statement costs a server no more than its daily work.
 pub const ORDINARY_STATEMENT_BYTES: u64 = 4 * MIB;
 /// What a server with few connections uses beside its buffer pool.
@@ -129,9 +129,21 @@ impl ContainerMemory {
             && !self.does_pool_outgrow_limit(ClientProgram::Dump)
     }
 
-    /// The size at which a dump in the container is to fail. The rest is for the server's copies of a row.
+    /// The size at which a dump in the container is to fail. It holds three copies of a row, and the
+    /// server two.
     pub fn dump_allowance(self) -> u64 {
-        (self.free_for(ClientProgram::Dump) / 2).max(SMALL_CLIENT_BYTES)
+        (self.free_for(ClientProgram::Dump) * 3 / 5).max(SMALL_CLIENT_BYTES)
+    }
+
+    /// Fails if a dump in the container could end at its allowance.
+    pub fn ensure_dump_completes_in_container(self) -> Result<(), MemoryShortage> {
+        if self.largest_possible_row < ORDINARY_STATEMENT_BYTES {
+            return self.ensure_server_survives(ClientProgram::Dump, true);
+        }
+        self.ensure_room(
+            ClientProgram::Dump,
+            RESERVE_BYTES + SMALL_CLIENT_BYTES + 5 * self.largest_possible_row,
+        )
     }
 
     /// `pvc move` sends the files from the container, and then counts all rows, which fills the buffer pool.

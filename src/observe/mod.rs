@@ -38,7 +38,9 @@ pub use cluster::fleet::{Fleet, observe_clusters, observe_fleet, unlisted_kinds}
 pub use cluster::outside::observe_members_outside_stateful_set;
 pub use cluster::peer_sets::observe_if_it_has_peers;
 pub use objects::extras::{add_node, read_all_nodes};
-pub use objects::journals::{find_operation_target, find_stop_target, read_stop_record};
+pub use objects::journals::{
+    find_operation_target, find_stop_target, inherit_restore, read_stop_record,
+};
 pub use options::{ObserveOptions, unknown_on_timeout};
 pub use volumes::claim_nodes::{add_claim_nodes, add_facts_of_endangered_volumes};
 pub use volumes::reserved::{ReservedVolumeLookup, add_reserved_volumes};

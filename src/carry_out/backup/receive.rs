@@ -25,6 +25,8 @@ const SIZE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const FIND_ZSTD_TIMEOUT: Duration = Duration::from_secs(60);
 const FIND_ZSTD_SCRIPT: &str =
     r#"find_zstd() { echo "kubectl-mariadb: zstd $(command -v zstd)"; echo "$done"; }"#;
+/// What `mariadb-dump` and its library say at their allowance.
+const OUT_OF_MEMORY_WORDS: [&str; 2] = ["Out of memory (Needed", "Error 2008"];
 const ZSTD_FORMAT: FileFormat = FileFormat::Compressed(Compression::Zstd);
 
 impl BackupTask<'_> {
@@ -48,13 +50,23 @@ impl BackupTask<'_> {
         report_bytes: impl FnMut(u64),
     ) -> Result<BackupDescription, BackupCreationError> {
         self.with_room(async |site| self.store_from(site, storage, path, report_bytes).await)
-            .await?
+            .await
     }
 
     async fn with_room<T>(
         &self,
-        work: impl AsyncFnOnce(&ClientSite) -> T,
-    ) -> Result<T, NoClientSite> {
+        work: impl AsyncFnOnce(&ClientSite) -> Result<T, BackupCreationError>,
+    ) -> Result<T, BackupCreationError> {
+        let work = async |site: &ClientSite| match (work(site).await, &site.dump_shortage) {
+            (Err(error), Some(why))
+                if OUT_OF_MEMORY_WORDS
+                    .iter()
+                    .any(|it| error.to_string().contains(it)) =>
+            {
+                Err(NoClientSite::NoRoom(why.clone()).into())
+            }
+            (result, _) => result,
+        };
         let program = match self.method {
             BackupCreationMethod::Logical => ClientProgram::Dump,
             _ => ClientProgram::PhysicalCopy,
@@ -62,9 +74,9 @@ impl BackupTask<'_> {
         match self.member {
             Some(mut member) => {
                 member.databases = &self.contents.databases;
-                Box::pin(member.with_room_for(program, work)).await
+                Box::pin(member.with_room_for(program, work)).await?
             }
-            None => Ok(Box::pin(work(&ClientSite::beside(&self.pod, None))).await),
+            None => Box::pin(work(&ClientSite::beside(&self.pod, None))).await,
         }
     }
 
@@ -123,7 +135,7 @@ impl BackupTask<'_> {
                 self.send_through_exec(site, Box::new(writer), FileFormat::Plain, report_bytes);
             Ok(self.build_description(started_at, sending.await?))
         })
-        .await?
+        .await
     }
 
     /// Estimates the size of the backup. A physical backup also contains indexes and free pages.

@@ -25,6 +25,7 @@ use crate::model::cluster::journal_summary::journal_name;
 use crate::model::kubernetes::Workload;
 use crate::model::kubernetes::gitops::record::GitOpsRecord;
 use crate::model::names::{Target, in_journal_of};
+use crate::observe::inherit_restore;
 use crate::process::Clock;
 
 const JOURNAL_DATA_KEYS: [&str; 3] = ["current", "stopped", "history"];
@@ -559,11 +560,23 @@ async fn load_journal(
     )
     .await
     {
-        Ok(config_map) => {
+        Ok(mut config_map) => {
+            let stored_uid = config_map["data"]["setUid"].clone();
+            Box::pin(inherit_restore(api, &mut config_map))
+                .await
+                .map_err(|it| ChangeFailure::NotRun(it.to_string()))?;
             let resource_version = config_map["metadata"]["resourceVersion"]
                 .as_str()
                 .map(str::to_owned);
-            Ok((resource_version, parse_journal(&config_map, target)?))
+            let mut journal = parse_journal(&config_map, target)?;
+            if config_map["data"]["setUid"] != stored_uid
+                && let Some(restore) = &mut journal.current_operation
+                && let Some(generation) = &mut restore.memo.volume_read_results.generation_when_read
+            {
+                // The new workload counts from 1 again. Its servers may have changed what was archived.
+                *generation = 0;
+            }
+            Ok((resource_version, journal))
         }
         Err(ChangeFailure::NotFound) => Ok((None, Journal::default())),
         Err(cause) => Err(cause),

@@ -155,3 +155,28 @@ fn a_physical_copy_in_the_container_needs_more_than_a_move() {
         assert!(memory.ensure_move_fits().is_ok());
     }
 }
+
+/// `mariadb-dump` failed at a row of 14 MiB with an allowance of 41 MiB.
+#[test]
+fn a_dump_that_must_complete_has_room_for_three_copies_of_a_row() {
+    let with_free = |free: u64| ContainerMemory {
+        used: (488 - free) * MIB,
+        unfilled_pool: 0,
+        largest_possible_row: 14 * MIB,
+        ..STARTED
+    };
+    assert!(with_free(82).dump_allowance() > 46 * MIB);
+    assert!(with_free(90).ensure_dump_completes_in_container().is_ok());
+
+    let cramped = with_free(60);
+    assert!(
+        cramped
+            .ensure_server_survives(ClientProgram::Dump, true)
+            .is_ok()
+    );
+    let limit = cramped
+        .ensure_dump_completes_in_container()
+        .unwrap_err()
+        .required;
+    assert!(ContainerMemory { limit, ..cramped }.has_ample_room(ClientProgram::Dump));
+}

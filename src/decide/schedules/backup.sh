@@ -9,6 +9,7 @@
 # APPLICATION_ACCOUNT is set if the account can read only its own databases. HIDDEN_DATABASES then has
 # the folders of the others.
 # WRITER_SERVICE, if there is one, is the Service through which clients reach the primary.
+# POOL_ROOM_MIB is what the servers' memory limit leaves for the buffer pool, if that may be larger.
 # FOLDER is where the backups are stored. With BUCKET, they only pass through STAGING_FOLDER.
 # Exits with 3 after a failure that leaves a stored backup, which another attempt would store again.
 set -u
@@ -527,6 +528,20 @@ ensure_no_restore() {
     fail "a restore has not ended, so the databases may be incomplete: see kubectl mariadb operation show $CLUSTER -n $NAMESPACE"
 }
 
+# A dump reads all rows into the buffer pool. That is harmless if the pool already holds as much.
+ensure_pool_fits() {
+  [ -n "${POOL_ROOM_MIB:-}" ] || return 0
+  # The statistics can be outdated, so the files count too, without their spare room.
+  files=$(ask "SELECT IFNULL(SUM(0.9 * FILE_SIZE - 4194304), 0) FROM information_schema.INNODB_SYS_TABLESPACES
+    WHERE FILE_SIZE > 8388608 AND NAME LIKE '%/%' AND NAME NOT REGEXP '^mysql/|^kubectl_mariadb_|/FTS_|/#sql'" 2>/dev/null) || files=0
+  needed=$(ask "SELECT LEAST(@@innodb_buffer_pool_size, GREATEST(SUM(DATA_LENGTH), $files - SUM(DATA_FREE + INDEX_LENGTH))) DIV 1048576 AS needed
+    FROM information_schema.TABLES WHERE ENGINE = 'InnoDB' AND TABLE_SCHEMA IN $schemas
+    HAVING needed > GREATEST($POOL_ROOM_MIB, (SELECT 4 + (@@innodb_buffer_pool_size - VARIABLE_VALUE * @@innodb_page_size) DIV 1048576
+      FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'INNODB_BUFFER_POOL_PAGES_FREE'))") || fail "$pod does not respond"
+  [ -z "$needed" ] ||
+    fail "a dump would get $pod OOMKilled: it fills $needed MiB of the buffer pool, and $POOL_ROOM_MIB MiB fit. Lower innodb_buffer_pool_size, or raise the memory limit and run kubectl mariadb backup schedule $CLUSTER --name $SCHEDULE --refresh -n $NAMESPACE"
+}
+
 make_backup() {
   ensure_no_restore
   choose_backup_source
@@ -536,6 +551,7 @@ make_backup() {
     echo "warning: $foreign_events events run on another server, and are disabled in the backup" >&2
   plan_dump || fail "the databases of $pod cannot be listed"
   [ -s "$work/databases" ] || plan_dump_without_databases
+  ensure_pool_fits
 
   packer=gzip extension=gz
   command -v zstd >/dev/null && packer=zstd extension=zst

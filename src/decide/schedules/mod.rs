@@ -9,6 +9,7 @@ mod login;
 pub mod on_demand;
 mod operator;
 mod plan;
+mod pool_room;
 pub mod refresh;
 mod request;
 pub mod source;

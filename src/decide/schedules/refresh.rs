@@ -10,6 +10,7 @@ use super::address::{DEFAULT_SQL_PORT, ServerAddresses};
 use super::cron_job::copy_fields;
 use super::login::{job_variable, literal_env_variable};
 use super::plan::{SchedulePlan, is_object_of_schedule, object_metadata, plan_changes};
+use super::pool_room::{POOL_ROOM_VARIABLE, changed_pool_room};
 use super::request::{ScheduleError, ScheduleName};
 use crate::decide::finding::Finding;
 use crate::decide::helper::admission::{adapt_job, add_metadata, has_chosen_metadata};
@@ -88,10 +89,18 @@ impl OutdatedSchedule {
         let addresses = ServerAddresses::find(snapshot, &installed.name.parse().ok()?, port);
         let has_other_servers = can_compare_servers
             && addresses.is_ok_and(|wanted| wanted.variables.iter().any(differs));
+        let pool_room = installed
+            .variables
+            .get(POOL_ROOM_VARIABLE)
+            .map(String::as_str);
         let parts: Vec<&str> = [
             ("script", installed.script_digest != Some(script_digest())),
             ("image", installed.image != set.pod_layout.image),
             ("list of servers", has_other_servers),
+            (
+                "memory limit",
+                changed_pool_room(pool_room, snapshot).is_some(),
+            ),
             (
                 "labels or annotations",
                 !has_chosen_metadata(&installed.pod_metadata, set),
@@ -188,6 +197,7 @@ pub(super) fn refresh_cron_job(
     addresses: &ServerAddresses,
 ) {
     cron_job["metadata"]["annotations"][SCRIPT_DIGEST_ANNOTATION] = json!(script_digest());
+    let pool_room = changed_pool_room(job_variable(cron_job, POOL_ROOM_VARIABLE), snapshot);
 
     let set = Some(snapshot.target_workload());
     add_metadata(&mut cron_job["metadata"], set);
@@ -221,6 +231,7 @@ pub(super) fn refresh_cron_job(
 
     let mut renewed = addresses.variables.clone();
     renewed.push(("SESSION_SETUP", SESSION_SETUP_SQL.to_owned()));
+    renewed.extend(pool_room.map(|it| (POOL_ROOM_VARIABLE, it)));
     let is_kept = |variable: &&Value| {
         let mut replaced = renewed
             .iter()

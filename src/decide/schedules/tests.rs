@@ -35,9 +35,33 @@ fn login(env: &Value, root: RootAccess) -> BackupJobCredentials {
         hidden_databases: Vec::new(),
         port: 3306,
         root,
+        buffer_pool_bytes: 128 << 20,
         new_password: "new".to_owned(),
     };
     sources.choose(Some(&access)).unwrap()
+}
+
+#[test]
+fn the_room_for_the_pool_follows_the_limit_only_in_jobs_that_check_it() {
+    let changed = |installed, limit: Option<u64>| {
+        let mut snapshot = single_server_snapshot();
+        let container = snapshot
+            .target_workload()
+            .pod_layout
+            .server_container
+            .clone();
+        for pod in snapshot.members.values_mut().flat_map(|it| &mut it.pod) {
+            pod.memory_limits = limit
+                .iter()
+                .map(|it| (container.clone(), it << 20))
+                .collect();
+        }
+        pool_room::changed_pool_room(installed, &snapshot)
+    };
+    assert_eq!(changed(None, Some(256)), None);
+    assert_eq!(changed(Some("160"), Some(256)), None);
+    assert_eq!(changed(Some("160"), Some(512)).unwrap(), "416");
+    assert_eq!(changed(Some("160"), None).unwrap(), "");
 }
 
 #[test]

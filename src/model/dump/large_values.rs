@@ -26,10 +26,11 @@ fn find_literals(insert: &DumpStatement) -> Vec<Range<usize>> {
     large.map(|it| it.span()).filter(is_whole).collect()
 }
 
-/// The size of a statement that costs a server as much memory as `insert` does in pieces.
+/// The size of a statement that costs a server as much memory as `insert` does in pieces, together
+/// with a backup that reads such a row meanwhile.
 pub fn effective_size(insert: &DumpStatement) -> usize {
     let in_pieces: usize = find_literals(insert).iter().map(Range::len).sum();
-    insert.text.len() - in_pieces + in_pieces / 3
+    insert.text.len() - in_pieces + in_pieces * 3 / 7
 }
 
 pub struct PiecewiseValue {

@@ -3,13 +3,19 @@
 
 use std::time::Duration;
 
+use jiff::Timestamp;
+use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
 use crate::api::Api;
-use crate::api::objects::{NamespaceScope, list_journals};
+use crate::api::objects::{NamespaceScope, list_claims, list_journals};
+use crate::api::workloads::get_workload;
 use crate::api::writes::gitops::has_pause_ended;
+use crate::decide::data_volume::may_have_data_from;
 use crate::decide::galera::stop_record::ClusterStopRecord;
+use crate::decide::goal::Goal;
+use crate::failure::{Failure, FailureKind};
 use crate::model::cluster::journal_summary::{
     GitOpsPauseSummary, JournalSummary, LOADING_IN_PLACE_MARK, RecordedPeers, SWAPPING_MARK,
 };
@@ -30,9 +36,12 @@ impl ListedJournals {
     pub async fn list(api: &Api, scope: NamespaceScope<'_>, limit: Duration) -> Self {
         let mut journals = unknown_on_timeout(limit, list_journals(api, scope)).await;
         if let Fact::Known(journals) = &mut journals {
-            let checks = journals
-                .iter_mut()
-                .map(|it| Box::pin(drop_ended_pause(api, it)));
+            let checks = journals.iter_mut().map(|it| {
+                Box::pin(async {
+                    drop_ended_pause(api, it).await;
+                    inherit_restore(api, it).await.ok();
+                })
+            });
             tokio::time::timeout(limit, futures::future::join_all(checks))
                 .await
                 .ok();
@@ -161,6 +170,47 @@ async fn drop_ended_pause(api: &Api, journal: &mut Value) {
     {
         journal["data"]["gitops"] = Value::Null;
     }
+}
+
+/// Hands an unfinished restore to a workload that was created again on the same volumes: its data is
+/// still half restored. The next write of the journal stores that.
+pub async fn inherit_restore(api: &Api, journal: &mut Value) -> Result<(), Failure> {
+    #[derive(Deserialize)]
+    struct Unfinished {
+        goal: Goal,
+        started: Timestamp,
+    }
+
+    let restore = ["current", "suspended"].into_iter().find_map(|key| {
+        let Unfinished { goal, started } = parse_journal_key(journal, key).ok()??;
+        matches!(goal, Goal::LogicalRestore | Goal::PhysicalRestore).then_some((key, started))
+    });
+    let metadata = &journal["metadata"];
+    let (Some((key, started)), Some(namespace), Some(name)) = (
+        restore,
+        metadata["namespace"].as_str(),
+        metadata["labels"][SET_LABEL].as_str(),
+    ) else {
+        return Ok(());
+    };
+    let set = match get_workload(api, namespace, name).await {
+        Ok(set) if journal["data"]["setUid"] != set.uid.as_str() => set,
+        Err(failure) if failure.kind != FailureKind::NotFound => return Err(failure),
+        _ => return Ok(()),
+    };
+    if let Fact::Known(mut claims) = list_claims(api, NamespaceScope::Namespace(namespace)).await
+        && !may_have_data_from(&set, &claims.remove(namespace).unwrap_or_default(), started)
+    {
+        return Ok(());
+    }
+
+    let data = &mut journal["data"];
+    data["setUid"] = set.uid.into();
+    data["current"] = data[key].take();
+    for outdated in ["suspended", "stopped", "primary"] {
+        data[outdated] = Value::Null;
+    }
+    Ok(())
 }
 
 fn parse_summary(config_map: &Value, set: &Workload) -> Result<JournalSummary, Why> {

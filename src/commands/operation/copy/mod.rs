@@ -29,6 +29,7 @@ use crate::failure::Exit;
 use crate::failure::Failure;
 use crate::failure::FailureKind;
 use crate::model::backup::BackupDescription;
+use crate::model::backup::Database;
 use crate::model::backup::place::BackupLocation;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
@@ -102,6 +103,21 @@ impl<'a> Side<'a> {
         })
     }
 
+    fn client_target<'b>(
+        &'b self,
+        member: Ordinal,
+        databases: &'b [Database],
+        process: &Process,
+    ) -> ClientTarget<'b> {
+        ClientTarget {
+            api: &self.cluster.api,
+            snapshot: &self.snapshot,
+            member,
+            clock: process.clock,
+            databases,
+        }
+    }
+
     fn pod(&self, member: Ordinal) -> PodRef {
         PodRef::for_member(&self.snapshot, member)
     }
@@ -121,6 +137,13 @@ struct CopyRun<'a> {
 
 fn unread(error: ChangeFailure) -> Failure {
     Failure::other(error.to_string())
+}
+
+fn memory_failure(error: NoClientSite) -> Failure {
+    match error {
+        NoClientSite::NoRoom(why) => Failure::refused(why),
+        NoClientSite::Unmeasured(failure) => unread(failure),
+    }
 }
 
 impl<'a> CopyRun<'a> {
@@ -157,19 +180,10 @@ impl<'a> CopyRun<'a> {
         copy.check_databases(&select_databases(all, &[], &pod.name)?, &selected)?;
         // The pause of the writes runs further clients in the container, before the dump checks this.
         if args.is_final {
-            let dumped = ClientTarget {
-                api: &source.cluster.api,
-                snapshot: &source.snapshot,
-                member: server,
-                clock: process.clock,
-                databases: &selected,
-            };
+            let dumped = source.client_target(server, &selected, process);
             Box::pin(dumped.ensure_dump_is_safe())
                 .await
-                .map_err(|error| match error {
-                    NoClientSite::NoRoom(why) => Failure::refused(why),
-                    NoClientSite::Unmeasured(failure) => unread(failure),
-                })?;
+                .map_err(memory_failure)?;
         }
 
         let mut restore_args = RestoreArgs {
@@ -274,6 +288,22 @@ impl<'a> CopyRun<'a> {
         }
         if signals {
             outlive_terminal();
+        }
+        if self.args.is_final {
+            let dumped = self.source.client_target(
+                self.server,
+                &expected.contents.databases,
+                context.process,
+            );
+            let checking = async {
+                Box::pin(dumped.ensure_dump_completes())
+                    .await
+                    .map_err(memory_failure)
+            };
+            Limits::of(context)
+                .apply(checking)
+                .await
+                .map_err(add_nothing_changed_note)?;
         }
         context.enclosing_steps = plan.steps.into_iter().map(|it| it.id).collect();
         let report = match relocation {

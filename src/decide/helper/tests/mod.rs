@@ -449,6 +449,44 @@ fn a_write_helper_mounts_only_the_data_directory() {
     assert_eq!(helper.name, "db-1-write");
 }
 
+#[test]
+fn a_seqno_is_cleared_only_with_the_view_that_shows_it_to_be_outdated() {
+    let (snapshot, template) = (healthy_galera(), sample_pod_template());
+    let builder = HelperBuilder {
+        set: snapshot.target_workload(),
+        pod_template: &template,
+    };
+    let helper = builder
+        .remove_file_helper(Ordinal::new(1), None, "/var/lib/mysql/gvwstate.dat")
+        .unwrap();
+    let script = helper.job_manifest["spec"]["template"]["spec"]["containers"][0]["command"][2]
+        .as_str()
+        .unwrap();
+
+    for (name, exists, seqno) in [
+        ("gvwstate.dat", true, None),
+        ("gvwstate.dat", false, Some(58)),
+        ("bootstrap.cnf", true, Some(58)),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let (file, state) = (folder.path().join(name), folder.path().join("grastate.dat"));
+        std::fs::write(&state, sample_grastate(Some(58), false).to_string()).unwrap();
+        if exists {
+            std::fs::write(&file, "").unwrap();
+        }
+        let output = std::process::Command::new("sh")
+            .args(["-c", script, "remove"])
+            .arg(&file)
+            .output()
+            .unwrap();
+        assert!(output.status.success() && !file.exists());
+        assert_eq!(
+            Grastate::parse(&std::fs::read_to_string(state).unwrap()).unwrap(),
+            sample_grastate(seqno, false)
+        );
+    }
+}
+
 /// Runs `write.sh` on `datadir`, and returns its exit code and its last line.
 fn run_write_script(datadir: &std::path::Path, change: &GrastateChange) -> (Option<i32>, String) {
     let text =

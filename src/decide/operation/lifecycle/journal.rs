@@ -361,7 +361,7 @@ impl Outcome {
             _ if was_given_up => "given up",
             Self::Done => "done",
             Self::Aborted => "reverted",
-            Self::StatefulSetDeleted => "its StatefulSet was deleted",
+            Self::StatefulSetDeleted => "its workload was deleted",
             Self::Refused => "refused or failed",
             Self::Replaced => "replaced by another operation",
         }

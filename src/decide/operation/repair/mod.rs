@@ -93,9 +93,14 @@ impl StartRepair {
 
     fn removal_step(&self, path: &str) -> Step {
         let text = format!("remove {path}");
+        let reason = if path.ends_with("/gvwstate.dat") {
+            ", and the outdated seqno beside it, with which it would start a second cluster"
+        } else {
+            ", with which it would start a second cluster"
+        };
         Step::new(
             StepId::Repair(text.clone()),
-            (text, ", with which it would start a second cluster"),
+            (text, reason),
             Action::RemoveBootstrapFile {
                 ordinal: self.hold.ordinal,
                 path: path.to_owned(),

@@ -23,9 +23,16 @@ impl Player<'_> {
         interruption: Option<&Interruption>,
     ) -> Result<Service> {
         self.report.commands += 1;
+        let creates_schedule = flag(args, &["--cron"]).is_some();
+        let lacks_schedule = self.was_schedule_refused
+            && !creates_schedule
+            && args
+                .iter()
+                .any(|it| it == "schedule" || it.starts_with("pvc/backups"));
         let args: Result<Option<Vec<_>>> = args.iter().map(|arg| self.resolve(arg)).collect();
-        let Some(args) = args? else {
-            self.site.log("left out: there is no such backup or time");
+        let Some(args) = args?.filter(|_| !lacks_schedule) else {
+            self.site
+                .log("left out: there is no such backup, schedule or time");
             self.report.refusals += 1;
             self.last_result = CommandResult::default();
             return Ok(self.as_before());
@@ -42,6 +49,9 @@ impl Player<'_> {
             result = self.run_command(&args, interruption)?;
         }
         self.report.refusals += usize::from(result.is_refusal());
+        if creates_schedule {
+            self.was_schedule_refused = result.is_refusal();
+        }
         if interruption.is_some() && !result.was_interrupted {
             self.site
                 .log("it ended before the moment of its interruption");

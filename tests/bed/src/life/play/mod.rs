@@ -63,6 +63,7 @@ struct Player<'a> {
     expected: Vec<Contents>,
     blob_checksums: RefCell<BlobChecksums>,
     has_unfinished_restore: bool,
+    was_schedule_refused: bool,
     /// The contents at the end of some seconds, for `--to-time`.
     history: Vec<(Timestamp, Contents)>,
     backups: Backups,
@@ -103,6 +104,7 @@ pub fn play(
         expected: Vec::new(),
         blob_checksums: RefCell::default(),
         has_unfinished_restore: false,
+        was_schedule_refused: false,
         history: Vec::new(),
         backups: Backups::default(),
         series: site.installation.series.clone(),
