@@ -202,3 +202,24 @@ fn is_unlocked(stage: &TestStage, ordinal: u32) -> Result<()> {
     })
     .map(drop)
 }
+
+/// The data outgrows the memory limit after the schedule was made, and its statistics do not show that.
+pub fn job_spares_a_full_server(stage: &TestStage) -> Result<()> {
+    let script = r#"set -e
+        write() { kubectl mariadb sql db --write -e "$1"; }
+        await() { kubectl rollout status deploy/db; for _ in $(seq 60); do write 'DO 0' && return; sleep 1; done; false; }
+        job() { kubectl create job "$1" --from cronjob/db-backup && kubectl wait "job/$1" --for "condition=$2" --timeout 3m && kubectl logs "job/$1"; }
+        limit() { kubectl set resources deploy/db --requests memory=64Mi --limits "memory=$1"; await; }
+        kubectl get configmaps -o json | sed 's/pool_size=64M/pool_size=256M/' | kubectl replace -f -
+        kubectl patch deploy db -p '{"spec":{"strategy":{"type":"Recreate","rollingUpdate":null}}}'
+        limit 200Mi
+        kubectl mariadb backup schedule db --cron @monthly --to pvc/backups --size 1Gi --keep 1
+        write 'SET GLOBAL innodb_buffer_pool_size = 32 << 20, innodb_buffer_pool_dump_at_shutdown = 0; CREATE DATABASE big; USE big;
+            CREATE TABLE t (i INT PRIMARY KEY, t TEXT) STATS_AUTO_RECALC = 0; INSERT INTO t SELECT seq, REPEAT(MD5(seq), 30) FROM seq_1_to_150000'
+        limit 201Mi
+        job full Failed | grep 'a dump would get'
+        limit 512Mi
+        kubectl mariadb backup schedule db --refresh
+        job roomy Complete"#;
+    crate::documents::page::run_in_shell(stage, script, &[0]).map(drop)
+}

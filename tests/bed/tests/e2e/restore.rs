@@ -12,6 +12,7 @@ use bed::testing::shape::{ClusterKind, ManifestSource, WRITER_DATABASE};
 use bed::testing::writers::AcknowledgedRows;
 
 use crate::backup::{create_pvc, start_writers};
+use crate::documents::page::run_in_shell;
 use crate::operations::{
     describe_output, run_and_kill_on_cluster_state, run_expecting_exit, stdout_contains,
 };
@@ -394,4 +395,21 @@ fn serves(stage: &TestStage, rows: &AcknowledgedRows) -> Result<()> {
         },
     )
     .map(drop)
+}
+
+/// The new Deployment reaches the generation at which the old data was archived.
+pub fn archives_again_after_reinstall(stage: &TestStage) -> Result<()> {
+    let script = r#"set -e
+        write() { for _ in $(seq 60); do kubectl mariadb sql db --write -e "$1" && return; sleep 1; done; false; }
+        reinstall() { kubectl delete deploy db --cascade=foreground; kubectl create -f db.json; }
+        kubectl get deploy db -o json >db.json
+        reinstall; write 'CREATE DATABASE early'
+        kubectl mariadb backup create db --method physical --to base
+        "$PLUGIN" restore db -n "$NAMESPACE" --method physical --from base --yes >log 2>&1 &
+        until grep -qs '] replace all' log; do kill -0 $!; sleep 0.05; done; kill -9 $!
+        reinstall; write 'CREATE DATABASE late'
+        kubectl mariadb operation resume db
+        kubectl mariadb restore db --method physical --from "pvc/$(kubectl get pvc -o name | grep -o 'db-0-before.*')/data-2"
+        kubectl mariadb sql db -e 'SHOW CREATE DATABASE late'"#;
+    run_in_shell(stage, script, &[0]).map(drop)
 }

@@ -76,6 +76,16 @@ pub(super) fn manual_groups() -> Vec<TestGroup> {
             &ClusterShape::operator(ClusterKind::Galera, V11_8),
             crate::operator_leftovers::unsaved_accounts_are_found,
         ),
+        trial(
+            "archive_after_reinstall",
+            &deployment,
+            crate::restore::archives_again_after_reinstall,
+        ),
+        trial(
+            "job_spares_a_full_server",
+            &deployment,
+            crate::backup_faults::job_spares_a_full_server,
+        ),
         trial("quotas", &deployment, crate::rehearsal::judges_quotas),
         trial(
             "admission_policy",
