@@ -132,6 +132,9 @@ async fn change_schedule(
         );
     }
 
+    if args.settings.run_now != Some(false) {
+        ensure_operator_would_begin(&plan, &snapshot)?;
+    }
     if let Some(ScheduleObjectChange::Create(claim)) = plan.changes.first()
         && plan.pvc_manifest.as_ref() == Some(claim)
         && plan.object_to_run(args.settings.run_now).is_some()
@@ -174,6 +177,23 @@ async fn change_schedule(
         report.started_job_name = run_backup_now(&objects, object, args, process, printer).await?;
     }
     Ok(printer.print_result(&report))
+}
+
+/// A suspended operator does not act on a new backup object.
+fn ensure_operator_would_begin(plan: &SchedulePlan, snapshot: &Snapshot) -> Result<(), Failure> {
+    let mariadb = snapshot.objects.manager.mariadb_object();
+    if mariadb.is_some_and(|it| it.spec.is_suspended)
+        && plan
+            .object_to_run(None)
+            .is_some_and(|it| it["kind"] != "CronJob")
+    {
+        let name = &snapshot.target.name;
+        return Err(Failure::refused(format!(
+            "mariadb-operator is suspended for {name}, and starts no backup; nothing was changed"
+        ))
+        .with_hint("run `unsuspend` first, or schedule logical backups with --by cronjob"));
+    }
+    Ok(())
 }
 
 /// A schedule keeps its key unless the user says otherwise.
