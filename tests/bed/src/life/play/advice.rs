@@ -166,6 +166,7 @@ impl Player<'_> {
         }
         // The advice asks the owner to write it.
         if line.contains(PASSWORD_FILE) {
+            self.has_undeclared_root_password |= self.site.list("cronjob")?.is_empty();
             std::fs::write(
                 self.site.folder.join(PASSWORD_FILE),
                 "chosen-by-the-owner\n",

@@ -64,6 +64,8 @@ struct Player<'a> {
     blob_checksums: RefCell<BlobChecksums>,
     has_unfinished_restore: bool,
     was_schedule_refused: bool,
+    /// Whether the owner gave root a password that the pods lack, before any schedule had a login.
+    has_undeclared_root_password: bool,
     /// The contents at the end of some seconds, for `--to-time`.
     history: Vec<(Timestamp, Contents)>,
     backups: Backups,
@@ -105,6 +107,7 @@ pub fn play(
         blob_checksums: RefCell::default(),
         has_unfinished_restore: false,
         was_schedule_refused: false,
+        has_undeclared_root_password: false,
         history: Vec::new(),
         backups: Backups::default(),
         series: site.installation.series.clone(),
@@ -262,7 +265,8 @@ impl Player<'_> {
 
     /// Without root's password, no backup can have `billing`. It has to say so.
     fn admits_partial_backup(&self, output: &str) -> bool {
-        self.site.installation.stock.root == RootPassword::Random
+        (self.site.installation.stock.root == RootPassword::Random
+            || self.has_undeclared_root_password)
             && output.contains("the database billing, which the account may not read")
     }
 

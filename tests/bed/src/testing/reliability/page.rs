@@ -24,9 +24,9 @@ const LIVES_SECTION: &str = "\
 A [life](../tests/bed/lives/README.md) is a random installation and a random sequence of commands, faults and mistakes, on real servers. An
 application writes meanwhile. After each event, the life checks every acknowledged row, the application, the backups, and what `status` says.
 
-**Five of the last 100 lives showed harm**: three on servers near their memory limit, and two with advice that did not work. Three more were
-inconclusive. All had fresh seeds (`cargo bed life --within DURATION`, up to six at once). Near a memory limit, a scheduled backup can still
-get the server OOMKilled, and `copy --final` can fail after it has paused the writes. Expect further rare faults.
+**The last 64 lives showed no harm**: 61 passed, and three were inconclusive. One of those three first failed a check that was wrong, and was
+replayed. All had fresh seeds (`cargo bed life --within DURATION`, five at once). Of the 128 before them, about one in twenty found a fault,
+so expect further rare ones, above all [near a memory limit](backup.md#memory-and-locks).
 ";
 
 const MISSING_ROWS_HEADER: &str = "\
