@@ -84,30 +84,29 @@ pub fn data_volume_name(snapshot: &Snapshot) -> Option<&str> {
     Some(&mount?.volume)
 }
 
-/// Whether a member may still have the data of that time, because none of its server's volumes is newer.
+/// Whether a member may still have the data of that time: unless all PVCs of the servers have newer volumes.
 pub fn may_have_data_from(set: &Workload, claims: &[Claim], time: Timestamp) -> bool {
-    let has_old_volume = |claim: &Claim| {
-        // A volume that is provisioned for a PVC is named after its uid.
+    // A volume that is provisioned for a PVC is named after its uid.
+    let has_new_volume = |claim: &Claim| {
         claim
             .unconfirmed_since
-            .is_none_or(|created| created <= time)
-            || claim
+            .is_some_and(|created| created > time)
+            && claim
                 .volume_name
                 .as_ref()
-                .is_some_and(|it| !it.contains(&claim.uid))
-    };
-    let is_old = |name: String| {
-        claims
-            .iter()
-            .any(|it| it.name == name && has_old_volume(it))
+                .is_some_and(|it| it.contains(&claim.uid))
     };
     let layout = &set.pod_layout;
-    let mut shared = layout
+    let shared = layout
         .mounts
         .iter()
         .filter_map(|it| layout.shared_pvcs_by_volume.get(&it.volume).cloned());
-    let mut members = set.desired_ordinals().chain([set.first_ordinal()]);
-    shared.all(is_old) && members.any(|it| set.server_claim_names(it).all(is_old))
+    let own = set
+        .desired_ordinals()
+        .flat_map(|it| set.server_claim_names(it));
+    let names = Vec::from_iter(shared.chain(own));
+    let mounted = Vec::from_iter(claims.iter().filter(|it| names.contains(&it.name)));
+    mounted.is_empty() || !mounted.into_iter().all(has_new_volume)
 }
 
 fn find_claim_template<'a>(set: &'a Workload, volume: &str) -> Option<&'a str> {

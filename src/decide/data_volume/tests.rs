@@ -15,8 +15,25 @@ fn data_is_gone_only_if_every_member_has_a_new_volume() {
     let has_data =
         |claims: &[Claim]| may_have_data_from(snapshot.target_workload(), claims, noon());
 
-    assert!(!has_data(&[]));
+    assert!(has_data(&[]));
+    assert!(has_data(&[Claim {
+        volume_name: None,
+        ..claim(0, 1, "")
+    }]));
     assert!(!has_data(&[claim(0, 1, "pvc-own"), claim(1, 1, "pvc-own")]));
     assert!(has_data(&[claim(0, 1, "pvc-own"), claim(1, -1, "pvc-own")]));
     assert!(has_data(&[claim(0, 1, "pvc-earlier")]));
+
+    let mut with_logs = snapshot.target_workload().clone();
+    with_logs.pod_layout.mounts.clear();
+    with_logs.claim_template_names.push("logs".to_owned());
+    let new_logs = Claim {
+        name: "logs-db-0".to_owned(),
+        ..claim(0, 1, "pvc-own")
+    };
+    assert!(may_have_data_from(
+        &with_logs,
+        &[claim(0, -1, "pvc-own"), new_logs],
+        noon()
+    ));
 }

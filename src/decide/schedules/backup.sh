@@ -539,7 +539,7 @@ ensure_pool_fits() {
     HAVING needed > GREATEST($POOL_ROOM_MIB, (SELECT 4 + (@@innodb_buffer_pool_size - VARIABLE_VALUE * @@innodb_page_size) DIV 1048576
       FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'INNODB_BUFFER_POOL_PAGES_FREE'))") || fail "$pod does not respond"
   [ -z "$needed" ] ||
-    fail "a dump would get $pod OOMKilled: it fills $needed MiB of the buffer pool, and $POOL_ROOM_MIB MiB fit. Lower innodb_buffer_pool_size, or raise the memory limit and run kubectl mariadb backup schedule $CLUSTER --name $SCHEDULE --refresh -n $NAMESPACE"
+    fail "a dump would get $pod OOMKilled: it fills $needed MiB of the buffer pool, and $POOL_ROOM_MIB MiB fit. Lower innodb_buffer_pool_size with SET GLOBAL. Or, only if the data is on a PVC, raise the memory limit, which replaces the pod, and run kubectl mariadb backup schedule $CLUSTER --name $SCHEDULE --refresh -n $NAMESPACE"
 }
 
 make_backup() {

@@ -34,14 +34,23 @@ pub struct ListedJournals(Fact<Vec<Value>>);
 
 impl ListedJournals {
     pub async fn list(api: &Api, scope: NamespaceScope<'_>, limit: Duration) -> Self {
-        let mut journals = unknown_on_timeout(limit, list_journals(api, scope)).await;
+        let listing = async {
+            let mut journals = list_journals(api, scope).await;
+            if let Fact::Known(known) = &mut journals {
+                let checks = known
+                    .iter_mut()
+                    .map(|it| Box::pin(inherit_restore(api, it)));
+                if let Err(failure) = futures::future::try_join_all(checks).await {
+                    return Fact::Unknown(Why::Failed(failure.to_string()));
+                }
+            }
+            journals
+        };
+        let mut journals = unknown_on_timeout(limit, listing).await;
         if let Fact::Known(journals) = &mut journals {
-            let checks = journals.iter_mut().map(|it| {
-                Box::pin(async {
-                    drop_ended_pause(api, it).await;
-                    inherit_restore(api, it).await.ok();
-                })
-            });
+            let checks = journals
+                .iter_mut()
+                .map(|it| Box::pin(drop_ended_pause(api, it)));
             tokio::time::timeout(limit, futures::future::join_all(checks))
                 .await
                 .ok();
