@@ -21,7 +21,7 @@ use crate::observe::applications::client_access::read_operator_users;
 use crate::observe::unknown_on_timeout;
 
 /// An account without access to the database `mysql` sees only its own privileges.
-const ACCESS_QUERY: &str = "SELECT /* backup */ @@port, @@innodb_buffer_pool_size, MAX(PRIVILEGE_TYPE = 'CREATE USER'), \
+const ACCESS_QUERY: &str = "SELECT /* backup */ @@port, MAX(PRIVILEGE_TYPE = 'CREATE USER'), \
     MAX(PRIVILEGE_TYPE = 'SELECT' AND GRANTEE REGEXP '[%/]' AND BINARY SUBSTRING_INDEX(GRANTEE, '@', 1) \
     IN (QUOTE('root'), QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', 1)))) \
     FROM information_schema.USER_PRIVILEGES";
@@ -36,7 +36,7 @@ pub async fn read_server_access(
     limit: Duration,
 ) -> Option<ServerAccess> {
     let rows = timeout(limit, execute(api, snapshot, &[ACCESS_QUERY])).await;
-    let [port, pool, is_administrator, has_remote_root]: [SqlValue; 4] =
+    let [port, is_administrator, has_remote_root]: [SqlValue; 3] =
         rows.ok()?.ok()?.pop()?.try_into().ok()?;
     let root = match (is_administrator? == "1", has_remote_root? == "1") {
         (false, _) => RootAccess::Unavailable,
@@ -50,7 +50,6 @@ pub async fn read_server_access(
     Some(ServerAccess {
         hidden_databases,
         port: port?.parse().ok()?,
-        buffer_pool_bytes: pool?.parse().ok()?,
         root,
         new_password: generate_password()?,
     })

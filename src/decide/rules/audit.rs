@@ -184,7 +184,8 @@ succeeds; `kubectl create job NAME --from cronjob/CRONJOB` starts one at once.";
     SCHEDULE_OUTDATED = "MDB614", Warning, "A backup schedule is outdated",
     "The CronJobs of `backup schedule` keep the script, the image and the list of servers with which they were created. An older script \
 may back up a former primary. With another image or other servers, the Job may fail or miss the primary. Without the labels and \
-annotations that you have chosen for helper pods, a policy may reject it. With an earlier memory limit, it may refuse a dump that fits.
+annotations that you have chosen for helper pods, a policy may reject it. If it does not know the present memory limit, it may \
+refuse a dump that fits, or fill a buffer pool that is too large and get the server OOMKilled.
 
 `kubectl mariadb backup schedule NAME --refresh` renews all these, and keeps all other settings.";
 

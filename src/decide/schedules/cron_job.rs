@@ -8,7 +8,7 @@ use super::address::{DEFAULT_SQL_PORT, ServerAddresses};
 use super::bucket::{add_uploader, bucket_notes, stage_on_pvc};
 use super::login::{BackupJobCredentials, CredentialSources, ServerAccess, literal_env_variable};
 use super::plan::{ScheduleManifests, object_metadata, schedule_labels};
-use super::pool_room::{POOL_ROOM_VARIABLE, pool_room_mib};
+use super::pool_room::changed_pool_room;
 use super::refresh::{refresh_cron_job, script_config_map};
 use super::request::{
     BinlogCopyObstacle, BinlogCopySchedule, ScheduleError, ScheduleRequest, ScheduleStorage,
@@ -100,10 +100,7 @@ pub fn cron_job_manifests(
             hidden.join(", ")
         ));
     }
-    if let Some((room, access)) = pool_room_mib(snapshot).zip(access)
-        && access.buffer_pool_bytes >> 20 > room
-    {
-        env.push(literal_env_variable(POOL_ROOM_VARIABLE, &room.to_string()));
+    if let Some(room) = changed_pool_room(None, snapshot) {
         notes.push(format!("The buffer pool does not fit into the memory limit. Once the data exceeds {room} MiB, the Jobs fail instead of getting the server OOMKilled."));
     }
     let mut base_pod_spec = build_job_pod_spec(&sources, template, env, &login);

@@ -30,7 +30,6 @@ const SECRET_KEY: &str = "password";
 /// What a server has said about logins from other pods.
 pub struct ServerAccess {
     pub port: u16,
-    pub buffer_pool_bytes: u64,
     pub root: RootAccess,
     /// The folders of the databases that the application's account does not see.
     pub hidden_databases: Vec<String>,

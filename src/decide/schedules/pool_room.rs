@@ -1,5 +1,6 @@
 //! How much of a buffer pool fits into the servers' memory limit. A dump reads every page into the
-//! pool, and a Job cannot see the limit. Only the Jobs of a pool that is too large are told.
+//! pool, and a Job cannot see the limit. Only the Jobs of a pool that is too large are told: the
+//! others would stop making backups after the owner has raised both the limit and the pool.
 
 use crate::model::cluster::member_lookup::member_pod;
 use crate::model::cluster::snapshot::Snapshot;
@@ -11,7 +12,7 @@ pub(super) const POOL_ROOM_VARIABLE: &str = "POOL_ROOM_MIB";
 const IDLE_SERVER_MIB: u64 = 96;
 
 /// That of the pod with the highest limit. `None` if there is no pod, or one has no limit.
-pub(super) fn pool_room_mib(snapshot: &Snapshot) -> Option<u64> {
+fn pool_room_mib(snapshot: &Snapshot) -> Option<u64> {
     let pods = snapshot
         .members
         .keys()
@@ -22,11 +23,20 @@ pub(super) fn pool_room_mib(snapshot: &Snapshot) -> Option<u64> {
     Some((limits.into_iter().max()? >> 20).saturating_sub(IDLE_SERVER_MIB))
 }
 
-/// The new value of the variable, if the limit has changed. It is empty if the limit is gone.
+/// The new value of the variable, if it has to change. It is empty if the Jobs need no check any more.
 pub(super) fn changed_pool_room(installed: Option<&str>, snapshot: &Snapshot) -> Option<String> {
-    let has_pods = snapshot.members.values().any(|it| it.pod.is_some());
+    snapshot.members.values().find(|it| it.pod.is_some())?;
+    let largest_pool = snapshot
+        .servers_by_member()
+        .filter_map(|(_, it)| it.buffer_pool_bytes)
+        .max();
+    let is_needed = |room: &u64| match largest_pool {
+        // A pool that was shrunk by SET GLOBAL grows again at the next start.
+        Some(bytes) => bytes >> 20 > *room || installed == Some(&room.to_string()),
+        None => installed.is_some(),
+    };
     let room = pool_room_mib(snapshot)
-        .map(|it| it.to_string())
-        .unwrap_or_default();
-    (has_pods && installed? != room).then_some(room)
+        .filter(is_needed)
+        .map(|it| it.to_string());
+    (installed != room.as_deref()).then(|| room.unwrap_or_default())
 }

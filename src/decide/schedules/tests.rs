@@ -35,15 +35,14 @@ fn login(env: &Value, root: RootAccess) -> BackupJobCredentials {
         hidden_databases: Vec::new(),
         port: 3306,
         root,
-        buffer_pool_bytes: 128 << 20,
         new_password: "new".to_owned(),
     };
     sources.choose(Some(&access)).unwrap()
 }
 
 #[test]
-fn the_room_for_the_pool_follows_the_limit_only_in_jobs_that_check_it() {
-    let changed = |installed, limit: Option<u64>| {
+fn jobs_check_the_pool_if_it_exceeds_the_limit() {
+    let changed = |installed, limit: Option<u64>, pool: Option<u64>| {
         let mut snapshot = single_server_snapshot();
         let container = snapshot
             .target_workload()
@@ -56,12 +55,21 @@ fn the_room_for_the_pool_follows_the_limit_only_in_jobs_that_check_it() {
                 .map(|it| (container.clone(), it << 20))
                 .collect();
         }
+        for member in snapshot.members.values_mut() {
+            if let crate::model::fact::Fact::Known(server) = &mut member.server {
+                server.buffer_pool_bytes = pool.map(|it| it << 20);
+            }
+        }
         pool_room::changed_pool_room(installed, &snapshot)
     };
-    assert_eq!(changed(None, Some(256)), None);
-    assert_eq!(changed(Some("160"), Some(256)), None);
-    assert_eq!(changed(Some("160"), Some(512)).unwrap(), "416");
-    assert_eq!(changed(Some("160"), None).unwrap(), "");
+    assert_eq!(changed(None, Some(256), Some(128)), None);
+    assert_eq!(changed(None, Some(256), None), None);
+    assert_eq!(changed(None, Some(256), Some(256)).unwrap(), "160");
+    assert_eq!(changed(Some("160"), Some(256), Some(128)), None);
+    assert_eq!(changed(Some("160"), Some(512), Some(512)).unwrap(), "416");
+    assert_eq!(changed(Some("160"), Some(512), None).unwrap(), "416");
+    assert_eq!(changed(Some("160"), Some(512), Some(256)).unwrap(), "");
+    assert_eq!(changed(Some("160"), None, Some(256)).unwrap(), "");
 }
 
 #[test]

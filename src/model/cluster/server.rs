@@ -34,6 +34,9 @@ pub struct Server {
     /// Whether any account is for other hosts. `None` if the plugin's account cannot see that.
     #[serde(skip)]
     pub has_network_account: Option<bool>,
+    /// `None` if it was not reported.
+    #[serde(skip)]
+    pub buffer_pool_bytes: Option<u64>,
     pub server_id: u32,
     pub hostname: String,
     /// Whether `@@read_only` has any value other than OFF (MariaDB 12 has several). Accounts with

@@ -494,6 +494,7 @@ pub(crate) fn writable_server(ordinal: u32) -> Server {
         folders: BTreeMap::new(),
         working_folders: Vec::new(),
         client_access: ClientAccessSettings::default(),
+        buffer_pool_bytes: None,
         has_case_insensitive_names: false,
         is_event_scheduler_on: false,
         limited_account: None,

@@ -33,6 +33,7 @@ const VARIABLE_NAMES: &[&str] = &[
     "gtid_slave_pos",
     "gtid_strict_mode",
     "hostname",
+    "innodb_buffer_pool_size",
     "innodb_data_home_dir",
     "innodb_flush_log_at_trx_commit",
     "innodb_force_recovery",
@@ -209,6 +210,7 @@ pub fn parse_server(
         folders: parse_folders(&variables),
         working_folders: parse_working_folders(&variables),
         client_access: parse_client_access_settings(&variables, access_value("moved").is_some())?,
+        buffer_pool_bytes: variables.required_number("innodb_buffer_pool_size").ok(),
         has_case_insensitive_names: variables
             .optional_value("lower_case_table_names")
             .is_some_and(|value| value != "0"),

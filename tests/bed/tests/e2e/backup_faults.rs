@@ -203,7 +203,7 @@ fn is_unlocked(stage: &TestStage, ordinal: u32) -> Result<()> {
     .map(drop)
 }
 
-/// The data outgrows the memory limit after the schedule was made, and its statistics do not show that.
+/// The memory limit is lowered after the schedule was made, and the statistics understate the data.
 pub fn job_spares_a_full_server(stage: &TestStage) -> Result<()> {
     let script = r#"set -e
         write() { kubectl mariadb sql db --write -e "$1"; }
@@ -212,11 +212,13 @@ pub fn job_spares_a_full_server(stage: &TestStage) -> Result<()> {
         limit() { kubectl set resources deploy/db --requests memory=64Mi --limits "memory=$1"; await; }
         kubectl get configmaps -o json | sed 's/pool_size=64M/pool_size=256M/' | kubectl replace -f -
         kubectl patch deploy db -p '{"spec":{"strategy":{"type":"Recreate","rollingUpdate":null}}}'
-        limit 200Mi
+        limit 512Mi
         kubectl mariadb backup schedule db --cron @monthly --to pvc/backups --size 1Gi --keep 1
         write 'SET GLOBAL innodb_buffer_pool_size = 32 << 20, innodb_buffer_pool_dump_at_shutdown = 0; CREATE DATABASE big; USE big;
             CREATE TABLE t (i INT PRIMARY KEY, t TEXT) STATS_AUTO_RECALC = 0; INSERT INTO t SELECT seq, REPEAT(MD5(seq), 30) FROM seq_1_to_150000'
-        limit 201Mi
+        limit 200Mi
+        kubectl mariadb status db | grep MDB614
+        kubectl mariadb backup schedule db --refresh
         job full Failed | grep 'a dump would get'
         limit 512Mi
         kubectl mariadb backup schedule db --refresh
