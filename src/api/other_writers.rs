@@ -85,13 +85,19 @@ pub async fn find_other_controllers(api: &Api, namespace: &str, set: &Value) -> 
     }
 }
 
+/// The owner reference of a StatefulSet that mariadb-operator runs.
+#[must_use]
+pub fn find_owning_mariadb(metadata: &Value) -> Option<&Value> {
+    let owners = metadata["ownerReferences"].as_array()?;
+    owners
+        .iter()
+        .find(|owner| owner["kind"] == "MariaDB" && owner["controller"] == true)
+}
+
 /// Reads the `MariaDB` object that owns the StatefulSet. It matters because a tool that changes the
 /// `MariaDB` object also changes the StatefulSet, through mariadb-operator.
 async fn read_owning_mariadb(api: &Api, namespace: &str, metadata: &Value) -> Option<Value> {
-    let owners = metadata["ownerReferences"].as_array()?;
-    let owner = owners
-        .iter()
-        .find(|owner| owner["kind"] == "MariaDB" && owner["controller"] == true)?;
+    let owner = find_owning_mariadb(metadata)?;
     let group = OperatorApiGroup::from_api_version(owner["apiVersion"].as_str()?)?;
     read_object(
         api,

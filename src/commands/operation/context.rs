@@ -8,8 +8,10 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::gitops::GitOpsSteps;
+use super::restore::login::admit_application;
 use crate::api::Api;
 use crate::api::connect::connect;
+use crate::api::other_writers::find_owning_mariadb;
 use crate::api::secret::with_password_from_secret;
 use crate::api::workloads::get_workload;
 use crate::carry_out::executor::server::MAX_READ_ONLY_DELAY;
@@ -274,7 +276,22 @@ pub async fn run_confirmed_operation(
             .printer
             .print_to_stderr(|out| GitOpsReport::render(report.as_ref(), out));
     }
-    Ok(output?.with_gitops(report))
+    let mut output = output?.with_gitops(report);
+    if let (OperationOutput::Ended(report), Some(operation)) =
+        (&mut output, handle.current_or_last_operation())
+        && report.outcome == "done"
+        && find_owning_mariadb(&workload_json["metadata"]).is_some()
+    {
+        Box::pin(admit_application(
+            context,
+            api,
+            messages.target,
+            &operation.task,
+            report,
+        ))
+        .await;
+    }
+    Ok(output)
 }
 
 async fn pause_gitops(

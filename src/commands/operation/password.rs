@@ -226,7 +226,7 @@ impl PasswordCommand<'_, '_> {
     }
 }
 
-async fn plan_change(
+pub(super) async fn plan_change(
     context: &OperationContext<'_>,
     api: &Api,
     target: &Target,

@@ -1,5 +1,6 @@
 //! What the check of a cluster's credentials means: its findings, and what it could not tell.
 
+pub mod restored;
 #[cfg(test)]
 mod tests;
 

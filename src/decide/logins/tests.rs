@@ -1,3 +1,5 @@
+use serde_json::json;
+
 use super::*;
 use crate::decide::operation::guards::{Impact, Objection, judge_pod_passwords};
 use crate::decide::operation::plan::effect::Effect;
@@ -5,6 +7,7 @@ use crate::model::credentials::account::LoginOutcome::{
     Accepted, Locked, NoAccount, WrongPassword,
 };
 use crate::model::credentials::{CredentialUse, ProbeKind, SecretText};
+use crate::model::dump::meaning::Account;
 use crate::model::image_profile::ImageProfile;
 use crate::model::testing::healthy_replication;
 
@@ -125,4 +128,54 @@ fn a_restart_warns_if_the_declared_password_of_root_is_unknown() {
     }
     let objection = judge_pod_passwords(&impact, &checked);
     assert!(matches!(objection, Some(Objection::Warning(it)) if it.contains("of root")));
+}
+
+/// The application's credential on a server that has this row of `mysql.global_priv` for it.
+fn application_with(row: &serde_json::Value) -> CheckedCredentials {
+    let account = ServerAccount::parse("app", "%", row, 1, 0).unwrap();
+    let outcome = account
+        .predict_login(&SecretText::new("new").native_hash())
+        .unwrap();
+    let mut checked = probed(&[(outcome, outcome)]);
+    let only = &mut checked.credentials[0];
+    only.credential.role = CredentialRole::Application;
+    only.credential.user = Fact::Known("app".to_owned());
+    only.members.values_mut().next().unwrap().accounts = Fact::Known(vec![account]);
+    checked
+}
+
+#[test]
+fn an_account_without_a_password_is_not_just_unlocked() {
+    let checked = application_with(&json!({"account_locked": true}));
+    assert_eq!(
+        login_findings(&healthy_replication(), &checked)[0].next_commands,
+        [NextCommand::plugin("password reset db --account app")]
+    );
+}
+
+#[test]
+fn a_restore_sets_only_the_password_of_an_account_that_no_client_could_use() {
+    use restored::RestoredLogin::{NeedsPassword, Rejected};
+
+    let row = |password, is_locked: bool| json!({"authentication_string": SecretText::new(password).native_hash().reveal(), "account_locked": is_locked});
+    let placeholder = json!({"account_locked": true, "password_last_changed": 0});
+    for (row, is_created, expected) in [
+        (placeholder, false, Some(NeedsPassword)),
+        (row("old", false), true, Some(NeedsPassword)),
+        (row("old", false), false, Some(Rejected)),
+        (row("", false), false, Some(Rejected)),
+        (row("old", true), true, None),
+        (row("new", false), true, None),
+    ] {
+        let created = is_created.then(|| Account {
+            user: "app".to_owned(),
+            host: "%".to_owned(),
+        });
+        let checked = &application_with(&row).credentials[0];
+        assert_eq!(
+            restored::judge_restored_login(checked, &created.into_iter().collect()),
+            expected,
+            "{row}"
+        );
+    }
 }

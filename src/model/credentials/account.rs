@@ -102,6 +102,16 @@ impl ServerAccount {
         })
     }
 
+    /// Whether it is as mariadb-operator creates the account of a `User` that names no password.
+    #[must_use]
+    pub fn is_placeholder(&self) -> bool {
+        self.is_locked && self.is_expired && self.has_empty_password()
+    }
+
+    fn has_empty_password(&self) -> bool {
+        self.methods == [AuthMethod::Native(PasswordHash::new(""))]
+    }
+
     /// `None` if only a login can tell.
     #[must_use]
     pub fn predict_login(&self, password: &PasswordHash) -> Option<LoginOutcome> {
@@ -109,19 +119,22 @@ impl ServerAccount {
         let has_hash = |it: &AuthMethod| matches!(it, AuthMethod::Native(hash) if hash.reveal().starts_with('*'));
         let is_same = self.methods.contains(&AuthMethod::Native(password.clone()));
 
-        Some(if self.is_locked {
-            LoginOutcome::Locked
-        } else if is_same && self.is_expired {
-            LoginOutcome::Expired
-        } else if is_same {
-            LoginOutcome::Accepted
-        } else if self.methods.iter().any(is_plugin) {
-            return None;
-        } else if self.methods.iter().any(has_hash) {
-            LoginOutcome::WrongPassword
-        } else {
-            LoginOutcome::AccountWithoutPassword
-        })
+        // The cure for a lock is to unlock, which would let anyone into an account without a password.
+        Some(
+            if self.is_locked && (is_same || !self.has_empty_password()) {
+                LoginOutcome::Locked
+            } else if is_same && self.is_expired {
+                LoginOutcome::Expired
+            } else if is_same {
+                LoginOutcome::Accepted
+            } else if self.methods.iter().any(is_plugin) {
+                return None;
+            } else if self.methods.iter().any(has_hash) {
+                LoginOutcome::WrongPassword
+            } else {
+                LoginOutcome::AccountWithoutPassword
+            },
+        )
     }
 }
 

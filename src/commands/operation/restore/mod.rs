@@ -2,6 +2,7 @@
 //! replaces the data directories.
 
 pub(super) mod logical;
+pub(super) mod login;
 
 use std::path::Path;
 

@@ -18,7 +18,7 @@ use crate::decide::operation::repair::is_login_denied;
 use crate::decide::operation::repair::running::can_administer;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations::PASSWORD_UNCHANGEABLE;
-use crate::decide::user_objects::{account_name, pause_patch};
+use crate::decide::user_objects::{account_name, pause_patch, resume_patch};
 use crate::model::applications::passwords::PasswordHolder;
 use crate::model::applications::pods::name_of;
 use crate::model::cluster::member_lookup::{member_datadir_state, member_pod, responding_server};
@@ -256,13 +256,15 @@ impl PasswordFacts<'_> {
         ))
     }
 
-    pub(super) fn user_objects_of(
-        &self,
-        checked: &CheckedCredential,
-    ) -> impl Iterator<Item = &Value> {
+    fn user_objects_of(&self, checked: &CheckedCredential) -> impl Iterator<Item = &Value> {
         self.user_objects
             .known_items()
             .filter(|it| user_of(checked) == Some(account_name(it)))
+    }
+
+    pub(super) fn is_user_object_paused(&self, checked: &CheckedCredential) -> bool {
+        self.user_objects_of(checked)
+            .any(|it| resume_patch(it).is_some())
     }
 
     /// Why mariadb-operator cannot be kept from ending the old password.
@@ -364,7 +366,19 @@ impl PasswordFacts<'_> {
         let mut change = self.new_change(&wrong, &[], |it| {
             let is_in_containers = uses_old_password(it)
                 && (it.credential.is_used_by_pods() || self.readers_of(it).next().is_some());
-            can_finish && is_in_containers || !self.dependent_clients(it, &[]).is_empty()
+            // Only --finish ends the old password of a rotation, also if a restore has brought it back.
+            let is_rotating = self.is_user_object_paused(it)
+                && it
+                    .members
+                    .values()
+                    .any(|it| it.declared == Fact::Known(LoginOutcome::WrongPassword));
+            let accounts = it.accounts();
+            let has_no_old_password =
+                !accounts.is_empty() && accounts.iter().all(|it| it.is_placeholder());
+            !has_no_old_password
+                && (is_rotating
+                    || can_finish && is_in_containers
+                    || !self.dependent_clients(it, &[]).is_empty())
         });
         change.accounts.is_reset = true;
         if root.is_some_and(|it| it.credential.origin == ValueOrigin::Flag) {

@@ -8,7 +8,6 @@ use crate::decide::manager;
 use crate::decide::operation::plan::passwords::Rotation;
 use crate::decide::operation::repair::running::can_administer;
 use crate::decide::refusal::Refusal;
-use crate::decide::user_objects::resume_patch;
 use crate::model::applications::passwords::PasswordHolder;
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::credentials::account::LoginOutcome;
@@ -214,9 +213,7 @@ impl PasswordFacts<'_> {
         let may_have_two = |it: &&CheckedCredential| {
             let is_watch_paused = matches!(&it.credential.origin, ValueOrigin::Secret(key) if self.secrets.get(&key.name).is_some_and(|it| it["metadata"]["annotations"][WATCH_PAUSED_ANNOTATION] == key.key));
             is_watch_paused
-                || self
-                    .user_objects_of(it)
-                    .any(|it| resume_patch(it).is_some())
+                || self.is_user_object_paused(it)
                 || it.has_second_password()
                 || it
                     .members

@@ -53,6 +53,14 @@ impl<'a> Application<'a> {
         self.site.execute(include_str!("sql/billing.sql"))
     }
 
+    /// For an application whose account is locked on the empty server.
+    pub fn create_tables_as_owner(&self) -> Result<()> {
+        wait_until("the database exists", START_TIMEOUT, || {
+            self.site.execute(include_str!("sql/tables.sql"))
+        })?;
+        self.site.execute(include_str!("sql/billing.sql"))
+    }
+
     /// Adds a second account, stored programs and bulk data.
     pub fn populate(&self) -> Result<()> {
         let installation = &self.site.installation;

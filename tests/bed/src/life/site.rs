@@ -195,6 +195,15 @@ impl Site {
         .map(drop)
     }
 
+    /// Whether mariadb-operator lacks the password of an account, because a rotation is unfinished.
+    pub fn is_user_object_paused(&self) -> Result<bool> {
+        let is_paused = |it: &Value| {
+            it["metadata"]["annotations"]["kubectl-mariadb/paused-password"].is_string()
+        };
+        Ok(self.installation.workload == Workload::Operator
+            && self.list("users")?.iter().any(is_paused))
+    }
+
     /// Makes mariadb-operator create its databases and accounts now, not at its next periodic check.
     pub fn reconcile_sql_objects(&self) -> Result<()> {
         if self.installation.workload == Workload::Operator {

@@ -86,6 +86,31 @@ pub fn revocation_with_operator(stage: &TestStage) -> Result<()> {
     run("kubectl get users -o yaml | grep passwordSecretKeyRef").map(drop)
 }
 
+/// The volume is lost during a rotation. First the restore creates the account, then the operator does.
+pub fn restore_during_rotation(stage: &TestStage) -> Result<()> {
+    let script = r#"set -e
+        password() { kubectl get secret db-passwords -o jsonpath='{.data.writer}' | base64 -d; }
+        log_in() { kubectl exec db-0 -- mariadb -h 127.0.0.1 -u writer "-p$1" trial -e 'SELECT * FROM t'; }
+        await() { for _ in $(seq 120); do kubectl mariadb sql db -e "$1" && return; sleep 1; done; false; }
+        lose() { kubectl delete pvc/storage-db-0 pod/db-0 --wait=false; sleep 15; await 'SELECT 1'; kubectl wait pod/db-0 --for condition=Ready --timeout 2m; }
+        old=$(password)
+        kubectl mariadb sql db --write -e 'CREATE TABLE trial.t (i INT PRIMARY KEY)'
+        kubectl mariadb backup create db --to all.sql
+        kubectl mariadb password rotate db --account writer
+        lose
+        kubectl mariadb restore db --from all.sql
+        log_in "$old"
+        log_in "$(password)"
+        lose
+        kubectl annotate users --all checked=again
+        await 'SHOW CREATE USER writer' | grep 'ACCOUNT LOCK'
+        kubectl mariadb password check db | grep 'password reset db --account writer'
+        kubectl mariadb restore db --from all.sql
+        log_in "$(password)"
+        kubectl get users -o jsonpath='{..spec}' | grep '"key":"writer"'"#;
+    run_in_shell(stage, script, &[0]).map(drop)
+}
+
 /// The roles of 0.1.0 grant nothing on `User` objects.
 pub fn rotation_with_older_roles(stage: &TestStage) -> Result<()> {
     let run = |line: &str, exit| run_in_shell(stage, line, &[exit]).map(|it| describe_output(&it));

@@ -244,7 +244,11 @@ impl Player<'_> {
         self.site.adopt_empty_servers()?;
         self.site.reconcile_sql_objects()?;
         self.application.take_acknowledged();
-        self.application.create_tables()?;
+        if self.site.is_user_object_paused()? {
+            self.application.create_tables_as_owner()?;
+        } else {
+            self.application.create_tables()?;
+        }
         self.expected.clear();
         self.backups.begin_generation();
         Ok(())

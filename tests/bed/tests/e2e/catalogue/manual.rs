@@ -98,6 +98,11 @@ pub(super) fn manual_groups() -> Vec<TestGroup> {
             crate::password_check::revocation_with_operator,
         ),
         trial(
+            "restore_during_rotation",
+            &ClusterShape::operator(ClusterKind::Single, V11_8),
+            crate::password_check::restore_during_rotation,
+        ),
+        trial(
             "rotation_with_older_roles",
             &ClusterShape::operator(ClusterKind::Single, V11_8),
             crate::password_check::rotation_with_older_roles,
