@@ -1,6 +1,9 @@
 //! The verdict for a `MariaDB` object that has no StatefulSet.
 
+use serde_json::json;
+
 use super::{ClusterState, Verdict, start};
+use crate::decide::advice::SpecChange;
 use crate::decide::finding::Finding;
 use crate::decide::rules::managers as rule;
 use crate::model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
@@ -39,6 +42,12 @@ pub fn verdict_without_statefulset(unmade: &ClusterWithoutStatefulSet) -> Verdic
             format!("metadata.deletionTimestamp of {object}"),
             deleted_at,
         );
+    }
+
+    if view.spec.is_suspended && view.deletion_timestamp.is_none() {
+        // `unsuspend` needs the StatefulSet.
+        let resume = SpecChange::Merge(json!({"suspend": false}));
+        finding = finding.with_command(resume.of_mariadb(view.api_group, &view.name));
     }
 
     let mut finding = finding

@@ -23,6 +23,7 @@ fn it_reports_the_state_of_the_object() {
         "Critical: MariaDB db has no StatefulSet: its condition Ready is False (Failed: no permission); it is suspended"
     );
     assert_eq!(verdict.findings[0].evidence.len(), 3);
+    assert_eq!(verdict.findings[0].next_commands[0].words()[0], "patch");
 
     mariadb_object.status.conditions.clear();
     mariadb_object.deletion_timestamp = Some(noon());
