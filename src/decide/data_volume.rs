@@ -1,10 +1,15 @@
 //! Finds the volume that holds the data directory, and the node on which it depends.
 
+use std::collections::BTreeSet;
+use std::fmt;
+
 use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
 
 use crate::decide::finding::{NextCommand, Verb};
-use crate::model::cluster::folders::is_within_folder;
+use crate::model::cluster::folders::{StorageMedium, is_within_folder};
 use crate::model::cluster::snapshot::Snapshot;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::kubernetes::{Claim, VolumeSource, Workload};
 
 /// Returns the name of the node that holds the data of a PVC.
@@ -85,7 +90,12 @@ pub fn data_volume_name(snapshot: &Snapshot) -> Option<&str> {
 }
 
 /// Whether a member may still have the data of that time: unless all PVCs of the servers have newer volumes.
-pub fn may_have_data_from(set: &Workload, claims: &[Claim], time: Timestamp) -> bool {
+pub fn may_have_data_from(
+    set: &Workload,
+    range: OrdinalRange,
+    claims: &[Claim],
+    time: Timestamp,
+) -> bool {
     // A volume that is provisioned for a PVC is named after its uid.
     let has_new_volume = |claim: &Claim| {
         claim
@@ -96,17 +106,108 @@ pub fn may_have_data_from(set: &Workload, claims: &[Claim], time: Timestamp) -> 
                 .as_ref()
                 .is_some_and(|it| it.contains(&claim.uid))
     };
+    let mounted = mounted_claims(set, range, claims);
+    mounted.is_empty() || !mounted.into_iter().all(has_new_volume)
+}
+
+pub fn mounted_claims<'a>(
+    set: &Workload,
+    range: OrdinalRange,
+    claims: &'a [Claim],
+) -> Vec<&'a Claim> {
     let layout = &set.pod_layout;
     let shared = layout
         .mounts
         .iter()
         .filter_map(|it| layout.shared_pvcs_by_volume.get(&it.volume).cloned());
-    let own = set
-        .desired_ordinals()
-        .flat_map(|it| set.server_claim_names(it));
+    let own = range.ordinals().flat_map(|it| set.server_claim_names(it));
     let names = Vec::from_iter(shared.chain(own));
-    let mounted = Vec::from_iter(claims.iter().filter(|it| names.contains(&it.name)));
-    mounted.is_empty() || !mounted.into_iter().all(has_new_volume)
+    claims
+        .iter()
+        .filter(|it| names.contains(&it.name))
+        .collect()
+}
+
+/// What holds a data directory.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum DataVolume {
+    PersistentVolume {
+        name: String,
+        claim: String,
+    },
+    /// The path of a `hostPath`, or the name of another volume of the pod that outlives it.
+    External(String),
+    Pod,
+}
+
+impl DataVolume {
+    /// `None` if that of one member is unknown.
+    #[must_use]
+    pub fn of_members(snapshot: &Snapshot, range: OrdinalRange) -> Option<BTreeSet<Self>> {
+        let volume = |member| {
+            Some(
+                match snapshot.server_folders(member).swap_remove(0).medium {
+                    StorageMedium::Claim(name) => {
+                        let claim = snapshot
+                            .objects
+                            .claims
+                            .known_items()
+                            .find(|it| it.name == name)?;
+                        Self::PersistentVolume {
+                            name: claim.volume_name.clone()?,
+                            claim: name,
+                        }
+                    }
+                    StorageMedium::Remote(place) | StorageMedium::HostPath { path: place, .. } => {
+                        Self::External(place)
+                    }
+                    StorageMedium::EphemeralVolume(_) | StorageMedium::ContainerLayer => Self::Pod,
+                },
+            )
+        };
+        range.ordinals().map(volume).collect()
+    }
+
+    /// Whichever PVC leads to it.
+    #[must_use]
+    pub fn is_same(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::PersistentVolume { name, .. }, Self::PersistentVolume { name: other, .. }) => {
+                name == other
+            }
+            _ => self == other,
+        }
+    }
+
+    #[must_use]
+    pub fn claim_name(&self) -> Option<&str> {
+        match self {
+            Self::PersistentVolume { claim, .. } => Some(claim),
+            Self::External(_) | Self::Pod => None,
+        }
+    }
+
+    #[must_use]
+    pub fn is_bound_to(&self, claim: &Claim) -> bool {
+        matches!(self, Self::PersistentVolume { name, .. } if claim.volume_name.as_ref() == Some(name))
+    }
+
+    /// Whether a pod in the namespace of `claims` could still mount it.
+    #[must_use]
+    pub fn is_available(&self, claims: &[Claim]) -> bool {
+        matches!(self, Self::External(_)) || claims.iter().any(|it| self.is_bound_to(it))
+    }
+}
+
+impl fmt::Display for DataVolume {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::PersistentVolume { name, claim } => write!(f, "pv/{name} (PVC {claim})"),
+            Self::External(place) => f.write_str(place),
+            Self::Pod => f.write_str("the pod's own storage"),
+        }
+    }
 }
 
 fn find_claim_template<'a>(set: &'a Workload, volume: &str) -> Option<&'a str> {

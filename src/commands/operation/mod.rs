@@ -167,7 +167,9 @@ async fn resume_operation(
         {
             return Err(failure);
         }
-        return Ok(messages.orphaned_operation_output());
+        return Ok(messages
+            .with_task(&current.task)
+            .orphaned_operation_output());
     }
 
     let Some(mut operation) = handle.journal.current_operation.clone() else {

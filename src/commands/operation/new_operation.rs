@@ -7,6 +7,7 @@ use super::context::{
     OperationContext, add_nothing_changed_note, confirm_plan, run_confirmed_operation,
 };
 use super::rehearsal::{prepare_shutdown, read_restarted_servers, rehearse_starts};
+use super::restore::login::record_absent_users;
 use crate::api::Api;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::operation::journal::JournalHandle;
@@ -190,6 +191,13 @@ pub async fn begin_operation(
     Box::pin(prepare_shutdown(context, api, &prepared))
         .await
         .map_err(add_nothing_changed_note)?;
+
+    Box::pin(record_absent_users(
+        api,
+        &prepared.snapshot,
+        &mut prepared.task,
+    ))
+    .await;
 
     // The question and the rehearsal may have taken long.
     if let Some(refusal) = refuse_during_operator_restore(api, &prepared).await? {

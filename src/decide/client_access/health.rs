@@ -421,7 +421,12 @@ impl<'a> ClientDiagnosis<'a> {
                             .as_ref()
                             .is_some_and(ClientContext::names_other_server)
                 }
-                "account" | "password" | "limits" | "tls" | "database" => is_refused_now,
+                // The denials may be from before the password was corrected.
+                "tls" => {
+                    is_refused_now
+                        && (signs.denial.is_none() || signs.is_still_denied || signs.is_failing)
+                }
+                "account" | "password" | "limits" | "database" => is_refused_now,
                 _ => false,
             };
             is_likely_cause.then_some((check.name, why))

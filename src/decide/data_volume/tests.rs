@@ -12,8 +12,14 @@ fn data_is_gone_only_if_every_member_has_a_new_volume() {
         ..bound_claim(ordinal)
     };
     let snapshot = healthy_galera();
-    let has_data =
-        |claims: &[Claim]| may_have_data_from(snapshot.target_workload(), claims, noon());
+    let has_data = |claims: &[Claim]| {
+        may_have_data_from(
+            snapshot.target_workload(),
+            snapshot.ordinal_range(),
+            claims,
+            noon(),
+        )
+    };
 
     assert!(has_data(&[]));
     assert!(has_data(&[Claim {
@@ -33,6 +39,7 @@ fn data_is_gone_only_if_every_member_has_a_new_volume() {
     };
     assert!(may_have_data_from(
         &with_logs,
+        snapshot.ordinal_range(),
         &[claim(0, -1, "pvc-own"), new_logs],
         noon()
     ));

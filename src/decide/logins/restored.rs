@@ -1,11 +1,8 @@
 //! The application's account after a restore. On an empty server, mariadb-operator creates it hours
 //! late, so it may come from the backup, with an earlier password.
 
-use std::collections::BTreeSet;
-
 use crate::model::credentials::account::{LoginOutcome, ServerAccount};
 use crate::model::credentials::{CheckedCredential, CredentialRole};
-use crate::model::dump::meaning::Account;
 use crate::model::fact::Fact;
 
 #[derive(Debug, PartialEq, Eq)]
@@ -16,27 +13,23 @@ pub enum RestoredLogin {
     Rejected,
 }
 
-/// `None` if there is nothing to do. `created` are the accounts that the restore has created.
+/// `None` if there is nothing to do. `is_created` tells whether the restore has created an account.
 #[must_use]
 pub fn judge_restored_login(
     checked: &CheckedCredential,
-    created: &BTreeSet<Account>,
+    is_created: impl Fn(&ServerAccount) -> bool,
 ) -> Option<RestoredLogin> {
     use LoginOutcome::{Accepted, AccountWithoutPassword, NoAccount, WrongPassword};
 
     let mut outcomes = checked.members.values().map(|it| &it.declared);
-    if checked.credential.role != CredentialRole::Application
-        || outcomes.clone().any(|it| *it == Fact::Known(Accepted))
-    {
+    // A backup from the middle of a rotation has a password that may have been ended since.
+    let is_right =
+        outcomes.clone().any(|it| *it == Fact::Known(Accepted)) && !checked.has_second_password();
+    if checked.credential.role != CredentialRole::Application || is_right {
         return None;
     }
 
-    let is_new = |account: &&ServerAccount| {
-        let is_created = created
-            .iter()
-            .any(|it| it.user == account.user && it.host == account.host);
-        account.is_placeholder() || is_created && !account.is_locked
-    };
+    let is_new = |it: &&ServerAccount| it.is_placeholder() || is_created(it) && !it.is_locked;
     let accounts = checked.accounts();
     if !accounts.is_empty() && accounts.iter().all(is_new) {
         return Some(RestoredLogin::NeedsPassword);

@@ -7,7 +7,6 @@ use crate::model::credentials::account::LoginOutcome::{
     Accepted, Locked, NoAccount, WrongPassword,
 };
 use crate::model::credentials::{CredentialUse, ProbeKind, SecretText};
-use crate::model::dump::meaning::Account;
 use crate::model::image_profile::ImageProfile;
 use crate::model::testing::healthy_replication;
 
@@ -157,23 +156,29 @@ fn an_account_without_a_password_is_not_just_unlocked() {
 fn a_restore_sets_only_the_password_of_an_account_that_no_client_could_use() {
     use restored::RestoredLogin::{NeedsPassword, Rejected};
 
-    let row = |password, is_locked: bool| json!({"authentication_string": SecretText::new(password).native_hash().reveal(), "account_locked": is_locked});
+    let row = |password, is_locked: bool| json!({"plugin": "mysql_native_password", "authentication_string": SecretText::new(password).native_hash().reveal(), "account_locked": is_locked});
     let placeholder = json!({"account_locked": true, "password_last_changed": 0});
     for (row, is_created, expected) in [
         (placeholder, false, Some(NeedsPassword)),
         (row("old", false), true, Some(NeedsPassword)),
         (row("old", false), false, Some(Rejected)),
         (row("", false), false, Some(Rejected)),
+        (
+            json!({"auth_or": [row("new", false), row("old", false)]}),
+            true,
+            Some(NeedsPassword),
+        ),
+        (
+            json!({"auth_or": [row("new", false), row("old", false)]}),
+            false,
+            None,
+        ),
         (row("old", true), true, None),
         (row("new", false), true, None),
     ] {
-        let created = is_created.then(|| Account {
-            user: "app".to_owned(),
-            host: "%".to_owned(),
-        });
         let checked = &application_with(&row).credentials[0];
         assert_eq!(
-            restored::judge_restored_login(checked, &created.into_iter().collect()),
+            restored::judge_restored_login(checked, |_| is_created),
             expected,
             "{row}"
         );

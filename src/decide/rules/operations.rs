@@ -117,7 +117,8 @@ arbitrator (garbd) before the members.";
 overwritten nothing.
 
 Find out who made the change. Then `kubectl mariadb operation resume NAME` shows a new plan, or \
-`kubectl mariadb operation abort NAME` reverts what the operation itself has changed.";
+`kubectl mariadb operation abort NAME` reverts what the operation itself has changed. If the cluster has \
+another volume than at the start of a restore, both are refused: put that volume back, or add `--give-up` to the abort.";
 
     LAST_MEMBER_UNVERIFIED = "MDB713", Error, "The member that stopped last may not have all data",
     "The state files of the member that stopped last do not show a clean stop at the highest \

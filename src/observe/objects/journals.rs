@@ -12,7 +12,7 @@ use crate::api::Api;
 use crate::api::objects::{NamespaceScope, list_claims, list_journals};
 use crate::api::workloads::get_workload;
 use crate::api::writes::gitops::has_pause_ended;
-use crate::decide::data_volume::may_have_data_from;
+use crate::decide::data_volume::{DataVolume, may_have_data_from};
 use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::goal::Goal;
 use crate::failure::{Failure, FailureKind};
@@ -181,21 +181,36 @@ async fn drop_ended_pause(api: &Api, journal: &mut Value) {
     }
 }
 
-/// Hands an unfinished restore to a workload that was created again on the same volumes: its data is
-/// still half restored. The next write of the journal stores that.
+/// Hands an unfinished restore to a workload that was created again, unless the half-restored data
+/// is gone. The next write of the journal stores that.
 pub async fn inherit_restore(api: &Api, journal: &mut Value) -> Result<(), Failure> {
     #[derive(Deserialize)]
     struct Unfinished {
         goal: Goal,
         started: Timestamp,
+        #[serde(default)]
+        memo: Volumes,
+    }
+    #[derive(Default, Deserialize)]
+    #[serde(default, rename_all = "camelCase")]
+    struct Volumes {
+        data_volumes: Vec<DataVolume>,
     }
 
     let restore = ["current", "suspended"].into_iter().find_map(|key| {
-        let Unfinished { goal, started } = parse_journal_key(journal, key).ok()??;
-        matches!(goal, Goal::LogicalRestore | Goal::PhysicalRestore).then_some((key, started))
+        let Unfinished {
+            goal,
+            started,
+            memo,
+        } = parse_journal_key(journal, key).ok()??;
+        matches!(goal, Goal::LogicalRestore | Goal::PhysicalRestore).then_some((
+            key,
+            started,
+            memo.data_volumes,
+        ))
     });
     let metadata = &journal["metadata"];
-    let (Some((key, started)), Some(namespace), Some(name)) = (
+    let (Some((key, started, volumes)), Some(namespace), Some(name)) = (
         restore,
         metadata["namespace"].as_str(),
         metadata["labels"][SET_LABEL].as_str(),
@@ -208,7 +223,9 @@ pub async fn inherit_restore(api: &Api, journal: &mut Value) -> Result<(), Failu
         _ => return Ok(()),
     };
     if let Fact::Known(mut claims) = list_claims(api, NamespaceScope::Namespace(namespace)).await
-        && !may_have_data_from(&set, &claims.remove(namespace).unwrap_or_default(), started)
+        && let claims = claims.remove(namespace).unwrap_or_default()
+        && !may_have_data_from(&set, set.ordinal_range(), &claims, started)
+        && !volumes.iter().any(|it| it.is_available(&claims))
     {
         return Ok(());
     }

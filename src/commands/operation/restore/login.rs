@@ -12,10 +12,38 @@ use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::password::begin::PasswordMode;
 use crate::failure::Failure;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::credentials::CheckedCredential;
+use crate::model::credentials::account::ServerAccount;
 use crate::model::names::Target;
 use crate::observe::observe_cluster;
 use crate::output::operation::{OperationOutput, OperationReport};
 use crate::process::run_until_interrupted;
+
+async fn read_credentials(
+    context: &OperationContext<'_>,
+    api: &Api,
+    target: &Target,
+) -> Result<(Vec<CheckedCredential>, Snapshot), Failure> {
+    let reading = async {
+        let snapshot = observe_cluster(api, target, context.observe_options).await?;
+        Ok((read_settable_credentials(api, &snapshot).await, snapshot))
+    };
+    run_until_interrupted(context.process.signals, Box::pin(reading)).await
+}
+
+/// Records the users that a physical restore may bring, whose backup does not list its accounts.
+pub async fn record_absent_users(api: &Api, snapshot: &Snapshot, task: &mut Task) {
+    if let (Task::PhysicalRestore(restore), Some(_)) = (task, snapshot.operator()) {
+        let credentials = read_settable_credentials(api, snapshot).await;
+        let absent = credentials
+            .iter()
+            .filter(|it| !it.members.is_empty() && it.lacks_account());
+        restore.absent_users = absent
+            .filter_map(|it| it.credential.user.known().cloned())
+            .collect();
+    }
+}
 
 /// Continues a completed restore with `password reset`, if that is safe, and adds the outcome to its
 /// report. Does nothing after another task.
@@ -32,9 +60,11 @@ pub async fn admit_application(
         Task::PhysicalRestore(_) => None,
         _ => return,
     };
-    let created = job
-        .map(|it| it.accounts_to_create.clone())
-        .unwrap_or_default();
+    let is_created = |account: &ServerAccount| {
+        let mut created = job.iter().flat_map(|it| &it.accounts_to_create);
+        matches!(task, Task::PhysicalRestore(it) if it.absent_users.contains(&account.user))
+            || created.any(|it| it.user == account.user && it.host == account.host)
+    };
     let flags = context.flags.clone();
     let line = |command| flags.format_command(&command, &target.namespace);
     let check = line(NextCommand::plugin(&format!(
@@ -42,52 +72,39 @@ pub async fn admit_application(
         target.name
     )));
 
-    let reading = async {
-        let snapshot = observe_cluster(api, target, context.observe_options).await?;
-        Ok((read_settable_credentials(api, &snapshot).await, snapshot))
+    let (credentials, snapshot) = match read_credentials(context, api, target).await {
+        Ok(read) => read,
+        Err(why) => {
+            report.notes.push(format!(
+                "The application's login was not checked: {}.",
+                why.message
+            ));
+            report.next_commands.push(check);
+            return;
+        }
     };
-    let (credentials, snapshot) =
-        match run_until_interrupted(context.process.signals, Box::pin(reading)).await {
-            Ok(read) => read,
-            Err(why) => {
-                report.notes.push(format!(
-                    "The application's login was not checked: {}.",
-                    why.message
-                ));
-                report.next_commands.push(check);
-                return;
-            }
-        };
 
     for checked in &credentials {
         let (Some(user), Some(login)) = (
             checked.credential.user.known(),
-            judge_restored_login(checked, &created),
+            judge_restored_login(checked, is_created),
         ) else {
             continue;
         };
-        let origin = &checked.credential.origin;
-        if login == RestoredLogin::Rejected {
-            report.message += &format!(" But {user} cannot log in with the password of {origin}.");
-            report.next_commands.push(check.clone());
-            continue;
-        }
-
-        context.printer.print_progress(&format!(
-            "the data is restored; next, {user} gets the password of {origin}"
-        ));
-        let outcome = Box::pin(reset_password(context, api, target, user)).await;
-        let is_set = outcome.as_ref().is_ok_and(OperationOutput::is_completed);
+        let mut commands = Vec::new();
+        let outcome = Box::pin(reset_password(context, api, target, user, &login)).await;
+        let is_set = matches!(&outcome, Ok(Some(it)) if it.is_completed());
         match outcome {
-            Ok(OperationOutput::Ended(reset)) => {
+            Ok(None) => {}
+            Ok(Some(OperationOutput::Ended(reset))) => {
                 report
                     .notes
                     .push(format!("Password reset: {}", reset.message));
                 report.notes.extend(reset.notes);
-                report.next_commands.extend(reset.next_commands);
+                commands = reset.next_commands;
                 report.gitops = reset.gitops.or(report.gitops.take());
             }
-            Ok(_) => report
+            Ok(Some(_)) => report
                 .notes
                 .push("The password reset was refused.".to_owned()),
             Err(why) => report
@@ -95,26 +112,45 @@ pub async fn admit_application(
                 .push(format!("The password reset failed: {}.", why.message)),
         }
         if !is_set {
-            report.message += &format!(" But {user} may not have the password of {origin}.");
+            let verb = if login == RestoredLogin::Rejected {
+                "does"
+            } else {
+                "may"
+            };
+            report.message += &format!(
+                " But {user} {verb} not have the password of {}.",
+                checked.credential.origin
+            );
             let reset = line(reset_command(&snapshot, user));
-            if !report.next_commands.contains(&reset) {
-                report.next_commands.push(reset);
-            }
+            commands.extend(Some(reset).filter(|it| !commands.contains(it)));
         }
+        // The restore's own commands take it back.
+        report.next_commands.splice(..0, commands);
     }
 }
 
+/// `None` if the reset is left to the user.
 async fn reset_password(
     context: &mut OperationContext<'_>,
     api: &Api,
     target: &Target,
     user: &str,
-) -> Result<OperationOutput, Failure> {
+    login: &RestoredLogin,
+) -> Result<Option<OperationOutput>, Failure> {
+    if context.interrupt_count.get() > 0 {
+        return Ok(None);
+    }
     let planning = plan_change(context, api, target, PasswordMode::Reset, Some(user));
     let change = run_until_interrupted(context.process.signals, Box::pin(planning)).await?;
-    if !change.keeps_pods() {
-        return Err(Failure::other("a server would have to restart for it"));
+    if !change.keeps_pods() || *login == RestoredLogin::Rejected && !change.only_adds_passwords() {
+        return Ok(None);
     }
+
+    context.printer.print_progress(&format!(
+        "the data is restored; next, {user} gets its declared password"
+    ));
     let intent = Intent::ChangePasswords(Box::new(change));
-    Box::pin(begin_operation(context, api, target, &intent, false)).await
+    Box::pin(begin_operation(context, api, target, &intent, false))
+        .await
+        .map(Some)
 }

@@ -52,7 +52,8 @@ pub struct ManualCompletion {
 /// until an abort has failed, unless no server could run one.
 #[must_use]
 pub fn refusal_to_give_up(snapshot: &Snapshot, operation: &Operation) -> Option<Refusal> {
-    let is_swapping = matches!(&operation.task, Task::StagedRestore(it) if it.is_swapping);
+    let is_swapping = matches!(&operation.task, Task::StagedRestore(it) if it.is_swapping)
+        && operation.other_volume_refusal(snapshot).is_none();
     (is_swapping && !operation.is_aborting && server_to_load_into(snapshot).is_ok()).then(|| {
         let summary = "the restore is in the middle of its swap, so tables may reject clients";
         Refusal::new(&rules::UNFINISHED, summary)
@@ -141,6 +142,18 @@ pub fn plan_manual_completion(snapshot: &Snapshot, journal: Option<&Journal>) ->
         builder.push_commands_to_restore_settings(operation);
     }
     builder.push_plugin_command(&["status", &snapshot.target.name]);
+    if let Some(refusal) = operation.and_then(|it| it.other_volume_refusal(snapshot)) {
+        state_lines.insert(
+            0,
+            format!(
+                "{}: the following is true of the former, and of a copy of it",
+                refusal.summary
+            ),
+        );
+        builder
+            .commands
+            .retain(|it| !matches!(it, NextCommand::Plugin(words) if words[0] == "restore"));
+    }
 
     ManualCompletion {
         state_lines,

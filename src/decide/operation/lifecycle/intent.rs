@@ -20,6 +20,7 @@ use crate::model::storage::quantity::Quantity;
 use super::give_up::commands_to_complete;
 use super::journal::Operation;
 use super::task::Task;
+use crate::decide::data_volume::DataVolume;
 use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::goal::Goal;
 use crate::decide::manager::max_scale;
@@ -286,6 +287,13 @@ impl Intent {
         if goal == Goal::Scale {
             decision = decision.map_memo(|memo| Memo {
                 replicas_without_own_data: replicas_without_own_data(snapshot),
+                ..memo
+            });
+        }
+        if matches!(goal, Goal::LogicalRestore | Goal::PhysicalRestore) {
+            decision = decision.map_memo(|memo| Memo {
+                data_volumes: DataVolume::of_members(snapshot, memo.original_ordinal_range)
+                    .unwrap_or_default(),
                 ..memo
             });
         }

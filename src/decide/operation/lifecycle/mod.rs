@@ -7,6 +7,7 @@ mod failed_start;
 pub mod give_up;
 pub mod intent;
 pub mod journal;
+mod other_volume;
 pub mod pacing;
 pub mod preview;
 pub mod rehearsal;

@@ -79,6 +79,9 @@ impl Operation {
     /// # Errors
     /// Required information about the cluster could not be read.
     pub fn decide_next(&self, snapshot: &Snapshot) -> Result<Decision, Why> {
+        if let Some(refusal) = self.other_volume_refusal(snapshot) {
+            return Ok(Decision::Refuse(refusal));
+        }
         let decision = self.decide_by_procedure(snapshot)?;
         let overruling = match &decision {
             Decision::Proceed(plan) => self.guard_next_step(snapshot, plan)?,

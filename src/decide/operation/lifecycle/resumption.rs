@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 
 use crate::decide::age::format_age;
+use crate::decide::data_volume::DataVolume;
 use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::operations as rules;
@@ -36,6 +37,13 @@ impl Operation {
         snapshot: &Snapshot,
         should_abort: bool,
     ) -> Result<Plan, PreconditionFailure> {
+        if let Some(DataVolume::PersistentVolume { .. }) = self.memo.data_volumes.first() {
+            snapshot.objects.claims.required()?;
+        }
+        if let Some(refusal) = self.other_volume_refusal(snapshot) {
+            return Err(refusal.into());
+        }
+
         self.is_aborting |= should_abort;
         self.is_stop_requested = false;
 

@@ -102,6 +102,12 @@ impl PasswordRequest {
             .all(|it| it.locked_out.is_empty())
     }
 
+    /// Whether it ends no password, and begins no rotation.
+    #[must_use]
+    pub fn only_adds_passwords(&self) -> bool {
+        matches!(&self.change, Ok(Some(PasswordChange { accounts, .. })) if accounts.users == accounts.users_keeping_old && accounts.paused_objects.is_empty())
+    }
+
     #[must_use]
     pub fn begin(&self, snapshot: &Snapshot) -> BeginDecision<PasswordChange> {
         let name = &snapshot.target.name;
@@ -367,11 +373,7 @@ impl PasswordFacts<'_> {
             let is_in_containers = uses_old_password(it)
                 && (it.credential.is_used_by_pods() || self.readers_of(it).next().is_some());
             // Only --finish ends the old password of a rotation, also if a restore has brought it back.
-            let is_rotating = self.is_user_object_paused(it)
-                && it
-                    .members
-                    .values()
-                    .any(|it| it.declared == Fact::Known(LoginOutcome::WrongPassword));
+            let is_rotating = self.is_user_object_paused(it) && !it.lacks_account();
             let accounts = it.accounts();
             let has_no_old_password =
                 !accounts.is_empty() && accounts.iter().all(|it| it.is_placeholder());

@@ -440,7 +440,19 @@ impl OperationMessages<'_> {
             "{name} was created again after the {} began: there is nothing to continue.",
             self.goal.command_name()
         );
-        OperationOutput::Ended(self.new_report("nothingToDo", Exit::Ok, message))
+        let mut report = self.new_report("nothingToDo", Exit::Ok, message);
+        let saved = match &self.task {
+            Some(Task::InPlaceRestore(it)) => Some(it.pre_restore_dump_path.as_str()),
+            Some(Task::StagedRestore(it)) => Some(it.pre_restore_dump_path.as_str()),
+            Some(Task::PhysicalRestore(_)) => Some("PVCs of this namespace"),
+            _ => None,
+        };
+        report.notes.extend(saved.map(|it| {
+            format!(
+                "The former volume may be half restored. Whatever the restore has saved is in {it}."
+            )
+        }));
+        OperationOutput::Ended(report)
     }
 
     pub fn render_heartbeat_wait(

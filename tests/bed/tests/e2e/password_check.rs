@@ -86,7 +86,8 @@ pub fn revocation_with_operator(stage: &TestStage) -> Result<()> {
     run("kubectl get users -o yaml | grep passwordSecretKeyRef").map(drop)
 }
 
-/// The volume is lost during a rotation. First the restore creates the account, then the operator does.
+/// The volume is lost during a rotation. First the restore creates the account, then the operator does,
+/// which ends the rotation. Last, a physical restore brings the old password.
 pub fn restore_during_rotation(stage: &TestStage) -> Result<()> {
     let script = r#"set -e
         password() { kubectl get secret db-passwords -o jsonpath='{.data.writer}' | base64 -d; }
@@ -96,6 +97,7 @@ pub fn restore_during_rotation(stage: &TestStage) -> Result<()> {
         old=$(password)
         kubectl mariadb sql db --write -e 'CREATE TABLE trial.t (i INT PRIMARY KEY)'
         kubectl mariadb backup create db --to all.sql
+        kubectl mariadb backup create db --to base --method physical
         kubectl mariadb password rotate db --account writer
         lose
         kubectl mariadb restore db --from all.sql
@@ -107,7 +109,10 @@ pub fn restore_during_rotation(stage: &TestStage) -> Result<()> {
         kubectl mariadb password check db | grep 'password reset db --account writer'
         kubectl mariadb restore db --from all.sql
         log_in "$(password)"
-        kubectl get users -o jsonpath='{..spec}' | grep '"key":"writer"'"#;
+        kubectl get users -o jsonpath='{..spec}' | grep '"key":"writer"'
+        lose
+        kubectl mariadb restore db --from base --method physical
+        log_in "$(password)""#;
     run_in_shell(stage, script, &[0]).map(drop)
 }
 

@@ -87,6 +87,9 @@ pub struct PhysicalRestore {
     /// Galera.
     #[serde(rename = "accounts")]
     server_to_copy_accounts_from: Option<Ordinal>,
+    /// With mariadb-operator, the declared users that were known to have no account before the restore.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub absent_users: Vec<String>,
     #[serde(rename = "reached")]
     phase: PhysicalRestorePhase,
     /// How many times the old data has been archived. It is archived anew whenever servers may have
@@ -128,6 +131,7 @@ impl PhysicalRestore {
             volumes,
             roles,
             server_to_copy_accounts_from,
+            absent_users: Vec::new(),
             phase: PhysicalRestorePhase::NotStarted,
             old_data_archive_count: 0,
             most_advanced_server,

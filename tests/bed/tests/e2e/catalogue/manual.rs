@@ -77,6 +77,11 @@ pub(super) fn manual_groups() -> Vec<TestGroup> {
             crate::operator_leftovers::unsaved_accounts_are_found,
         ),
         trial(
+            "restore_spares_another_volume",
+            &deployment,
+            crate::restore::spares_another_volume,
+        ),
+        trial(
             "archive_after_reinstall",
             &deployment,
             crate::restore::archives_again_after_reinstall,
