@@ -10,6 +10,7 @@ use crate::cli::pod_name::PodName;
 use crate::cli::pvc::{PvcExpandArgs, PvcPruneArgs};
 use crate::cli::write::ChangeFlags;
 use crate::commands::cluster::{report_invalid_pod_name, workload_of_pod};
+use crate::commands::operation::restored_login::admit_application;
 use crate::decide::operation::galera::chosen_bootstrap_node;
 use crate::decide::operation::galera::progress::BootstrapChoice;
 use crate::decide::operation::lifecycle::intent::Intent;
@@ -454,7 +455,8 @@ pub(super) fn begin_cluster_operation(
                 Intent::Stop | Intent::Start(_) => observe::find_stop_target(api, target).await,
                 _ => target.clone(),
             };
-            begin_operation(context, api, &target, intent, args.gitops_paused).await
+            let output = begin_operation(context, api, &target, intent, args.gitops_paused).await?;
+            Ok(Box::pin(admit_application(context, api, &target, output)).await)
         },
     )
 }

@@ -8,7 +8,6 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::gitops::GitOpsSteps;
-use super::restore::login::admit_application;
 use crate::api::Api;
 use crate::api::connect::connect;
 use crate::api::other_writers::find_owning_mariadb;
@@ -67,6 +66,8 @@ pub struct OperationContext<'a> {
     pub last_step_number: usize,
     /// The ids of the steps of a confirmed plan of which this operation is only a part.
     pub enclosing_steps: Vec<String>,
+    /// What this command has last run, if that was on a cluster of mariadb-operator.
+    pub last_task_with_operator: Option<Task>,
     pub interrupt_count: &'a Cell<u32>,
 }
 
@@ -111,6 +112,7 @@ pub fn run_with_context(
         is_resuming: matches!(request.verb, TopLevelCommand::Operation(_)),
         last_step_number: 0,
         enclosing_steps: Vec::new(),
+        last_task_with_operator: None,
         own_lock_identity: LockHolder {
             user_at_host: process.who.clone(),
             session_id: process.session(),
@@ -276,22 +278,10 @@ pub async fn run_confirmed_operation(
             .printer
             .print_to_stderr(|out| GitOpsReport::render(report.as_ref(), out));
     }
-    let mut output = output?.with_gitops(report);
-    if let (OperationOutput::Ended(report), Some(operation)) =
-        (&mut output, handle.current_or_last_operation())
-        && report.outcome == "done"
-        && find_owning_mariadb(&workload_json["metadata"]).is_some()
-    {
-        Box::pin(admit_application(
-            context,
-            api,
-            messages.target,
-            &operation.task,
-            report,
-        ))
-        .await;
-    }
-    Ok(output)
+    let operation =
+        find_owning_mariadb(&workload_json["metadata"]).and(handle.current_or_last_operation());
+    context.last_task_with_operator = operation.map(|it| it.task.clone());
+    Ok(output?.with_gitops(report))
 }
 
 async fn pause_gitops(

@@ -13,6 +13,7 @@ pub mod pvc_move;
 mod rehearsal;
 mod repair;
 mod restore;
+mod restored_login;
 mod schedules;
 mod stages;
 
@@ -97,7 +98,11 @@ fn run_resume_or_abort(
         printer,
         async |context, api, target| {
             let target = find_operation_target(api, target).await;
-            resume_operation(request, context, api, &target, should_abort).await
+            let output = resume_operation(request, context, api, &target, should_abort).await?;
+            Ok(Box::pin(restored_login::admit_application(
+                context, api, &target, output,
+            ))
+            .await)
         },
     )
 }

@@ -7,7 +7,6 @@ use super::context::{
     OperationContext, add_nothing_changed_note, confirm_plan, run_confirmed_operation,
 };
 use super::rehearsal::{prepare_shutdown, read_restarted_servers, rehearse_starts};
-use super::restore::login::record_absent_users;
 use crate::api::Api;
 use crate::api::writes::ChangeFailure;
 use crate::carry_out::operation::journal::JournalHandle;
@@ -15,16 +14,19 @@ use crate::carry_out::operation::peer_sets::{ReplaceableOperation, refuse_if_pee
 use crate::carry_out::operation::prepare::{
     OperationPreparer, acquire_lock, read_workload_json, refuse_during_operator_restore,
 };
+use crate::carry_out::passwords::read_settable_credentials;
 use crate::cli::write::DryRun;
 use crate::commands::operation::gitops::GitOpsSteps;
 use crate::decide::operation::lifecycle::events::OperationEvent;
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::lifecycle::journal::Outcome;
 use crate::decide::operation::lifecycle::preview::OperationPreview;
+use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::lifecycle::wait_times::WaitTimes;
 use crate::decide::operation::plan::memo::PausedBy;
 use crate::decide::operation::plan::waiting::MEMBER_JOIN_TIMEOUT;
 use crate::failure::Failure;
+use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Target;
 use crate::observe::observe_cluster;
 use crate::observe::progress::ProgressClock;
@@ -316,5 +318,18 @@ async fn prepare_when_ready(
             reported_reason = why;
         }
         tokio::time::sleep(context.process.pace.check).await;
+    }
+}
+
+/// Records the users that a physical restore may bring, whose backup does not list its accounts.
+async fn record_absent_users(api: &Api, snapshot: &Snapshot, task: &mut Task) {
+    if let (Task::PhysicalRestore(restore), Some(_)) = (task, snapshot.operator()) {
+        let credentials = read_settable_credentials(api, snapshot).await;
+        let absent = credentials
+            .iter()
+            .filter(|it| !it.members.is_empty() && it.lacks_account());
+        restore.absent_users = absent
+            .filter_map(|it| it.credential.user.known().cloned())
+            .collect();
     }
 }

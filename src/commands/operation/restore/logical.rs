@@ -18,6 +18,7 @@ use crate::commands::backup::{
 };
 use crate::commands::operation::context::run_with_context;
 use crate::commands::operation::new_operation::begin_operation;
+use crate::commands::operation::restored_login::admit_application;
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::restore::{RestoreRequest, choose_restore_server};
 use crate::decide::restore::forecast::predict_dump_inventory;
@@ -80,14 +81,11 @@ pub(super) fn run_logical_restore(
                 process,
                 printer,
                 async |context, api, target| {
-                    begin_operation(
-                        context,
-                        &api.with_logins_of(&earlier_api),
-                        target,
-                        &intent,
-                        change.gitops_paused,
-                    )
-                    .await
+                    let api = &api.with_logins_of(&earlier_api);
+                    let output =
+                        begin_operation(context, api, target, &intent, change.gitops_paused)
+                            .await?;
+                    Ok(Box::pin(admit_application(context, api, target, output)).await)
                 },
             );
             (

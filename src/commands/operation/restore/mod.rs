@@ -2,7 +2,6 @@
 //! replaces the data directories.
 
 pub(super) mod logical;
-pub(super) mod login;
 
 use std::path::Path;
 

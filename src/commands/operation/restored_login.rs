@@ -32,22 +32,24 @@ async fn read_credentials(
     run_until_interrupted(context.process.signals, Box::pin(reading)).await
 }
 
-/// Records the users that a physical restore may bring, whose backup does not list its accounts.
-pub async fn record_absent_users(api: &Api, snapshot: &Snapshot, task: &mut Task) {
-    if let (Task::PhysicalRestore(restore), Some(_)) = (task, snapshot.operator()) {
-        let credentials = read_settable_credentials(api, snapshot).await;
-        let absent = credentials
-            .iter()
-            .filter(|it| !it.members.is_empty() && it.lacks_account());
-        restore.absent_users = absent
-            .filter_map(|it| it.credential.user.known().cloned())
-            .collect();
-    }
-}
-
 /// Continues a completed restore with `password reset`, if that is safe, and adds the outcome to its
 /// report. Does nothing after another task.
 pub async fn admit_application(
+    context: &mut OperationContext<'_>,
+    api: &Api,
+    target: &Target,
+    mut output: OperationOutput,
+) -> OperationOutput {
+    if let (Some(task), OperationOutput::Ended(report)) =
+        (context.last_task_with_operator.take(), &mut output)
+        && report.outcome == "done"
+    {
+        correct_logins(context, api, target, &task, report).await;
+    }
+    output
+}
+
+async fn correct_logins(
     context: &mut OperationContext<'_>,
     api: &Api,
     target: &Target,
