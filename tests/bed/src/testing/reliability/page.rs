@@ -24,8 +24,8 @@ const LIVES_SECTION: &str = "\
 A [life](../tests/bed/lives/README.md) is a random installation and a random sequence of commands, faults and mistakes, on real servers. An
 application writes meanwhile. After each event, the life checks every acknowledged row, the application, the backups, and what `status` says.
 
-**The last 64 lives showed no harm**: 61 passed, and three were inconclusive. One of those three first failed a check that was wrong, and was
-replayed. All had fresh seeds (`cargo bed life --within DURATION`, five at once). Of the 128 before them, about one in twenty found a fault,
+**The last 50 lives showed no harm**: 48 passed, and two were inconclusive. All had fresh seeds (`cargo bed life --within DURATION`, up to
+seven at once), and the count continued across fixes. Of the 175 before them, about one in 25 found a fault,
 so expect further rare ones, above all [near a memory limit](backup.md#memory-and-locks).
 ";
 
