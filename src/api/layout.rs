@@ -159,7 +159,7 @@ struct VolumeMount {
     #[serde(default)]
     read_only: bool,
     sub_path: Option<String>,
-    sub_path_expr: Option<serde::de::IgnoredAny>,
+    sub_path_expr: Option<String>,
 }
 
 /// A volume of a pod template. Besides `name`, its JSON has one field whose key is the kind of
@@ -315,6 +315,10 @@ pub(super) fn detect_layout(
                 volume: mount.name.clone(),
                 source,
                 shared_pvc_name,
+                sub_path: mount
+                    .sub_path
+                    .clone()
+                    .or_else(|| mount.sub_path_expr.clone()),
             }
         })
         .collect();
@@ -476,6 +480,18 @@ fn volume_source_and_pvc_name(
         | Some(("configMap" | "secret" | "projected" | "downwardAPI" | "image" | "gitRepo", _)) => {
             (VolumeSource::Other, None)
         }
-        Some(_) => (VolumeSource::Remote, None),
+        Some((kind, value)) => {
+            // Nested objects can have credentials.
+            let fields = value
+                .as_object()
+                .into_iter()
+                .flatten()
+                .filter(|(_, it)| !it.is_object());
+            let address = Vec::from_iter(fields.map(|(key, it)| format!("{key}: {it}")));
+            (
+                VolumeSource::Remote(format!("{kind} ({})", address.join(", "))),
+                None,
+            )
+        }
     }
 }

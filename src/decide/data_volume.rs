@@ -1,13 +1,9 @@
 //! Finds the volume that holds the data directory, and the node on which it depends.
 
-use std::collections::BTreeSet;
-use std::fmt;
-
 use jiff::Timestamp;
-use serde::{Deserialize, Serialize};
 
 use crate::decide::finding::{NextCommand, Verb};
-use crate::model::cluster::folders::{StorageMedium, is_within_folder};
+use crate::model::cluster::folders::is_within_folder;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::kubernetes::{Claim, VolumeSource, Workload};
@@ -96,18 +92,19 @@ pub fn may_have_data_from(
     claims: &[Claim],
     time: Timestamp,
 ) -> bool {
-    // A volume that is provisioned for a PVC is named after its uid.
-    let has_new_volume = |claim: &Claim| {
-        claim
-            .unconfirmed_since
-            .is_some_and(|created| created > time)
-            && claim
-                .volume_name
-                .as_ref()
-                .is_some_and(|it| it.contains(&claim.uid))
-    };
     let mounted = mounted_claims(set, range, claims);
-    mounted.is_empty() || !mounted.into_iter().all(has_new_volume)
+    mounted.is_empty() || !mounted.into_iter().all(|it| is_provisioned_after(it, time))
+}
+
+/// A volume that is provisioned for a PVC is named after its uid.
+pub fn is_provisioned_after(claim: &Claim, time: Timestamp) -> bool {
+    claim
+        .unconfirmed_since
+        .is_some_and(|created| created > time)
+        && claim
+            .volume_name
+            .as_ref()
+            .is_some_and(|it| it.contains(&claim.uid))
 }
 
 pub fn mounted_claims<'a>(
@@ -126,88 +123,6 @@ pub fn mounted_claims<'a>(
         .iter()
         .filter(|it| names.contains(&it.name))
         .collect()
-}
-
-/// What holds a data directory.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum DataVolume {
-    PersistentVolume {
-        name: String,
-        claim: String,
-    },
-    /// The path of a `hostPath`, or the name of another volume of the pod that outlives it.
-    External(String),
-    Pod,
-}
-
-impl DataVolume {
-    /// `None` if that of one member is unknown.
-    #[must_use]
-    pub fn of_members(snapshot: &Snapshot, range: OrdinalRange) -> Option<BTreeSet<Self>> {
-        let volume = |member| {
-            Some(
-                match snapshot.server_folders(member).swap_remove(0).medium {
-                    StorageMedium::Claim(name) => {
-                        let claim = snapshot
-                            .objects
-                            .claims
-                            .known_items()
-                            .find(|it| it.name == name)?;
-                        Self::PersistentVolume {
-                            name: claim.volume_name.clone()?,
-                            claim: name,
-                        }
-                    }
-                    StorageMedium::Remote(place) | StorageMedium::HostPath { path: place, .. } => {
-                        Self::External(place)
-                    }
-                    StorageMedium::EphemeralVolume(_) | StorageMedium::ContainerLayer => Self::Pod,
-                },
-            )
-        };
-        range.ordinals().map(volume).collect()
-    }
-
-    /// Whichever PVC leads to it.
-    #[must_use]
-    pub fn is_same(&self, other: &Self) -> bool {
-        match (self, other) {
-            (Self::PersistentVolume { name, .. }, Self::PersistentVolume { name: other, .. }) => {
-                name == other
-            }
-            _ => self == other,
-        }
-    }
-
-    #[must_use]
-    pub fn claim_name(&self) -> Option<&str> {
-        match self {
-            Self::PersistentVolume { claim, .. } => Some(claim),
-            Self::External(_) | Self::Pod => None,
-        }
-    }
-
-    #[must_use]
-    pub fn is_bound_to(&self, claim: &Claim) -> bool {
-        matches!(self, Self::PersistentVolume { name, .. } if claim.volume_name.as_ref() == Some(name))
-    }
-
-    /// Whether a pod in the namespace of `claims` could still mount it.
-    #[must_use]
-    pub fn is_available(&self, claims: &[Claim]) -> bool {
-        matches!(self, Self::External(_)) || claims.iter().any(|it| self.is_bound_to(it))
-    }
-}
-
-impl fmt::Display for DataVolume {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::PersistentVolume { name, claim } => write!(f, "pv/{name} (PVC {claim})"),
-            Self::External(place) => f.write_str(place),
-            Self::Pod => f.write_str("the pod's own storage"),
-        }
-    }
 }
 
 fn find_claim_template<'a>(set: &'a Workload, volume: &str) -> Option<&'a str> {

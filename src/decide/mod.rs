@@ -10,6 +10,7 @@ pub mod check;
 pub mod client_access;
 pub mod copy;
 pub mod damaged_tables;
+pub mod data_location;
 pub mod data_volume;
 pub mod doctor;
 pub mod evidence;

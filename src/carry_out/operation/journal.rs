@@ -12,6 +12,7 @@ use crate::api::objects::list_config_maps;
 use crate::api::writes::{
     ChangeFailure, ResourceKind, apply_merge_patch, create_object, read_object,
 };
+use crate::decide::data_location::DataLocation;
 use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::operation::lifecycle::events::JournalWriteError;
 use crate::decide::operation::lifecycle::journal::{
@@ -571,10 +572,15 @@ async fn load_journal(
             let mut journal = parse_journal(&config_map, target)?;
             if config_map["data"]["setUid"] != stored_uid
                 && let Some(restore) = &mut journal.current_operation
-                && let Some(generation) = &mut restore.memo.volume_read_results.generation_when_read
             {
-                // The new workload counts from 1 again. Its servers may have changed what was archived.
-                *generation = 0;
+                if restore.memo.data_locations.is_empty() {
+                    restore.memo.data_locations.push(DataLocation::UNRECORDED);
+                }
+                if let Some(generation) = &mut restore.memo.volume_read_results.generation_when_read
+                {
+                    // The new workload counts from 1 again. Its servers may have changed what was archived.
+                    *generation = 0;
+                }
             }
             Ok((resource_version, journal))
         }

@@ -194,12 +194,13 @@ pub async fn begin_operation(
         .await
         .map_err(add_nothing_changed_note)?;
 
-    Box::pin(record_absent_users(
-        api,
-        &prepared.snapshot,
-        &mut prepared.task,
-    ))
-    .await;
+    let recording = async {
+        record_absent_users(api, &prepared.snapshot, &mut prepared.task).await;
+        Ok(())
+    };
+    run_until_interrupted(context.process.signals, Box::pin(recording))
+        .await
+        .map_err(add_nothing_changed_note)?;
 
     // The question and the rehearsal may have taken long.
     if let Some(refusal) = refuse_during_operator_restore(api, &prepared).await? {

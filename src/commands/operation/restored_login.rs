@@ -11,7 +11,7 @@ use crate::decide::logins::restored::{RestoredLogin, judge_restored_login};
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::password::begin::PasswordMode;
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::credentials::CheckedCredential;
 use crate::model::credentials::account::ServerAccount;
@@ -74,61 +74,84 @@ async fn correct_logins(
         target.name
     )));
 
+    let unchecked = |why: &str| {
+        format!(
+            " But the application's login was not checked: {}.",
+            why.trim_end_matches('.')
+        )
+    };
+
     let (credentials, snapshot) = match read_credentials(context, api, target).await {
         Ok(read) => read,
         Err(why) => {
-            report.notes.push(format!(
-                "The application's login was not checked: {}.",
-                why.message
-            ));
-            report.next_commands.push(check);
-            return;
+            report.message += &unchecked(&why.message);
+            return report.next_commands.insert(0, check);
         }
     };
 
+    let mut commands = Vec::new();
     for checked in &credentials {
-        let (Some(user), Some(login)) = (
-            checked.credential.user.known(),
-            judge_restored_login(checked, is_created),
-        ) else {
+        let Some(login) = judge_restored_login(checked, is_created) else {
             continue;
         };
-        let mut commands = Vec::new();
-        let outcome = Box::pin(reset_password(context, api, target, user, &login)).await;
-        let is_set = matches!(&outcome, Ok(Some(it)) if it.is_completed());
-        match outcome {
-            Ok(None) => {}
-            Ok(Some(OperationOutput::Ended(reset))) => {
-                report
-                    .notes
-                    .push(format!("Password reset: {}", reset.message));
-                report.notes.extend(reset.notes);
-                commands = reset.next_commands;
-                report.gitops = reset.gitops.or(report.gitops.take());
+        let origin = &checked.credential.origin;
+        let (remark, command) = match (checked.credential.user.as_result(), &login) {
+            (Err(why), _) | (_, RestoredLogin::Unchecked(why)) => {
+                (unchecked(&why.to_string()), check.clone())
             }
-            Ok(Some(_)) => report
-                .notes
-                .push("The password reset was refused.".to_owned()),
-            Err(why) => report
-                .notes
-                .push(format!("The password reset failed: {}.", why.message)),
-        }
-        if !is_set {
-            let verb = if login == RestoredLogin::Rejected {
-                "does"
-            } else {
-                "may"
-            };
-            report.message += &format!(
-                " But {user} {verb} not have the password of {}.",
-                checked.credential.origin
-            );
-            let reset = line(reset_command(&snapshot, user));
-            commands.extend(Some(reset).filter(|it| !commands.contains(it)));
-        }
-        // The restore's own commands take it back.
-        report.next_commands.splice(..0, commands);
+            (Ok(user), RestoredLogin::Restricted(outcome)) => (
+                format!(" But the login of {user} fails: {}.", outcome.description()),
+                check.clone(),
+            ),
+            (Ok(user), _) => {
+                let reset = Box::pin(reset_password(context, api, target, user, &login)).await;
+                let is_set =
+                    matches!(&reset, Ok(Some(it)) if it.is_completed() || it.had_nothing_to_do());
+                commands.extend(add_reset_notes(report, reset));
+                if is_set {
+                    continue;
+                }
+                if login == RestoredLogin::Rejected {
+                    (
+                        format!(" But {user} cannot log in with the password of {origin}."),
+                        check.clone(),
+                    )
+                } else {
+                    (report.exit, report.exit_code) = (Exit::Unhealthy, Exit::Unhealthy.code());
+                    (
+                        format!(" But the password of {user} was not set to that of {origin}."),
+                        line(reset_command(&snapshot, user)),
+                    )
+                }
+            }
+        };
+        report.message += &remark;
+        commands.extend(Some(command).filter(|it| !commands.contains(it)));
     }
+    // The restore's own commands take it back.
+    report.next_commands.splice(..0, commands);
+}
+
+/// Returns the commands that the reset suggests.
+fn add_reset_notes(
+    report: &mut OperationReport,
+    reset: Result<Option<OperationOutput>, Failure>,
+) -> Vec<String> {
+    let (message, notes, commands, gitops) = match reset {
+        Ok(Some(OperationOutput::Ended(it))) => (it.message, it.notes, it.next_commands, it.gitops),
+        Ok(Some(OperationOutput::Refused(it))) => (
+            format!("refused ({}): {}.", it.code, it.message),
+            it.evidence,
+            it.next_commands,
+            it.gitops,
+        ),
+        Err(why) => (format!("{}.", why.message), Vec::new(), Vec::new(), None),
+        Ok(_) => return Vec::new(),
+    };
+    report.notes.push(format!("Password reset: {message}"));
+    report.notes.extend(notes);
+    report.gitops = gitops.or(report.gitops.take());
+    commands
 }
 
 /// `None` if the reset is left to the user.
@@ -143,8 +166,13 @@ async fn reset_password(
         return Ok(None);
     }
     let planning = plan_change(context, api, target, PasswordMode::Reset, Some(user));
-    let change = run_until_interrupted(context.process.signals, Box::pin(planning)).await?;
-    if !change.keeps_pods() || *login == RestoredLogin::Rejected && !change.only_adds_passwords() {
+    let planned = run_until_interrupted(context.process.signals, Box::pin(planning)).await;
+    if *login == RestoredLogin::Rejected && !matches!(&planned, Ok(it) if it.only_adds_passwords())
+    {
+        return Ok(None);
+    }
+    let change = planned?;
+    if !change.keeps_pods() {
         return Ok(None);
     }
 

@@ -3,7 +3,7 @@
 
 use crate::model::credentials::account::{LoginOutcome, ServerAccount};
 use crate::model::credentials::{CheckedCredential, CredentialRole};
-use crate::model::fact::Fact;
+use crate::model::fact::Why;
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum RestoredLogin {
@@ -11,6 +11,9 @@ pub enum RestoredLogin {
     NeedsPassword,
     /// The server had another password before. Only the owner knows which one is right.
     Rejected,
+    /// The account is locked, for example. That may be intended.
+    Restricted(LoginOutcome),
+    Unchecked(Why),
 }
 
 /// `None` if there is nothing to do. `is_created` tells whether the restore has created an account.
@@ -21,25 +24,33 @@ pub fn judge_restored_login(
 ) -> Option<RestoredLogin> {
     use LoginOutcome::{Accepted, AccountWithoutPassword, NoAccount, WrongPassword};
 
-    let mut outcomes = checked.members.values().map(|it| &it.declared);
-    // A backup from the middle of a rotation has a password that may have been ended since.
-    let is_right =
-        outcomes.clone().any(|it| *it == Fact::Known(Accepted)) && !checked.has_second_password();
-    if checked.credential.role != CredentialRole::Application || is_right {
+    if checked.credential.role != CredentialRole::Application {
         return None;
     }
+    let results = checked
+        .members
+        .values()
+        .map(|it| it.accounts.required().and(it.declared.required().copied()));
+    let outcomes = Vec::from_iter(results.clone().flatten());
+    let Some(&first) = outcomes.first() else {
+        let why = results.into_iter().find_map(Result::err);
+        return Some(RestoredLogin::Unchecked(why.unwrap_or_else(|| {
+            Why::NotRunning("no server responds".to_owned())
+        })));
+    };
 
+    let is_accepted = outcomes.contains(&Accepted);
     let is_new = |it: &&ServerAccount| it.is_placeholder() || is_created(it) && !it.is_locked;
     let accounts = checked.accounts();
-    if !accounts.is_empty() && accounts.iter().all(is_new) {
+    // A backup from the middle of a rotation has a password that may have been ended since.
+    if !accounts.is_empty()
+        && accounts.iter().all(is_new)
+        && (!is_accepted || checked.has_second_password())
+    {
         return Some(RestoredLogin::NeedsPassword);
     }
-    outcomes
-        .any(|it| {
-            matches!(
-                it,
-                Fact::Known(WrongPassword | AccountWithoutPassword | NoAccount)
-            )
-        })
-        .then_some(RestoredLogin::Rejected)
+    (!is_accepted).then_some(match first {
+        WrongPassword | AccountWithoutPassword | NoAccount => RestoredLogin::Rejected,
+        other => RestoredLogin::Restricted(other),
+    })
 }

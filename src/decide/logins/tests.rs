@@ -154,7 +154,7 @@ fn an_account_without_a_password_is_not_just_unlocked() {
 
 #[test]
 fn a_restore_sets_only_the_password_of_an_account_that_no_client_could_use() {
-    use restored::RestoredLogin::{NeedsPassword, Rejected};
+    use restored::RestoredLogin::{NeedsPassword, Rejected, Restricted};
 
     let row = |password, is_locked: bool| json!({"plugin": "mysql_native_password", "authentication_string": SecretText::new(password).native_hash().reveal(), "account_locked": is_locked});
     let placeholder = json!({"account_locked": true, "password_last_changed": 0});
@@ -173,7 +173,11 @@ fn a_restore_sets_only_the_password_of_an_account_that_no_client_could_use() {
             false,
             None,
         ),
-        (row("old", true), true, None),
+        (
+            row("old", true),
+            true,
+            Some(Restricted(LoginOutcome::Locked)),
+        ),
         (row("new", false), true, None),
     ] {
         let checked = &application_with(&row).credentials[0];
@@ -183,4 +187,18 @@ fn a_restore_sets_only_the_password_of_an_account_that_no_client_could_use() {
             "{row}"
         );
     }
+}
+
+#[test]
+fn an_unreadable_account_is_not_taken_as_restored_well() {
+    let why = crate::model::fact::Why::Failed("the connection was lost".to_owned());
+    let mut checked = application_with(&json!({})).credentials.remove(0);
+    for login in checked.members.values_mut() {
+        login.accounts = Fact::Unknown(why.clone());
+        login.declared = Fact::Unknown(why.clone());
+    }
+    assert_eq!(
+        restored::judge_restored_login(&checked, |_| true),
+        Some(restored::RestoredLogin::Unchecked(why))
+    );
 }

@@ -23,18 +23,16 @@ fn pool_room_mib(snapshot: &Snapshot) -> Option<u64> {
     Some((limits.into_iter().max()? >> 20).saturating_sub(IDLE_SERVER_MIB))
 }
 
-/// The new value of the variable, if it has to change. It is empty if the Jobs need no check any more.
+/// The new value of the variable, if it has to change. It is empty if there is no limit any more.
 pub(super) fn changed_pool_room(installed: Option<&str>, snapshot: &Snapshot) -> Option<String> {
     snapshot.members.values().find(|it| it.pod.is_some())?;
     let largest_pool = snapshot
         .servers_by_member()
         .filter_map(|(_, it)| it.buffer_pool_bytes)
         .max();
-    let is_needed = |room: &u64| match largest_pool {
-        // A pool that was shrunk by SET GLOBAL grows again at the next start.
-        Some(bytes) => bytes >> 20 > *room || installed == Some(&room.to_string()),
-        None => installed.is_some(),
-    };
+    // The check stays, because a pool that was shrunk by SET GLOBAL grows again at the next start.
+    let is_needed =
+        |room: &u64| installed.is_some() || largest_pool.is_some_and(|bytes| bytes >> 20 > *room);
     let room = pool_room_mib(snapshot)
         .filter(is_needed)
         .map(|it| it.to_string());

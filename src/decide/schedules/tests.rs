@@ -68,7 +68,7 @@ fn jobs_check_the_pool_if_it_exceeds_the_limit() {
     assert_eq!(changed(Some("160"), Some(256), Some(128)), None);
     assert_eq!(changed(Some("160"), Some(512), Some(512)).unwrap(), "416");
     assert_eq!(changed(Some("160"), Some(512), None).unwrap(), "416");
-    assert_eq!(changed(Some("160"), Some(512), Some(256)).unwrap(), "");
+    assert_eq!(changed(Some("160"), Some(512), Some(256)).unwrap(), "416");
     assert_eq!(changed(Some("160"), None, Some(256)).unwrap(), "");
 }
 

@@ -302,7 +302,7 @@ impl Snapshot {
                 is_pod_pinned_to_node: set.pod_layout.pinned_node.is_some(),
             },
             VolumeSource::EmptyDir => StorageMedium::EphemeralVolume(volume),
-            VolumeSource::Remote | VolumeSource::Other => StorageMedium::Remote(volume),
+            VolumeSource::Remote(_) | VolumeSource::Other => StorageMedium::Remote(volume),
         }
     }
 }

@@ -193,6 +193,8 @@ pub struct Mount {
     /// The PVC that the pod template refers to by `claimName`. `None` if each pod gets its own PVC
     /// from a claim template.
     pub shared_pvc_name: Option<String>,
+    /// `subPath` or `subPathExpr`.
+    pub sub_path: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -204,8 +206,8 @@ pub enum VolumeSource {
     /// A directory of the node on which the pod runs.
     HostPath(String),
     /// Storage outside the Kubernetes cluster, such as NFS, that the pod template mounts without a
-    /// PVC.
-    Remote,
+    /// PVC. Holds its kind and address.
+    Remote(String),
     /// A volume that Kubernetes fills from objects or images, such as a ConfigMap. No server stores
     /// its data there.
     Other,

@@ -98,6 +98,7 @@ pub(crate) fn test_stateful_set(replicas: u32) -> Workload {
                 volume: "data".to_owned(),
                 source: VolumeSource::Claim,
                 shared_pvc_name: None,
+                sub_path: None,
             }],
             bootstrap_settings: Vec::new(),
             start_scripts: StartScripts::default(),

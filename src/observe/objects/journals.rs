@@ -12,7 +12,8 @@ use crate::api::Api;
 use crate::api::objects::{NamespaceScope, list_claims, list_journals};
 use crate::api::workloads::get_workload;
 use crate::api::writes::gitops::has_pause_ended;
-use crate::decide::data_volume::{DataVolume, may_have_data_from};
+use crate::decide::data_location::DataLocation;
+use crate::decide::data_volume::may_have_data_from;
 use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::goal::Goal;
 use crate::failure::{Failure, FailureKind};
@@ -194,7 +195,7 @@ pub async fn inherit_restore(api: &Api, journal: &mut Value) -> Result<(), Failu
     #[derive(Default, Deserialize)]
     #[serde(default, rename_all = "camelCase")]
     struct Volumes {
-        data_volumes: Vec<DataVolume>,
+        data_locations: Vec<DataLocation>,
     }
 
     let restore = ["current", "suspended"].into_iter().find_map(|key| {
@@ -206,7 +207,7 @@ pub async fn inherit_restore(api: &Api, journal: &mut Value) -> Result<(), Failu
         matches!(goal, Goal::LogicalRestore | Goal::PhysicalRestore).then_some((
             key,
             started,
-            memo.data_volumes,
+            memo.data_locations,
         ))
     });
     let metadata = &journal["metadata"];

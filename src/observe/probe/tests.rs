@@ -195,6 +195,7 @@ fn the_script_carries_mount_paths_as_words_of_the_shell() {
         volume: "data".into(),
         source: VolumeSource::Claim,
         shared_pvc_name: None,
+        sub_path: None,
     };
     let layout = PodLayout {
         mounts: vec![mount("/data dir"), mount("/it's")],

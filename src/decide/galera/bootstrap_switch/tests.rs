@@ -23,6 +23,7 @@ fn count_switches(
         volume: "made".to_owned(),
         source,
         shared_pvc_name: None,
+        sub_path: None,
     }));
 
     let path_if = |is_true: bool| BTreeSet::from_iter(is_true.then(|| PATH.to_owned()));

@@ -53,7 +53,7 @@ pub struct ManualCompletion {
 #[must_use]
 pub fn refusal_to_give_up(snapshot: &Snapshot, operation: &Operation) -> Option<Refusal> {
     let is_swapping = matches!(&operation.task, Task::StagedRestore(it) if it.is_swapping)
-        && operation.other_volume_refusal(snapshot).is_none();
+        && !matches!(operation.other_volume_refusal(snapshot), Ok(Some(_)));
     (is_swapping && !operation.is_aborting && server_to_load_into(snapshot).is_ok()).then(|| {
         let summary = "the restore is in the middle of its swap, so tables may reject clients";
         Refusal::new(&rules::UNFINISHED, summary)
@@ -142,22 +142,28 @@ pub fn plan_manual_completion(snapshot: &Snapshot, journal: Option<&Journal>) ->
         builder.push_commands_to_restore_settings(operation);
     }
     builder.push_plugin_command(&["status", &snapshot.target.name]);
-    if let Some(refusal) = operation.and_then(|it| it.other_volume_refusal(snapshot)) {
-        state_lines.insert(
-            0,
-            format!(
-                "{}: the following is true of the former, and of a copy of it",
-                refusal.summary
-            ),
-        );
-        builder
-            .commands
-            .retain(|it| !matches!(it, NextCommand::Plugin(words) if words[0] == "restore"));
-    }
 
-    ManualCompletion {
+    let mut completion = ManualCompletion {
         state_lines,
         commands: builder.commands,
+    };
+    match operation.map(|it| it.other_volume_refusal(snapshot)) {
+        Some(Ok(Some(refusal))) => completion.spare_other_data(refusal.summary),
+        Some(Err(why)) => {
+            completion.spare_other_data(format!("the present volume is unknown: {why}"))
+        }
+        Some(Ok(None)) | None => {}
+    }
+    completion
+}
+
+impl ManualCompletion {
+    /// Only the user knows whether the present volume is a copy of the half-restored one.
+    fn spare_other_data(&mut self, reason: String) {
+        let scope = "the lines about data apply only to the volume on which the restore began, and to copies of it; if this is one, restore again before you run the commands below";
+        self.state_lines.splice(..0, [reason, scope.to_owned()]);
+        self.commands
+            .retain(|it| !matches!(it, NextCommand::Plugin(words) if words[0] == "restore"));
     }
 }
 

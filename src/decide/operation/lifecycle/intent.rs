@@ -20,7 +20,7 @@ use crate::model::storage::quantity::Quantity;
 use super::give_up::commands_to_complete;
 use super::journal::Operation;
 use super::task::Task;
-use crate::decide::data_volume::DataVolume;
+use crate::decide::data_location::DataLocation;
 use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::goal::Goal;
 use crate::decide::manager::max_scale;
@@ -292,8 +292,7 @@ impl Intent {
         }
         if matches!(goal, Goal::LogicalRestore | Goal::PhysicalRestore) {
             decision = decision.map_memo(|memo| Memo {
-                data_volumes: DataVolume::of_members(snapshot, memo.original_ordinal_range)
-                    .unwrap_or_default(),
+                data_locations: DataLocation::of_members(snapshot, memo.original_ordinal_range),
                 ..memo
             });
         }

@@ -197,7 +197,7 @@ impl Operation {
         self.task.record_observations(snapshot);
         let has_new_termination = self.task.measures_pod_termination()
             && termination::record_terminations(&mut self.memo.pod_terminations, snapshot);
-        has_new_termination || self.task != previous_task
+        self.record_bound_volumes(snapshot) || has_new_termination || self.task != previous_task
     }
 
     /// The remarks that are printed when the operation ends.

@@ -79,7 +79,7 @@ impl Operation {
     /// # Errors
     /// Required information about the cluster could not be read.
     pub fn decide_next(&self, snapshot: &Snapshot) -> Result<Decision, Why> {
-        if let Some(refusal) = self.other_volume_refusal(snapshot) {
+        if let Some(refusal) = self.other_volume_refusal(snapshot)? {
             return Ok(Decision::Refuse(refusal));
         }
         let decision = self.decide_by_procedure(snapshot)?;

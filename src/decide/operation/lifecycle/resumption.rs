@@ -3,7 +3,6 @@
 use jiff::Timestamp;
 
 use crate::decide::age::format_age;
-use crate::decide::data_volume::DataVolume;
 use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::refusal::{PreconditionFailure, Refusal};
 use crate::decide::rules::operations as rules;
@@ -37,10 +36,7 @@ impl Operation {
         snapshot: &Snapshot,
         should_abort: bool,
     ) -> Result<Plan, PreconditionFailure> {
-        if let Some(DataVolume::PersistentVolume { .. }) = self.memo.data_volumes.first() {
-            snapshot.objects.claims.required()?;
-        }
-        if let Some(refusal) = self.other_volume_refusal(snapshot) {
+        if let Some(refusal) = self.other_volume_refusal(snapshot)? {
             return Err(refusal.into());
         }
 

@@ -8,7 +8,7 @@ use super::action::Action;
 use super::action_results::ActionResults;
 use serde::{Deserialize, Serialize};
 
-use crate::decide::data_volume::DataVolume;
+use crate::decide::data_location::DataLocation;
 use crate::decide::operation::plan::StepId;
 use crate::decide::operation::plan::pod_termination::PodTermination;
 use crate::model::cluster::snapshot::Snapshot;
@@ -82,9 +82,9 @@ pub struct Memo {
     /// For the recovery of a cluster with a zero UUID: the state UUID that it gets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub new_state_uuid: Option<uuid::Uuid>,
-    /// For a restore: where the data was at its start. Empty if that is unknown.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub data_volumes: BTreeSet<DataVolume>,
+    /// For a restore: where the data was at its start. Empty in a journal of an earlier version.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub data_locations: Vec<DataLocation>,
     /// The Helm release to which the cluster belongs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub helm_release: Option<String>,
@@ -168,7 +168,7 @@ impl Memo {
             original_spec_details: OriginalSpecDetails::from_workload(set),
             replicas_without_own_data: BTreeSet::new(),
             new_state_uuid: None,
-            data_volumes: BTreeSet::new(),
+            data_locations: Vec::new(),
             helm_release: None,
             gitops: None,
         }

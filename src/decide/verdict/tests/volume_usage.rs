@@ -55,6 +55,7 @@ fn add_log_volume(snapshot: &mut Snapshot, ordinal: u32, percent: u64) {
             volume: "logs".to_owned(),
             source: VolumeSource::Claim,
             shared_pvc_name: None,
+            sub_path: None,
         });
     let folders = &mut server_report_mut(snapshot, ordinal).folders;
     folders.insert(FolderContents::BinaryLogs, "./logs/".to_owned());

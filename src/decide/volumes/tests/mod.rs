@@ -141,6 +141,7 @@ fn the_data_volume_is_reported_by_the_server_or_the_most_likely_one_in_the_templ
         volume: volume.to_owned(),
         source: VolumeSource::Claim,
         shared_pvc_name: None,
+        sub_path: None,
     };
     set.claim_template_names = vec!["galera".to_owned(), "storage".to_owned()];
     set.pod_layout.mounts = vec![
@@ -634,6 +635,7 @@ fn a_pvc_for_other_files_is_not_judged_by_the_data_directory() {
             volume: volume.to_owned(),
             source: VolumeSource::Claim,
             shared_pvc_name: None,
+            sub_path: None,
         })
         .into();
     let volumes = ["data-db-3", "dumps-db-3"].map(bound_volume);

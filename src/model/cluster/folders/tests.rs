@@ -8,6 +8,7 @@ fn mount(path: &str, volume: &str, source: VolumeSource) -> Mount {
         volume: volume.to_owned(),
         source,
         shared_pvc_name: None,
+        sub_path: None,
     }
 }
 

@@ -414,27 +414,36 @@ pub fn archives_again_after_reinstall(stage: &TestStage) -> Result<()> {
     run_in_shell(stage, script, &[0]).map(drop)
 }
 
-/// During a restore, the Deployment is created again on another PVC, and then on its own.
+/// During a restore, the Deployment is created again on another PVC, on its own, and in a `subPath`.
 pub fn spares_another_volume(stage: &TestStage) -> Result<()> {
     let script = r#"set -e
         write() { for _ in $(seq 90); do kubectl mariadb sql db --write -e "$1" && return; sleep 1; done; false; }
         reinstall() { kubectl delete deploy db --cascade=foreground; sed "$1" db.json | kubectl create -f -; }
+        interrupt() {
+            : >log; "$PLUGIN" restore db -n "$NAMESPACE" --from all.sql --yes >log 2>&1 &
+            until grep -q '] load' log; do kill -0 $!; sleep 0.05; done; kill -9 $!
+        }
         kubectl get deploy db -o json >db.json
         write 'CREATE DATABASE shop; CREATE TABLE shop.saved SELECT seq FROM shop.seq_1_to_200000'
         kubectl mariadb backup create db --to all.sql
         write 'DROP TABLE shop.saved'
-        "$PLUGIN" restore db -n "$NAMESPACE" --from all.sql --yes >log 2>&1 &
-        until grep -qs '] load' log; do kill -0 $!; sleep 0.05; done; kill -9 $!
+        interrupt
         kubectl create -f - <<<'{"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "other"},
             "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}}'
         reinstall 's/"claimName": "[^"]*"/"claimName": "other"/'
         write 'CREATE DATABASE shop; CREATE TABLE shop.other SELECT 1 AS i'
         kubectl mariadb operation resume db 2>&1 | grep MDB712
         kubectl mariadb operation abort db 2>&1 | grep MDB712
-        kubectl mariadb operation abort db --give-up --dry-run | grep 'the restore began on'
         kubectl mariadb sql db -e 'SELECT * FROM shop.other'
         reinstall ''; write 'DO 0'
         kubectl mariadb operation resume db
-        kubectl mariadb sql db -e 'SELECT COUNT(*) FROM shop.saved' | grep 200000"#;
+        kubectl mariadb sql db -e 'SELECT COUNT(*) FROM shop.saved' | grep 200000
+        interrupt
+        reinstall 's|"mountPath": "/var/lib/mysql"|"subPath": "second", &|'
+        write 'CREATE DATABASE shop; CREATE TABLE shop.other SELECT 1 AS i'
+        kubectl mariadb operation resume db 2>&1 | grep MDB712
+        kubectl mariadb operation abort db --give-up | grep 'the restore began on'
+        kubectl mariadb sql db --write -e 'INSERT INTO shop.other VALUES (2)'
+        kubectl mariadb restore db --from all.sql --into copy -D shop"#;
     run_in_shell(stage, script, &[0]).map(drop)
 }

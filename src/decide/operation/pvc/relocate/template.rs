@@ -203,6 +203,7 @@ pub fn moved_workload(
         volume: name.as_str()?.to_owned(),
         source: VolumeSource::Claim,
         shared_pvc_name: Some(plan.claim.clone()),
+        sub_path: None,
     }];
     Some((set, moved))
 }

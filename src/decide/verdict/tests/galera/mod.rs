@@ -573,5 +573,6 @@ fn write_switch_by_script(snapshot: &mut Snapshot, script: ScriptedBootstrap) {
         volume: "made".to_owned(),
         source: VolumeSource::EmptyDir,
         shared_pvc_name: None,
+        sub_path: None,
     });
 }

@@ -1,0 +1,192 @@
+//! Where a data directory is, precisely enough to recognize it after its workload was created again.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::cluster::folders::{FolderContents, StorageMedium};
+use crate::model::cluster::member_lookup::member_pod;
+use crate::model::cluster::snapshot::Snapshot;
+use crate::model::kubernetes::ordinal_range::OrdinalRange;
+use crate::model::kubernetes::{Claim, VolumeSource};
+use crate::model::names::Ordinal;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DataLocation {
+    storage: Storage,
+    sub_path: Option<String>,
+    /// The data directory, relative to the mount. `None` if no server has reported it.
+    folder: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum Storage {
+    /// `volume` is `None` if the PVC is not bound, or cannot be read.
+    Claim {
+        name: String,
+        volume: Option<String>,
+    },
+    /// `node` is `None` until a pod is scheduled.
+    HostPath {
+        path: String,
+        node: Option<String>,
+    },
+    Remote(String),
+    Pod,
+    /// One of these PVCs, of a pod that does not have the template's PVC yet.
+    OutdatedPod(Vec<String>),
+    Unrecorded,
+}
+
+impl DataLocation {
+    /// For a journal of an earlier version. No member's location matches it.
+    pub const UNRECORDED: Self = Self {
+        storage: Storage::Unrecorded,
+        sub_path: None,
+        folder: None,
+    };
+
+    #[must_use]
+    pub fn of_members(snapshot: &Snapshot, range: OrdinalRange) -> Vec<Self> {
+        range.ordinals().map(|it| Self::of(snapshot, it)).collect()
+    }
+
+    fn of(snapshot: &Snapshot, member: Ordinal) -> Self {
+        let data = snapshot.server_folders(member).swap_remove(0);
+        let mount = snapshot.mount_containing(member, &data.path, None);
+        let pod = member_pod(snapshot, member);
+        let pod_claims = pod.map_or(&[][..], |it| &it.claim_names);
+        let storage = match data.medium {
+            StorageMedium::Claim(name) if !pod_claims.is_empty() && !pod_claims.contains(&name) => {
+                Storage::OutdatedPod(pod_claims.to_vec())
+            }
+            StorageMedium::Claim(name) => Storage::Claim { name, volume: None },
+            StorageMedium::HostPath { path, .. } => Storage::HostPath {
+                path,
+                node: pod.and_then(|it| it.node.clone()),
+            },
+            StorageMedium::Remote(volume) => Storage::Remote(match mount.map(|it| &it.source) {
+                Some(VolumeSource::Remote(address)) => address.clone(),
+                _ => volume,
+            }),
+            StorageMedium::EphemeralVolume(_) | StorageMedium::ContainerLayer => Storage::Pod,
+        };
+
+        let is_reported = snapshot
+            .servers()
+            .any(|it| it.folders.contains_key(&FolderContents::Data));
+        let folder = mount
+            .filter(|_| is_reported)
+            .and_then(|it| data.path.strip_prefix(it.path.trim_end_matches('/')));
+        let mut location = Self {
+            storage,
+            sub_path: mount.and_then(|it| it.sub_path.clone()),
+            folder: folder.map(|it| it.trim_matches('/').to_owned()),
+        };
+        location.add_bound_volume(snapshot);
+        location
+    }
+
+    /// Completes the location of a PVC that has its volume by now.
+    pub fn add_bound_volume(&mut self, snapshot: &Snapshot) {
+        let bound = self
+            .find_claim(snapshot)
+            .and_then(|it| it.volume_name.clone());
+        if let Storage::Claim {
+            volume: volume @ None,
+            ..
+        } = &mut self.storage
+        {
+            *volume = bound;
+        }
+    }
+
+    /// A volume is the same whichever PVC leads to it. A node or a folder is unknown only while no
+    /// server runs there, and is compared as soon as one does.
+    #[must_use]
+    pub fn matches(&self, present: &Self) -> bool {
+        let agree = |a: &Option<String>, b: &Option<String>| a.is_none() || b.is_none() || a == b;
+        let is_same_storage = match (&self.storage, &present.storage) {
+            (
+                Storage::Claim {
+                    volume: Some(volume),
+                    ..
+                },
+                _,
+            ) => present.volume_name() == Some(volume),
+            (Storage::Claim { name, .. }, _) => present.claim_name() == Some(name),
+            (
+                Storage::HostPath { path, node },
+                Storage::HostPath {
+                    path: other_path,
+                    node: other_node,
+                },
+            ) => path == other_path && agree(node, other_node),
+            (recorded, present) => recorded == present,
+        };
+        is_same_storage && self.sub_path == present.sub_path && agree(&self.folder, &present.folder)
+    }
+
+    #[must_use]
+    pub fn claim_name(&self) -> Option<&str> {
+        match &self.storage {
+            Storage::Claim { name, .. } => Some(name),
+            _ => None,
+        }
+    }
+
+    #[must_use]
+    pub fn volume_name(&self) -> Option<&str> {
+        match &self.storage {
+            Storage::Claim { volume, .. } => volume.as_deref(),
+            _ => None,
+        }
+    }
+
+    #[must_use]
+    pub fn find_claim<'a>(&self, snapshot: &'a Snapshot) -> Option<&'a Claim> {
+        let name = self.claim_name()?;
+        snapshot.known_claims().find(|it| it.name == name)
+    }
+
+    #[must_use]
+    pub fn is_bound_to(&self, claim: &Claim) -> bool {
+        claim.volume_name.is_some() && claim.volume_name.as_deref() == self.volume_name()
+    }
+
+    /// Whether a pod in the namespace of `claims` could still mount it.
+    #[must_use]
+    pub fn is_available(&self, claims: &[Claim]) -> bool {
+        matches!(self.storage, Storage::HostPath { .. } | Storage::Remote(_))
+            || claims.iter().any(|it| self.is_bound_to(it))
+    }
+}
+
+impl fmt::Display for DataLocation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (kind, path) in [("folder", &self.folder), ("subPath", &self.sub_path)] {
+            if let Some(path) = path.as_ref().filter(|it| !it.is_empty()) {
+                write!(f, "{kind} {path} of ")?;
+            }
+        }
+        match &self.storage {
+            Storage::Claim {
+                name,
+                volume: Some(volume),
+            } => write!(f, "pv/{volume} (PVC {name})"),
+            Storage::Claim { name, .. } => write!(f, "PVC {name}"),
+            Storage::HostPath {
+                path,
+                node: Some(node),
+            } => write!(f, "{path} of node {node}"),
+            Storage::HostPath { path: place, .. } | Storage::Remote(place) => f.write_str(place),
+            Storage::Pod => f.write_str("the pod's own storage"),
+            Storage::OutdatedPod(claims) => {
+                write!(f, "PVC {} (until its pod is replaced)", claims.join(" or "))
+            }
+            Storage::Unrecorded => f.write_str("an unknown volume"),
+        }
+    }
+}
