@@ -35,8 +35,11 @@ enum Storage {
     },
     Remote(String),
     Pod,
-    /// One of these PVCs, of a pod that does not have the template's PVC yet.
-    OutdatedPod(Vec<String>),
+    /// The pod does not have the PVC of its template yet.
+    OutdatedPod {
+        claims: Vec<String>,
+        next_claim: String,
+    },
     Unrecorded,
 }
 
@@ -60,7 +63,10 @@ impl DataLocation {
         let pod_claims = pod.map_or(&[][..], |it| &it.claim_names);
         let storage = match data.medium {
             StorageMedium::Claim(name) if !pod_claims.is_empty() && !pod_claims.contains(&name) => {
-                Storage::OutdatedPod(pod_claims.to_vec())
+                Storage::OutdatedPod {
+                    claims: pod_claims.to_vec(),
+                    next_claim: name,
+                }
             }
             StorageMedium::Claim(name) => Storage::Claim { name, volume: None },
             StorageMedium::HostPath { path, .. } => Storage::HostPath {
@@ -183,9 +189,11 @@ impl fmt::Display for DataLocation {
             } => write!(f, "{path} of node {node}"),
             Storage::HostPath { path: place, .. } | Storage::Remote(place) => f.write_str(place),
             Storage::Pod => f.write_str("the pod's own storage"),
-            Storage::OutdatedPod(claims) => {
-                write!(f, "PVC {} (until its pod is replaced)", claims.join(" or "))
-            }
+            Storage::OutdatedPod { claims, next_claim } => write!(
+                f,
+                "PVC {}, and on {next_claim} once its pod is replaced",
+                claims.join(" or ")
+            ),
             Storage::Unrecorded => f.write_str("an unknown volume"),
         }
     }

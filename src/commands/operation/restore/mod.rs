@@ -79,7 +79,7 @@ fn may_be_unfinished(
     args: &RestoreArgs,
     process: &Process,
 ) -> bool {
-    if exit == Exit::Failed {
+    if matches!(exit, Exit::Failed | Exit::Refused) {
         let checking = async {
             let cluster =
                 ClusterHandle::find(request, args.cluster_change.target.as_ref(), None, process)

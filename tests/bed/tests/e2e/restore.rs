@@ -447,3 +447,23 @@ pub fn spares_another_volume(stage: &TestStage) -> Result<()> {
         kubectl mariadb restore db --from all.sql --into copy -D shop"#;
     run_in_shell(stage, script, &[0]).map(drop)
 }
+
+/// A refusal in the middle of a restore must leave the downloaded dump for `resume`.
+pub fn resumes_after_refusal(stage: &TestStage) -> Result<()> {
+    let script = r#"set -e
+        edit() { kubectl get deploy db -o json | sed "$1; /resourceVersion/d" | kubectl replace -f -; }
+        kubectl mariadb sql db --write -e 'CREATE DATABASE shop; CREATE TABLE shop.saved SELECT seq FROM shop.seq_1_to_200000'
+        kubectl mariadb backup create db --to base --method physical
+        kubectl mariadb sql db --write -e 'DROP TABLE shop.saved'
+        kubectl rollout pause deploy/db
+        "$PLUGIN" restore db -n "$NAMESPACE" --from base --yes >log 2>&1 &
+        until grep -qs '] load' log; do kill -0 $! || { cat log; exit 1; }; sleep 0.05; done
+        kill -STOP $!; edit 's/"claimName": "/&other-/'; kill -CONT $!
+        wait $! || cat log
+        grep MDB712 log
+        grep 'stays for' log
+        edit 's/"claimName": "other-/"claimName": "/'
+        kubectl mariadb operation resume db
+        kubectl mariadb sql db -e 'SELECT COUNT(*) FROM shop.saved' | grep 200000"#;
+    run_in_shell(stage, script, &[0]).map(drop)
+}

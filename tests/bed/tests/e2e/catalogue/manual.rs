@@ -82,6 +82,11 @@ pub(super) fn manual_groups() -> Vec<TestGroup> {
             crate::restore::spares_another_volume,
         ),
         trial(
+            "restore_resumes_after_refusal",
+            &deployment,
+            crate::restore::resumes_after_refusal,
+        ),
+        trial(
             "archive_after_reinstall",
             &deployment,
             crate::restore::archives_again_after_reinstall,
