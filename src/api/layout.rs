@@ -3,6 +3,7 @@
 
 mod bootstrap;
 mod mounted_files;
+mod mounts;
 mod password;
 mod program;
 
@@ -138,7 +139,7 @@ impl ProbeSpec {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct EnvVar {
+pub(super) struct EnvVar {
     name: String,
     // Absent if the value is from a Secret, a ConfigMap or a field.
     value: Option<String>,
@@ -153,7 +154,7 @@ struct ContainerPort {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct VolumeMount {
+pub(super) struct VolumeMount {
     name: String,
     mount_path: String,
     #[serde(default)]
@@ -165,7 +166,7 @@ struct VolumeMount {
 /// A volume of a pod template. Besides `name`, its JSON has one field whose key is the kind of
 /// volume, such as `emptyDir`.
 #[derive(Deserialize)]
-struct TemplateVolume {
+pub(super) struct TemplateVolume {
     name: String,
     #[serde(flatten)]
     source_by_kind: BTreeMap<String, Value>,
@@ -307,20 +308,7 @@ pub(super) fn detect_layout(
     let mut mounts: Vec<Mount> = container
         .volume_mounts
         .iter()
-        .map(|mount| {
-            let (source, shared_pvc_name) =
-                volume_source_and_pvc_name(&mount.name, &spec.volumes, claim_templates);
-            Mount {
-                path: mount.mount_path.clone(),
-                volume: mount.name.clone(),
-                source,
-                shared_pvc_name,
-                sub_path: mount
-                    .sub_path
-                    .clone()
-                    .or_else(|| mount.sub_path_expr.clone()),
-            }
-        })
+        .map(|it| it.to_model(&container.env, &spec.volumes, claim_templates))
         .collect();
     mounts.sort_by_key(|mount| {
         (
@@ -451,47 +439,4 @@ fn find_galera_evidence(container: &TemplateContainer) -> Vec<String> {
         .chain(in_arguments)
         .chain(in_env.map(|variable| format!("env: {}", variable.name)))
         .collect()
-}
-
-/// Returns the kind of the volume `name`, and the name of its PVC if the pod template names one.
-fn volume_source_and_pvc_name(
-    name: &str,
-    volumes: &[TemplateVolume],
-    claim_templates: &[String],
-) -> (VolumeSource, Option<String>) {
-    if claim_templates.iter().any(|template| template == name) {
-        return (VolumeSource::Claim, None);
-    }
-
-    let kind = volumes
-        .iter()
-        .find(|volume| volume.name == name)
-        .and_then(|volume| volume.source_by_kind.first_key_value());
-    let text = |value: &Value, field: &str| value[field].as_str().map(str::to_owned);
-    match kind.map(|(kind, value)| (kind.as_str(), value)) {
-        Some(("persistentVolumeClaim", value)) => (VolumeSource::Claim, text(value, "claimName")),
-        // An inline CSI volume and an ephemeral PVC are created for their pod.
-        Some(("emptyDir" | "ephemeral" | "csi", _)) => (VolumeSource::EmptyDir, None),
-        Some(("hostPath", value)) => (
-            VolumeSource::HostPath(text(value, "path").unwrap_or_default()),
-            None,
-        ),
-        None
-        | Some(("configMap" | "secret" | "projected" | "downwardAPI" | "image" | "gitRepo", _)) => {
-            (VolumeSource::Other, None)
-        }
-        Some((kind, value)) => {
-            // Nested objects can have credentials.
-            let fields = value
-                .as_object()
-                .into_iter()
-                .flatten()
-                .filter(|(_, it)| !it.is_object());
-            let address = Vec::from_iter(fields.map(|(key, it)| format!("{key}: {it}")));
-            (
-                VolumeSource::Remote(format!("{kind} ({})", address.join(", "))),
-                None,
-            )
-        }
-    }
 }

@@ -4,7 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::cluster::folders::{FolderContents, StorageMedium};
+use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
+use crate::model::cluster::folders::{FolderContents, StorageMedium, find_mount, is_same_path};
 use crate::model::cluster::member_lookup::member_pod;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
@@ -35,11 +36,6 @@ enum Storage {
     },
     Remote(String),
     Pod,
-    /// The pod does not have the PVC of its template yet.
-    OutdatedPod {
-        claims: Vec<String>,
-        next_claim: String,
-    },
     Unrecorded,
 }
 
@@ -51,23 +47,35 @@ impl DataLocation {
         folder: None,
     };
 
+    /// With `by_template`, where a new pod would find its data, as the helper pods of a physical
+    /// restore do. Otherwise where the present pod has it, if there is one.
     #[must_use]
-    pub fn of_members(snapshot: &Snapshot, range: OrdinalRange) -> Vec<Self> {
-        range.ordinals().map(|it| Self::of(snapshot, it)).collect()
+    pub fn of_members(snapshot: &Snapshot, range: OrdinalRange, by_template: bool) -> Vec<Self> {
+        range
+            .ordinals()
+            .map(|it| Self::of(snapshot, it, by_template))
+            .collect()
     }
 
-    fn of(snapshot: &Snapshot, member: Ordinal) -> Self {
+    fn of(snapshot: &Snapshot, member: Ordinal, by_template: bool) -> Self {
+        let (layout, pod) = (snapshot.layout_of(member), member_pod(snapshot, member));
+        let mounts = pod
+            .filter(|it| !by_template && it.name != bootstrap_pod_name(member))
+            .and_then(|it| it.mounts.get(&layout.server_container))
+            .unwrap_or(&layout.mounts);
         let data = snapshot.server_folders(member).swap_remove(0);
-        let mount = snapshot.mount_containing(member, &data.path, None);
-        let pod = member_pod(snapshot, member);
-        let pod_claims = pod.map_or(&[][..], |it| &it.claim_names);
-        let storage = match data.medium {
-            StorageMedium::Claim(name) if !pod_claims.is_empty() && !pod_claims.contains(&name) => {
-                Storage::OutdatedPod {
-                    claims: pod_claims.to_vec(),
-                    next_claim: name,
-                }
-            }
+        let on_disk = snapshot
+            .members
+            .values()
+            .filter_map(|it| it.data_dir.known())
+            .find(|it| is_same_path(&it.datadir, &data.path));
+        let mount = find_mount(
+            mounts,
+            &data.path,
+            on_disk.and_then(|it| it.mount_path.as_deref()),
+        );
+
+        let storage = match snapshot.storage_medium(member, mount) {
             StorageMedium::Claim(name) => Storage::Claim { name, volume: None },
             StorageMedium::HostPath { path, .. } => Storage::HostPath {
                 path,
@@ -189,11 +197,6 @@ impl fmt::Display for DataLocation {
             } => write!(f, "{path} of node {node}"),
             Storage::HostPath { path: place, .. } | Storage::Remote(place) => f.write_str(place),
             Storage::Pod => f.write_str("the pod's own storage"),
-            Storage::OutdatedPod { claims, next_claim } => write!(
-                f,
-                "PVC {}, and on {next_claim} once its pod is replaced",
-                claims.join(" or ")
-            ),
             Storage::Unrecorded => f.write_str("an unknown volume"),
         }
     }

@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
 
+use crate::api::layout::{EnvVar, TemplateVolume, VolumeMount};
 use crate::api::objects::OwnedPod;
 use crate::model::kubernetes as model;
 use crate::model::storage::quantity::Quantity;
@@ -35,28 +36,17 @@ struct RawPodSpec {
     termination_grace_period_seconds: Option<i64>,
     containers: Vec<ContainerSpec>,
     init_containers: Vec<ContainerSpec>,
-    volumes: Vec<PodVolume>,
+    volumes: Vec<TemplateVolume>,
 }
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
 struct ContainerSpec {
     name: String,
-    #[serde(default)]
     image: String,
-    #[serde(default)]
     resources: Value,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct PodVolume {
-    persistent_volume_claim: Option<ClaimReference>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct ClaimReference {
-    claim_name: String,
+    env: Vec<EnvVar>,
+    volume_mounts: Vec<VolumeMount>,
 }
 
 #[derive(Default, Deserialize)]
@@ -194,11 +184,14 @@ impl RawPod {
         let unscheduled_reason = condition("PodScheduled")
             .filter(|scheduled| scheduled.status == "False")
             .map(RawCondition::description);
-        let claims = spec
-            .volumes
-            .into_iter()
-            .filter_map(|volume| volume.persistent_volume_claim)
-            .map(|claim| claim.claim_name);
+        let claims = spec.volumes.iter().filter_map(TemplateVolume::claim_name);
+        let mounts = spec.containers.iter().map(|container| {
+            let mounts = container
+                .volume_mounts
+                .iter()
+                .map(|it| it.to_model(&container.env, &spec.volumes, &[]));
+            (container.name.clone(), mounts.collect())
+        });
         let memory_limit = |it: &ContainerSpec| {
             let limit: Quantity = it.resources["limits"]["memory"].as_str()?.parse().ok()?;
             Some((it.name.clone(), limit.bytes.try_into().ok()?))
@@ -220,6 +213,7 @@ impl RawPod {
 
         let pod = model::Pod {
             memory_limits,
+            mounts: mounts.collect(),
             name: metadata.name,
             uid: metadata.uid,
             created_at: metadata.creation_timestamp?,

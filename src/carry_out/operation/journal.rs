@@ -12,7 +12,6 @@ use crate::api::objects::list_config_maps;
 use crate::api::writes::{
     ChangeFailure, ResourceKind, apply_merge_patch, create_object, read_object,
 };
-use crate::decide::data_location::DataLocation;
 use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::operation::lifecycle::events::JournalWriteError;
 use crate::decide::operation::lifecycle::journal::{
@@ -481,6 +480,18 @@ impl StoredJournal {
         }
     }
 
+    /// The journal as it applies to the workload with this uid. `None` if it cannot be parsed.
+    #[must_use]
+    pub fn for_workload(&self, uid: &str) -> Option<Journal> {
+        let mut journal = self.journal.as_ref().ok()?.clone();
+        if let Some(operation) = &mut journal.current_operation
+            && self.config_map["data"]["setUid"] != uid
+        {
+            operation.adopt_new_workload();
+        }
+        Some(journal)
+    }
+
     /// Whether this journal stores exactly the same current operation as `earlier`.
     #[must_use]
     pub fn has_same_operation_as(&self, earlier: &Self) -> bool {
@@ -573,14 +584,7 @@ async fn load_journal(
             if config_map["data"]["setUid"] != stored_uid
                 && let Some(restore) = &mut journal.current_operation
             {
-                if restore.memo.data_locations.is_empty() {
-                    restore.memo.data_locations.push(DataLocation::UNRECORDED);
-                }
-                if let Some(generation) = &mut restore.memo.volume_read_results.generation_when_read
-                {
-                    // The new workload counts from 1 again. Its servers may have changed what was archived.
-                    *generation = 0;
-                }
+                restore.adopt_new_workload();
             }
             Ok((resource_version, journal))
         }

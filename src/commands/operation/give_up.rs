@@ -88,10 +88,14 @@ async fn give_up_operation(
     )
     .await
     .map_err(add_nothing_changed_note)?;
+    let journal = stored_journal.for_workload(&snapshot.target_workload().uid);
+    let operation = journal
+        .as_ref()
+        .and_then(|it| it.current_operation.as_ref());
     if let Some(refusal) = operation.and_then(|it| refusal_to_give_up(&snapshot, it)) {
         return Ok(messages.refusal_output(&refusal, true));
     }
-    let manual_completion = plan_manual_completion(&snapshot, stored_journal.journal.as_ref().ok());
+    let manual_completion = plan_manual_completion(&snapshot, journal.as_ref());
 
     if context.change_flags.dry_run != DryRun::None {
         return Ok(messages.given_up_output(manual_completion, true));

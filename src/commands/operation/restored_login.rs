@@ -119,7 +119,9 @@ async fn correct_logins(
                 } else {
                     (report.exit, report.exit_code) = (Exit::Unhealthy, Exit::Unhealthy.code());
                     (
-                        format!(" But the password of {user} was not set to that of {origin}."),
+                        format!(
+                            " But {user} may reject the password of {origin}, or accept an earlier one."
+                        ),
                         line(reset_command(&snapshot, user)),
                     )
                 }

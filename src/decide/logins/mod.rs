@@ -57,7 +57,14 @@ pub fn login_findings(snapshot: &Snapshot, checked: &CheckedCredentials) -> Vec<
     for credential in &checked.credentials {
         let mut members_by_problem = BTreeMap::<_, Vec<_>>::new();
         for (member, login) in &credential.members {
-            if let Some(problem) = find_problem(snapshot, credential, *member, login) {
+            let problem = find_problem(snapshot, credential, *member, login);
+            // Unlocking makes both passwords valid.
+            let hides_second = problem == Some(LoginProblem::Refused(LoginOutcome::Locked))
+                && credential.has_second_password();
+            for problem in problem
+                .into_iter()
+                .chain(hides_second.then_some(LoginProblem::SecondPassword))
+            {
                 members_by_problem
                     .entry(problem)
                     .or_default()

@@ -202,3 +202,14 @@ fn an_unreadable_account_is_not_taken_as_restored_well() {
         Some(restored::RestoredLogin::Unchecked(why))
     );
 }
+
+#[test]
+fn the_second_password_of_a_locked_account_is_reported() {
+    let methods = ["new", "old"].map(|it| json!({"plugin": "mysql_native_password", "authentication_string": SecretText::new(it).native_hash().reveal()}));
+    let checked = application_with(&json!({"account_locked": true, "auth_or": methods}));
+    let findings = login_findings(&healthy_replication(), &checked);
+    assert_eq!(
+        Vec::from_iter(findings.iter().map(|it| it.rule.code)),
+        ["MDB560", "MDB557"]
+    );
+}

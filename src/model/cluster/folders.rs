@@ -273,14 +273,7 @@ impl Snapshot {
         path: &str,
         observed_path: Option<&str>,
     ) -> Option<&Mount> {
-        let mut mounts = self.layout_of(ordinal).mounts.iter();
-        match observed_path {
-            Some("/") => None,
-            Some(observed_path) => mounts.find(|mount| mount.path == observed_path),
-            None => mounts
-                .filter(|mount| is_within_folder(path, &mount.path))
-                .max_by_key(|mount| mount.path.len()),
-        }
+        find_mount(&self.layout_of(ordinal).mounts, path, observed_path)
     }
 
     pub fn storage_medium(&self, ordinal: Ordinal, mount: Option<&Mount>) -> StorageMedium {
@@ -304,6 +297,23 @@ impl Snapshot {
             VolumeSource::EmptyDir => StorageMedium::EphemeralVolume(volume),
             VolumeSource::Remote(_) | VolumeSource::Other => StorageMedium::Remote(volume),
         }
+    }
+}
+
+/// Like [`Snapshot::mount_containing`], among any mounts.
+#[must_use]
+pub fn find_mount<'a>(
+    mounts: &'a [Mount],
+    path: &str,
+    observed_path: Option<&str>,
+) -> Option<&'a Mount> {
+    let mut mounts = mounts.iter();
+    match observed_path {
+        Some("/") => None,
+        Some(observed_path) => mounts.find(|mount| mount.path == observed_path),
+        None => mounts
+            .filter(|mount| is_within_folder(path, &mount.path))
+            .max_by_key(|mount| mount.path.len()),
     }
 }
 

@@ -45,6 +45,8 @@ pub struct Pod {
     pub init_containers: Vec<Container>,
     /// The names of the PVCs that the pod mounts.
     pub claim_names: Vec<String>,
+    /// By container. They differ from the template's until an outdated pod is replaced.
+    pub mounts: BTreeMap<String, Vec<super::Mount>>,
 }
 
 impl Pod {

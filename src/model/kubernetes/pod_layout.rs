@@ -193,7 +193,7 @@ pub struct Mount {
     /// The PVC that the pod template refers to by `claimName`. `None` if each pod gets its own PVC
     /// from a claim template.
     pub shared_pvc_name: Option<String>,
-    /// `subPath` or `subPathExpr`.
+    /// `subPath`, or `subPathExpr` with the values of literal variables.
     pub sub_path: Option<String>,
 }
 

@@ -102,6 +102,10 @@ pub fn plan_manual_completion(snapshot: &Snapshot, journal: Option<&Journal>) ->
         snapshot,
         commands: commands_to_keep_volumes(snapshot, &doomed),
     };
+    let other_volume = operation.and_then(|it| match it.other_volume_refusal(snapshot) {
+        Ok(refusal) => refusal.map(|it| it.summary),
+        Err(why) => Some(format!("the present volume is unknown: {why}")),
+    });
     let has_stop_record = journal.is_some_and(|journal| journal.valid_stop_record().is_some());
     match operation.map(|operation| {
         (
@@ -109,7 +113,9 @@ pub fn plan_manual_completion(snapshot: &Snapshot, journal: Option<&Journal>) ->
             operation.memo.original_ordinal_range.replicas.to_string(),
         )
     }) {
-        Some((Task::PhysicalRestore(replacing), members)) if replacing.may_be_partly_replaced() => {
+        Some((Task::PhysicalRestore(replacing), members))
+            if replacing.may_be_partly_replaced() && other_volume.is_none() =>
+        {
             let until = replacing
                 .restore_point
                 .replay_binlogs_until
@@ -143,27 +149,18 @@ pub fn plan_manual_completion(snapshot: &Snapshot, journal: Option<&Journal>) ->
     }
     builder.push_plugin_command(&["status", &snapshot.target.name]);
 
-    let mut completion = ManualCompletion {
+    if let Some(reason) = other_volume {
+        // Only the user knows whether the present volume is a copy of the half-restored one.
+        let scope = "the lines about data apply only to the volume on which the restore began, and to copies of it; if this is one, restore again before you run the commands below";
+        state_lines.splice(..0, [reason, scope.to_owned()]);
+        builder
+            .commands
+            .retain(|it| !matches!(it, NextCommand::Plugin(words) if words[0] == "restore"));
+    }
+
+    ManualCompletion {
         state_lines,
         commands: builder.commands,
-    };
-    match operation.map(|it| it.other_volume_refusal(snapshot)) {
-        Some(Ok(Some(refusal))) => completion.spare_other_data(refusal.summary),
-        Some(Err(why)) => {
-            completion.spare_other_data(format!("the present volume is unknown: {why}"))
-        }
-        Some(Ok(None)) | None => {}
-    }
-    completion
-}
-
-impl ManualCompletion {
-    /// Only the user knows whether the present volume is a copy of the half-restored one.
-    fn spare_other_data(&mut self, reason: String) {
-        let scope = "the lines about data apply only to the volume on which the restore began, and to copies of it; if this is one, restore again before you run the commands below";
-        self.state_lines.splice(..0, [reason, scope.to_owned()]);
-        self.commands
-            .retain(|it| !matches!(it, NextCommand::Plugin(words) if words[0] == "restore"));
     }
 }
 

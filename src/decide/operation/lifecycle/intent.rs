@@ -292,7 +292,11 @@ impl Intent {
         }
         if matches!(goal, Goal::LogicalRestore | Goal::PhysicalRestore) {
             decision = decision.map_memo(|memo| Memo {
-                data_locations: DataLocation::of_members(snapshot, memo.original_ordinal_range),
+                data_locations: DataLocation::of_members(
+                    snapshot,
+                    memo.original_ordinal_range,
+                    goal == Goal::PhysicalRestore,
+                ),
                 ..memo
             });
         }

@@ -18,7 +18,9 @@ impl Operation {
         if original.is_empty() {
             return Ok(None);
         }
-        let present = DataLocation::of_members(snapshot, self.memo.original_ordinal_range);
+        let by_template = self.goal == Goal::PhysicalRestore && self.can_abort();
+        let present =
+            DataLocation::of_members(snapshot, self.memo.original_ordinal_range, by_template);
         if self.is_on_original_volume(snapshot, &present)?
             || self.can_start_over(snapshot, &present)
         {
@@ -38,11 +40,24 @@ impl Operation {
         } else {
             (
                 format!("the restore began on {before}, but {name} is now on {now}"),
-                "to resume or abort it, put the former volume back; to keep the present data, give up",
+                "to resume or abort it, get the pods back on the former volume; to keep the present data, give up",
             )
         };
         let refusal = Refusal::new(&CHANGED_OUTSIDE, summary).with_evidence([advice.to_owned()]);
         Ok(Some(refusal.suggest(Verb::GiveUp, name)))
+    }
+
+    /// Adapts a restore to a workload that was created again.
+    pub fn adopt_new_workload(&mut self) {
+        if matches!(self.goal, Goal::LogicalRestore | Goal::PhysicalRestore)
+            && self.memo.data_locations.is_empty()
+        {
+            self.memo.data_locations.push(DataLocation::UNRECORDED);
+        }
+        if let Some(generation) = &mut self.memo.volume_read_results.generation_when_read {
+            // The new workload counts from 1 again. Its servers may have changed what was archived.
+            *generation = 0;
+        }
     }
 
     /// Records the volumes of a restore that began without any. Returns whether there are some now.
@@ -137,7 +152,7 @@ mod tests {
     fn begun_on(snapshot: &Snapshot) -> Operation {
         let mut operation = begin_test_operation(&Intent::Stop, &healthy_galera()).into_operation();
         operation.memo.data_locations =
-            DataLocation::of_members(snapshot, snapshot.ordinal_range());
+            DataLocation::of_members(snapshot, snapshot.ordinal_range(), false);
         operation
     }
 
@@ -181,7 +196,9 @@ mod tests {
         snapshot.objects.claims = Fact::Unknown(Why::NotRequested);
         assert!(operation.other_volume_refusal(&snapshot).is_err());
 
-        operation.memo.data_locations = vec![DataLocation::UNRECORDED];
+        operation.goal = Goal::LogicalRestore;
+        operation.memo.data_locations.clear();
+        operation.adopt_new_workload();
         assert!(is_refused(&operation, &on_volumes(["a", "b", "c"])));
     }
 
@@ -190,7 +207,7 @@ mod tests {
         let changes: [fn(&mut Snapshot, String); 5] = [
             |it, path| it.target_workload_mut().pod_layout.mounts[0].sub_path = Some(path),
             |it, share| {
-                it.target_workload_mut().pod_layout.mounts[0].source = VolumeSource::Remote(share)
+                it.target_workload_mut().pod_layout.mounts[0].source = VolumeSource::Remote(share);
             },
             |it, node| {
                 it.target_workload_mut().pod_layout.mounts[0].source =
@@ -199,9 +216,12 @@ mod tests {
                     pod.node = Some(node.clone());
                 }
             },
-            |it, claim| {
+            |it, path| {
+                let mut layout = it.target_workload().pod_layout.clone();
+                layout.mounts[0].sub_path = Some(path);
                 for pod in it.members.values_mut().flat_map(|it| &mut it.pod) {
-                    pod.claim_names = vec![claim.clone()];
+                    pod.mounts
+                        .insert(layout.server_container.clone(), layout.mounts.clone());
                 }
             },
             |it, folder| {

@@ -441,6 +441,7 @@ pub fn spares_another_volume(stage: &TestStage) -> Result<()> {
         interrupt
         reinstall 's|"mountPath": "/var/lib/mysql"|"subPath": "second", &|'
         write 'CREATE DATABASE shop; CREATE TABLE shop.other SELECT 1 AS i'
+        kubectl get deploy db -o json | sed '/resourceVersion/d; s/"second"/""/; s/"progressDeadlineSeconds"/"paused": true, &/' | kubectl replace -f -
         kubectl mariadb operation resume db 2>&1 | grep MDB712
         kubectl mariadb operation abort db --give-up | grep 'the restore began on'
         kubectl mariadb sql db --write -e 'INSERT INTO shop.other VALUES (2)'
@@ -448,22 +449,22 @@ pub fn spares_another_volume(stage: &TestStage) -> Result<()> {
     run_in_shell(stage, script, &[0]).map(drop)
 }
 
-/// A refusal in the middle of a restore must leave the downloaded dump for `resume`.
+/// A refusal in the middle of a restore must leave the decrypted backup for `resume`.
 pub fn resumes_after_refusal(stage: &TestStage) -> Result<()> {
     let script = r#"set -e
         edit() { kubectl get deploy db -o json | sed "$1; /resourceVersion/d" | kubectl replace -f -; }
-        kubectl mariadb sql db --write -e 'CREATE DATABASE shop; CREATE TABLE shop.saved SELECT seq FROM shop.seq_1_to_200000'
-        kubectl mariadb backup create db --to base --method physical
-        kubectl mariadb sql db --write -e 'DROP TABLE shop.saved'
-        kubectl rollout pause deploy/db
-        "$PLUGIN" restore db -n "$NAMESPACE" --from base --yes >log 2>&1 &
-        until grep -qs '] load' log; do kill -0 $! || { cat log; exit 1; }; sleep 0.05; done
+        echo 5c1f0e7a9b3d48c2a6e4f8d07b91 >key
+        kubectl mariadb sql db --write -e 'CREATE TABLE trial.saved SELECT 1 AS i'
+        kubectl mariadb backup create db --to base.age --method physical --encrypt-with key
+        kubectl mariadb sql db --write -e 'DROP TABLE trial.saved'
+        "$PLUGIN" restore db -n "$NAMESPACE" --from base.age --decrypt-with key --method physical --yes >log 2>&1 &
+        until grep -qsF '[1/' log; do kill -0 $! || { cat log; exit 1; }; sleep 0.05; done
         kill -STOP $!; edit 's/"claimName": "/&other-/'; kill -CONT $!
         wait $! || cat log
         grep MDB712 log
         grep 'stays for' log
-        edit 's/"claimName": "other-/"claimName": "/'
+        edit 's/"claimName": "other-/"claimName": "/'; kubectl rollout status deploy/db
         kubectl mariadb operation resume db
-        kubectl mariadb sql db -e 'SELECT COUNT(*) FROM shop.saved' | grep 200000"#;
+        kubectl mariadb sql db -e 'SELECT * FROM trial.saved'"#;
     run_in_shell(stage, script, &[0]).map(drop)
 }
