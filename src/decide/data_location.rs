@@ -16,6 +16,7 @@ use crate::model::names::Ordinal;
 #[serde(rename_all = "camelCase")]
 pub struct DataLocation {
     storage: Storage,
+    mount_path: Option<String>,
     sub_path: Option<String>,
     /// The data directory, relative to the mount. `None` if no server has reported it.
     folder: Option<String>,
@@ -43,21 +44,28 @@ impl DataLocation {
     /// For a journal of an earlier version. No member's location matches it.
     pub const UNRECORDED: Self = Self {
         storage: Storage::Unrecorded,
+        mount_path: None,
         sub_path: None,
         folder: None,
     };
 
     /// With `by_template`, where a new pod would find its data, as the helper pods of a physical
-    /// restore do. Otherwise where the present pod has it, if there is one.
+    /// restore do. Otherwise where the present pod has it, if there is one. While no server reports
+    /// its data directory, that is assumed to be on the mount of `earlier`.
     #[must_use]
-    pub fn of_members(snapshot: &Snapshot, range: OrdinalRange, by_template: bool) -> Vec<Self> {
+    pub fn of_members(
+        snapshot: &Snapshot,
+        range: OrdinalRange,
+        by_template: bool,
+        earlier: Option<&Self>,
+    ) -> Vec<Self> {
         range
             .ordinals()
-            .map(|it| Self::of(snapshot, it, by_template))
+            .map(|it| Self::of(snapshot, it, by_template, earlier))
             .collect()
     }
 
-    fn of(snapshot: &Snapshot, member: Ordinal, by_template: bool) -> Self {
+    fn of(snapshot: &Snapshot, member: Ordinal, by_template: bool, earlier: Option<&Self>) -> Self {
         let (layout, pod) = (snapshot.layout_of(member), member_pod(snapshot, member));
         let mounts = pod
             .filter(|it| !by_template && it.name != bootstrap_pod_name(member))
@@ -69,11 +77,22 @@ impl DataLocation {
             .values()
             .filter_map(|it| it.data_dir.known())
             .find(|it| is_same_path(&it.datadir, &data.path));
-        let mount = find_mount(
-            mounts,
-            &data.path,
-            on_disk.and_then(|it| it.mount_path.as_deref()),
-        );
+        let is_reported = snapshot
+            .servers()
+            .any(|it| it.folders.contains_key(&FolderContents::Data));
+        let earlier_path = earlier
+            .filter(|_| !is_reported)
+            .and_then(|it| it.mount_path.as_ref());
+        let mount = mounts
+            .iter()
+            .find(|it| Some(&it.path) == earlier_path)
+            .or_else(|| {
+                find_mount(
+                    mounts,
+                    &data.path,
+                    on_disk.and_then(|it| it.mount_path.as_deref()),
+                )
+            });
 
         let storage = match snapshot.storage_medium(member, mount) {
             StorageMedium::Claim(name) => Storage::Claim { name, volume: None },
@@ -88,14 +107,12 @@ impl DataLocation {
             StorageMedium::EphemeralVolume(_) | StorageMedium::ContainerLayer => Storage::Pod,
         };
 
-        let is_reported = snapshot
-            .servers()
-            .any(|it| it.folders.contains_key(&FolderContents::Data));
         let folder = mount
             .filter(|_| is_reported)
             .and_then(|it| data.path.strip_prefix(it.path.trim_end_matches('/')));
         let mut location = Self {
             storage,
+            mount_path: mount.map(|it| it.path.clone()),
             sub_path: mount.and_then(|it| it.sub_path.clone()),
             folder: folder.map(|it| it.trim_matches('/').to_owned()),
         };
@@ -165,8 +182,7 @@ impl DataLocation {
         snapshot.known_claims().find(|it| it.name == name)
     }
 
-    #[must_use]
-    pub fn is_bound_to(&self, claim: &Claim) -> bool {
+    fn is_bound_to(&self, claim: &Claim) -> bool {
         claim.volume_name.is_some() && claim.volume_name.as_deref() == self.volume_name()
     }
 

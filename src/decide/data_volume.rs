@@ -107,11 +107,7 @@ pub fn is_provisioned_after(claim: &Claim, time: Timestamp) -> bool {
             .is_some_and(|it| it.contains(&claim.uid))
 }
 
-pub fn mounted_claims<'a>(
-    set: &Workload,
-    range: OrdinalRange,
-    claims: &'a [Claim],
-) -> Vec<&'a Claim> {
+fn mounted_claims<'a>(set: &Workload, range: OrdinalRange, claims: &'a [Claim]) -> Vec<&'a Claim> {
     let layout = &set.pod_layout;
     let shared = layout
         .mounts

@@ -296,6 +296,7 @@ impl Intent {
                     snapshot,
                     memo.original_ordinal_range,
                     goal == Goal::PhysicalRestore,
+                    None,
                 ),
                 ..memo
             });

@@ -2,7 +2,7 @@
 
 use super::journal::Operation;
 use crate::decide::data_location::DataLocation;
-use crate::decide::data_volume::{is_provisioned_after, mounted_claims};
+use crate::decide::data_volume::is_provisioned_after;
 use crate::decide::finding::Verb;
 use crate::decide::goal::Goal;
 use crate::decide::refusal::Refusal;
@@ -19,8 +19,12 @@ impl Operation {
             return Ok(None);
         }
         let by_template = self.goal == Goal::PhysicalRestore && self.can_abort();
-        let present =
-            DataLocation::of_members(snapshot, self.memo.original_ordinal_range, by_template);
+        let present = DataLocation::of_members(
+            snapshot,
+            self.memo.original_ordinal_range,
+            by_template,
+            original.first(),
+        );
         if self.is_on_original_volume(snapshot, &present)?
             || self.can_start_over(snapshot, &present)
         {
@@ -88,19 +92,8 @@ impl Operation {
             return Ok(self.memo.data_locations.iter().any(is_present));
         }
 
-        let claims = snapshot.objects.claims.required()?;
-        // Without a server, the data directory may be on any mounted volume. A logical restore
-        // changes no data until one responds.
-        let may_be_original = self.goal != Goal::PhysicalRestore
-            && snapshot.servers().next().is_none()
-            && mounted_claims(
-                snapshot.target_workload(),
-                self.memo.original_ordinal_range,
-                claims,
-            )
-            .iter()
-            .any(|claim| self.bound_locations().any(|it| it.is_bound_to(claim)));
-        Ok(may_be_original || self.bound_locations().any(is_present))
+        snapshot.objects.claims.required()?;
+        Ok(self.bound_locations().any(is_present))
     }
 
     fn can_start_over(&self, snapshot: &Snapshot, present: &[DataLocation]) -> bool {
@@ -131,7 +124,7 @@ mod tests {
     use crate::decide::operation::testing::begin_test_operation;
     use crate::model::cluster::folders::FolderContents;
     use crate::model::fact::Fact;
-    use crate::model::kubernetes::{Claim, VolumeSource};
+    use crate::model::kubernetes::{Claim, Mount, VolumeSource};
     use crate::model::testing::{bound_claim, healthy_galera, noon};
 
     /// The PVCs are newer than the operation. The volume `own` was provisioned for its PVC, and an
@@ -152,7 +145,7 @@ mod tests {
     fn begun_on(snapshot: &Snapshot) -> Operation {
         let mut operation = begin_test_operation(&Intent::Stop, &healthy_galera()).into_operation();
         operation.memo.data_locations =
-            DataLocation::of_members(snapshot, snapshot.ordinal_range(), false);
+            DataLocation::of_members(snapshot, snapshot.ordinal_range(), false, None);
         operation
     }
 
@@ -187,6 +180,23 @@ mod tests {
         assert!(!is_refused(&operation, &first));
         assert!(operation.record_observations(&first));
         assert!(is_refused(&operation, &on_volumes(["x", "y", "z"])));
+    }
+
+    #[test]
+    fn stopped_servers_are_not_guessed_to_be_on_another_mount() {
+        let mut snapshot = on_volumes(["a", "b", "c"]);
+        let operation = begun_on(&snapshot);
+        let mounts = &mut snapshot.target_workload_mut().pod_layout.mounts;
+        mounts.insert(
+            0,
+            Mount {
+                path: "/dumps".to_owned(),
+                volume: "dumps".to_owned(),
+                ..mounts[0].clone()
+            },
+        );
+        snapshot.members.clear();
+        assert!(!is_refused(&operation, &snapshot));
     }
 
     #[test]
