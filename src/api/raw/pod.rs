@@ -45,7 +45,7 @@ struct ContainerSpec {
     name: String,
     image: String,
     resources: Value,
-    env: Vec<EnvVar>,
+    env: Option<Vec<EnvVar>>,
     volume_mounts: Vec<VolumeMount>,
 }
 
@@ -186,10 +186,13 @@ impl RawPod {
             .map(RawCondition::description);
         let claims = spec.volumes.iter().filter_map(TemplateVolume::claim_name);
         let mounts = spec.containers.iter().map(|container| {
-            let mounts = container
-                .volume_mounts
-                .iter()
-                .map(|it| it.to_model(&container.env, &spec.volumes, &[]));
+            let mounts = container.volume_mounts.iter().map(|it| {
+                it.to_model(
+                    container.env.as_deref().unwrap_or_default(),
+                    &spec.volumes,
+                    &[],
+                )
+            });
             (container.name.clone(), mounts.collect())
         });
         let memory_limit = |it: &ContainerSpec| {

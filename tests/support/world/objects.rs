@@ -138,7 +138,7 @@ impl SimCluster {
             },
             "spec": {
                 "nodeName": is_scheduled.then(|| member.node.clone()), "terminationGracePeriodSeconds": 30,
-                "containers": [{ "name": "mariadb", "image": image }],
+                "containers": [{ "name": "mariadb", "image": image, "volumeMounts": [{ "name": "data", "mountPath": "/var/lib/mysql" }] }],
                 "volumes": [{ "name": "data", "persistentVolumeClaim": { "claimName": self.claim_name(ordinal) } }],
             },
             "status": {
