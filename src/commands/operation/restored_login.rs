@@ -103,6 +103,13 @@ async fn correct_logins(
                 format!(" But the login of {user} fails: {}.", outcome.description()),
                 check.clone(),
             ),
+            (Ok(user), RestoredLogin::UnconfirmedOn(members)) => (
+                format!(
+                    " But the login of {user} is not confirmed on {}.",
+                    snapshot.pod_list(members)
+                ),
+                check.clone(),
+            ),
             (Ok(user), _) => {
                 let reset = Box::pin(reset_password(context, api, target, user, &login)).await;
                 let is_set =

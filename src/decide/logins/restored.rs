@@ -4,6 +4,7 @@
 use crate::model::credentials::account::{LoginOutcome, ServerAccount};
 use crate::model::credentials::{CheckedCredential, CredentialRole};
 use crate::model::fact::Why;
+use crate::model::names::Ordinal;
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum RestoredLogin {
@@ -14,6 +15,8 @@ pub enum RestoredLogin {
     /// The account is locked, for example. That may be intended.
     Restricted(LoginOutcome),
     Unchecked(Why),
+    /// Other members accept the login. These do not, or could not be asked.
+    UnconfirmedOn(Vec<Ordinal>),
 }
 
 /// `None` if there is nothing to do. `is_created` tells whether the restore has created an account.
@@ -49,7 +52,16 @@ pub fn judge_restored_login(
     {
         return Some(RestoredLogin::NeedsPassword);
     }
-    (!is_accepted).then_some(match first {
+    if is_accepted {
+        let others = checked
+            .members
+            .keys()
+            .zip(results)
+            .filter(|(_, it)| *it != Ok(Accepted));
+        let others = Vec::from_iter(others.map(|(member, _)| *member));
+        return (!others.is_empty()).then_some(RestoredLogin::UnconfirmedOn(others));
+    }
+    Some(match first {
         WrongPassword | AccountWithoutPassword | NoAccount => RestoredLogin::Rejected,
         other => RestoredLogin::Restricted(other),
     })

@@ -204,6 +204,26 @@ fn an_unreadable_account_is_not_taken_as_restored_well() {
 }
 
 #[test]
+fn one_accepting_member_does_not_confirm_the_others() {
+    let mut checked = application_with(&json!({})).credentials.remove(0);
+    let mut login = checked.members.pop_first().unwrap().1;
+    checked.members.clear();
+    for (member, outcome) in [
+        (0, LoginOutcome::WrongPassword),
+        (1, LoginOutcome::Accepted),
+    ] {
+        login.declared = Fact::Known(outcome);
+        checked.members.insert(Ordinal::new(member), login.clone());
+    }
+    assert_eq!(
+        restored::judge_restored_login(&checked, |_| false),
+        Some(restored::RestoredLogin::UnconfirmedOn(vec![Ordinal::new(
+            0
+        )]))
+    );
+}
+
+#[test]
 fn the_second_password_of_a_locked_account_is_reported() {
     let methods = ["new", "old"].map(|it| json!({"plugin": "mysql_native_password", "authentication_string": SecretText::new(it).native_hash().reveal()}));
     let checked = application_with(&json!({"account_locked": true, "auth_or": methods}));
