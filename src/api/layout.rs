@@ -139,7 +139,7 @@ impl ProbeSpec {
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct EnvVar {
+struct EnvVar {
     name: String,
     // Absent if the value is from a Secret, a ConfigMap or a field.
     value: Option<String>,
@@ -308,7 +308,7 @@ pub(super) fn detect_layout(
     let mut mounts: Vec<Mount> = container
         .volume_mounts
         .iter()
-        .map(|it| it.to_model(&container.env, &spec.volumes, claim_templates))
+        .map(|it| it.to_model(&spec.volumes, claim_templates))
         .collect();
     mounts.sort_by_key(|mount| {
         (
@@ -336,6 +336,16 @@ pub(super) fn detect_layout(
         server_arguments: spec.find_server_arguments(container),
         logged_sql_at_startup: spec.find_logged_statement(),
         has_pre_stop_hook: container.lifecycle.pre_stop.is_some(),
+        pod_name_variables: container
+            .env
+            .iter()
+            .filter(|it| {
+                it.value_from
+                    .as_ref()
+                    .is_some_and(password::ValueSource::names_pod)
+            })
+            .map(|it| it.name.clone())
+            .collect(),
         has_subpath_per_pod: container
             .volume_mounts
             .iter()

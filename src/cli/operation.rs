@@ -413,6 +413,13 @@ pub enum OperationVerb {
     Abort(AbortArgs),
 }
 
+impl OperationVerb {
+    #[must_use]
+    pub const fn confirms_same_data(&self) -> bool {
+        matches!(self, Self::Resume(ContinueArgs { resume, .. }) | Self::Abort(AbortArgs { resume, .. }) if resume.same_data)
+    }
+}
+
 #[derive(Args, Clone, Debug)]
 pub struct TargetArgs {
     /// NAME, or KIND/NAME with sts, deploy, mariadb or pod [default: the only cluster of the namespace]
@@ -436,7 +443,7 @@ pub struct AbortArgs {
     /// read. The cluster stays as it is. The output lists what the operation has changed, the
     /// values before, and the commands to run next. The record stays in the ConfigMap
     /// kubectl-mariadb.NAME.
-    #[arg(long, help_heading = "Changes")]
+    #[arg(long, conflicts_with = "same_data", help_heading = "Changes")]
     pub give_up: bool,
     #[command(flatten)]
     pub resume: ResumeArgs,
@@ -446,6 +453,9 @@ pub struct AbortArgs {
 pub struct ResumeArgs {
     /// NAME, or KIND/NAME with sts, deploy, mariadb or pod [default: the only cluster of the namespace]
     pub target: Option<TargetName>,
+    /// Confirm that the servers have the data on which a restore began, if that cannot be checked
+    #[arg(long, help_heading = "Changes")]
+    pub same_data: bool,
     #[command(flatten)]
     pub write: ChangeFlags,
 }

@@ -2,14 +2,16 @@
 
 use std::fmt;
 
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
+use crate::decide::helper::variables::changeable_variables;
 use crate::model::cluster::folders::{FolderContents, StorageMedium, find_mount, is_same_path};
 use crate::model::cluster::member_lookup::member_pod;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
-use crate::model::kubernetes::{Claim, VolumeSource};
+use crate::model::kubernetes::{Claim, ContainerState, VolumeSource};
 use crate::model::names::Ordinal;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,6 +22,22 @@ pub struct DataLocation {
     sub_path: Option<String>,
     /// The data directory, relative to the mount. `None` if no server has reported it.
     folder: Option<String>,
+    pod_uid: Option<String>,
+    pub running_since: Option<Timestamp>,
+    #[serde(default)]
+    validity: Validity,
+}
+
+/// For how long an equal location is known to have the same data.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum Validity {
+    #[default]
+    Lasting,
+    /// The PVC could not be read. It keeps its volume while a pod uses it.
+    Pod,
+    /// The kubelet evaluates `subPathExpr` at each start of a container.
+    Container,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -47,6 +65,9 @@ impl DataLocation {
         mount_path: None,
         sub_path: None,
         folder: None,
+        pod_uid: None,
+        running_since: None,
+        validity: Validity::Lasting,
     };
 
     /// With `by_template`, where a new pod would find its data, as the helper pods of a physical
@@ -110,8 +131,27 @@ impl DataLocation {
         let folder = mount
             .filter(|_| is_reported)
             .and_then(|it| data.path.strip_prefix(it.path.trim_end_matches('/')));
+        // A physical restore compares the values of the variables instead.
+        let validity = if !by_template
+            && mount.is_some_and(|it| !changeable_variables(layout, it).is_empty())
+        {
+            Validity::Container
+        } else if matches!(storage, Storage::Claim { .. })
+            && snapshot.objects.claims.known().is_none()
+        {
+            Validity::Pod
+        } else {
+            Validity::Lasting
+        };
+        let running_since = pod.and_then(|it| match snapshot.server_container_in(it)?.state {
+            ContainerState::Running { since } => since,
+            _ => None,
+        });
         let mut location = Self {
             storage,
+            validity,
+            running_since,
+            pod_uid: pod.map(|it| it.uid.clone()),
             mount_path: mount.map(|it| it.path.clone()),
             sub_path: mount.and_then(|it| it.sub_path.clone()),
             folder: folder.map(|it| it.trim_matches('/').to_owned()),
@@ -158,6 +198,27 @@ impl DataLocation {
             (recorded, present) => recorded == present,
         };
         is_same_storage && self.sub_path == present.sub_path && agree(&self.folder, &present.folder)
+    }
+
+    #[must_use]
+    pub fn is_of_same_container(&self, other: &Self) -> bool {
+        self.running_since.is_some()
+            && (&self.pod_uid, self.running_since) == (&other.pod_uid, other.running_since)
+    }
+
+    /// Why `other` may have other data although it matches.
+    #[must_use]
+    pub fn doubt_about(&self, other: &Self) -> Option<&'static str> {
+        let is_new_pod = self.pod_uid != other.pod_uid;
+        match self.validity {
+            Validity::Pod if is_new_pod => {
+                Some("a pod was replaced, and the volume of its PVC could not be read")
+            }
+            Validity::Container if is_new_pod || self.running_since != other.running_since => Some(
+                "a container was restarted, and a variable in its subPathExpr may have changed",
+            ),
+            _ => None,
+        }
     }
 
     #[must_use]

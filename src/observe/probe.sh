@@ -22,7 +22,7 @@ OPTIONS
 
 # A folder called mysql may be the schema in a data directory, or the data directory itself; ibdata1 may be on a volume of its own.
 find_on_mounts() {
-  for sign in mysql/global_priv.frm mysql/user.frm grastate.dat ibdata1 mysql; do
+  for sign in mysql/global_priv.frm mysql/user.frm grastate.dat ibdata1 mysql ibtmp1/.; do
     while IFS= read -r m; do
       for d in "$m/mysql" "$m" "$m/data" "$m/storage"; do
         if [ -e "$d/$sign" ]; then datadir=$d; return; fi

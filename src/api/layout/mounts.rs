@@ -2,31 +2,25 @@
 
 use serde_json::Value;
 
-use super::{EnvVar, TemplateVolume, VolumeMount};
+use super::{TemplateVolume, VolumeMount};
 use crate::model::kubernetes::{Mount, VolumeSource};
-
-/// Linux allows no longer path.
-const MAX_PATH_BYTES: usize = 4096;
 
 impl VolumeMount {
     pub(in crate::api) fn to_model(
         &self,
-        env: &[EnvVar],
+
         volumes: &[TemplateVolume],
         claim_templates: &[String],
     ) -> Mount {
         let (source, shared_pvc_name) =
             volume_source_and_pvc_name(&self.name, volumes, claim_templates);
-        let expanded = self
-            .sub_path_expr
-            .clone()
-            .map(|it| expand_literals(it, env));
+
         Mount {
             path: self.mount_path.clone(),
             volume: self.name.clone(),
             source,
             shared_pvc_name,
-            sub_path: expanded.or_else(|| self.sub_path.clone()),
+            sub_path: self.sub_path_expr.clone().or_else(|| self.sub_path.clone()),
         }
     }
 }
@@ -37,18 +31,6 @@ impl TemplateVolume {
             .as_str()
             .map(str::to_owned)
     }
-}
-
-/// A value can refer to earlier variables, so the last one is replaced first.
-fn expand_literals(mut path: String, env: &[EnvVar]) -> String {
-    for variable in env.iter().rev() {
-        if let Some(value) = &variable.value
-            && path.len() + value.len() <= MAX_PATH_BYTES
-        {
-            path = path.replace(&format!("$({})", variable.name), value);
-        }
-    }
-    path
 }
 
 /// Returns the kind of the volume `name`, and the name of its PVC if the pod template names one.
@@ -101,21 +83,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mount_has_the_address_of_its_share_and_its_expanded_sub_path() {
+    fn a_mount_has_the_address_of_its_share_and_its_sub_path() {
         let mount = json!({"name": "data", "mountPath": "/db", "subPathExpr": "$(DIR)/$(POD)"});
-        let env = [
-            json!({"name": "STAGE", "value": "test"}),
-            json!({"name": "DIR", "value": "db-$(STAGE)"}),
-            json!({"name": "POD", "valueFrom": {}}),
-        ];
+
         let volume = json!({"name": "data", "nfs": {"path": "/a", "server": "nas"}});
 
-        let mount = from_value::<VolumeMount>(mount).unwrap().to_model(
-            &env.map(|it| from_value(it).unwrap()),
-            &[from_value(volume).unwrap()],
-            &[],
-        );
-        assert_eq!(mount.sub_path.unwrap(), "db-test/$(POD)");
+        let mount = from_value::<VolumeMount>(mount)
+            .unwrap()
+            .to_model(&[from_value(volume).unwrap()], &[]);
+        assert_eq!(mount.sub_path.unwrap(), "$(DIR)/$(POD)");
         assert_eq!(
             mount.source,
             VolumeSource::Remote(r#"nfs (path: "/a", server: "nas")"#.to_owned())

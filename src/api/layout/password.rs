@@ -18,6 +18,17 @@ const ROOT_PASSWORD_VARIABLES: [&str; 3] = [
 #[serde(rename_all = "camelCase")]
 pub(super) struct ValueSource {
     secret_key_ref: Option<SecretRef>,
+    #[serde(default)]
+    field_ref: serde_json::Value,
+}
+
+impl ValueSource {
+    pub(super) fn names_pod(&self) -> bool {
+        matches!(
+            self.field_ref["fieldPath"].as_str(),
+            Some("metadata.name" | "metadata.namespace")
+        )
+    }
 }
 
 /// An entry of `envFrom`.

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::api::layout::{EnvVar, TemplateVolume, VolumeMount};
+use crate::api::layout::{TemplateVolume, VolumeMount};
 use crate::api::objects::OwnedPod;
 use crate::model::kubernetes as model;
 use crate::model::storage::quantity::Quantity;
@@ -45,7 +45,6 @@ struct ContainerSpec {
     name: String,
     image: String,
     resources: Value,
-    env: Option<Vec<EnvVar>>,
     volume_mounts: Vec<VolumeMount>,
 }
 
@@ -186,13 +185,10 @@ impl RawPod {
             .map(RawCondition::description);
         let claims = spec.volumes.iter().filter_map(TemplateVolume::claim_name);
         let mounts = spec.containers.iter().map(|container| {
-            let mounts = container.volume_mounts.iter().map(|it| {
-                it.to_model(
-                    container.env.as_deref().unwrap_or_default(),
-                    &spec.volumes,
-                    &[],
-                )
-            });
+            let mounts = container
+                .volume_mounts
+                .iter()
+                .map(|it| it.to_model(&spec.volumes, &[]));
             (container.name.clone(), mounts.collect())
         });
         let memory_limit = |it: &ContainerSpec| {

@@ -14,7 +14,7 @@ pub mod logs;
 pub mod new_volume;
 pub mod operator_backup;
 pub mod operator_restore;
-mod physical_restore;
+pub mod physical_restore;
 mod privileges;
 pub mod provenance;
 pub mod reader;

@@ -1,6 +1,7 @@
 //! The steps of a physical restore.
 
 mod error;
+pub mod sub_path;
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -70,6 +71,9 @@ impl StepExecutor<'_> {
             dry_run,
         };
 
+        if !matches!(action, PhysicalRestoreAction::DeleteTemporaryPvcs { .. }) {
+            Box::pin(step.ensure_same_sub_path()).await?;
+        }
         match action {
             PhysicalRestoreAction::StageBackup {
                 restore_point,
@@ -348,6 +352,7 @@ impl PhysicalRestoreStep<'_> {
     ) -> Result<(), ChangeFailure> {
         let api = self.executor.api;
         let first_member = self.volumes.data_pvc_names.keys().next();
+        let is_only_member = self.volumes.data_pvc_names.len() == 1;
         let grastate_text = |ordinal: Ordinal| match state_uuid {
             Some(uuid) if Some(&ordinal) == first_member => Grastate {
                 uuid,
@@ -371,7 +376,11 @@ impl PhysicalRestoreStep<'_> {
                 pod: &store.pod,
                 ip: &store.ip,
                 script: self.build_script(
-                    &[("file", file), ("grastate", &grastate_text(ordinal))],
+                    &[
+                        ("file", file),
+                        ("grastate", &grastate_text(ordinal)),
+                        ("is_only_member", if is_only_member { "yes" } else { "" }),
+                    ],
                     "replace",
                 ),
             };
@@ -399,6 +408,16 @@ impl PhysicalRestoreStep<'_> {
                 never = keep_alive => never,
             }
         })
+        .await?;
+
+        if is_only_member {
+            return Ok(());
+        }
+        // No server may run on the new data beside one on the old data.
+        let script = self.build_script(&[], "allow_start");
+        self.run_on_all_members(async |_, store| {
+            Ok(self.run_script(store, &script).await.map(drop)?)
+        })
         .await
     }
 
@@ -406,6 +425,7 @@ impl PhysicalRestoreStep<'_> {
     /// changed, or if another pod mounts a data PVC. Both are read from the API server again,
     /// because the cluster snapshot may be minutes old.
     async fn ensure_still_stopped(&self) -> Result<(), RestoreHelperError> {
+        Box::pin(self.ensure_same_sub_path()).await?;
         self.ensure_no_other_pod_mounts_data().await?;
         let stateful_set = self.snapshot.target_workload();
         let current = read_object(

@@ -28,7 +28,7 @@ try_files() {
 # Prints what an archive contains of the current directory: all but caches, and foreign folders, which stay as they are.
 archived_files() {
   for name in ./* ./.[!.]*; do
-    case $name in ./galera.cache|./ibtmp1) continue ;; esac
+    case $name in ./galera.cache) continue ;; ./ibtmp1) [ ! -d "$name" ] || echo "$name"; continue ;; esac
     [ ! -e "$name" ] || is_foreign_folder "$name" || echo "$name"
   done
 }
@@ -74,16 +74,31 @@ replace() {
   fi
   sync -f . || fail "$datadir cannot be written"
   rest
+  if [ -n "$is_only_member" ]; then allow_start; else echo "$done"; fi
+}
+
+# A server creates these files at every start, so folders in their place keep it off incomplete data. MariaDB 10.5 has only the first one,
+# which some owners move to another volume.
+block_start() {
+  for name in ibtmp1 ddl_recovery.log; do
+    [ -d "$name" ] || { rm -f "$name" && mkdir "$name"; } || return
+  done
+  sync -f .
+}
+
+allow_start() {
+  cd "$datadir" && rmdir ddl_recovery.log ibtmp1 && sync -f . || fail "$datadir cannot be written"
   echo "$done"
 }
 
 # Nothing is deleted before the sender has connected.
 receive() {
   IFS= read -r probe || return
+  block_start || return
   # An empty one marks the data as incomplete.
   if [ -n "$grastate" ]; then true >grastate.dat; else rm -f grastate.dat; fi || return
   { engine_files; log_files; } | while IFS= read -r name; do rm -rf "$name" || exit; done || return
-  rm -rf ./*relay-log*.info tc.log ddl_recovery*.log ibtmp1 gvwstate.dat galera.cache gcache.page.* sst_in_progress .sst \
+  rm -rf ./*relay-log*.info tc.log ddl_recovery?*.log gvwstate.dat galera.cache gcache.page.* sst_in_progress .sst \
     ./*sst*.pid xtrabackup_* mariadb_backup_* .kubectl-mariadb-seed .kubectl-mariadb-moving .kubectl-mariadb-copied || return
   tar -x -f - && cat >/dev/null || return
   [ ! -f .my-healthcheck.cnf ] || echo "s/^password=.*/password=$probe/" | sed -i -f - .my-healthcheck.cnf

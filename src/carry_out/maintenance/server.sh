@@ -76,6 +76,7 @@ survey() {
   is_on_volume "$data" || fail "the data directory $data is on no volume"
   if [ ! -d "$data" ]; then [ -w "${data%/*}" ] || report unwritable "${data%/*}"; return 0; fi
   cd "$data" 2>/dev/null || { report unwritable "$data"; return; }
+  [ ! -d ibtmp1 ] || fail "a physical restore has left the data incomplete: repeat \`restore --method physical\`"
   for name in . ./ibdata1 ./ib_logfile0 ./aria_log_control ./mysql; do
     [ ! -e "$name" ] || [ -w "$name" ] || { report unwritable "$data${name#.}"; return; }
   done

@@ -10,7 +10,6 @@ use crate::cli::pod_name::PodName;
 use crate::cli::pvc::{PvcExpandArgs, PvcPruneArgs};
 use crate::cli::write::ChangeFlags;
 use crate::commands::cluster::{report_invalid_pod_name, workload_of_pod};
-use crate::commands::operation::restored_login::admit_application;
 use crate::decide::operation::galera::chosen_bootstrap_node;
 use crate::decide::operation::galera::progress::BootstrapChoice;
 use crate::decide::operation::lifecycle::intent::Intent;
@@ -438,7 +437,7 @@ fn parse_accepted_loss(losses: &[String]) -> Option<DataLossToken> {
     (!losses.is_empty()).then(|| DataLossToken(losses.join("+")))
 }
 
-pub(super) fn begin_cluster_operation(
+fn begin_cluster_operation(
     intent: &Intent,
     request: &CommandLine,
     args: &ClusterChangeArgs,
@@ -455,8 +454,7 @@ pub(super) fn begin_cluster_operation(
                 Intent::Stop | Intent::Start(_) => observe::find_stop_target(api, target).await,
                 _ => target.clone(),
             };
-            let output = begin_operation(context, api, &target, intent, args.gitops_paused).await?;
-            Ok(Box::pin(admit_application(context, api, &target, output)).await)
+            begin_operation(context, api, &target, intent, args.gitops_paused).await
         },
     )
 }

@@ -68,6 +68,8 @@ pub struct OperationContext<'a> {
     pub enclosing_steps: Vec<String>,
     /// What this command has last run, if that was on a cluster of mariadb-operator.
     pub last_task_with_operator: Option<Task>,
+    /// Whether this command may have written a new operation to a journal.
+    pub may_have_begun: bool,
     pub interrupt_count: &'a Cell<u32>,
 }
 
@@ -113,6 +115,7 @@ pub fn run_with_context(
         last_step_number: 0,
         enclosing_steps: Vec::new(),
         last_task_with_operator: None,
+        may_have_begun: false,
         own_lock_identity: LockHolder {
             user_at_host: process.who.clone(),
             session_id: process.session(),

@@ -204,6 +204,9 @@ async fn resume_operation(
     if operation.goal.requires_exec() && !should_abort && !operation.is_aborting {
         ensure_exec_is_permitted(&snapshot)?;
     }
+    if matches!(&request.verb, TopLevelCommand::Operation(args) if args.verb.confirms_same_data()) {
+        operation.confirm_same_data(&snapshot);
+    }
     let mut remaining_plan = match operation.prepare_resume(&snapshot, should_abort) {
         Ok(plan) => Ok(plan),
         Err(failure) => Err(failure

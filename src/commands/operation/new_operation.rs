@@ -17,7 +17,7 @@ use crate::carry_out::operation::prepare::{
 use crate::carry_out::passwords::read_settable_credentials;
 use crate::cli::write::DryRun;
 use crate::commands::operation::gitops::GitOpsSteps;
-use crate::decide::operation::lifecycle::events::OperationEvent;
+use crate::decide::operation::lifecycle::events::{JournalWriteError, OperationEvent};
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::lifecycle::journal::Outcome;
 use crate::decide::operation::lifecycle::preview::OperationPreview;
@@ -209,7 +209,9 @@ pub async fn begin_operation(
 
     let peers = prepared.snapshot.peer_workloads().to_vec();
     let operation = prepared.into_operation(context.own_lock_identity.clone(), clock.now());
-    if let Err(why) = acquire_lock(&mut held, &set_json, &peers, &operation).await {
+    let lock = acquire_lock(&mut held, &set_json, &peers, &operation).await;
+    context.may_have_begun |= !matches!(lock, Err(JournalWriteError::TakenOver(_)));
+    if let Err(why) = lock {
         return messages.lock_not_acquired_output(why);
     }
     let peer_lock = refuse_if_peer_is_locked(&held, &peers, intent, ReplaceableOperation::End);

@@ -2,6 +2,8 @@
 
 use serde_json::{Value, json};
 
+use crate::model::kubernetes::{Mount, PodLayout};
+
 /// Sets every environment variable that refers to `metadata.name` to `pod`, the name of the
 /// member's own pod. A helper or bootstrap pod has another name, but start scripts and paths expect
 /// the member's.
@@ -49,6 +51,14 @@ pub(super) fn copy_sub_path_variables(container: &mut Value, database: &Value, p
     }
     container["env"] = json!(variables);
     set_pod_name_variables(container, pod);
+}
+
+/// The variables in the `subPathExpr` of `mount` that may have another value at the next start.
+#[must_use]
+pub fn changeable_variables(layout: &PodLayout, mount: &Mount) -> Vec<String> {
+    let mut names = referenced_variables(mount.sub_path.as_deref().unwrap_or_default());
+    names.retain(|it| !layout.pod_name_variables.contains(it));
+    names
 }
 
 /// The names of the variables that `text` refers to as `$(NAME)`.

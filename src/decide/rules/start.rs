@@ -66,6 +66,16 @@ that they should have created are missing. Correct the file. Then either execute
 statements by hand, or, if the database is new and empty, delete its PersistentVolumeClaim and the \
 pod so that the image creates it again.";
 
+    RESTORE_INCOMPLETE = "MDB199", Error, "A physical restore has not replaced all data",
+    "While `restore --method physical` replaces the files, folders named `ibtmp1` and \
+`ddl_recovery.log` keep the server from starting. Do not delete them: \
+tables may be missing or truncated, or other members may \
+still have the old data.
+
+Run `kubectl mariadb operation resume`. If you gave the restore up, repeat it. To get the old \
+data back instead, restore the file `data` on the PVC that the restore has named \
+`POD-before-TIME`, also with `--method physical`.";
+
     WRONG_ARCHITECTURE = "MDB170", Error, "The image does not fit the CPU architecture of the node",
     "The node cannot execute the program of the image (`exec format error`). The image was built \
 for another CPU architecture (amd64 or arm64), or the start script has no first line such as \

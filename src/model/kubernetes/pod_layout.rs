@@ -24,6 +24,8 @@ pub struct PodLayout {
     pub shared_pvcs_by_volume: BTreeMap<String, String>,
     /// Whether each pod has a directory of its own for its data (`subPathExpr`).
     pub has_subpath_per_pod: bool,
+    /// The variables of the server's container that hold the name or the namespace of its pod.
+    pub pod_name_variables: Vec<String>,
     /// Whether the server's container has a `preStop` hook. The hook runs before SIGTERM, and may
     /// shut the server down.
     pub has_pre_stop_hook: bool,
@@ -193,7 +195,7 @@ pub struct Mount {
     /// The PVC that the pod template refers to by `claimName`. `None` if each pod gets its own PVC
     /// from a claim template.
     pub shared_pvc_name: Option<String>,
-    /// `subPath`, or `subPathExpr` with the values of literal variables.
+    /// `subPath` or `subPathExpr`.
     pub sub_path: Option<String>,
 }
 

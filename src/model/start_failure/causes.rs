@@ -109,6 +109,12 @@ causes! {
         advice: "Expand the PersistentVolumeClaim, or purge binary logs",
         code: "MDB171", recurrence: Likely, cure: Cure::Manual,
     }
+    RestoreIncomplete {
+        patterns: &["ddl_recovery.log' (Errcode: 21", "ibtmp1' is not a regular file"],
+        explanation: "a physical restore has not finished replacing its data",
+        advice: "Resume that restore, or repeat it if you gave it up",
+        code: "MDB199", recurrence: Certain, cure: Cure::Manual,
+    }
     // Recognized by the position of an error in the log.
     InitScriptFailed {
         patterns: &[],

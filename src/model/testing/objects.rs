@@ -88,6 +88,7 @@ pub(crate) fn test_stateful_set(replicas: u32) -> Workload {
             upgrades_system_tables: false,
             shared_pvcs_by_volume: BTreeMap::new(),
             has_subpath_per_pod: false,
+            pod_name_variables: Vec::new(),
             has_pre_stop_hook: false,
             promotion_sql_at_startup: None,
             server_arguments: None,

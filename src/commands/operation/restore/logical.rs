@@ -16,9 +16,6 @@ use crate::cli::write::DryRun;
 use crate::commands::backup::{
     AccessibleBackup, ClusterHandle, DumpExtraction, ensure_can_create_file,
 };
-use crate::commands::operation::context::run_with_context;
-use crate::commands::operation::new_operation::begin_operation;
-use crate::commands::operation::restored_login::admit_application;
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::restore::{RestoreRequest, choose_restore_server};
 use crate::decide::restore::forecast::predict_dump_inventory;
@@ -37,7 +34,7 @@ use crate::observe::{self, ObserveOptions};
 use crate::output::Printer;
 use crate::process::{Process, run_async, run_until_interrupted};
 
-use super::{absolute_path_string, ensure_binlogs_cover_time, may_be_unfinished};
+use super::{absolute_path_string, ensure_binlogs_cover_time, run_restore_operation};
 
 /// The length of the id in the names of a restore's temporary databases.
 const RESTORE_ID_LENGTH: usize = 6;
@@ -74,23 +71,12 @@ pub(super) fn run_logical_restore(
     let (exit, may_be_resumed) = match prepared {
         Ok((restore, earlier_api)) => {
             let intent = Intent::LogicalRestore(Box::new(restore));
-            let change = &args.cluster_change;
-            let exit = run_with_context(
-                request,
-                (change.target.as_ref(), change.write),
+            run_restore_operation(
+                &intent,
+                (request, args),
+                Some(&earlier_api),
                 process,
                 printer,
-                async |context, api, target| {
-                    let api = &api.with_logins_of(&earlier_api);
-                    let output =
-                        begin_operation(context, api, target, &intent, change.gitops_paused)
-                            .await?;
-                    Ok(Box::pin(admit_application(context, api, target, output)).await)
-                },
-            );
-            (
-                exit,
-                !temporary_files.is_empty() && may_be_unfinished(exit, request, args, process),
             )
         }
         Err(failure) => (printer.print_failure(&failure), false),

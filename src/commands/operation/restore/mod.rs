@@ -5,11 +5,18 @@ pub(super) mod logical;
 
 use std::path::Path;
 
+use crate::api::Api;
+use crate::api::workloads::get_workload;
+use crate::carry_out::backup::physical_restore::sub_path::read_sub_path_digest;
+use crate::carry_out::operation::prepare::missing_information_failure;
 use crate::cli::CommandLine;
 use crate::cli::backup::HelperPodArgs;
 use crate::cli::operation::{RestoreArgs, RestoreMethod};
 use crate::cli::write::DryRun;
 use crate::commands::backup::{AccessibleBackup, ClusterHandle, restore_by_operator};
+use crate::commands::operation::context::run_with_context;
+use crate::commands::operation::new_operation::begin_operation;
+use crate::commands::operation::restored_login::admit_application;
 use crate::decide::operation::lifecycle::intent::Intent;
 use crate::decide::operation::plan::physical_restore::RestorePoint;
 use crate::decide::operation::restore::physical::PhysicalRestoreRequest;
@@ -21,8 +28,6 @@ use crate::model::cluster::snapshot::Snapshot;
 use crate::observe::{ObserveOptions, observe_if_it_has_peers};
 use crate::output::Printer;
 use crate::process::{Process, run_async};
-
-use super::begin::begin_cluster_operation;
 
 /// Runs `restore`.
 pub fn run_restore(
@@ -48,16 +53,9 @@ pub fn run_restore(
         ) {
             Ok((restore_request, local_copy)) => {
                 let intent = Intent::PhysicalRestore(Box::new(restore_request));
-                let exit = begin_cluster_operation(
-                    &intent,
-                    request,
-                    &args.cluster_change,
-                    process,
-                    printer,
-                );
-                if let Some(copy) =
-                    local_copy.filter(|_| may_be_unfinished(exit, request, args, process))
-                {
+                let (exit, may_be_resumed) =
+                    run_restore_operation(&intent, (request, args), None, process, printer);
+                if let Some(copy) = local_copy.filter(|_| may_be_resumed) {
                     if copy.readable_location != copy.original_location {
                         announce_kept_file(&copy.readable_location, printer);
                     }
@@ -72,7 +70,36 @@ pub fn run_restore(
     logical::run_logical_restore(request, args, process, printer)
 }
 
-/// Whether `operation resume` may still need the local copy of a backup after this exit.
+/// Also returns whether `operation resume` may still need the local copy of the backup.
+fn run_restore_operation(
+    intent: &Intent,
+    (request, args): (&CommandLine, &RestoreArgs),
+    earlier_api: Option<&Api>,
+    process: &mut Process,
+    printer: &mut Printer,
+) -> (Exit, bool) {
+    let change = &args.cluster_change;
+    let mut may_have_begun = false;
+    let exit = run_with_context(
+        request,
+        (change.target.as_ref(), change.write),
+        process,
+        printer,
+        async |context, api, target| {
+            let api = &api.with_logins_of(earlier_api.unwrap_or(api));
+            // An interruption can cancel the next call.
+            may_have_begun = true;
+            let output = begin_operation(context, api, target, intent, change.gitops_paused).await;
+            may_have_begun = context.may_have_begun;
+            Ok(Box::pin(admit_application(context, api, target, output?)).await)
+        },
+    );
+    (
+        exit,
+        may_have_begun && may_be_unfinished(exit, request, args, process),
+    )
+}
+
 fn may_be_unfinished(
     exit: Exit,
     request: &CommandLine,
@@ -137,6 +164,11 @@ async fn prepare_physical_restore(
         .find(|set| set.name != site.target.name && set.replicas > 0)
         .map(|set| set.name.clone());
 
+    let workload = get_workload(&site.api, &site.target.namespace, &site.target.name).await?;
+    let sub_path_digest = Box::pin(read_sub_path_digest(&site.api, &workload))
+        .await
+        .map_err(missing_information_failure)?;
+
     let local_copy =
         if peer_stateful_set.is_none() && args.cluster_change.write.dry_run == DryRun::None {
             Some(
@@ -184,6 +216,7 @@ async fn prepare_physical_restore(
             backup_argument: backup_argument(args),
             member_count: args.replicas,
             new_state_uuid,
+            sub_path_digest,
             peer_stateful_set,
         },
         local_copy,

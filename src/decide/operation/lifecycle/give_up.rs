@@ -26,6 +26,7 @@ use crate::model::kubernetes::{Container, ContainerState, Workload};
 use crate::model::names::Ordinal;
 
 use super::journal::{Journal, Operation};
+use super::other_volume::PresentData;
 use super::task::Task;
 use crate::decide::goal::Goal;
 use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
@@ -46,6 +47,8 @@ pub struct ManualCompletion {
     pub state_lines: Vec<String>,
     /// The commands to run, in order.
     pub commands: Vec<NextCommand>,
+    /// Commands that come first, under conditions that only the user can check.
+    pub alternatives: Vec<(&'static str, Vec<NextCommand>)>,
 }
 
 /// Only the journal can give the tables of half a swap their triggers and keys back. So it is kept
@@ -98,69 +101,47 @@ pub fn plan_manual_completion(snapshot: &Snapshot, journal: Option<&Journal>) ->
         ));
         Vec::new()
     });
-    let mut builder = ManualCommandList {
-        snapshot,
-        commands: commands_to_keep_volumes(snapshot, &doomed),
-    };
-    let other_volume = operation.and_then(|it| match it.other_volume_refusal(snapshot) {
-        Ok(refusal) => refusal.map(|it| it.summary),
-        Err(why) => Some(format!("the present volume is unknown: {why}")),
+    let [on_same_data, on_other_data] = [true, false].map(|is_same_data| {
+        let mut builder = ManualCommandList {
+            snapshot,
+            commands: commands_to_keep_volumes(snapshot, &doomed),
+        };
+        builder.push_commands_to_finish(journal, is_same_data);
+        builder.commands
     });
-    let has_stop_record = journal.is_some_and(|journal| journal.valid_stop_record().is_some());
-    match operation.map(|operation| {
-        (
-            &operation.task,
-            operation.memo.original_ordinal_range.replicas.to_string(),
-        )
-    }) {
-        Some((Task::PhysicalRestore(replacing), members))
-            if replacing.may_be_partly_replaced() && other_volume.is_none() =>
-        {
-            let until = replacing
-                .restore_point
-                .replay_binlogs_until
-                .map(|time| format!("--to-time={time}"));
-            let mut words = vec![
-                "restore",
-                &snapshot.target.name,
-                "--method",
-                "physical",
-                "--from",
-                &replacing.restore_point.backup_location,
-                "--replicas",
-                &members,
-            ];
-            words.extend(until.as_deref());
-            builder.push_plugin_command(&words);
-        }
-        Some((Task::StopServers(_) | Task::StartServers(_), _)) => {
-            let is_down = snapshot.desired_member_count() == 0;
-            let stopped = snapshot.workloads().filter(|set| set.replicas == 0);
-            for set in stopped.take(if is_down { 1 } else { usize::MAX }) {
-                builder.push_plugin_command(&["start", &set.name]);
+    let data = operation.map_or(Ok(PresentData::Same), |it| it.identify_data(snapshot));
+    let (mut commands, alternatives) = match data
+        .unwrap_or_else(|why| PresentData::Unknown(format!("the PVCs cannot be read: {why}")))
+    {
+        PresentData::Same => (on_same_data, Vec::new()),
+        // Another volume can be a copy of the half-restored one.
+        PresentData::Other(reason) | PresentData::Unknown(reason) => {
+            let scope = "the lines about data apply only to the volume on which the restore began, and to later copies of it";
+            state_lines.splice(..0, [reason, scope.to_owned()]);
+            if on_same_data == on_other_data {
+                (on_same_data, Vec::new())
+            } else {
+                (
+                    Vec::new(),
+                    vec![
+                        (
+                            "if the present data is the half-restored data, or a copy of it",
+                            on_same_data,
+                        ),
+                        ("if it is other data that you want to keep", on_other_data),
+                    ],
+                )
             }
         }
-        _ if operation.is_some_and(|it| it.goal.is_maintenance()) => {}
-        _ => builder.push_commands_to_start_members(operation, has_stop_record),
-    }
-    if let Some(operation) = operation {
-        builder.push_command_to_restore_writes(operation);
-        builder.push_commands_to_restore_settings(operation);
-    }
-    builder.push_plugin_command(&["status", &snapshot.target.name]);
-
-    if let Some(reason) = other_volume {
-        // Only the user knows whether the present volume is a copy of the half-restored one.
-        let scope = "the lines about data apply only to the volume on which the restore began, and to copies of it; if this is one, restore again before you run the commands below";
-        state_lines.splice(..0, [reason, scope.to_owned()]);
-        builder
-            .commands
-            .retain(|it| !matches!(it, NextCommand::Plugin(words) if words[0] == "restore"));
-    }
-
+    };
+    commands.push(NextCommand::plugin(&format!(
+        "status {}",
+        snapshot.target.name
+    )));
     ManualCompletion {
         state_lines,
-        commands: builder.commands,
+        commands,
+        alternatives,
     }
 }
 
@@ -270,10 +251,11 @@ fn describe_changes(snapshot: &Snapshot, operation: &Operation) -> Vec<String> {
     if let Task::PhysicalRestore(replacing) = &operation.task {
         if replacing.may_be_partly_replaced() {
             let partial =
-                "data directories: may be partly replaced, so that no server must start on them";
+                "data directories: may be partly replaced; a server does not start on one that is";
             lines.push(partial.to_owned());
         }
         lines.extend(operation.task.final_remarks(snapshot));
+        lines.extend(replacing.describe_staging_pvc());
     }
 
     let describe_grastate = |state: &Option<Grastate>| {
@@ -364,6 +346,56 @@ impl ManualCommandList<'_> {
         self.push_change(SpecChange::Merge(
             json!({"replicas": to.replicas, "ordinals": ordinals}),
         ));
+    }
+
+    fn push_commands_to_finish(&mut self, journal: Option<&Journal>, is_same_data: bool) {
+        let snapshot = self.snapshot;
+        let operation = journal.and_then(|it| it.current_operation.as_ref());
+        let has_stop_record = journal.is_some_and(|journal| journal.valid_stop_record().is_some());
+        match operation.map(|operation| {
+            (
+                &operation.task,
+                operation.memo.original_ordinal_range.replicas.to_string(),
+            )
+        }) {
+            Some((Task::PhysicalRestore(replacing), members))
+                if replacing.may_be_partly_replaced() && is_same_data =>
+            {
+                let until = replacing
+                    .restore_point
+                    .replay_binlogs_until
+                    .map(|time| format!("--to-time={time}"));
+                let mut words = vec![
+                    "restore",
+                    &snapshot.target.name,
+                    "--method",
+                    "physical",
+                    "--from",
+                    &replacing.restore_point.backup_location,
+                    "--replicas",
+                    &members,
+                ];
+                words.extend(until.as_deref());
+                self.push_plugin_command(&words);
+            }
+            Some((Task::StopServers(_) | Task::StartServers(_), _)) => {
+                let is_down = snapshot.desired_member_count() == 0;
+                let stopped = snapshot.workloads().filter(|set| set.replicas == 0);
+                for set in stopped.take(if is_down { 1 } else { usize::MAX }) {
+                    self.push_plugin_command(&["start", &set.name]);
+                }
+            }
+            _ if operation.is_some_and(|it| it.goal.is_maintenance()) => {}
+            _ => self.push_commands_to_start_members(operation, has_stop_record),
+        }
+        if let Some(operation) = operation {
+            self.push_command_to_restore_writes(operation);
+            self.push_commands_to_restore_settings(operation);
+        }
+        if !is_same_data {
+            self.commands
+                .retain(|it| !matches!(it, NextCommand::Plugin(words) if words[0] == "restore"));
+        }
     }
 
     /// Adds the commands that get all members of the StatefulSet running again.

@@ -5,63 +5,126 @@ use crate::decide::data_location::DataLocation;
 use crate::decide::data_volume::is_provisioned_after;
 use crate::decide::finding::Verb;
 use crate::decide::goal::Goal;
+use crate::decide::operation::restore::server_to_load_into;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations::CHANGED_OUTSIDE;
+use crate::model::cluster::galera::GaleraComponents;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::Why;
 
-impl Operation {
-    /// The refusal if no member is on a volume on which the restore began. It may start over on new
-    /// volumes that replace lost ones.
-    pub(super) fn other_volume_refusal(&self, snapshot: &Snapshot) -> Result<Option<Refusal>, Why> {
-        let original = &self.memo.data_locations;
-        if original.is_empty() {
-            return Ok(None);
-        }
-        let by_template = self.goal == Goal::PhysicalRestore && self.can_abort();
-        let present = DataLocation::of_members(
-            snapshot,
-            self.memo.original_ordinal_range,
-            by_template,
-            original.first(),
-        );
-        if self.is_on_original_volume(snapshot, &present)?
-            || self.can_start_over(snapshot, &present)
-        {
-            return Ok(None);
-        }
+/// Whether the members have the data on which a restore began.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum PresentData {
+    /// Also new volumes that replace lost ones: the restore starts over on them.
+    Same,
+    Other(String),
+    Unknown(String),
+}
 
+impl Operation {
+    pub(super) fn other_volume_refusal(&self, snapshot: &Snapshot) -> Result<Option<Refusal>, Why> {
         let name = &snapshot.target.name;
-        let [before, now] = [original, &present]
-            .map(|it| Vec::from_iter(it.iter().map(ToString::to_string)).join(", "));
-        let (summary, advice) = if original.contains(&DataLocation::UNRECORDED) {
-            (
-                format!(
-                    "{name} was created again, and the version that began the restore did not record its volume"
-                ),
-                "give up, and restore again if this is the same data",
-            )
-        } else {
-            (
-                format!("the restore began on {before}, but {name} is now on {now}"),
-                "to resume or abort it, get the pods back on the former volume; to keep the present data, give up",
-            )
-        };
-        let refusal = Refusal::new(&CHANGED_OUTSIDE, summary).with_evidence([advice.to_owned()]);
-        Ok(Some(refusal.suggest(Verb::GiveUp, name)))
+        let refusal = match self.identify_data(snapshot)? {
+PresentData::Same => return Ok(None),
+PresentData::Other(summary) => Refusal::new(&CHANGED_OUTSIDE, summary).with_evidence([
+"to resume or abort it, get the pods back on the former volume; to keep the present data, give up".to_owned()
+]).suggest(Verb::GiveUp, name),
+PresentData::Unknown(reason) => Refusal::new(&CHANGED_OUTSIDE, format!("it is unknown whether {name} has the data on which the restore began")).with_evidence([
+reason,
+"if it has that data, add --same-data to `operation resume` or `operation abort`".to_owned(),
+"if it has other data, get the pods back on the former volume first, or keep the present data with `operation abort --give-up`".to_owned(),
+]).suggest_plugin_command(&format!("operation show {name}")),
+};
+        Ok(Some(refusal))
     }
 
-    /// Adapts a restore to a workload that was created again.
+    /// # Errors
+    /// The PVCs cannot be read at the moment.
+    pub(super) fn identify_data(&self, snapshot: &Snapshot) -> Result<PresentData, Why> {
+        if !self.is_restore() {
+            return Ok(PresentData::Same);
+        }
+        let (name, original) = (&snapshot.target.name, &self.memo.data_locations);
+        let present = self.present_locations(snapshot);
+        if self.loads_into_original_server(snapshot, &present) {
+            return Ok(PresentData::Same);
+        }
+        if original.is_empty() || original.contains(&DataLocation::UNRECORDED) {
+            return Ok(self.find_unrecorded_change(snapshot, &present).map_or(
+                PresentData::Same,
+                |it| {
+                    PresentData::Unknown(format!(
+                        "{it}; the version that began the restore did not record its volume"
+                    ))
+                },
+            ));
+        }
+
+        let is_present = |original: &DataLocation| present.iter().any(|it| original.matches(it));
+        let has_original = match snapshot.objects.claims.required() {
+            _ if self.bound_locations().next().is_none() => original.iter().any(is_present),
+            Ok(_) => self.bound_locations().any(is_present),
+            Err(why @ Why::Forbidden(_)) => {
+                return Ok(PresentData::Unknown(format!(
+                    "the PVCs cannot be read: {why}"
+                )));
+            }
+            Err(why) => return Err(why),
+        };
+        let older = Vec::from_iter(
+            present
+                .iter()
+                .filter(|it| !self.replaces_lost_volume(snapshot, it)),
+        );
+        let can_start_over =
+            older.is_empty() && (self.goal == Goal::PhysicalRestore || self.can_abort());
+        if !has_original && !can_start_over {
+            let [before, now] = [original, &present]
+                .map(|it| Vec::from_iter(it.iter().map(ToString::to_string)).join(", "));
+            return Ok(PresentData::Other(format!(
+                "the restore began on {before}, but {name} is now on {now}"
+            )));
+        }
+
+        let doubt = older.into_iter().find_map(|now| {
+            let matching = original.iter().filter(|it| it.matches(now));
+            match matching.map(|it| it.doubt_about(now)).min() {
+                Some(doubt) => doubt.map(str::to_owned),
+                None => Some(format!("a member is now on {now}")),
+            }
+        });
+        Ok(doubt.map_or(PresentData::Same, PresentData::Unknown))
+    }
+
+    /// Takes the user's word where it is unknown whether the data is the same.
+    pub fn confirm_same_data(&mut self, snapshot: &Snapshot) {
+        if let Ok(PresentData::Unknown(_)) = self.identify_data(snapshot) {
+            self.memo.data_locations = DataLocation::of_members(
+                snapshot,
+                self.memo.original_ordinal_range,
+                self.goal == Goal::PhysicalRestore,
+                self.memo.data_locations.first(),
+            );
+            self.require_new_archive();
+        }
+    }
+
+    /// Adapts a restore to a workload that was created again, whose generations count from 1.
     pub fn adopt_new_workload(&mut self) {
-        if matches!(self.goal, Goal::LogicalRestore | Goal::PhysicalRestore)
-            && self.memo.data_locations.is_empty()
-        {
+        if self.is_restore() && self.memo.data_locations.is_empty() {
             self.memo.data_locations.push(DataLocation::UNRECORDED);
         }
+        self.require_new_archive();
+    }
+
+    const fn require_new_archive(&mut self) {
         if let Some(generation) = &mut self.memo.volume_read_results.generation_when_read {
-            // The new workload counts from 1 again. Its servers may have changed what was archived.
             *generation = 0;
         }
+    }
+
+    const fn is_restore(&self) -> bool {
+        matches!(self.goal, Goal::LogicalRestore | Goal::PhysicalRestore)
     }
 
     /// Records the volumes of a restore that began without any. Returns whether there are some now.
@@ -82,36 +145,77 @@ impl Operation {
             .filter(|it| it.volume_name().is_some())
     }
 
-    fn is_on_original_volume(
+    fn present_locations(&self, snapshot: &Snapshot) -> Vec<DataLocation> {
+        let by_template = self.goal == Goal::PhysicalRestore && self.can_abort();
+        DataLocation::of_members(
+            snapshot,
+            self.memo.original_ordinal_range,
+            by_template,
+            self.memo.data_locations.first(),
+        )
+    }
+
+    /// Whether the server that gets the dump, or a member of its Galera component, has run since the
+    /// restore began.
+    fn loads_into_original_server(&self, snapshot: &Snapshot, present: &[DataLocation]) -> bool {
+        let (Goal::LogicalRestore, Ok(target)) = (self.goal, server_to_load_into(snapshot)) else {
+            return false;
+        };
+        let galera = GaleraComponents::from_snapshot(snapshot);
+        let component = galera
+            .primary_components()
+            .find(|it| it.ordinals.contains(&target));
+        let members = self.memo.original_ordinal_range.ordinals().zip(present);
+        members
+            .filter(|(member, _)| {
+                *member == target || component.is_some_and(|it| it.ordinals.contains(member))
+            })
+            .any(|(_, now)| match self.memo.data_locations.as_slice() {
+                [] => now.running_since.is_some_and(|it| it < self.started_at),
+                original => original.iter().any(|it| it.is_of_same_container(now)),
+            })
+    }
+
+    /// For a journal of an earlier version: what may have put a member on other data.
+    fn find_unrecorded_change(
         &self,
         snapshot: &Snapshot,
         present: &[DataLocation],
-    ) -> Result<bool, Why> {
-        let is_present = |original: &DataLocation| present.iter().any(|it| original.matches(it));
-        if self.bound_locations().next().is_none() {
-            return Ok(self.memo.data_locations.iter().any(is_present));
+    ) -> Option<&'static str> {
+        let mut revisions = snapshot
+            .member_pods()
+            .filter(|it| it.created_at > self.started_at)
+            .flat_map(|it| &it.revision)
+            .chain([&snapshot.target_workload().update_revision]);
+        let mut claims = present.iter().filter_map(|it| it.find_claim(snapshot));
+        if self.memo.data_locations.contains(&DataLocation::UNRECORDED) {
+            Some("the workload was created again")
+        } else if revisions.any(|it| *it != self.memo.update_revision) {
+            Some("the pod template has changed")
+        } else if claims.any(|it| {
+            it.status_changed_at > Some(self.started_at)
+                && !is_provisioned_after(it, self.started_at)
+        }) {
+            Some("a PVC has changed")
+        } else {
+            present
+                .iter()
+                .find_map(|it| it.doubt_about(&DataLocation::UNRECORDED))
         }
-
-        snapshot.objects.claims.required()?;
-        Ok(self.bound_locations().any(is_present))
     }
 
-    fn can_start_over(&self, snapshot: &Snapshot, present: &[DataLocation]) -> bool {
-        let replaces_lost_volume = |location: &DataLocation| {
-            let name = location.claim_name();
-            name.is_some()
-                && self
-                    .memo
-                    .data_locations
-                    .iter()
-                    .any(|it| it.claim_name() == name)
-                && location
-                    .find_claim(snapshot)
-                    .is_none_or(|it| it.is_blank || is_provisioned_after(it, self.started_at))
-        };
-        (self.goal == Goal::PhysicalRestore || self.can_abort())
+    fn replaces_lost_volume(&self, snapshot: &Snapshot, location: &DataLocation) -> bool {
+        let name = location.claim_name();
+        name.is_some()
             && snapshot.objects.claims.known().is_some()
-            && present.iter().all(replaces_lost_volume)
+            && self
+                .memo
+                .data_locations
+                .iter()
+                .any(|it| it.claim_name() == name)
+            && location
+                .find_claim(snapshot)
+                .is_none_or(|it| it.is_blank || is_provisioned_after(it, self.started_at))
     }
 }
 
@@ -124,7 +228,7 @@ mod tests {
     use crate::decide::operation::testing::begin_test_operation;
     use crate::model::cluster::folders::FolderContents;
     use crate::model::fact::Fact;
-    use crate::model::kubernetes::{Claim, Mount, VolumeSource};
+    use crate::model::kubernetes::{Claim, ContainerState, Mount, VolumeSource};
     use crate::model::testing::{bound_claim, healthy_galera, noon};
 
     /// The PVCs are newer than the operation. The volume `own` was provisioned for its PVC, and an
@@ -144,21 +248,85 @@ mod tests {
 
     fn begun_on(snapshot: &Snapshot) -> Operation {
         let mut operation = begin_test_operation(&Intent::Stop, &healthy_galera()).into_operation();
+        operation.goal = Goal::LogicalRestore;
         operation.memo.data_locations =
             DataLocation::of_members(snapshot, snapshot.ordinal_range(), false, None);
         operation
     }
 
     fn is_refused(operation: &Operation, snapshot: &Snapshot) -> bool {
-        operation.other_volume_refusal(snapshot).unwrap().is_some()
+        operation
+            .other_volume_refusal(&with_new_pods(snapshot, 3))
+            .unwrap()
+            .is_some()
+    }
+
+    fn with_new_pods(snapshot: &Snapshot, count: usize) -> Snapshot {
+        let mut snapshot = snapshot.clone();
+        for pod in snapshot
+            .members
+            .values_mut()
+            .flat_map(|it| &mut it.pod)
+            .take(count)
+        {
+            pod.uid += "-new";
+            pod.containers[0].state = ContainerState::Running {
+                since: Some(noon() + 1.hours()),
+            };
+        }
+        snapshot
     }
 
     #[test]
-    fn only_volumes_that_may_all_have_other_data_are_refused() {
+    fn only_the_user_can_tell_what_the_record_does_not_show() {
+        let plain = on_volumes(["a", "b", "c"]);
+        let [mut unreadable, mut variable, mut edited] = [(); 3].map(|()| plain.clone());
+        unreadable.objects.claims = Fact::Unknown(Why::Forbidden("list PVCs".to_owned()));
+        variable.target_workload_mut().pod_layout.mounts[0].sub_path = Some("$(DIR)".to_owned());
+        edited.target_workload_mut().update_revision += "2";
+        let mut earlier = begun_on(&plain);
+        earlier.memo.data_locations.clear();
+        assert!(!is_refused(&earlier, &plain));
+
+        for (mut operation, now) in [
+            (begun_on(&unreadable), &unreadable),
+            (begun_on(&plain), &unreadable),
+            (begun_on(&variable), &variable),
+            (begun_on(&plain), &on_volumes(["x", "b", "c"])),
+            (earlier, &edited),
+        ] {
+            assert_eq!(
+                operation.identify_data(&with_new_pods(now, 2)),
+                Ok(PresentData::Same)
+            );
+            let now = with_new_pods(now, 3);
+            assert!(matches!(
+                operation.identify_data(&now),
+                Ok(PresentData::Unknown(_))
+            ));
+            operation.confirm_same_data(&now);
+            assert_eq!(operation.identify_data(&now), Ok(PresentData::Same));
+        }
+
+        variable
+            .target_workload_mut()
+            .pod_layout
+            .pod_name_variables
+            .push("DIR".to_owned());
+        assert!(!is_refused(&begun_on(&variable), &variable));
+
+        let (mut operation, other) = (begun_on(&plain), on_volumes(["x", "y", "z"]));
+        operation.confirm_same_data(&with_new_pods(&other, 3));
+        assert!(is_refused(&operation, &other));
+    }
+
+    #[test]
+    fn volumes_that_may_have_other_data_are_refused() {
         for before in [["a", "b", "c"], ["a", "b", ""]] {
             let operation = begun_on(&on_volumes(before));
             for (now, expected) in [
-                (["x", "a", "z"], false),
+                (["b", "a", "own"], false),
+                (["x", "a", "z"], true),
                 (["own", "own", ""], false),
                 (["x", "y", "z"], true),
                 (["x", "own", "own"], true),
@@ -204,9 +372,12 @@ mod tests {
         let mut snapshot = on_volumes(["a", "b", "c"]);
         let mut operation = begun_on(&snapshot);
         snapshot.objects.claims = Fact::Unknown(Why::NotRequested);
-        assert!(operation.other_volume_refusal(&snapshot).is_err());
+        assert!(
+            operation
+                .identify_data(&with_new_pods(&snapshot, 3))
+                .is_err()
+        );
 
-        operation.goal = Goal::LogicalRestore;
         operation.memo.data_locations.clear();
         operation.adopt_new_workload();
         assert!(is_refused(&operation, &on_volumes(["a", "b", "c"])));

@@ -52,6 +52,9 @@ pub struct RestoreVolumes {
     #[serde(default)]
     #[serde(rename = "memberTraffic")]
     pub member_traffic_encryption: MemberTrafficEncryption,
+    /// A digest of the variables in `subPathExpr`, if there are any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sub_path_digest: Option<String>,
 }
 
 impl RestoreVolumes {

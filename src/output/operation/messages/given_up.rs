@@ -82,14 +82,19 @@ impl OperationMessages<'_> {
             Exit::Ok,
             message,
         );
+        let format = |command| self.flags.format_command(command, &self.target.namespace);
+        let alternatives = by_hand.alternatives.iter().map(|(condition, commands)| {
+            match Vec::from_iter(commands.iter().map(|it| format!("`{}`", format(it)))).as_slice() {
+                [] => format!("{condition}, nothing has to be changed"),
+                lines => format!("{condition}, first run {}", lines.join(", then ")),
+            }
+        });
         let report = by_hand
             .state_lines
             .into_iter()
+            .chain(alternatives)
             .fold(report, OperationReport::with_note);
-        let lines = by_hand
-            .commands
-            .iter()
-            .map(|command| self.flags.format_command(command, &self.target.namespace));
+        let lines = by_hand.commands.iter().map(format);
         OperationOutput::Ended(lines.fold(report, OperationReport::with_next_command))
     }
 }

@@ -468,3 +468,59 @@ pub fn resumes_after_refusal(stage: &TestStage) -> Result<()> {
         kubectl mariadb sql db -e 'SELECT * FROM trial.saved'"#;
     run_in_shell(stage, script, &[0]).map(drop)
 }
+
+/// A folder in the place of a file makes the replacement fail halfway, on the last member.
+pub fn keeps_servers_off_partial_data(stage: &TestStage) -> Result<()> {
+    let script = r#"set -e
+        workload=$(kubectl get deploy,sts -o name | grep '/db$')
+        count=$(kubectl get "$workload" -o jsonpath='{.spec.replicas}')
+        pod=$(kubectl get pods -o name | grep /db- | tail -n 1)
+        kubectl mariadb sql db --write -e 'CREATE DATABASE shop; CREATE TABLE shop.t ENGINE=MyISAM SELECT 1 AS i'
+        sleep 1; kubectl mariadb backup create db --to base --method physical
+        kubectl mariadb sql db --write -e 'DROP DATABASE shop'
+        sleep 2; kubectl exec "$pod" -- sh -c 'cd /var/lib/mysql; mkdir -p shop/t.MYI/x; chown -R --reference=ibdata1 shop'
+        kubectl mariadb restore db --from base --method physical 2>&1 | tee log
+        kubectl mariadb operation abort db --give-up | tee advice
+        kubectl scale "$workload" --replicas="$count"
+        for _ in $(seq 30); do kubectl mariadb status db >status || true; grep 'physical restore' status && break; sleep 1; done
+        if kubectl mariadb sql db --on "$(kubectl get pods -o name | grep /db- | head -n 1 | cut -d/ -f2)" -e 'DO 0'; then exit 1; fi
+        grep 'physical restore' status
+        grep 'PVC db-restore-' advice
+        kubectl mariadb restore db --from base --method physical --replicas "$count"
+        kubectl mariadb sql db -e 'SELECT * FROM shop.t'"#;
+    run_in_shell(stage, script, &[0]).map(drop)
+}
+
+/// A ConfigMap selects the folder of the data, and changes during a logical and a physical restore.
+pub fn spares_another_sub_path(stage: &TestStage) -> Result<()> {
+    let script = r#"set -e
+        write() { for _ in $(seq 90); do kubectl mariadb sql db --write -e "$1" && return; sleep 1; done; false; }
+        select_folder() { kubectl create configmap folder --from-literal=DIR="$1" --dry-run=client -o json | kubectl apply -f -; }
+        start_in() { select_folder "$1"; kubectl rollout restart deploy/db; kubectl rollout status deploy/db; }
+        interrupt() {
+            : >log; "$PLUGIN" restore db -n "$NAMESPACE" "${@:2}" --yes >log 2>&1 &
+            until grep -q "] $1" log; do kill -0 $!; sleep 0.05; done; kill -9 $!
+        }
+        kubectl get deploy db -o json | sed '/resourceVersion/d; s|"mountPath": "/var/lib/mysql"|"subPathExpr": "$(DIR)", &|
+            s|"env": \[|&{"name": "DIR", "valueFrom": {"configMapKeyRef": {"name": "folder", "key": "DIR"}}},|' >db.json
+        select_folder other; kubectl replace -f db.json; kubectl rollout status deploy/db
+        write 'CREATE DATABASE shop; CREATE TABLE shop.other SELECT 1 AS i'
+        start_in own; write 'CREATE DATABASE shop; CREATE TABLE shop.saved SELECT seq FROM shop.seq_1_to_200000'
+        kubectl mariadb backup create db --to all.sql
+        kubectl mariadb backup create db --to base --method physical
+        interrupt load --from all.sql
+        start_in other; write 'DO 0'
+        kubectl mariadb operation resume db 2>&1 | grep MDB712
+        kubectl mariadb restore db --from - <all.sql 2>&1 | tee log
+        if grep 'stays for' log; then exit 1; fi
+        start_in own; write 'DO 0'
+        kubectl mariadb operation resume db --same-data
+        interrupt 'replace all' --from base --method physical
+        select_folder other
+        kubectl mariadb operation resume db 2>&1 | grep subPathExpr
+        select_folder own
+        kubectl mariadb operation resume db
+        kubectl mariadb sql db -e 'SELECT COUNT(*) FROM shop.saved' | grep 200000
+        start_in other; write 'INSERT INTO shop.other VALUES (2)'"#;
+    run_in_shell(stage, script, &[0]).map(drop)
+}

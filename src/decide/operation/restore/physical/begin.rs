@@ -39,6 +39,7 @@ pub struct PhysicalRestoreRequest {
     pub member_count: Option<u32>,
     /// A random state UUID, which a Galera cluster gets after the restore.
     pub new_state_uuid: Uuid,
+    pub sub_path_digest: Option<String>,
     /// Another StatefulSet that has members of this cluster.
     pub peer_stateful_set: Option<String>,
 }
@@ -181,6 +182,7 @@ fn collect_restore_target(
             datadir,
             data_pvc_names,
             member_traffic_encryption: MemberTrafficEncryption::from_snapshot(snapshot),
+            sub_path_digest: request.sub_path_digest.clone(),
         },
         roles: RolesBeforeRestore {
             is_galera,

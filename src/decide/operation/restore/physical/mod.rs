@@ -169,6 +169,18 @@ impl PhysicalRestore {
         self.old_data_archive_count > 0 && self.phase < PhysicalRestorePhase::DataReplaced
     }
 
+    /// For a restore that is given up. Before the archive, the final remarks name this PVC.
+    #[must_use]
+    pub fn describe_staging_pvc(&self) -> Option<String> {
+        (self.old_data_archive_count > 0 && self.phase < PhysicalRestorePhase::TemporaryPvcsDeleted)
+            .then(|| {
+                format!(
+                    "PVC {}: has the unpacked backup; delete it when the cluster runs again",
+                    self.volumes.staging_pvc_name()
+                )
+            })
+    }
+
     /// The commands with which the user can restore the old data, or delete it.
     #[must_use]
     pub fn follow_up_commands(&self) -> Vec<NextCommand> {

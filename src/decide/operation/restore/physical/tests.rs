@@ -16,6 +16,7 @@ fn try_begin_restore(snapshot: &Snapshot) -> Result<(Memo, PhysicalRestore), Ref
         replay_binlogs_until: None,
     };
     let request = PhysicalRestoreRequest {
+        sub_path_digest: None,
         backup_argument: restore_point.backup_location.clone(),
         restore_point,
         member_count: None,

@@ -82,6 +82,21 @@ pub(super) fn manual_groups() -> Vec<TestGroup> {
             crate::restore::spares_another_volume,
         ),
         trial(
+            "restore_spares_another_sub_path",
+            &deployment,
+            crate::restore::spares_another_sub_path,
+        ),
+        trial(
+            "partial_data::single",
+            &deployment,
+            crate::restore::keeps_servers_off_partial_data,
+        ),
+        trial(
+            "partial_data::replication",
+            &replication,
+            crate::restore::keeps_servers_off_partial_data,
+        ),
+        trial(
             "restore_resumes_after_refusal",
             &deployment,
             crate::restore::resumes_after_refusal,
