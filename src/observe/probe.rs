@@ -380,6 +380,7 @@ fn parse_disk(sections: &ProbeSections<'_>, requested_at: Timestamp) -> Result<D
         datadir: datadir.clone(),
         has_mysql_schema: condition == "initialised",
         is_empty: condition == "empty",
+        is_half_restored: sections.arguments("restore") == "incomplete",
         grastate: parse_state_file(sections, "grastate.dat", datadir, Grastate::parse)?,
         gvwstate: parse_state_file(sections, "gvwstate.dat", datadir, Gvwstate::parse)?,
         sst_marker_files: sections.nonempty_lines("markers"),

@@ -146,6 +146,7 @@ look_at_files() {
   else echo bare; fi
   section markers
   for f in sst_in_progress .sst; do [ -e "$datadir/$f" ] && echo "$f"; done
+  [ ! -d "$datadir/ibtmp1" ] || section restore incomplete
   file grastate.dat
   file gvwstate.dat
   for f in mariadb_upgrade_info mysql_upgrade_info; do [ -e "$datadir/$f" ] && { file "$f"; break; }; done

@@ -188,7 +188,8 @@ impl InheritedFlags {
             .collect();
         let flags = self.flags_for(plugin_args.is_some(), &args, self.namespace.as_deref());
 
-        if flags.is_empty() {
+        // `format_command` may have added them already.
+        if own_args.ends_with(&shell_join(&flags)) {
             command.to_owned()
         } else {
             format!("{own_args} {}{foreign_args}", shell_join(&flags))

@@ -84,6 +84,12 @@ fail_unconverted() {
   fail "$@"
 }
 
+# See block_start in replace.sh.
+ensure_not_half_restored() {
+  [ -z "$(find . -maxdepth 6 -type d -name ibtmp1)" ] ||
+    fail "this is a copy of the incomplete data of an interrupted restore: use the archive that this earlier restore made, or a backup"
+}
+
 # Unpacks a backup, and enters the directory with its files: an archive may have folders above that.
 enter_backup() {
   begin
@@ -91,6 +97,7 @@ enter_backup() {
   unpack_backup
   # Wrong modes may be why the server had to be saved as an archive.
   chmod -R u+rwX . || fail "the files of the backup cannot be made writable"
+  ensure_not_half_restored
   [ -z "$(find . -maxdepth 6 -name 'ibdata1.qp' -o -name 'backup-my.cnf.qp')" ] ||
     fail_unconverted "the files of the backup are compressed by qpress: run \`find FOLDER -name '*.qp' -execdir qpress -d {} . ';' -delete\`, and name FOLDER"
   [ -z "$(find . -maxdepth 6 -name 'ibdata1.delta')" ] ||
@@ -138,6 +145,7 @@ start_snapshot() {
   [ "$(echo "$found" | wc -l)" -eq 1 ] || found=$(echo "$found" | grep -F "/$pod/")
   [ -f "$found" ] || fail "the snapshot does not contain exactly one data directory"
   cd "${found%/*}" || fail "the snapshot cannot be read"
+  ensure_not_half_restored
   # Another program may have taken it without a lock.
   [ -n "$pod" ] || { recover; return; }
   engine_files | adopt || fail "the files of the snapshot cannot be moved"

@@ -1,5 +1,6 @@
 datadir=$1; shift
 refuse() { echo "kubectl-mariadb: refused: $*"; exit 3; }
+[ ! -d "$datadir/ibtmp1" ] || refuse "a physical restore has left the data incomplete, and must be repeated (MDB199)"
 [ -d "$datadir/mysql" ] && [ -e "$datadir/ibdata1" ] || refuse "$datadir contains no database"
 [ ! -e "$datadir/grastate.dat" ] || [ -s "$datadir/grastate.dat" ] || refuse "grastate.dat is empty: a state transfer never completed"
 for mark in sst_in_progress .sst; do

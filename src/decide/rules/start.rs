@@ -73,8 +73,9 @@ tables may be missing or truncated, or other members may \
 still have the old data.
 
 Run `kubectl mariadb operation resume`. If you gave the restore up, repeat it. To get the old \
-data back instead, restore the file `data` on the PVC that the restore has named \
-`POD-before-TIME`, also with `--method physical`.";
+data back instead, restore the file `data` on the PVC that the interrupted restore has named \
+`POD-before-TIME`, also with `--method physical`. If the restore had not replaced any file \
+yet, `start` or `galera recover` works too.";
 
     WRONG_ARCHITECTURE = "MDB170", Error, "The image does not fit the CPU architecture of the node",
     "The node cannot execute the program of the image (`exec format error`). The image was built \

@@ -48,6 +48,23 @@ pub(super) fn add_next_commands(context: &VerdictContext, findings: &mut Vec<Fin
 
     super::kubernetes::denied_probes::lead_with_denied_probes(context, findings);
     operation::put_operation_command_first(context, findings);
+    point_to_given_up_restore(context, findings);
+}
+
+/// The usual ways to start a cluster fail on half-replaced data.
+fn point_to_given_up_restore(context: &VerdictContext, findings: &mut [Finding]) {
+    let journal = context.snapshot.objects.journal_summary.known();
+    if journal.is_some_and(|it| it.is_replacement_given_up && it.unfinished_operation.is_none())
+        && context.responding_servers().next().is_none()
+        && let Some(first) = findings
+            .first_mut()
+            .filter(|it| it.rule.severity == Severity::Error && it.start_error.is_none())
+    {
+        first.summary += "; a physical restore was given up, and may have left the data incomplete";
+        first
+            .next_commands
+            .insert(0, Verb::Explain.command(start::RESTORE_INCOMPLETE.code));
+    }
 }
 
 fn repair_commands(context: &VerdictContext, finding: &Finding) -> Vec<NextCommand> {

@@ -29,6 +29,9 @@ pub struct DataDirState {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "empty")]
     pub is_empty: bool,
+    /// Whether a physical restore has begun to replace the files, and has not finished.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_half_restored: bool,
     pub grastate: StateFile<Grastate>,
     pub gvwstate: StateFile<Gvwstate>,
     /// The marker files of a running or interrupted SST that exist in the data directory:

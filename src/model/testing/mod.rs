@@ -567,6 +567,7 @@ pub(crate) fn running_server_disk(galera: Option<&GaleraState>) -> DataDirState 
         checked_at: noon(),
         datadir: "/var/lib/mysql".to_owned(),
         has_mysql_schema: true,
+        is_half_restored: false,
         is_empty: false,
         grastate: grastate.map_or(StateFile::Absent, StateFile::Parsed),
         gvwstate: gvwstate.map_or(StateFile::Absent, StateFile::Parsed),

@@ -129,3 +129,20 @@ fn a_statement_with_a_string_is_in_double_quotes_unless_the_shell_would_expand_i
     assert_eq!(shell_quote_if_needed("SET a='b'"), r#""SET a='b'""#);
     assert_eq!(shell_quote_if_needed("SET a='$b'"), r"'SET a='\''$b'\'''");
 }
+
+#[test]
+fn a_formatted_command_does_not_get_its_flags_again_when_it_is_quoted() {
+    let flags = InheritedFlags {
+        namespace: Some("shop".to_owned()),
+        impersonation: vec!["--as".to_owned(), "viewer".to_owned()],
+        ..InheritedFlags::default()
+    };
+    let text = format!(
+        "run `{}`",
+        flags.format_command(&NextCommand::plugin("status db"), "shop")
+    );
+    assert_eq!(
+        flags.add_to_quoted_commands(&text),
+        "run `kubectl mariadb status db -n shop --as viewer`"
+    );
+}

@@ -100,7 +100,7 @@ impl SharedWorld {
                 world.backups.files.insert(file, (part.0, Some(text)));
                 Ok(String::new())
             }
-            "try_volumes" | "finish" => Ok(String::new()),
+            "try_volumes" | "allow_start" | "finish" => Ok(String::new()),
             "give_files" => return self.send_to_peer(exec, &script, "files", "").await,
             "archive" => Ok(self.lock().archive_datadir(&set, &job, &file)),
             "replace" => {

@@ -1,12 +1,13 @@
 //! Ends the wait for a pod whose fault no waiting clears.
 
 use crate::decide::age::seconds_since;
-use crate::decide::evidence::start_fault::upgrade_to_rejoin;
+use crate::decide::evidence::start_fault::{logged_failure, upgrade_to_rejoin};
 use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::goal::Goal;
 use crate::decide::logins::reset_command;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
+use crate::decide::rules::start::RESTORE_INCOMPLETE;
 use crate::model::cluster::member_lookup::responding_server;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::{Container, Event, Pod};
@@ -46,6 +47,23 @@ impl Operation {
                 })?;
 
             let name = &snapshot.target.name;
+            if let Some(failure) = logged_failure(snapshot, *ordinal)
+                .filter(|it| it.cause == Some(LoggedFailureCause::RestoreIncomplete))
+            {
+                let summary = format!("{} does not start: {}", pod.name, failure.explain());
+                let way_out = if self.can_abort() && !self.is_aborting {
+                    Verb::Abort
+                } else {
+                    Verb::GiveUp
+                };
+                return Some(
+                    Refusal::new(&RESTORE_INCOMPLETE, summary)
+                        .with_evidence([
+                            "end this operation, and then repeat the restore".to_owned()
+                        ])
+                        .suggest(way_out, name),
+                );
+            }
             let summary = format!("{} does not become Ready: {fault}", pod.name);
             let refusal = Refusal::new(&rules::DOES_NOT_COME_UP, summary);
             if let Some(upgrade) = upgrade_to_rejoin(snapshot, *ordinal) {

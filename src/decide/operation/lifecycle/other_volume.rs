@@ -286,6 +286,7 @@ mod tests {
         edited.target_workload_mut().update_revision += "2";
         let mut earlier = begun_on(&plain);
         earlier.memo.data_locations.clear();
+        earlier.started_at += 1.minutes();
         assert!(!is_refused(&earlier, &plain));
 
         for (mut operation, now) in [

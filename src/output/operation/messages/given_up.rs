@@ -64,6 +64,11 @@ impl OperationMessages<'_> {
         let verb = self.original_command_name();
         let set = &self.target.name;
 
+        let how = if by_hand.alternatives.is_empty() {
+            "run the commands below in this order"
+        } else {
+            "follow one of the two lines that begin with \"if\""
+        };
         let message = if is_dry_run {
             format!(
                 "The lock of the unfinished {verb} of {set} would be removed. Nothing was changed."
@@ -71,7 +76,7 @@ impl OperationMessages<'_> {
         } else {
             format!(
                 "The lock of the unfinished {verb} of {set} is removed; nothing else was changed. The record is in configmap/{config_map_name}, \
-                 key {GIVEN_UP_OPERATION_KEY}. To finish by hand, run the commands below in this order."
+                 key {GIVEN_UP_OPERATION_KEY}. To finish by hand, {how}."
             )
         };
 

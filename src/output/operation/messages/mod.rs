@@ -449,7 +449,7 @@ impl OperationMessages<'_> {
         };
         report.notes.extend(saved.map(|it| {
             format!(
-                "The former volume may be half restored. Whatever the restore has saved is in {it}."
+                "The former volume may be half restored. If the restore has saved anything, that is in {it}."
             )
         }));
         OperationOutput::Ended(report)

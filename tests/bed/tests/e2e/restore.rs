@@ -481,12 +481,15 @@ pub fn keeps_servers_off_partial_data(stage: &TestStage) -> Result<()> {
         sleep 2; kubectl exec "$pod" -- sh -c 'cd /var/lib/mysql; mkdir -p shop/t.MYI/x; chown -R --reference=ibdata1 shop'
         kubectl mariadb restore db --from base --method physical 2>&1 | tee log
         kubectl mariadb operation abort db --give-up | tee advice
+        kubectl mariadb status db | grep 'explain MDB199'
         kubectl scale "$workload" --replicas="$count"
-        for _ in $(seq 30); do kubectl mariadb status db >status || true; grep 'physical restore' status && break; sleep 1; done
-        if kubectl mariadb sql db --on "$(kubectl get pods -o name | grep /db- | head -n 1 | cut -d/ -f2)" -e 'DO 0'; then exit 1; fi
-        grep 'physical restore' status
+        for _ in $(seq 30); do kubectl mariadb status db >status || true; tr -s ' \n' ' ' <status | grep 'has not finished replacing' && break; sleep 1; done
+        if kubectl mariadb sql db --on "$(kubectl get pods -o name | grep /db- | head -n 1 | cut -d/ -f2)" -e 'SELECT 1'; then exit 1; fi
+        tr -s ' \n' ' ' <status | grep 'has not finished replacing'
         grep 'PVC db-restore-' advice
-        kubectl mariadb restore db --from base --method physical --replicas "$count"
+        kubectl mariadb restore db --from base --method physical --replicas "$count" | grep 'of an earlier restore'
+        archive=$(kubectl get pvc -o name | grep -o 'db-0-before.*' | tail -n 1)
+        kubectl mariadb restore db --from "pvc/$archive/data" --method physical 2>&1 | grep 'incomplete data'
         kubectl mariadb sql db -e 'SELECT * FROM shop.t'"#;
     run_in_shell(stage, script, &[0]).map(drop)
 }

@@ -44,7 +44,7 @@ use crate::decide::operation::plan::{Decision, StartedStep, Step, StepId};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 
 use crate::decide::operation::plan::physical_restore::{
-    PhysicalRestoreAction, RestorePoint, RestoreVolumes,
+    PhysicalRestoreAction, RESTORE_ID_LABEL, RestorePoint, RestoreVolumes,
 };
 pub use begin::PhysicalRestoreRequest;
 use starting::RolesBeforeRestore;
@@ -99,6 +99,9 @@ pub struct PhysicalRestore {
     /// The server that had every transaction before the restore, if that is known.
     #[serde(rename = "newest")]
     most_advanced_server: Option<Ordinal>,
+    /// The members whose first archive has what an earlier restore left incomplete.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    half_restored_members: Vec<Ordinal>,
     /// The progress of bootstrapping the Galera cluster on the restored data.
     #[serde(rename = "bootstrap")]
     pub bootstrap_progress: BootstrapProgress,
@@ -134,6 +137,7 @@ impl PhysicalRestore {
             absent_users: Vec::new(),
             phase: PhysicalRestorePhase::NotStarted,
             old_data_archive_count: 0,
+            half_restored_members: Vec::new(),
             most_advanced_server,
             bootstrap_progress: BootstrapProgress::default(),
         };
@@ -186,6 +190,11 @@ impl PhysicalRestore {
     pub fn follow_up_commands(&self) -> Vec<NextCommand> {
         let split_words = |line: String| line.split(' ').map(str::to_owned).collect();
 
+        if !self.half_restored_members.is_empty() {
+            return vec![NextCommand::Kubectl(split_words(format!(
+                "get pvc -l {RESTORE_ID_LABEL}"
+            )))];
+        }
         let mut next_commands = Vec::new();
         // Only the user knows which of several archives has the rows that matter.
         if self.old_data_archive_count > 1 {
@@ -228,6 +237,11 @@ impl PhysicalRestore {
             return;
         }
 
+        self.half_restored_members = files
+            .iter()
+            .filter(|(_, it)| it.is_half_restored)
+            .map(|(member, _)| *member)
+            .collect();
         if self.server_to_copy_accounts_from.is_none() {
             self.roles.is_galera |= files
                 .values()
@@ -412,6 +426,15 @@ impl Procedure for PhysicalRestore {
             .map(|ordinal| self.old_data_location(*ordinal))
             .collect();
         let old_data_remark = match self.most_advanced_server {
+            _ if !self.half_restored_members.is_empty() => format!(
+                "The old data is on the PVCs named POD-before-TIME of an earlier restore, which was interrupted: keep those. The new archives ({}) have only incomplete data of {}.",
+                places.join(", "),
+                snapshot.pod_list(&self.half_restored_members)
+            ),
+            Some(newest) if self.phase < PhysicalRestorePhase::TemporaryPvcsDeleted => format!(
+                "The old data is in {}. Keep it: it may be the only copy.",
+                self.old_data_location(newest)
+            ),
             Some(newest) => {
                 format!(
                     "The old data is in {}. You can restore it, or delete the PVCs of all archives.",
