@@ -206,6 +206,11 @@ impl DataLocation {
             && (&self.pod_uid, self.running_since) == (&other.pod_uid, other.running_since)
     }
 
+    #[must_use]
+    pub fn is_lasting(&self) -> bool {
+        self.validity == Validity::Lasting
+    }
+
     /// Why `other` may have other data although it matches.
     #[must_use]
     pub fn doubt_about(&self, other: &Self) -> Option<&'static str> {

@@ -118,7 +118,8 @@ overwritten nothing.
 
 Find out who made the change. Then `kubectl mariadb operation resume NAME` shows a new plan, or \
 `kubectl mariadb operation abort NAME` reverts what the operation itself has changed. If the cluster has \
-another volume than at the start of a restore, both are refused: put that volume back, or add `--give-up` to the abort.";
+another volume than at the start of a restore, both are refused: put that volume back, or add `--give-up` to the abort. \
+If the refusal calls that unknown, and you know that volume and folder are the same, add `--same-data`.";
 
     LAST_MEMBER_UNVERIFIED = "MDB713", Error, "The member that stopped last may not have all data",
     "The state files of the member that stopped last do not show a clean stop at the highest \

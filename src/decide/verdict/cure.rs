@@ -61,9 +61,7 @@ fn point_to_given_up_restore(context: &VerdictContext, findings: &mut [Finding])
             .filter(|it| it.rule.severity == Severity::Error && it.start_error.is_none())
     {
         first.summary += "; a physical restore was given up, and may have left the data incomplete";
-        first
-            .next_commands
-            .insert(0, Verb::Explain.command(start::RESTORE_INCOMPLETE.code));
+        first.next_commands = vec![Verb::Explain.command(start::RESTORE_INCOMPLETE.code)];
     }
 }
 

@@ -250,8 +250,7 @@ fn describe_changes(snapshot: &Snapshot, operation: &Operation) -> Vec<String> {
     }
     if let Task::PhysicalRestore(replacing) = &operation.task {
         if replacing.may_be_partly_replaced() {
-            let partial =
-                "data directories: may be partly replaced; a server does not start on one that is";
+            let partial = "data directories: may be partly replaced, so start no server on them";
             lines.push(partial.to_owned());
         }
         lines.extend(operation.task.final_remarks(snapshot));

@@ -198,9 +198,10 @@ reason,
         }) {
             Some("a PVC has changed")
         } else {
-            present
-                .iter()
-                .find_map(|it| it.doubt_about(&DataLocation::UNRECORDED))
+            let mounted =
+                DataLocation::of_members(snapshot, self.memo.original_ordinal_range, false, None);
+            (!mounted.iter().all(DataLocation::is_lasting))
+                .then_some("a PVC cannot be read, or subPathExpr has a variable")
         }
     }
 
@@ -294,6 +295,7 @@ mod tests {
             (begun_on(&plain), &unreadable),
             (begun_on(&variable), &variable),
             (begun_on(&plain), &on_volumes(["x", "b", "c"])),
+            (earlier.clone(), &variable),
             (earlier, &edited),
         ] {
             assert_eq!(
