@@ -47,6 +47,8 @@ use waiting::START_TIMEOUT;
 const READ_FILES_TIMEOUT: Duration = Duration::from_secs(45);
 /// The time limit for the deletion of a Job and its pod.
 const DELETION_TIMEOUT: Duration = Duration::from_secs(30);
+/// For how long the wait for an earlier Job is not reported.
+const SILENT_WAIT: Duration = Duration::from_secs(10);
 /// How many lines of a helper pod's log are read. Recovering a Galera position prints a few dozen.
 const LOG_LINES: i64 = 2000;
 const MAX_OUTPUT_BYTES: usize = 1 << 20;
@@ -165,6 +167,7 @@ impl<'a> HelperRunner<'a> {
         let started_at = Instant::now();
         for helper in helpers {
             let limit = helper.kind.max_lifetime() + DELETION_TIMEOUT;
+            let mut is_announced = false;
             loop {
                 match read_object(self.api, ResourceKind::Jobs, self.namespace, &helper.name).await
                 {
@@ -180,6 +183,13 @@ impl<'a> HelperRunner<'a> {
                         if started_at.elapsed() > limit =>
                     {
                         return Err(denied);
+                    }
+                    Ok(_) if !is_announced && started_at.elapsed() > SILENT_WAIT => {
+                        is_announced = true;
+                        self.api.log_notice(&format!(
+                            "waiting for the earlier Job {} to end",
+                            helper.name
+                        ));
                     }
                     Ok(job) if started_at.elapsed() > START_TIMEOUT => {
                         Box::pin(self.wait_for_earlier_pod(helper, &job)).await?;

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
-use crate::decide::helper::variables::changeable_variables;
+use crate::decide::helper::variables::sub_path_variables;
 use crate::model::cluster::folders::{FolderContents, StorageMedium, find_mount, is_same_path};
 use crate::model::cluster::member_lookup::member_pod;
 use crate::model::cluster::snapshot::Snapshot;
@@ -131,9 +131,14 @@ impl DataLocation {
         let folder = mount
             .filter(|_| is_reported)
             .and_then(|it| data.path.strip_prefix(it.path.trim_end_matches('/')));
+        // An outdated pod may define a variable differently from the template.
+        let is_outdated = pod
+            .and_then(|it| it.revision.as_ref())
+            .is_some_and(|it| *it != snapshot.target_workload().update_revision);
+        let may_change = |name: &String| is_outdated || !layout.pod_name_variables.contains(name);
         // A physical restore compares the values of the variables instead.
         let validity = if !by_template
-            && mount.is_some_and(|it| !changeable_variables(layout, it).is_empty())
+            && mount.is_some_and(|it| sub_path_variables(it).iter().any(may_change))
         {
             Validity::Container
         } else if matches!(storage, Storage::Claim { .. })

@@ -8,6 +8,15 @@ use crate::model::cluster::snapshot::Snapshot;
 use crate::model::kubernetes::ordinal_range::OrdinalRange;
 use crate::model::kubernetes::{Claim, VolumeSource, Workload};
 
+/// The label on the PVCs that a restore creates. Its value is the restore's ID.
+pub const RESTORE_ID_LABEL: &str = "kubectl-mariadb/restore";
+
+/// Lists the PVCs of physical restores, among them the archives of the old data.
+#[must_use]
+pub fn list_restore_pvcs_command() -> NextCommand {
+    NextCommand::kubectl(&format!("get pvc -l {RESTORE_ID_LABEL}"))
+}
+
 /// Returns the name of the node that holds the data of a PVC.
 ///
 /// A PVC records the node of its first pod, even if its volume is network storage that survives

@@ -8,7 +8,6 @@ use crate::model::kubernetes::{Mount, VolumeSource};
 impl VolumeMount {
     pub(in crate::api) fn to_model(
         &self,
-
         volumes: &[TemplateVolume],
         claim_templates: &[String],
     ) -> Mount {

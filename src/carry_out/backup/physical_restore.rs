@@ -22,12 +22,13 @@ use crate::carry_out::executor::events::enable_restored_events;
 use crate::carry_out::executor::{StepExecutor, scheduled_pod};
 use crate::carry_out::in_pod::{self, PodScriptError};
 use crate::carry_out::relay::{RelayEndpoint, relay_between_pods};
+use crate::decide::data_volume::RESTORE_ID_LABEL;
 use crate::decide::helper::{
     BACKUPS_MOUNT_PATH, HELPER_LABEL, Helper, TemporaryServerVolume, clone_claim_spec,
     exclusive_mount_conflict, parse_server_version, requested_claim_size,
 };
 use crate::decide::operation::plan::physical_restore::{
-    PhysicalRestoreAction, RESTORE_ID_LABEL, RestorePoint, RestoreVolumes,
+    PhysicalRestoreAction, RestorePoint, RestoreVolumes,
 };
 use crate::decide::volumes::shared_claim::reaches_server_files;
 use crate::model::applications::pods::has_ended;

@@ -8,19 +8,18 @@ use crate::api::Api;
 use crate::api::sql::connection::SqlConnection;
 use crate::api::workloads::get_workload_json;
 use crate::api::writes::ChangeFailure;
-use crate::decide::helper::variables::array_items;
 use crate::decide::operation::password::statements::WantedLogin;
 use crate::decide::operation::plan::passwords::AccountChange;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::credentials::PasswordHash;
 use crate::model::credentials::account::{ServerAccount, stored_methods};
-use crate::model::credentials::environment::{ContainerEnvironment, ReferencedData};
+use crate::model::credentials::environment::ContainerEnvironment;
 use crate::model::credentials::{
     CheckedCredential, Credential, CredentialRole, MemberLogin, SecretText, ValueOrigin,
 };
 use crate::model::fact::{Fact, Why};
 use crate::model::quote::quote_string;
-use crate::observe::credentials::{check_credentials, check_login, resolve_with_data};
+use crate::observe::credentials::{check_credentials, check_login, read_server_environment};
 
 pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(20);
 const ER_PARSE_ERROR: u32 = 1064;
@@ -138,16 +137,7 @@ impl<'a> DeclaredPasswords<'a> {
             .await
             .map_err(|it| ChangeFailure::NotRun(it.message))?;
         let pod_spec = &workload["spec"]["template"]["spec"];
-        let container = array_items(&pod_spec["containers"])
-            .find(|it| it["name"] == *set.pod_layout.server_container)
-            .unwrap_or(&Value::Null);
-        let settings = |data: &mut ReferencedData| {
-            let mut environment = ContainerEnvironment {
-                pod_spec,
-                container,
-                data,
-                running: None,
-            };
+        let settings = |environment: &mut ContainerEnvironment| {
             ["DATABASE", "ROOT_HOST"].map(|name| {
                 ["MARIADB", "MYSQL"].iter().find_map(|prefix| {
                     Some(
@@ -159,14 +149,8 @@ impl<'a> DeclaredPasswords<'a> {
                 })
             })
         };
-        let [database, root_host] = resolve_with_data(
-            api,
-            &set.namespace,
-            &mut ReferencedData::default(),
-            READ_TIMEOUT,
-            settings,
-        )
-        .await;
+        let [database, root_host] =
+            read_server_environment(api, set, pod_spec, READ_TIMEOUT, settings).await;
 
         let mut credentials = Vec::from_iter(
             read_settable_credentials(api, snapshot)

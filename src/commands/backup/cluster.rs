@@ -57,9 +57,9 @@ pub(in crate::commands) struct ClusterHandle<'a> {
     pub target: Target,
     pub process: &'a Process,
     pub(super) backup_key: Option<KeySource>,
-    stateful_set: Workload,
+    pub stateful_set: Workload,
     /// The complete StatefulSet, as the API server returned it.
-    workload_json: Value,
+    pub workload_json: Value,
 }
 
 impl<'a> ClusterHandle<'a> {

@@ -21,6 +21,7 @@ use crate::api::Api;
 use crate::api::connect::connect;
 use crate::api::other_writers::find_other_controllers;
 use crate::api::workloads::get_workload;
+use crate::carry_out::backup::physical_restore::sub_path::read_sub_path_digest;
 use crate::carry_out::operation::journal::{JournalHandle, list_operation_journals};
 use crate::carry_out::operation::prepare::{
     missing_information_failure, read_workload_json, wait_for_stale_heartbeat,
@@ -37,6 +38,7 @@ use crate::decide::operation::lifecycle::journal::{LockHolder, Operation, Outcom
 use crate::decide::operation::lifecycle::resumption::{
     lock_held_refusal, unfinished_operation_refusal,
 };
+use crate::decide::operation::lifecycle::task::Task;
 use crate::decide::operation::rolling::upgrade::UpgradeRequest;
 use crate::decide::operation::switchover::outcome::describe_writable_servers;
 use crate::decide::volumes::prune::autoscaler_refusal;
@@ -206,6 +208,17 @@ async fn resume_operation(
     }
     if matches!(&request.verb, TopLevelCommand::Operation(args) if args.verb.confirms_same_data()) {
         operation.confirm_same_data(&snapshot);
+        // A restore that version 0.1.0 began has no digest yet.
+        if let Task::PhysicalRestore(restore) = &mut operation.task
+            && restore.volumes.sub_path_digest.is_none()
+            && !should_abort
+            && !operation.is_aborting
+        {
+            let reading = read_sub_path_digest(api, snapshot.target_workload(), &set_json);
+            restore.volumes.sub_path_digest = Box::pin(reading)
+                .await
+                .map_err(missing_information_failure)?;
+        }
     }
     let mut remaining_plan = match operation.prepare_resume(&snapshot, should_abort) {
         Ok(plan) => Ok(plan),

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::model::kubernetes::{Mount, PodLayout};
+use crate::model::kubernetes::Mount;
 
 /// Sets every environment variable that refers to `metadata.name` to `pod`, the name of the
 /// member's own pod. A helper or bootstrap pod has another name, but start scripts and paths expect
@@ -53,12 +53,10 @@ pub(super) fn copy_sub_path_variables(container: &mut Value, database: &Value, p
     set_pod_name_variables(container, pod);
 }
 
-/// The variables in the `subPathExpr` of `mount` that may have another value at the next start.
+/// The variables in the `subPathExpr` of `mount`.
 #[must_use]
-pub fn changeable_variables(layout: &PodLayout, mount: &Mount) -> Vec<String> {
-    let mut names = referenced_variables(mount.sub_path.as_deref().unwrap_or_default());
-    names.retain(|it| !layout.pod_name_variables.contains(it));
-    names
+pub fn sub_path_variables(mount: &Mount) -> Vec<String> {
+    referenced_variables(mount.sub_path.as_deref().unwrap_or_default())
 }
 
 /// The names of the variables that `text` refers to as `$(NAME)`.

@@ -72,10 +72,10 @@ pod so that the image creates it again.";
 tables may be missing or truncated, or other members may \
 still have the old data.
 
-Run `kubectl mariadb operation resume`. If you gave the restore up, repeat it. To get the old \
-data back instead, restore the file `data` on the PVC that the interrupted restore has named \
-`POD-before-TIME`, also with `--method physical`. If the restore had not replaced any file \
-yet, `start` or `galera recover` works too.";
+If the restore is unfinished, run `kubectl mariadb operation resume`. If you gave it up, repeat \
+it. To get the old data back instead, find its PVC with `kubectl get pvc -l kubectl-mariadb/restore`, \
+and restore `pvc/POD-before-TIME/data`, also with `--method physical`. Each of \
+these replaces the data of all members: if some have served clients since, back those up first.";
 
     WRONG_ARCHITECTURE = "MDB170", Error, "The image does not fit the CPU architecture of the node",
     "The node cannot execute the program of the image (`exec format error`). The image was built \

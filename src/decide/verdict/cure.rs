@@ -8,7 +8,7 @@ mod operation;
 mod pods;
 mod replication;
 
-use crate::decide::data_volume::data_claim_template;
+use crate::decide::data_volume::{data_claim_template, list_restore_pvcs_command};
 use crate::decide::evidence::start_fault::{StartFault, upgrade_to_rejoin};
 use crate::decide::finding::{Finding, NextCommand, Rule, Severity, Verb};
 use crate::decide::rules::{galera as cluster, kubernetes, managers, sessions, start, storage};
@@ -33,6 +33,7 @@ pub(super) fn add_next_commands(context: &VerdictContext, findings: &mut Vec<Fin
         finding.next_commands.splice(position..position, repairs);
     }
 
+    put_failed_start_before_missing_pods(context, findings);
     let with_own_commands = findings.clone();
     for finding in findings
         .iter_mut()
@@ -48,20 +49,18 @@ pub(super) fn add_next_commands(context: &VerdictContext, findings: &mut Vec<Fin
 
     super::kubernetes::denied_probes::lead_with_denied_probes(context, findings);
     operation::put_operation_command_first(context, findings);
-    point_to_given_up_restore(context, findings);
 }
 
-/// The usual ways to start a cluster fail on half-replaced data.
-fn point_to_given_up_restore(context: &VerdictContext, findings: &mut [Finding]) {
-    let journal = context.snapshot.objects.journal_summary.known();
-    if journal.is_some_and(|it| it.is_replacement_given_up && it.unfinished_operation.is_none())
+/// With `OrderedReady`, later pods are missing because an earlier one does not start.
+fn put_failed_start_before_missing_pods(context: &VerdictContext, findings: &mut [Finding]) {
+    let is_symptom = |it: &Finding| it.rule == &kubernetes::POD_MISSING && !has_plugin_command(it);
+    let is_cause = |it: &Finding| it.rule.severity == Severity::Error && it.start_error.is_some();
+    if let Some(symptom) = findings.iter().position(is_symptom)
         && context.responding_servers().next().is_none()
-        && let Some(first) = findings
-            .first_mut()
-            .filter(|it| it.rule.severity == Severity::Error && it.start_error.is_none())
+        && let Some(cause) = findings.iter().position(is_cause)
+        && symptom < cause
     {
-        first.summary += "; a physical restore was given up, and may have left the data incomplete";
-        first.next_commands = vec![Verb::Explain.command(start::RESTORE_INCOMPLETE.code)];
+        findings[symptom..=cause].rotate_right(1);
     }
 }
 
@@ -109,6 +108,7 @@ fn repair_commands(context: &VerdictContext, finding: &Finding) -> Vec<NextComma
                 .collect()
         }
         kubernetes::UNSCHEDULABLE => pods::rebuild_on_new_volume_commands(context, finding),
+        start::RESTORE_INCOMPLETE => vec![list_restore_pvcs_command()],
         start::PROTOCOL_TOO_OLD => Vec::from_iter(
             affected_ordinals(context, finding)
                 .find_map(|it| upgrade_to_rejoin(context.snapshot, it)),

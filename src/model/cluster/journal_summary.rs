@@ -30,9 +30,6 @@ pub struct JournalSummary {
     /// Whether it is a restore in the middle of its swap.
     #[serde(skip)]
     pub is_swapping_tables: bool,
-    /// Whether a physical restore was given up while it replaced files, and no operation has succeeded since.
-    #[serde(skip)]
-    pub is_replacement_given_up: bool,
     #[serde(skip)]
     pub gitops_pauses: Vec<GitOpsPauseSummary>,
 }
@@ -55,7 +52,6 @@ impl JournalSummary {
         Self {
             unfinished_operation: self.unfinished_operation.or(peer.unfinished_operation),
             stop_record: self.stop_record,
-            is_replacement_given_up: self.is_replacement_given_up,
             is_overwriting_databases: self.is_overwriting_databases
                 || peer.is_overwriting_databases,
             is_swapping_tables: self.is_swapping_tables || peer.is_swapping_tables,
@@ -144,5 +140,3 @@ pub fn journal_name(set: &str) -> String {
 pub const LOADING_IN_PLACE_MARK: &str = r#""loading":true"#;
 /// The same, while a restore swaps tables.
 pub const SWAPPING_MARK: &str = r#""swapping":true"#;
-/// Occurs in a stored physical restore from the end of its archive to the end of the replacement.
-pub const REPLACING_MARK: &str = r#""reached":"archived""#;

@@ -15,7 +15,7 @@ use crate::api::{Api, PodRef};
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::credentials::account::{AuthMethod, LoginOutcome, socket_account};
 use crate::model::credentials::discovery::{CredentialDefinitions, find_credentials};
-use crate::model::credentials::environment::{DataKind, ReferencedData};
+use crate::model::credentials::environment::{ContainerEnvironment, DataKind, ReferencedData};
 use crate::model::credentials::{
     CheckedCredential, CheckedCredentials, Credential, CredentialRole, CredentialUse, LoginCheck,
     MemberLogin, PasswordHash, SecretText,
@@ -24,6 +24,8 @@ use crate::model::fact::{Fact, Why};
 use crate::model::image_profile::{
     EMPTY_ROOT_VARIABLES, RANDOM_ROOT_VARIABLES, all_login_variables,
 };
+use crate::model::json::items;
+use crate::model::kubernetes::Workload;
 use crate::model::names::Ordinal;
 
 /// Checks every credential on every member. `limit` applies to each request and exec.
@@ -110,6 +112,30 @@ pub async fn read_declared_credentials(
     let mut reader = Box::pin(CredentialReader::read(api, snapshot, limit)).await;
     Box::pin(reader.complete_from_containers()).await;
     reader.credentials
+}
+
+/// Applies `read` to the environment that the server container of `pod_spec` would get now.
+pub async fn read_server_environment<T>(
+    api: &Api,
+    set: &Workload,
+    pod_spec: &Value,
+    limit: Duration,
+    read: impl Fn(&mut ContainerEnvironment) -> T,
+) -> T {
+    let container = items(&pod_spec["containers"])
+        .iter()
+        .find(|it| it["name"] == *set.pod_layout.server_container)
+        .unwrap_or(&Value::Null);
+    let mut data = ReferencedData::default();
+    resolve_with_data(api, &set.namespace, &mut data, limit, |data| {
+        read(&mut ContainerEnvironment {
+            pod_spec,
+            container,
+            data,
+            running: None,
+        })
+    })
+    .await
 }
 
 /// Repeats `resolve` until `data` has all the Secrets and ConfigMaps that it looks up.

@@ -16,13 +16,9 @@ use crate::decide::data_location::DataLocation;
 use crate::decide::data_volume::may_have_data_from;
 use crate::decide::galera::stop_record::ClusterStopRecord;
 use crate::decide::goal::Goal;
-use crate::decide::operation::lifecycle::journal::{
-    FinishedOperation, GIVEN_UP_OPERATION_KEY, Outcome,
-};
 use crate::failure::{Failure, FailureKind};
 use crate::model::cluster::journal_summary::{
-    GitOpsPauseSummary, JournalSummary, LOADING_IN_PLACE_MARK, REPLACING_MARK, RecordedPeers,
-    SWAPPING_MARK,
+    GitOpsPauseSummary, JournalSummary, LOADING_IN_PLACE_MARK, RecordedPeers, SWAPPING_MARK,
 };
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::fact::{Fact, Why};
@@ -271,22 +267,9 @@ fn parse_summary(config_map: &Value, set: &Workload) -> Result<JournalSummary, W
         is_overwriting_databases: current.contains(LOADING_IN_PLACE_MARK)
             || suspended.contains(LOADING_IN_PLACE_MARK),
         is_swapping_tables: current.contains(SWAPPING_MARK),
-        is_replacement_given_up: is_replacement_given_up(config_map),
         last_backup,
         gitops_pauses,
     })
-}
-
-fn is_replacement_given_up(config_map: &Value) -> bool {
-    let given_up = config_map["data"][GIVEN_UP_OPERATION_KEY].as_str();
-    given_up.is_some_and(|it| it.contains(REPLACING_MARK))
-        && parse_journal_key::<Vec<FinishedOperation>>(config_map, "history").is_ok_and(|history| {
-            let last = history
-                .into_iter()
-                .flatten()
-                .find(|it| it.was_given_up || it.outcome == Outcome::Done);
-            last.is_some_and(|it| it.was_given_up)
-        })
 }
 
 fn parse_journal_key<T: DeserializeOwned>(

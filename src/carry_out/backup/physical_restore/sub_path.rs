@@ -3,55 +3,40 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::PhysicalRestoreStep;
 use crate::api::Api;
-use crate::api::writes::{ChangeFailure, read_object};
-use crate::decide::helper::variables::{array_items, changeable_variables};
-use crate::model::credentials::ValueOrigin;
-use crate::model::credentials::environment::{ContainerEnvironment, ReferencedData};
+use crate::api::writes::ChangeFailure;
+use crate::decide::helper::variables::sub_path_variables;
 use crate::model::fact::Why;
 use crate::model::kubernetes::{VolumeSource, Workload};
 use crate::model::quote::to_hex;
-use crate::observe::credentials::resolve_with_data;
+use crate::observe::credentials::read_server_environment;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A digest of the values that select the server's folders on its PVCs. `None` if no variable does.
-pub async fn read_sub_path_digest(api: &Api, set: &Workload) -> Result<Option<String>, Why> {
-    let layout = &set.pod_layout;
-    let on_claims = layout
+pub async fn read_sub_path_digest(
+    api: &Api,
+    set: &Workload,
+    workload_json: &Value,
+) -> Result<Option<String>, Why> {
+    let on_claims = set
+        .pod_layout
         .mounts
         .iter()
         .filter(|it| it.source == VolumeSource::Claim);
-    let names = Vec::from_iter(on_claims.flat_map(|it| changeable_variables(layout, it)));
+    let names = Vec::from_iter(on_claims.flat_map(sub_path_variables));
     if names.is_empty() {
         return Ok(None);
     }
 
-    let workload = read_object(api, set.kind.into(), &set.namespace, &set.object_name).await?;
-    let pod_spec = &workload["spec"]["template"]["spec"];
-    let container = array_items(&pod_spec["containers"])
-        .find(|it| it["name"] == *layout.server_container)
-        .unwrap_or(&Value::Null);
-    let resolve = |data: &mut ReferencedData| {
-        let mut environment = ContainerEnvironment {
-            pod_spec,
-            container,
-            data,
-            running: None,
-        };
+    let pod_spec = with_pod_fields_as_text(&workload_json["spec"]["template"]);
+    let values = read_server_environment(api, set, &pod_spec, READ_TIMEOUT, |environment| {
         Vec::from_iter(names.iter().map(|it| environment.variable(it)))
-    };
-    let values = resolve_with_data(
-        api,
-        &set.namespace,
-        &mut ReferencedData::default(),
-        READ_TIMEOUT,
-        resolve,
-    )
+    })
     .await;
 
     let mut digest = Sha256::new();
@@ -61,14 +46,34 @@ pub async fn read_sub_path_digest(api: &Api, set: &Workload) -> Result<Option<St
                 "no object that you can read sets {name}, which subPathExpr uses"
             ))
         })?;
-        let text = match value.origin {
-            // It depends on a field of the pod, so only its definition can be compared.
-            ValueOrigin::Container => &container["env"].to_string(),
-            _ => value.text.required()?.reveal(),
-        };
-        digest.update([text, "\0"].concat());
+        digest.update([value.text.required()?.reveal(), "\0"].concat());
     }
     Ok(Some(to_hex(&digest.finalize())))
+}
+
+/// The pod spec of `template`. A variable that only a pod can fill gets the label or annotation
+/// that the template has for it, or else the name of its field.
+fn with_pod_fields_as_text(template: &Value) -> Value {
+    let mut pod_spec = template["spec"].clone();
+    let containers = pod_spec["containers"].as_array_mut().into_iter().flatten();
+    for variable in containers
+        .filter_map(|it| it["env"].as_array_mut())
+        .flatten()
+    {
+        let Some(path) = variable
+            .pointer("/valueFrom/fieldRef/fieldPath")
+            .and_then(Value::as_str)
+        else {
+            continue;
+        };
+        let entry = path
+            .trim_start_matches("metadata.")
+            .trim_end_matches("']")
+            .split_once("['");
+        let declared = entry.and_then(|(map, key)| template["metadata"][map][key].as_str());
+        *variable = json!({"name": variable["name"], "value": declared.unwrap_or(path)});
+    }
+    pod_spec
 }
 
 impl PhysicalRestoreStep<'_> {
@@ -77,11 +82,38 @@ impl PhysicalRestoreStep<'_> {
         if recorded.is_none() {
             return Ok(());
         }
-        let problem = match read_sub_path_digest(self.executor.api, self.snapshot.target_workload()).await {
-Ok(present) if present == *recorded => return Ok(()),
-Ok(_) => "a variable in subPathExpr has changed, and may lead to other data: set it back before you resume".to_owned(),
-Err(why) => format!("the folder of the data is unknown: {why}"),
-};
+        let (executor, set) = (self.executor, self.snapshot.target_workload());
+        let problem = match read_sub_path_digest(executor.api, set, executor.workload_json).await {
+            Ok(present) if present == *recorded => return Ok(()),
+            Ok(_) => "a variable in subPathExpr has changed, and may lead to other data: \
+                      set it back before you resume"
+                .to_owned(),
+            Err(why) => format!("the folder of the data is unknown: {why}"),
+        };
         Err(ChangeFailure::Rejected(problem))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pod_field_has_the_value_from_the_template_or_its_own_name() {
+        for (path, expected) in [
+            ("metadata.name", "metadata.name"),
+            ("metadata.labels['a.io/dir']", "blue"),
+            ("metadata.labels['index']", "metadata.labels['index']"),
+        ] {
+            let variable = json!({"name": "DIR", "valueFrom": {"fieldRef": {"fieldPath": path}}});
+            let pod_spec = with_pod_fields_as_text(&json!({
+                "metadata": {"labels": {"a.io/dir": "blue"}},
+                "spec": {"containers": [{"env": [variable]}]},
+            }));
+            assert_eq!(
+                pod_spec["containers"][0]["env"],
+                json!([{"name": "DIR", "value": expected}])
+            );
+        }
     }
 }

@@ -6,7 +6,6 @@ pub(super) mod logical;
 use std::path::Path;
 
 use crate::api::Api;
-use crate::api::workloads::get_workload;
 use crate::carry_out::backup::physical_restore::sub_path::read_sub_path_digest;
 use crate::carry_out::operation::prepare::missing_information_failure;
 use crate::cli::CommandLine;
@@ -164,10 +163,13 @@ async fn prepare_physical_restore(
         .find(|set| set.name != site.target.name && set.replicas > 0)
         .map(|set| set.name.clone());
 
-    let workload = get_workload(&site.api, &site.target.namespace, &site.target.name).await?;
-    let sub_path_digest = Box::pin(read_sub_path_digest(&site.api, &workload))
-        .await
-        .map_err(missing_information_failure)?;
+    let sub_path_digest = Box::pin(read_sub_path_digest(
+        &site.api,
+        &site.stateful_set,
+        &site.workload_json,
+    ))
+    .await
+    .map_err(missing_information_failure)?;
 
     let local_copy =
         if peer_stateful_set.is_none() && args.cluster_change.write.dry_run == DryRun::None {

@@ -1,6 +1,7 @@
 //! Ends the wait for a pod whose fault no waiting clears.
 
 use crate::decide::age::seconds_since;
+use crate::decide::data_volume::list_restore_pvcs_command;
 use crate::decide::evidence::start_fault::{logged_failure, upgrade_to_rejoin};
 use crate::decide::finding::{NextCommand, Verb};
 use crate::decide::goal::Goal;
@@ -51,16 +52,24 @@ impl Operation {
                 .filter(|it| it.cause == Some(LoggedFailureCause::RestoreIncomplete))
             {
                 let summary = format!("{} does not start: {}", pod.name, failure.explain());
+                let refusal = Refusal::new(&RESTORE_INCOMPLETE, summary);
+                let advice =
+                    "repeat `restore --method physical`, from the backup or from the old data";
+                if matches!(self.task, Task::StartServers(_)) && !self.is_aborting {
+                    return Some(
+                        refusal
+                            .with_evidence([advice.to_owned()])
+                            .with_command(list_restore_pvcs_command()),
+                    );
+                }
                 let way_out = if self.can_abort() && !self.is_aborting {
                     Verb::Abort
                 } else {
                     Verb::GiveUp
                 };
                 return Some(
-                    Refusal::new(&RESTORE_INCOMPLETE, summary)
-                        .with_evidence([
-                            "end this operation, and then repeat the restore".to_owned()
-                        ])
+                    refusal
+                        .with_evidence([format!("end this operation; then {advice}")])
                         .suggest(way_out, name),
                 );
             }

@@ -109,10 +109,10 @@ pub fn plan_manual_completion(snapshot: &Snapshot, journal: Option<&Journal>) ->
         builder.push_commands_to_finish(journal, is_same_data);
         builder.commands
     });
-    let data = operation.map_or(Ok(PresentData::Same), |it| it.identify_data(snapshot));
-    let (mut commands, alternatives) = match data
-        .unwrap_or_else(|why| PresentData::Unknown(format!("the PVCs cannot be read: {why}")))
-    {
+    let data = operation.map_or(PresentData::Same, |it| {
+        it.identify_data_to_give_up(snapshot)
+    });
+    let (mut commands, alternatives) = match data {
         PresentData::Same => (on_same_data, Vec::new()),
         // Another volume can be a copy of the half-restored one.
         PresentData::Other(reason) | PresentData::Unknown(reason) => {
@@ -252,6 +252,12 @@ fn describe_changes(snapshot: &Snapshot, operation: &Operation) -> Vec<String> {
         if replacing.may_be_partly_replaced() {
             let partial = "data directories: may be partly replaced, so start no server on them";
             lines.push(partial.to_owned());
+        }
+        if replacing.has_disabled_events() {
+            let events = "scheduled events that were enabled in the backup: disabled, with \
+                          originator 0 in SHOW EVENTS; for each, run ALTER DEFINER = ITS_DEFINER \
+                          EVENT NAME ENABLE on one writable server";
+            lines.push(events.to_owned());
         }
         lines.extend(operation.task.final_remarks(snapshot));
         lines.extend(replacing.describe_staging_pvc());

@@ -184,6 +184,8 @@ impl Intent {
             (Self::Upgrade(request), _) => {
                 request.image.is_some() && unfinished.goal == Goal::Upgrade
             }
+            // It starts the servers itself, and takes over the stop record.
+            (Self::PhysicalRestore(_), Task::StartServers(_)) => true,
             _ if self.goal().repairs_start() => unfinished.yields_to_repair(),
             (Self::Failover(_), Task::Switchover(old)) => old.is_failover_before_promotion(),
             _ => false,

@@ -1,6 +1,7 @@
 //! Keeps an unfinished restore, and its abort, away from data for which it was not confirmed.
 
 use super::journal::Operation;
+use super::task::Task;
 use crate::decide::data_location::DataLocation;
 use crate::decide::data_volume::is_provisioned_after;
 use crate::decide::finding::Verb;
@@ -25,22 +26,65 @@ impl Operation {
     pub(super) fn other_volume_refusal(&self, snapshot: &Snapshot) -> Result<Option<Refusal>, Why> {
         let name = &snapshot.target.name;
         let refusal = match self.identify_data(snapshot)? {
-PresentData::Same => return Ok(None),
-PresentData::Other(summary) => Refusal::new(&CHANGED_OUTSIDE, summary).with_evidence([
-"to resume or abort it, get the pods back on the former volume; to keep the present data, give up".to_owned()
-]).suggest(Verb::GiveUp, name),
-PresentData::Unknown(reason) => Refusal::new(&CHANGED_OUTSIDE, format!("it is unknown whether {name} has the data on which the restore began")).with_evidence([
-reason,
-"if it has that data, add --same-data to `operation resume` or `operation abort`".to_owned(),
-"if it has other data, get the pods back on the former volume first, or keep the present data with `operation abort --give-up`".to_owned(),
-]).suggest_plugin_command(&format!("operation show {name}")),
-};
+            PresentData::Same => return Ok(None),
+            PresentData::Other(summary) => {
+                let advice = "to resume or abort it, get the pods back on the former volume; \
+                              to keep the present data, give up";
+                Refusal::new(&CHANGED_OUTSIDE, summary)
+                    .with_evidence([advice.to_owned()])
+                    .suggest(Verb::GiveUp, name)
+            }
+            PresentData::Unknown(reason) => {
+                let summary =
+                    format!("it is unknown whether {name} has the data on which the restore began");
+                let if_same = "if it has that data, add --same-data to `operation resume` or \
+                               `operation abort`";
+                let if_other = "if it has other data, get the pods back on the former volume \
+                                first, or keep the present data with `operation abort --give-up`";
+                Refusal::new(&CHANGED_OUTSIDE, summary)
+                    .with_evidence([reason, if_same.to_owned(), if_other.to_owned()])
+                    .suggest_plugin_command(&format!("operation show {name}"))
+            }
+        };
         Ok(Some(refusal))
+    }
+
+    /// This refusal ends the operation, so it offers neither resume nor abort.
+    pub(super) fn other_volume_refusal_before_first_step(
+        &self,
+        snapshot: &Snapshot,
+    ) -> Result<Option<Refusal>, Why> {
+        let (PresentData::Other(reason) | PresentData::Unknown(reason)) =
+            self.identify_data(snapshot)?
+        else {
+            return Ok(None);
+        };
+        let name = &snapshot.target.name;
+        let summary = format!("{name} may have other data than when the restore was planned");
+        let advice = "check that it has the data that you want to replace, then repeat the restore";
+        Ok(Some(
+            Refusal::new(&CHANGED_OUTSIDE, summary)
+                .with_evidence([reason, advice.to_owned()])
+                .suggest_plugin_command(&format!("status {name}")),
+        ))
+    }
+
+    /// Only the steps of a physical restore compare the variables of `subPathExpr`.
+    pub(super) fn identify_data_to_give_up(&self, snapshot: &Snapshot) -> PresentData {
+        let has_variables =
+            matches!(&self.task, Task::PhysicalRestore(it) if it.volumes.sub_path_digest.is_some());
+        match self.identify_data(snapshot) {
+            Ok(PresentData::Same) if has_variables => PresentData::Unknown(
+                "a variable in subPathExpr selects the folder, and may have changed".to_owned(),
+            ),
+            Ok(data) => data,
+            Err(why) => PresentData::Unknown(format!("the PVCs cannot be read: {why}")),
+        }
     }
 
     /// # Errors
     /// The PVCs cannot be read at the moment.
-    pub(super) fn identify_data(&self, snapshot: &Snapshot) -> Result<PresentData, Why> {
+    fn identify_data(&self, snapshot: &Snapshot) -> Result<PresentData, Why> {
         if !self.is_restore() {
             return Ok(PresentData::Same);
         }
@@ -88,7 +132,15 @@ reason,
 
         let doubt = older.into_iter().find_map(|now| {
             let matching = original.iter().filter(|it| it.matches(now));
-            match matching.map(|it| it.doubt_about(now)).min() {
+            // A variable that was the pod's name may have another definition by now.
+            let new_doubt = |it| {
+                now.doubt_about(it)
+                    .filter(|_| self.goal == Goal::LogicalRestore)
+            };
+            match matching
+                .map(|it| it.doubt_about(now).or_else(|| new_doubt(it)))
+                .min()
+            {
                 Some(doubt) => doubt.map(str::to_owned),
                 None => Some(format!("a member is now on {now}")),
             }
@@ -311,16 +363,34 @@ mod tests {
             assert_eq!(operation.identify_data(&now), Ok(PresentData::Same));
         }
 
-        variable
+        let mut by_name = variable.clone();
+        by_name
             .target_workload_mut()
             .pod_layout
             .pod_name_variables
             .push("DIR".to_owned());
-        assert!(!is_refused(&begun_on(&variable), &variable));
+        let operation = begun_on(&by_name);
+        assert!(!is_refused(&operation, &by_name));
+        assert!(is_refused(&operation, &variable));
+        by_name.target_workload_mut().update_revision += "2";
+        assert!(is_refused(&operation, &by_name));
 
         let (mut operation, other) = (begun_on(&plain), on_volumes(["x", "y", "z"]));
         operation.confirm_same_data(&with_new_pods(&other, 3));
         assert!(is_refused(&operation, &other));
+    }
+
+    #[test]
+    fn a_refusal_before_the_first_step_has_its_reason_and_a_way_to_continue() {
+        let now = with_new_pods(&on_volumes(["x", "b", "c"]), 3);
+        let text = format!(
+            "{:?}",
+            begun_on(&on_volumes(["a", "b", "c"])).decide_next(&now)
+        );
+        assert!(
+            text.contains("pv/x") && text.contains("repeat the restore"),
+            "{text}"
+        );
     }
 
     #[test]

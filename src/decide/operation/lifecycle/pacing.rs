@@ -79,12 +79,12 @@ impl Operation {
     /// # Errors
     /// Required information about the cluster could not be read.
     pub fn decide_next(&self, snapshot: &Snapshot) -> Result<Decision, Why> {
-        if let Some(mut refusal) = self.other_volume_refusal(snapshot)? {
-            if self.started_steps.is_empty() {
-                // The refusal ends the operation, so there is nothing to resume.
-                refusal.evidence.clear();
-                refusal.suggested_commands.clear();
-            }
+        let refusal = if self.started_steps.is_empty() {
+            self.other_volume_refusal_before_first_step(snapshot)?
+        } else {
+            self.other_volume_refusal(snapshot)?
+        };
+        if let Some(refusal) = refusal {
             return Ok(Decision::Refuse(refusal));
         }
         let decision = self.decide_by_procedure(snapshot)?;

@@ -10,9 +10,6 @@ use crate::decide::backup::route::MemberTrafficEncryption;
 use crate::model::backup::BackupDescription;
 use crate::model::names::Ordinal;
 
-/// The label on the PVCs that a restore creates. Its value is [`RestoreVolumes::restore_id`].
-pub const RESTORE_ID_LABEL: &str = "kubectl-mariadb/restore";
-
 /// The backup to restore, and the time up to which binary logs are applied.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

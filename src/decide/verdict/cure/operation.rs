@@ -4,7 +4,7 @@ use crate::decide::evidence::start_fault::upgrade_to_rejoin;
 use crate::decide::finding::{Finding, NextCommand, Verb};
 use crate::decide::galera::signs::has_signs_of_galera;
 use crate::decide::goal::Goal;
-use crate::decide::rules::{galera, kubernetes, replication, unreadable};
+use crate::decide::rules::{galera, kubernetes, replication, start, unreadable};
 use crate::decide::verdict::context::VerdictContext;
 
 /// If an operation is unfinished, makes the command that resumes or ends it the first suggestion.
@@ -31,7 +31,7 @@ pub(super) fn put_operation_command_first(context: &VerdictContext, findings: &m
         None if is_restore && context.snapshot.is_scaled_to_zero() => {
             NextCommand::plugin(&format!("start {name}"))
         }
-        None if command == resume && must_be_cured_first(context, &findings[0]) => return,
+        None if command == resume && must_be_cured_first(context, findings) => return,
         None if command == resume && would_resume_wait_forever(context, findings) => {
             Verb::GiveUp.command(name)
         }
@@ -48,12 +48,18 @@ pub(super) fn put_operation_command_first(context: &VerdictContext, findings: &m
 }
 
 /// Whether the operation waits for a start that fails, and gives way to the command that cures it.
-fn must_be_cured_first(context: &VerdictContext, finding: &Finding) -> bool {
+fn must_be_cured_first(context: &VerdictContext, findings: &[Finding]) -> bool {
+    let finding = &findings[0];
+    let mut causes = findings
+        .iter()
+        .filter_map(|it| it.start_error.as_ref()?.rule);
+    let is_half_restored = causes.any(|it| it == &start::RESTORE_INCOMPLETE);
     match unfinished_operation_goal(context) {
         Some(Goal::LogicalRestore) => finding
             .next_commands
             .first()
             .is_some_and(|it| it.is_plugin() && it.words()[0] == "repair"),
+        Some(Goal::Start) if is_half_restored => true,
         Some(Goal::Start | Goal::Restart) => {
             [&kubernetes::PROBE_DENIED, &unreadable::WRONG_PASSWORD].contains(&finding.rule)
                 && !has_signs_of_galera(context.snapshot, None)

@@ -7,6 +7,7 @@ use uuid::Uuid;
 use crate::decide::advice::SpecChange;
 use crate::decide::finding::{Finding, NextCommand};
 use crate::decide::rules::galera as rule;
+use crate::decide::rules::start::RESTORE_INCOMPLETE;
 use crate::model::galera::recovered::LastStartOutcome;
 use crate::model::kubernetes::PodManagement;
 use crate::model::names::Ordinal;
@@ -176,7 +177,16 @@ fn check_interrupted_state_transfers(context: &VerdictContext) -> Option<Finding
             join_with_and(&names)
         ),
     );
-    let finding = with_state_file_evidence(context, finding, is_incomplete);
+    let mut finding = with_state_file_evidence(context, finding, is_incomplete);
+    for (member, _) in members_not_accepting_sql(context).filter(|(_, it)| it.is_half_restored) {
+        finding = finding.with_evidence(
+            format!("data of {}", context.pod_name(member)),
+            format!(
+                "a physical restore has not finished replacing it ({})",
+                RESTORE_INCOMPLETE.code
+            ),
+        );
+    }
     (!names.is_empty()).then(|| finding.with_pods(names))
 }
 

@@ -10,6 +10,7 @@ use crate::decide::operation::lifecycle::journal::{Journal, Operation};
 use crate::decide::operation::procedure::OperationSummary;
 use crate::decide::refusal::Refusal;
 use crate::decide::rules::operations as rules;
+use crate::decide::rules::start::RESTORE_INCOMPLETE;
 use crate::failure::Exit;
 use crate::model::cluster::snapshot::Snapshot;
 use crate::model::names::Ordinal;
@@ -191,11 +192,12 @@ impl OperationMessages<'_> {
 
     fn add_resume_command(&self, refusal: Refusal) -> Refusal {
         // A refusal that already suggests `resume` or `abort` knows which one helps: the other may
-        // end in the same refusal.
-        if refusal
-            .suggested_commands
-            .iter()
-            .any(NextCommand::is_about_operation)
+        // end in the same refusal. No attempt starts a server on half-restored data.
+        if refusal.rule == &RESTORE_INCOMPLETE
+            || refusal
+                .suggested_commands
+                .iter()
+                .any(NextCommand::is_about_operation)
         {
             return refusal;
         }

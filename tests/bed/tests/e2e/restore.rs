@@ -481,11 +481,12 @@ pub fn keeps_servers_off_partial_data(stage: &TestStage) -> Result<()> {
         sleep 2; kubectl exec "$pod" -- sh -c 'cd /var/lib/mysql; mkdir -p shop/t.MYI/x; chown -R --reference=ibdata1 shop'
         kubectl mariadb restore db --from base --method physical 2>&1 | tee log
         kubectl mariadb operation abort db --give-up | tee advice
-        kubectl mariadb status db | grep 'explain MDB199'
-        kubectl scale "$workload" --replicas="$count"
+        kubectl mariadb start db --replicas "$count" 2>&1 | tee log | grep MDB199
+        if grep '→.*operation resume' log; then exit 1; fi
         for _ in $(seq 30); do kubectl mariadb status db >status || true; tr -s ' \n' ' ' <status | grep 'has not finished replacing' && break; sleep 1; done
         if kubectl mariadb sql db --on "$(kubectl get pods -o name | grep /db- | head -n 1 | cut -d/ -f2)" -e 'SELECT 1'; then exit 1; fi
         tr -s ' \n' ' ' <status | grep 'has not finished replacing'
+        grep -m 1 '→' status | grep 'get pvc'
         grep 'PVC db-restore-' advice
         kubectl mariadb restore db --from base --method physical --replicas "$count" | grep 'of an earlier restore'
         archive=$(kubectl get pvc -o name | grep -o 'db-0-before.*' | tail -n 1)
@@ -505,7 +506,9 @@ pub fn spares_another_sub_path(stage: &TestStage) -> Result<()> {
             until grep -q "] $1" log; do kill -0 $!; sleep 0.05; done; kill -9 $!
         }
         kubectl get deploy db -o json | sed '/resourceVersion/d; s|"mountPath": "/var/lib/mysql"|"subPathExpr": "$(DIR)", &|
-            s|"env": \[|&{"name": "DIR", "valueFrom": {"configMapKeyRef": {"name": "folder", "key": "DIR"}}},|' >db.json
+            s|"env": \[|&{"name": "DIR", "value": "$(NS)-$(FOLDER)"},|
+            s|"env": \[|&{"name": "NS", "valueFrom": {"fieldRef": {"fieldPath": "metadata.namespace"}}},|
+            s|"env": \[|&{"name": "FOLDER", "valueFrom": {"configMapKeyRef": {"name": "folder", "key": "DIR"}}},|' >db.json
         select_folder other; kubectl replace -f db.json; kubectl rollout status deploy/db
         write 'CREATE DATABASE shop; CREATE TABLE shop.other SELECT 1 AS i'
         start_in own; write 'CREATE DATABASE shop; CREATE TABLE shop.saved SELECT seq FROM shop.seq_1_to_200000'
@@ -521,6 +524,7 @@ pub fn spares_another_sub_path(stage: &TestStage) -> Result<()> {
         interrupt 'replace all' --from base --method physical
         select_folder other
         kubectl mariadb operation resume db 2>&1 | grep subPathExpr
+        kubectl mariadb operation abort db --give-up --dry-run | grep -i 'if it is other data'
         select_folder own
         kubectl mariadb operation resume db
         kubectl mariadb sql db -e 'SELECT COUNT(*) FROM shop.saved' | grep 200000

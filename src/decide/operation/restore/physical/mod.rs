@@ -19,6 +19,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use crate::decide::data_volume::list_restore_pvcs_command;
 use crate::decide::finding::NextCommand;
 use crate::decide::manager;
 use crate::decide::operation::procedure::stop_all::{
@@ -44,7 +45,7 @@ use crate::decide::operation::plan::{Decision, StartedStep, Step, StepId};
 use crate::decide::operation::procedure::{OperationSummary, Procedure};
 
 use crate::decide::operation::plan::physical_restore::{
-    PhysicalRestoreAction, RESTORE_ID_LABEL, RestorePoint, RestoreVolumes,
+    PhysicalRestoreAction, RestorePoint, RestoreVolumes,
 };
 pub use begin::PhysicalRestoreRequest;
 use starting::RolesBeforeRestore;
@@ -80,7 +81,7 @@ enum PhysicalRestorePhase {
 pub struct PhysicalRestore {
     #[serde(rename = "point")]
     pub restore_point: RestorePoint,
-    volumes: RestoreVolumes,
+    pub volumes: RestoreVolumes,
     roles: RolesBeforeRestore,
     /// The server whose current user accounts are copied into the restored data. `None` if no
     /// server responded. The data files are then the only way to tell whether the cluster uses
@@ -173,6 +174,13 @@ impl PhysicalRestore {
         self.old_data_archive_count > 0 && self.phase < PhysicalRestorePhase::DataReplaced
     }
 
+    /// Whether the restored data is in place, with its scheduled events still disabled.
+    #[must_use]
+    pub fn has_disabled_events(&self) -> bool {
+        (PhysicalRestorePhase::DataReplaced..PhysicalRestorePhase::ScheduledEventsEnabled)
+            .contains(&self.phase)
+    }
+
     /// For a restore that is given up. Before the archive, the final remarks name this PVC.
     #[must_use]
     pub fn describe_staging_pvc(&self) -> Option<String> {
@@ -191,9 +199,7 @@ impl PhysicalRestore {
         let split_words = |line: String| line.split(' ').map(str::to_owned).collect();
 
         if !self.half_restored_members.is_empty() {
-            return vec![NextCommand::Kubectl(split_words(format!(
-                "get pvc -l {RESTORE_ID_LABEL}"
-            )))];
+            return vec![list_restore_pvcs_command()];
         }
         let mut next_commands = Vec::new();
         // Only the user knows which of several archives has the rows that matter.
@@ -427,7 +433,9 @@ impl Procedure for PhysicalRestore {
             .collect();
         let old_data_remark = match self.most_advanced_server {
             _ if !self.half_restored_members.is_empty() => format!(
-                "The old data is on the PVCs named POD-before-TIME of an earlier restore, which was interrupted: keep those. The new archives ({}) have only incomplete data of {}.",
+                "Keep the PVCs named POD-before-TIME of an earlier restore, which was \
+                 interrupted: they have the data from before it. The new archives are {}. The \
+                 data of {} in them is incomplete; that of any other member may have newer rows.",
                 places.join(", "),
                 snapshot.pod_list(&self.half_restored_members)
             ),

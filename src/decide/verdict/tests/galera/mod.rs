@@ -576,3 +576,15 @@ fn write_switch_by_script(snapshot: &mut Snapshot, script: ScriptedBootstrap) {
         sub_path: None,
     });
 }
+
+#[test]
+fn an_incomplete_copy_is_attributed_to_a_restore_only_by_its_files() {
+    for is_half_restored in [false, true] {
+        let mut snapshot = healthy_galera();
+        crash_all_members(&mut snapshot);
+        let files = member_files_mut(&mut snapshot, 2);
+        (files.grastate, files.is_half_restored) = (StateFile::Empty, is_half_restored);
+        let verdict = format!("{:?}", compute_verdict(&snapshot));
+        assert_eq!(verdict.contains("MDB199"), is_half_restored, "{verdict}");
+    }
+}
