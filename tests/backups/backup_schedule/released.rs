@@ -1,5 +1,5 @@
-//! The schedules and backups of release 368ead8d. The trials `released::` restore the backups on a
-//! real server.
+//! The schedules and backups of releases 368ead8d and 63404d80. The trials `released::` restore the
+//! backups on a real server.
 
 use std::fs;
 use std::path::Path;
@@ -7,6 +7,7 @@ use std::path::Path;
 use super::*;
 
 const FIXTURES: &str = "tests/fixtures/backups-368ead8d";
+const ENCRYPTED_FIXTURES: &str = "tests/fixtures/backups-63404d80";
 const FIRST: &str = "db-backup-20261228T111924Z.sql.zst";
 const SECOND: &str = "db-backup-20261228T111949Z.sql.zst";
 
@@ -22,7 +23,7 @@ fn with_schedule(mut cluster: SimCluster, file: &str, store: &FakeObjectStore) -
     let world = World::with_clusters([cluster]);
     add_store_secret(&world, store);
 
-    let text = read_in_namespace(&Path::new(FIXTURES).join(file));
+    let text = read_in_namespace(Path::new(file));
     let list: Value =
         serde_json::from_str(&text.replace("http://store.example", &store.url)).unwrap();
     for object in list["items"].as_array().unwrap() {
@@ -34,17 +35,32 @@ fn with_schedule(mut cluster: SimCluster, file: &str, store: &FakeObjectStore) -
 fn with_bucket_schedule(store: &FakeObjectStore) -> SharedWorld {
     with_schedule(
         SimCluster::replication("shop", "db", 1),
-        "bucket-schedule.json",
+        &format!("{FIXTURES}/bucket-schedule.json"),
         store,
     )
 }
 
+fn with_encrypted_schedule(store: &FakeObjectStore) -> SharedWorld {
+    let file = format!("{ENCRYPTED_FIXTURES}/schedule.json");
+    let world = with_schedule(SimCluster::deployment("shop", "db"), &file, store);
+    let key = STANDARD.encode(fs::read(format!("{ENCRYPTED_FIXTURES}/sample.key")).unwrap());
+    let secret =
+        json!({"metadata": {"name": "backup-key", "namespace": "shop"}, "data": {"key": key}});
+    world.lock().secrets.push(secret);
+    world
+}
+
 /// Each schedule with its target, and the value of its retention.
-fn schedules(store: &FakeObjectStore) -> [(SharedWorld, &'static str, &'static str); 2] {
-    let deployment = with_schedule(SimCluster::deployment("shop", "db"), "schedule.json", store);
+fn schedules(store: &FakeObjectStore) -> [(SharedWorld, &'static str, &'static str); 3] {
+    let deployment = with_schedule(
+        SimCluster::deployment("shop", "db"),
+        &format!("{FIXTURES}/schedule.json"),
+        store,
+    );
     [
         (deployment, "pvc/backups", "1209600"),
         (with_bucket_schedule(store), "s3://shop/db/", "7"),
+        (with_encrypted_schedule(store), "pvc/backups", "7"),
     ]
 }
 
@@ -95,6 +111,8 @@ async fn the_schedules_are_shown_and_refreshed_with_their_settings() {
         assert_eq!(after.len(), before.len());
         assert_eq!(after[0]["spec"]["schedule"], before[0]["spec"]["schedule"]);
         assert_eq!(retention(&after[0]), kept);
+        let has_key = |cron_job: &Value| cron_job.to_string().contains("secret/backup-key:key");
+        assert_eq!(has_key(&after[0]), has_key(&before[0]));
     }
 }
 
@@ -145,5 +163,26 @@ async fn the_backups_are_listed_and_verified() {
     ] {
         let shown = run(&server, &format!("backup {line}"), 0).await.stdout;
         assert!(texts.iter().all(|it| shown.contains(it)), "{line}: {shown}");
+    }
+}
+
+#[tokio::test]
+async fn the_encrypted_backups_are_verified() {
+    let server = replicating().serve().await;
+    for (file, cipher) in [
+        ("encrypted.sql.zst.age", "with age"),
+        (
+            "scheduled/db-backup-20270102T231338Z.sql.zst.rclone",
+            "with rclone",
+        ),
+    ] {
+        let line = format!(
+            "backup verify {ENCRYPTED_FIXTURES}/{file} --decrypt-with {ENCRYPTED_FIXTURES}/sample.key"
+        );
+        let shown = run(&server, &line, 0).await.stdout;
+        assert!(
+            shown.contains(cipher) && shown.contains("shop (1 table)"),
+            "{shown}"
+        );
     }
 }

@@ -5,7 +5,7 @@ use crate::decide::operation::lifecycle::stored_form::{from_stored_form, to_stor
 use crate::model::kubernetes::gitops::record::GitOpsRecord;
 use crate::model::names::in_journal_of;
 
-const RELEASED_JOURNALS: [&str; 20] = [
+const RELEASED_JOURNALS: [&str; 22] = [
     include_str!("../../../../tests/fixtures/journals/rebuild.json"),
     include_str!("../../../../tests/fixtures/journals/restart.json"),
     include_str!("../../../../tests/fixtures/journals/scale-in.json"),
@@ -26,6 +26,8 @@ const RELEASED_JOURNALS: [&str; 20] = [
     include_str!("../../../../tests/fixtures/journals/368ead8d/argo-stop.json"),
     include_str!("../../../../tests/fixtures/journals/368ead8d/password-rotate.json"),
     include_str!("../../../../tests/fixtures/journals/368ead8d/repair.json"),
+    include_str!("../../../../tests/fixtures/journals/63404d80/copy-final.json"),
+    include_str!("../../../../tests/fixtures/journals/63404d80/pvc-move.json"),
 ];
 
 /// The first value of `old` that `new` does not have.
