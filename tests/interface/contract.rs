@@ -1,5 +1,5 @@
 //! The model world must behave as real servers do: the same steps lead to the same states. Only the
-//! tests on real servers write these files (`UPDATE_CONTRACT=1 cargo bed test contract`).
+//! tests on real servers write these files (`UPDATE_CONTRACT=1 cargo bed test --all contract`).
 
 use jiff::Timestamp;
 use kubectl_mariadb::process::Process;

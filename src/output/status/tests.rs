@@ -125,13 +125,17 @@ fn the_screen_is_brief_in_the_case_of_every_finding() {
     }
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+mod properties {
+    use super::*;
 
-    #[test]
-    #[ignore = "sweep"]
-    fn the_screen_is_brief_however_little_is_known(snapshot in damaged_snapshots()) {
-        assert_screen_is_brief(&snapshot);
+    proptest! {
+        #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+
+        #[test]
+        #[ignore = "sweep"]
+        fn the_screen_is_brief_however_little_is_known(snapshot in damaged_snapshots()) {
+            assert_screen_is_brief(&snapshot);
+        }
     }
 }
 

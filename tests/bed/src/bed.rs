@@ -12,12 +12,13 @@ use serde::{Deserialize, Serialize};
 use crate::cache::{Cache, digest};
 use crate::command::{new_command, run_checked, run_with_input};
 use crate::control_plane::{ControlPlaneComponent, ControlPlaneHandle, admin_kubectl};
+use crate::images::ServerImages;
 use crate::layout::{Layout, MAX_NODES, STATE_DIR};
 use crate::node::{Node, NodeService, install_program};
 use crate::process::{read_record, remove_file_if_exists, wait_until, write_record};
 use crate::progress::{ProgressReporter, ProgressStep};
 use crate::status::BedStatus;
-use crate::template::build_containerd_template;
+use crate::template::{NodeImages, build_containerd_template};
 use crate::testing::faults::FaultInjector;
 use crate::testing::ledger::FaultLedger;
 use crate::{cgroup, components, host, images, logs, network, operator, pki};
@@ -36,6 +37,7 @@ pub struct UpOptions {
     pub api_only: bool,
     /// Also install mariadb-operator. Once installed, it stays in the bed.
     pub with_operator: bool,
+    pub server_images: ServerImages,
     pub progress: ProgressReporter,
 }
 
@@ -45,6 +47,7 @@ impl Default for UpOptions {
             nodes: 3,
             api_only: false,
             with_operator: false,
+            server_images: ServerImages::All,
             progress: ProgressReporter::new(),
         }
     }
@@ -203,7 +206,7 @@ impl Bed {
             .run_step(activity, Some(USUAL_UP_DURATION), |step| {
                 self.prepare_state(&kubernetes, topology)?;
                 network::create_bed_network(&self.layout)?;
-                self.start_components(images.as_deref(), progress, step)
+                self.start_components(images.as_ref(), progress, step)
             })
             .inspect_err(|_| {
                 progress.print_line("Try it again; if that does not help, `cargo bed down --purge` throws the state of the bed away.");
@@ -243,7 +246,7 @@ impl Bed {
 
     fn start_components(
         &self,
-        images: Option<&Path>,
+        images: Option<&NodeImages>,
         progress: &ProgressReporter,
         step: &ProgressStep,
     ) -> Result<()> {
@@ -469,37 +472,49 @@ impl Bed {
     }
 }
 
-/// Prepares the host, and builds the Kubernetes binaries and, unless the bed is API-only, the node
-/// images. Returns the folder of each. It starts nothing.
+/// Builds what [`Bed::up`] needs, and starts nothing. It runs at a low priority, so that it takes
+/// the core that a compiler beside it leaves idle.
 ///
 /// # Errors
 /// A one-sentence description of what is missing or cannot be built.
-pub fn build_binaries_and_images(options: &UpOptions) -> Result<(PathBuf, Option<PathBuf>)> {
+pub fn build_with_low_priority(options: &UpOptions) -> Result<()> {
+    const NICENESS: i32 = 7;
+    // On Linux, the priority belongs to one thread and to what that starts.
+    std::thread::scope(|scope| {
+        let build = scope.spawn(|| {
+            rustix::process::nice(NICENESS)?;
+            build_binaries_and_images(options).map(drop)
+        });
+        build
+            .join()
+            .map_err(|_| anyhow::anyhow!("The build of the bed panicked."))?
+    })
+}
+
+/// Prepares the host, and builds the Kubernetes binaries and, unless the bed is API-only, the node
+/// images.
+fn build_binaries_and_images(options: &UpOptions) -> Result<(PathBuf, Option<NodeImages>)> {
     let progress = &options.progress;
     host::prepare_host(progress)?;
     if options.api_only {
-        host::install_packages(components::BUILD_PACKAGES, progress)?;
         return Ok((
             components::ensure_kubernetes(&Cache::open()?, progress)?,
             None,
         ));
     }
 
-    host::install_packages(
-        &[components::BUILD_PACKAGES, images::BUILD_PACKAGES].concat(),
-        progress,
-    )?;
+    host::install_packages(images::BUILD_PACKAGES, progress)?;
     let cache = Cache::open()?;
     // Build both in parallel: the image builds mostly wait for the network or for a single process.
     std::thread::scope(|scope| {
         let kubernetes = scope.spawn(|| components::ensure_kubernetes(&cache, progress));
-        let archives = images::ensure_all_archives(&cache, progress);
+        let archives = images::ensure_archives(options.server_images, &cache, progress);
         let kubernetes = kubernetes
             .join()
             .map_err(|_| anyhow::anyhow!("The build of Kubernetes panicked."))??;
         Ok((
             kubernetes,
-            Some(build_containerd_template(&cache, progress, &archives?)?),
+            Some(build_containerd_template(&cache, progress, archives?)?),
         ))
     })
 }

@@ -3,6 +3,7 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
@@ -17,7 +18,8 @@ use crate::progress::ProgressReporter;
 pub type RequiredProgram = (&'static str, &'static str);
 
 /// The programs that a running bed needs.
-const REQUIRED_PROGRAMS: [RequiredProgram; 18] = [
+const REQUIRED_PROGRAMS: [RequiredProgram; 19] = [
+    ("update-ca-certificates", "ca-certificates"),
     ("containerd", "containerd"),
     ("crun", "crun"),
     ("runc", "runc"),
@@ -88,6 +90,10 @@ pub fn install_missing_programs(
 /// # Errors
 /// If apt-get is missing or fails.
 pub fn install_packages(packages: &[&str], progress: &ProgressReporter) -> Result<()> {
+    // A second apt-get would fail.
+    static APT_LOCK: Mutex<()> = Mutex::new(());
+    let _apt_guard = APT_LOCK.lock().unwrap_or_else(PoisonError::into_inner);
+
     let mut packages = packages.to_vec();
     packages.retain(|package| {
         let has_other_go = *package == "golang-go" && find_program("go").is_some();

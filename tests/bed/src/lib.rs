@@ -47,7 +47,7 @@ mod template;
 pub mod testing;
 
 #[cfg(target_os = "linux")]
-pub use bed::{Bed, UpOptions, build_binaries_and_images};
+pub use bed::{Bed, UpOptions, build_with_low_priority};
 #[cfg(target_os = "linux")]
 pub use control_plane::{ControlPlaneComponent, ControlPlaneHandle};
 #[cfg(target_os = "linux")]

@@ -18,6 +18,7 @@ use crate::process::{
     write_record,
 };
 use crate::service::{Service, ServiceLocation, ServiceSpec, nsenter_node_prefix};
+use crate::template::NodeImages;
 use crate::{cgroup, host, network, pki};
 
 /// The programs of a node, in the order in which they start.
@@ -122,15 +123,12 @@ impl Node {
     }
 
     /// Powers the node on, or starts what is missing if it is already on, and sets its link up.
-    /// `images` is a containerd root that holds all images; without it the node keeps its own.
+    /// Without `images`, the node keeps those that it has.
     /// Returns whether the kubelet was started by this call.
     ///
     /// # Errors
     /// If a namespace, a mount or a program cannot be set up.
-    pub(crate) fn bring_up(&self, images: Option<&Path>) -> Result<bool> {
-        if self.init_process().is_some() && self.has_other_images(images) {
-            self.power_off()?;
-        }
+    pub(crate) fn bring_up(&self, images: Option<&NodeImages>) -> Result<bool> {
         if self.init_process().is_none() {
             self.power_off()?;
             self.boot(images)
@@ -143,6 +141,13 @@ impl Node {
         let previous_kubelet = self.service(NodeService::Kubelet).process();
         for service in NodeService::ALL {
             self.start_service(service)?;
+        }
+        // The template would require a restart of the node, and so end the clusters on it.
+        if let Some(images) = images.filter(|images| self.lacks(images)) {
+            for archive in &images.archives {
+                self.import_image(archive)?;
+            }
+            self.record_images(&images.template)?;
         }
 
         Ok(previous_kubelet != self.service(NodeService::Kubelet).process())
@@ -291,7 +296,7 @@ impl Node {
         ]
     }
 
-    fn boot(&self, images: Option<&Path>) -> Result<()> {
+    fn boot(&self, images: Option<&NodeImages>) -> Result<()> {
         let root = self.layout.root();
         let folders = [
             self.layout.log_dir(),
@@ -306,8 +311,8 @@ impl Node {
             fs::create_dir_all(folder)?;
         }
 
-        if let Some(images) = images.filter(|_| self.has_other_images(images)) {
-            self.install_images(images)?;
+        if let Some(images) = images.filter(|images| self.lacks(images)) {
+            self.install_images(&images.template)?;
         }
         cgroup::create_group(&self.layout.cgroup())?;
         network::create_node_network(&self.layout)?;
@@ -397,9 +402,9 @@ impl Node {
         Ok(())
     }
 
-    fn has_other_images(&self, images: Option<&Path>) -> bool {
+    fn lacks(&self, images: &NodeImages) -> bool {
         let current_images = fs::read_to_string(self.images_record_path()).unwrap_or_default();
-        images.is_some_and(|images| Path::new(&current_images) != images)
+        Path::new(&current_images) != images.template
     }
 
     /// Gives the node's containerd the images of `template`: hard links to the content, which is
@@ -423,6 +428,10 @@ impl Node {
             fs::copy(database, target)?;
         }
 
+        self.record_images(template)
+    }
+
+    fn record_images(&self, template: &Path) -> Result<()> {
         fs::write(
             self.images_record_path(),
             template.as_os_str().as_encoded_bytes(),

@@ -30,18 +30,25 @@ done
 kill %1; wait %1 || true
 "#;
 
-/// A folder whose `root` is a containerd root with the images of all `archives` (docker-archive or
-/// OCI tars).
+/// The images that every node has.
+pub(crate) struct NodeImages {
+    /// A folder whose `root` is a containerd root with these images.
+    pub template: PathBuf,
+    /// The same images for a node that runs already.
+    pub archives: Vec<PathBuf>,
+}
+
+/// Unpacks the images of all `archives` (docker-archive or OCI tars).
 ///
 /// # Errors
 /// If containerd refuses one of them.
 pub(crate) fn build_containerd_template(
     cache: &Cache,
     progress: &ProgressReporter,
-    archives: &[PathBuf],
-) -> Result<PathBuf> {
+    archives: Vec<PathBuf>,
+) -> Result<NodeImages> {
     let mut inputs = vec![run_checked(&mut new_command(&["containerd", "--version"]))?];
-    for archive in archives {
+    for archive in &archives {
         let metadata = fs::metadata(archive)
             .with_context(|| format!("The image {} is not there", archive.display()))?;
         inputs.push(archive.display().to_string());
@@ -53,13 +60,16 @@ pub(crate) fn build_containerd_template(
         let activity = format!("unpacking {} images for the nodes", archives.len());
         let usual = Duration::from_secs(30);
         progress.run_step(activity, Some(usual), |step| {
-            import_archives(template_dir, archives, step)
+            import_archives(template_dir, &archives, step)
         })
     })?;
 
     // A template is large, and nodes made from an older one have their own hard links to it.
     cache.keep_only(CACHE_KIND, &inputs)?;
-    Ok(template_dir)
+    Ok(NodeImages {
+        template: template_dir,
+        archives,
+    })
 }
 
 fn import_archives(template_dir: &Path, archives: &[PathBuf], step: &ProgressStep) -> Result<()> {

@@ -1,6 +1,6 @@
 //! The entry point of the MariaDB images, run from an unpacked image in its own namespaces: a
 //! second per start instead of a pod. Needs root and the images; without them the tests are skipped,
-//! or fail under `cargo bed test`.
+//! or fail under `cargo bed test --full`.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};

@@ -4,6 +4,7 @@ use std::process::{Command, ExitCode};
 
 use anyhow::{Context, Result};
 use bed::Bed;
+use bed::images::ServerImages;
 use bed::progress::ProgressReporter;
 use bed::testing::plugin::BINARY_ENV_VAR;
 use bed::testing::shape::CLUSTER_NAME;
@@ -29,7 +30,13 @@ pub fn run(bed: &Bed, parts: &[String]) -> Result<ExitCode> {
     if parts.iter().any(|part| "backup".contains(part.as_str())) {
         bed::host::install_packages(&["mydumper"], &progress)?;
     }
-    let plugin = demo::prepare_demo(bed, DemoSource::Plain, BuildProfile::Release, &progress)?;
+    let plugin = demo::prepare_demo(
+        bed,
+        DemoSource::Plain,
+        ServerImages::All,
+        BuildProfile::Release,
+        &progress,
+    )?;
 
     let images = bed::images::upgrade_versions("11.8")?;
     bed.enter_network()?;

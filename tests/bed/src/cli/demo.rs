@@ -7,6 +7,7 @@ use std::process::{Command, ExitCode};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use bed::images::ServerImages;
 use bed::progress::ProgressReporter;
 use bed::testing::shape::{
     CLUSTER_NAME, ClusterKind, ClusterPasswords, ClusterShape, MariadbSeries,
@@ -20,15 +21,12 @@ use super::shell::set_bed_environment;
 /// The namespace of the demo cluster that runs from a plain StatefulSet.
 pub const DEMO_NAMESPACE: &str = "demo";
 
-/// The arguments of cargo that build the plugin soonest. The dependencies that it shares with the
-/// bed are reused, because the level is that of the alias `bed`, and there is no `--package`, which
-/// would change their features.
+/// The arguments of cargo that build the plugin soonest. The bed and the tests share its
+/// dependencies, whose features a `--package` would change.
 const QUICKEST_BUILD: &[&str] = &[
     "build",
     "--bin=kubectl-mariadb",
-    "--config=profile.dev.opt-level=0",
-    "--config=profile.dev.debug=false",
-    "--config=profile.dev.incremental=false",
+    "--config=profile.dev.package.kubectl-mariadb.incremental=false",
 ];
 
 /// Where to show it.
@@ -97,7 +95,13 @@ pub fn run(bed: &Bed, args: &DemoArgs) -> Result<ExitCode> {
         return run_on_own_cluster(&build_plugin(BuildProfile::Release, &progress)?, args);
     }
 
-    let plugin = prepare_demo(bed, args.source, BuildProfile::Dev, &progress)?;
+    let plugin = prepare_demo(
+        bed,
+        args.source,
+        ServerImages::Newest,
+        BuildProfile::Dev,
+        &progress,
+    )?;
     let namespace = args.source.namespace();
     println!("\n$ kubectl mariadb status -n {namespace} {CLUSTER_NAME}");
     let mut status = bed.command(&[
@@ -123,17 +127,19 @@ pub fn run(bed: &Bed, args: &DemoArgs) -> Result<ExitCode> {
 pub fn prepare_demo(
     bed: &Bed,
     source: DemoSource,
+    server_images: ServerImages,
     profile: BuildProfile,
     progress: &ProgressReporter,
 ) -> Result<PathBuf> {
     let options = UpOptions {
         with_operator: source == DemoSource::Operator,
+        server_images,
         progress: progress.clone(),
         ..UpOptions::default()
     };
     std::thread::scope(|scope| {
-        // The build uses the cores that downloads and starting servers leave idle.
         let built = scope.spawn(|| build_plugin(profile, progress));
+        bed::build_with_low_priority(&options)?;
         bed.up(&options)?;
         start_cluster(bed, source, progress)?;
         built

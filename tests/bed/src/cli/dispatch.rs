@@ -53,7 +53,7 @@ enum Command {
     },
     /// Start here: a Galera cluster in the bed and `kubectl mariadb status` on it
     Demo(cli::demo::DemoArgs),
-    /// Format, lint and test everything
+    /// Check format and lints, run the quick tests, and try the main commands on real servers
     Test(cli::test::TestArgs),
     /// Play sequences of commands and faults on real servers, and look for harm
     Life(cli::life::LifeArgs),

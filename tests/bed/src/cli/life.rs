@@ -78,9 +78,8 @@ pub fn run(bed: &Bed, args: &LifeArgs) -> Result<ExitCode> {
                 .to_owned())
         })?,
     };
-    if !bed.status().is_fully_up() {
-        bed.up(&UpOptions::default())?;
-    }
+    // Also if it is up: after the demo, it lacks images.
+    bed.up(&UpOptions::default())?;
     if args.within.is_some() || lives.iter().any(NamedLife::needs_operator) {
         bed::operator::install_operator(bed, &ProgressReporter::new())?;
     }

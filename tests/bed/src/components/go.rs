@@ -11,6 +11,7 @@ use anyhow::{Context, Result, bail};
 
 use super::tool;
 use crate::cache::{Cache, digest};
+use crate::host;
 use crate::progress::{ProgressReporter, ProgressStep};
 
 /// The oldest minor version of Go 1.x that satisfies the `go` line of every go.mod that is built.
@@ -76,8 +77,9 @@ impl GoCompiler {
     /// Finds a compiler, fetching one if need be.
     ///
     /// # Errors
-    /// If there is no Go at all, or it is too old and a newer one cannot be fetched.
+    /// If no Go can be installed, or it is too old and a newer one cannot be fetched.
     pub fn find(cache: &Cache, progress: &ProgressReporter) -> Result<Self> {
+        host::install_packages(&["golang-go"], progress)?;
         let version = query_go_version(Path::new("go"))?;
         if minor_version(&version).is_some_and(|minor| minor >= MIN_GO_MINOR_VERSION) {
             return Ok(Self {

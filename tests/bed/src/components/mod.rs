@@ -18,9 +18,6 @@ use crate::progress::ProgressReporter;
 pub(crate) use go::go_architecture;
 use go::{GoCompiler, GoSource, MainPackage};
 
-/// The Debian packages that this module's builds need.
-pub const BUILD_PACKAGES: &[&str] = &["golang-go", "ca-certificates"];
-
 /// The version of Kubernetes that the bed runs.
 pub const KUBERNETES_VERSION: &str = "1.34.3";
 

@@ -26,6 +26,8 @@ pub struct DebianRelease {
     suite: &'static str,
     /// The MariaDB series, such as "10.11".
     series: &'static str,
+    /// How many versions of the series become images, if the archive has them. An upgrade needs two.
+    version_count: usize,
     /// Further packages. The official images have `zstd` and Bitnami's do not, so backups are tried
     /// with and without it.
     extra_packages: &'static [&'static str],
@@ -38,12 +40,14 @@ pub const RELEASES: [DebianRelease; 2] = [
     DebianRelease {
         suite: "bookworm",
         series: "10.11",
+        version_count: 2,
         extra_packages: &[],
         removed_programs: &[],
     },
     DebianRelease {
         suite: "trixie",
         series: "11.8",
+        version_count: 2,
         extra_packages: &["zstd"],
         removed_programs: &[
             "usr/bin/mysql",
@@ -57,6 +61,12 @@ pub const RELEASES: [DebianRelease; 2] = [
     },
 ];
 
+/// Only the newest version of the newest series.
+pub const NEWEST_RELEASE: DebianRelease = DebianRelease {
+    version_count: 1,
+    ..RELEASES[RELEASES.len() - 1]
+};
+
 impl DebianRelease {
     /// A digest of everything that the layers with MariaDB's packages depend on.
     fn layers_digest(self) -> String {
@@ -69,10 +79,16 @@ impl DebianRelease {
             LAYER_EXCLUDED_PATHS,
         ]
         .concat();
+        let version_count = self.version_count.to_string();
         digest(
-            [LAYER_RECIPE_VERSION, self.suite, self.series]
-                .into_iter()
-                .chain(lists),
+            [
+                LAYER_RECIPE_VERSION,
+                self.suite,
+                self.series,
+                &version_count,
+            ]
+            .into_iter()
+            .chain(lists),
         )
     }
 
@@ -92,9 +108,6 @@ impl DebianRelease {
 }
 
 const IMAGE_REPOSITORY: &str = "bed.local/mariadb";
-
-/// How many versions of a series become images, if the archive has them: an upgrade needs two.
-const VERSIONS_PER_SERIES: usize = 2;
 
 /// Increment this when the code produces different layers from the same inputs.
 const LAYER_RECIPE_VERSION: &str = "1";
@@ -284,6 +297,13 @@ pub fn cached_archive(series: &str, cache: &Cache) -> Option<PathBuf> {
     )
 }
 
+/// Whether the archives of all [`RELEASES`] have been built.
+pub fn are_all_cached(cache: &Cache) -> bool {
+    RELEASES
+        .iter()
+        .all(|release| cached_archive(release.series, cache).is_some())
+}
+
 /// The images for upgrade tests within a series, if they have been built.
 pub fn cached_upgrade_pair(series: &str, cache: &Cache) -> Option<UpgradePair> {
     let layers =
@@ -319,7 +339,7 @@ fn build_layers(release: DebianRelease, dir: &Path, step: &ProgressStep) -> Resu
     tree.add_user(user, id, home)?;
     let mut versions = tree.available_versions("mariadb-server")?;
     versions.retain(|version| version.series() == series);
-    versions.truncate(VERSIONS_PER_SERIES);
+    versions.truncate(release.version_count);
     versions
         .first()
         .with_context(|| format!("The Debian archive has no MariaDB {series} for {suite}."))?;

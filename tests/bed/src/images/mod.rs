@@ -28,25 +28,46 @@ pub const BUILD_PACKAGES: &[&str] = &[
     "mmdebstrap",
 ];
 
-/// Returns the archives of all images, building those that are not cached.
+/// The MariaDB images that a bed needs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ServerImages {
+    /// Those of the newest version. A bed gets the others too once they are built.
+    Newest,
+    /// Two versions of each series.
+    All,
+}
+
+/// Returns the archives of the nodes' images, building those that are not cached.
 ///
 /// # Errors
 /// If a program is missing or a build fails.
-pub fn ensure_all_archives(cache: &Cache, progress: &ProgressReporter) -> Result<Vec<PathBuf>> {
+pub fn ensure_archives(
+    servers: ServerImages,
+    cache: &Cache,
+    progress: &ProgressReporter,
+) -> Result<Vec<PathBuf>> {
     let mut archives = vec![
         small::ensure_pause_image(cache)?,
         small::ensure_busybox_image(cache)?,
     ];
-    // Build the releases in parallel: half of each build uses only one core.
-    let results = std::thread::scope(|scope| {
-        let spawn_build =
-            |release| scope.spawn(move || mariadb::ensure_archive(release, cache, progress));
-        mariadb::RELEASES
-            .map(spawn_build)
-            .map(|thread| thread.join().expect("it has panicked"))
-    });
-    for archive in results {
-        archives.push(archive?);
+    if servers == ServerImages::All || mariadb::are_all_cached(cache) {
+        // Build the releases in parallel: half of each build uses only one core.
+        let results = std::thread::scope(|scope| {
+            let spawn_build =
+                |release| scope.spawn(move || mariadb::ensure_archive(release, cache, progress));
+            mariadb::RELEASES
+                .map(spawn_build)
+                .map(|thread| thread.join().expect("it has panicked"))
+        });
+        for archive in results {
+            archives.push(archive?);
+        }
+    } else {
+        archives.push(mariadb::ensure_archive(
+            mariadb::NEWEST_RELEASE,
+            cache,
+            progress,
+        )?);
     }
 
     // CoreDNS comes last, because it waits for any other Go build.

@@ -28,6 +28,7 @@ pub mod prerequisites;
 pub mod reliability;
 #[cfg(target_os = "linux")]
 pub mod run;
+pub mod scope;
 pub mod shape;
 #[cfg(target_os = "linux")]
 pub mod support;

@@ -1,9 +1,7 @@
 //! The plugin against real servers: `cargo bed test` runs this inside the bed.
 //!
 //! Arguments are those of any Rust test (`--list`, `--exact`, `--skip`), with any number of
-//! filters, and some more: `--all` adds the trials outside the selection and leaves out those that
-//! have passed with the same sources (`--fresh` runs these too), `--within 40m` starts no trial
-//! after that time, `--clusters N` limits the number of clusters at once.
+//! filters, and `--full`, `--all`, `--fresh`, `--within` and `--clusters` of `cargo bed test`.
 
 mod apart;
 mod backup;
@@ -35,6 +33,7 @@ mod groups;
 mod in_place;
 mod krew;
 mod logs;
+mod main_commands;
 mod mixes;
 mod object_store;
 mod operations;
@@ -83,6 +82,7 @@ use bed::testing::passed::{PassedTrials, TrialStatus};
 use bed::testing::plugin::Plugin;
 use bed::testing::plugin_version::PluginVersion;
 use bed::testing::reliability;
+use bed::testing::scope::Scope;
 use bed::testing::shape::ManifestSource;
 use jiff::SignedDuration;
 use libtest_mimic::Arguments;
@@ -93,7 +93,7 @@ use groups::{Scenario, TestGroup, TestRun};
 const CLUSTERS: usize = 2;
 
 struct Options {
-    all: bool,
+    scope: Scope,
     fresh: bool,
     within: Option<Duration>,
     clusters: usize,
@@ -116,7 +116,7 @@ fn main() -> ExitCode {
 fn run() -> Result<ExitCode> {
     let options = options(std::env::args())?;
     let mut catalogue = groups::filter_groups(
-        catalogue::build_catalogue(options.all),
+        catalogue::build_catalogue(options.scope),
         &options.filters,
         &options.harness,
     );
@@ -128,8 +128,7 @@ fn run() -> Result<ExitCode> {
     catalogue.sort_by_key(|group| group.is_exclusive);
     let bed = Bed::open(&std::env::var("BED").unwrap_or_else(|_| "bed".to_owned()))?;
     let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let passed_tests = options
-        .all
+    let passed_tests = (options.scope == Scope::All)
         .then(|| PassedTrials::open(bed.layout().root(), &repository))
         .transpose()?;
     let catalogue = match &passed_tests {
@@ -194,7 +193,7 @@ fn run() -> Result<ExitCode> {
 }
 
 fn all_trial_names() -> Vec<String> {
-    catalogue::build_catalogue(true)
+    catalogue::build_catalogue(Scope::All)
         .into_iter()
         .flat_map(|group| group.scenarios)
         .map(|scenario| scenario.name)
@@ -243,14 +242,15 @@ fn not_passed(
 
 fn options(mut args: impl Iterator<Item = String>) -> Result<Options> {
     let mut rest: Vec<_> = args.next().into_iter().collect();
-    let mut all = false;
+    let mut scope = Scope::Main;
     let mut fresh = false;
     let mut within = None;
     let mut clusters = CLUSTERS;
     let mut filters = Vec::new();
     while let Some(arg) = args.next() {
         match arg.as_str() {
-            "--all" => all = true,
+            "--full" => scope = Scope::Full,
+            "--all" => scope = Scope::All,
             "--fresh" => fresh = true,
             "--within" => {
                 let limit = args
@@ -280,7 +280,7 @@ fn options(mut args: impl Iterator<Item = String>) -> Result<Options> {
         }
     }
     Ok(Options {
-        all,
+        scope,
         fresh,
         within,
         clusters: clusters.max(1),

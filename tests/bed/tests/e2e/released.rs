@@ -1,6 +1,7 @@
 //! The backups that earlier releases have made: every later release verifies and restores them.
 
 pub mod journals;
+pub mod moves;
 
 use std::fs;
 use std::path::Path;
@@ -47,15 +48,7 @@ pub fn scheduled(stage: &TestStage) -> Result<()> {
             "Ana,Zoë,Ivo",
         ),
     ] {
-        stage.cluster.sql(0, "DROP DATABASE IF EXISTS shop")?;
-        let from = format!("--from={fixtures}/{file}");
-        let restore = ["restore", "db", &from, "--yes", LONG_POD_TIMEOUT_FLAG];
-        run_expecting_exit(stage, &[&restore, flags].concat(), 0)?;
-        let rows = stage.cluster.sql(
-            0,
-            "SELECT GROUP_CONCAT(name ORDER BY id) FROM shop.customers",
-        )?;
-        ensure!(rows == expected, "{file}: {rows}");
+        restore_customers(stage, &format!("{fixtures}/{file}"), flags, expected)?;
     }
     Ok(())
 }
@@ -102,6 +95,44 @@ pub fn bucket(stage: &TestStage) -> Result<()> {
         ensure_application(stage, COLUMNS, rows)?;
     }
     drop_application(stage)
+}
+
+/// What release 63404d80 has encrypted: a dump, and a backup of a schedule with its binary logs.
+pub fn encrypted(stage: &TestStage) -> Result<()> {
+    let fixtures = concat!(env!("CARGO_MANIFEST_DIR"), "/../fixtures/backups-63404d80");
+    let key = format!("--decrypt-with={fixtures}/sample.key");
+    restore_customers(
+        stage,
+        &format!("{fixtures}/encrypted.sql.zst.age"),
+        &[&key],
+        "Ana,Zoë",
+    )?;
+    restore_customers(
+        stage,
+        &format!("{fixtures}/scheduled/db-backup-20270102T231338Z.sql.zst.rclone"),
+        &[&key, "--to-time=2027-01-02T23:13:50Z"],
+        "Ana,Zoë,Ivo",
+    )?;
+    drop_application(stage)
+}
+
+fn restore_customers(stage: &TestStage, file: &str, flags: &[&str], expected: &str) -> Result<()> {
+    stage.cluster.sql(0, "DROP DATABASE IF EXISTS shop")?;
+    let restore = [
+        "restore",
+        "db",
+        "--from",
+        file,
+        "--yes",
+        LONG_POD_TIMEOUT_FLAG,
+    ];
+    run_expecting_exit(stage, &[&restore, flags].concat(), 0)?;
+    let rows = stage.cluster.sql(
+        0,
+        "SELECT GROUP_CONCAT(name ORDER BY id) FROM shop.customers",
+    )?;
+    ensure!(rows == expected, "{file}: {rows}");
+    Ok(())
 }
 
 fn drop_application(stage: &TestStage) -> Result<()> {

@@ -133,7 +133,7 @@ pub fn ensure_cluster_intact(
     Ok(())
 }
 
-fn upgrade<'a>(image: &'a str, partition: &'a str) -> Vec<&'a str> {
+pub fn upgrade<'a>(image: &'a str, partition: &'a str) -> Vec<&'a str> {
     vec![
         "upgrade",
         "db",

@@ -1,12 +1,14 @@
 //! All scenarios, in groups that share a cluster.
 
 mod examples;
+mod full;
+mod main_commands;
 mod manual;
 mod restores;
 mod slow;
-mod smoke;
 
 use anyhow::Result;
+use bed::testing::scope::Scope;
 use bed::testing::shape::{
     ClusterKind, ClusterShape, GaleraStart, Habit, ManifestSource, MariadbSeries, PlainOptions,
     ReadinessCheck,
@@ -40,12 +42,14 @@ const KEEPS: bool = false;
 /// The cluster is deleted after the scenario.
 const SPOILS: bool = true;
 
-/// Returns the test groups to run: the smoke tests, or with `all` every test. The full set injects
-/// each fault on both MariaDB versions.
-pub fn build_catalogue(all: bool) -> Vec<TestGroup> {
+/// Returns the test groups to run. [`Scope::All`] injects each fault on both MariaDB versions.
+pub fn build_catalogue(scope: Scope) -> Vec<TestGroup> {
     use MariadbSeries::{V10_11, V11_8};
-    let mut groups = smoke::smoke_groups();
-    if all {
+    let mut groups = main_commands::main_groups();
+    if scope >= Scope::Full {
+        groups.extend(full::full_groups());
+    }
+    if scope == Scope::All {
         groups.extend(faults(V11_8, V10_11));
         groups.extend(support::row_groups());
         groups.extend(slow::slow_groups(V11_8, V10_11));

@@ -148,7 +148,7 @@ fn ensure_majority_rows_present(stage: &TestStage, recovered: &RecoveryRun) -> R
 
 /// Checks that the cluster is healthy, that its state UUID is `state_uuid`, and that no helper or
 /// bootstrap pod remains.
-fn ensure_fully_recovered(stage: &TestStage, state_uuid: &str) -> Result<()> {
+pub fn ensure_fully_recovered(stage: &TestStage, state_uuid: &str) -> Result<()> {
     stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     ensure_no_helpers_remain(stage)?;
     let bare = stage.cluster.kubectl(&[

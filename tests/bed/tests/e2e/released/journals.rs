@@ -118,26 +118,39 @@ fn undo_rotation(stage: &TestStage) -> Result<()> {
     write_secret(stage, old, None)
 }
 
-/// Stores the journal with the uid, node, revision and image of this cluster.
+/// Stores the journal with the node, revision and image of this cluster.
 fn install_journal(stage: &TestStage, fixture: &str) -> Result<()> {
     let cluster = &stage.cluster;
     let set = cluster.get_object("statefulset/db")?;
     let pod = cluster.get_object("pod/db-0")?;
     let image_id = pod["status"]["containerStatuses"][0]["imageID"].as_str();
 
+    let node = format!(r#"\"{}\""#, cluster.pod(0)?.node()?);
+    store_journal(stage, &fixture.replace(r#"\"n3\""#, &node), |memo| {
+        memo["revision"] = set["status"]["updateRevision"].clone();
+        memo["images"]["db-0"] = json!(image_id.and_then(|id| id.rsplit('@').next()));
+    })
+}
+
+/// Stores the journal as that of this cluster, without a holder.
+pub(super) fn store_journal(
+    stage: &TestStage,
+    fixture: &str,
+    adapt_memo: impl FnOnce(&mut Value),
+) -> Result<()> {
+    let cluster = &stage.cluster;
+    let workload = cluster.get_object(&cluster.shape.target())?;
     let mut journal: Value = serde_json::from_str(fixture)?;
     let text = journal["data"]["current"]
         .as_str()
         .context("no operation")?;
-    let text = text.replace(r#""n3""#, &pod["spec"]["nodeName"].to_string());
-    let mut operation: Value = serde_json::from_str(&text)?;
-    operation["memo"]["revision"] = set["status"]["updateRevision"].clone();
-    operation["memo"]["images"]["db-0"] = json!(image_id.and_then(|it| it.rsplit('@').next()));
+    let mut operation: Value = serde_json::from_str(text)?;
+    adapt_memo(&mut operation["memo"]);
     // Taking the lock over takes a minute, and the hermetic tests cover it.
     operation["holder"] = Value::Null;
 
     journal["data"]["current"] = json!(operation.to_string());
-    journal["data"]["setUid"] = set["metadata"]["uid"].clone();
+    journal["data"]["setUid"] = workload["metadata"]["uid"].clone();
     journal["metadata"] =
         json!({"name": journal["metadata"]["name"], "labels": journal["metadata"]["labels"]});
     cluster.kubectl(&["delete", JOURNAL, "--ignore-not-found"])?;
@@ -145,7 +158,7 @@ fn install_journal(stage: &TestStage, fixture: &str) -> Result<()> {
 }
 
 /// Runs `operation VERB`, and returns its report.
-fn end_operation(stage: &TestStage, verb: &str, outcome: &str) -> Result<String> {
+pub(super) fn end_operation(stage: &TestStage, verb: &str, outcome: &str) -> Result<String> {
     let show = || anyhow::Ok(run_expecting_exit(stage, &["operation", "show", "db"], 0)?.stdout);
     let before = show()?;
     ensure!(before.contains("operation resume db"), "{before}");

@@ -1,47 +1,33 @@
-//! The selection that runs without `--all`: each command once per topology and source, each family
-//! of faults once.
+//! What `--full` adds: each command once per topology and source, each family of faults once.
 
 use bed::testing::shape::{ClusterKind, ClusterShape, Habit, MariadbSeries};
 
 use super::{KEEPS, SPOILS, group, habit_groups};
 use crate::defaults;
-use crate::failover;
 use crate::grastate;
 use crate::groups::TestGroup;
 use crate::krew;
 use crate::operations;
 use crate::permissions;
-use crate::recover;
 use crate::recreate;
 use crate::replica;
-use crate::scale;
 use crate::sessions;
-use crate::sql;
 use crate::status::{self, galera, nodes, operator, replication, single};
 use crate::switchover;
 use crate::upgrade;
 use crate::verify;
 use crate::{backup, contents, released, restore};
 
-/// Returns the test groups of the smoke test. The longest come first, so that the shorter ones run
-/// in parallel with them.
-pub(super) fn smoke_groups() -> Vec<TestGroup> {
+/// The longest come first, so that the shorter ones run in parallel with them.
+pub(super) fn full_groups() -> Vec<TestGroup> {
     use MariadbSeries::{V10_11, V11_8};
     let mut groups = vec![
         group(
             ClusterShape::new(ClusterKind::Galera, V11_8),
             &[
-                ("status::healthy_galera", KEEPS, status::healthy),
-                (
-                    "sql::right_server_of_galera",
-                    KEEPS,
-                    sql::right_server_of_galera,
-                ),
                 ("status::member_killed", KEEPS, galera::member_killed),
-                ("backup::there_and_back", KEEPS, backup::there_and_back),
                 ("contents::unusual", KEEPS, contents::unusual),
                 ("verify::differences", KEEPS, verify::differences),
-                ("recover::all_killed", SPOILS, recover::all_killed),
             ],
         ),
         group(
@@ -59,21 +45,13 @@ pub(super) fn smoke_groups() -> Vec<TestGroup> {
         group(
             ClusterShape::new(ClusterKind::Replication, V10_11),
             &[
-                ("status::healthy_replication", KEEPS, status::healthy),
-                (
-                    "sql::right_server_of_replication",
-                    KEEPS,
-                    sql::right_server_of_replication,
-                ),
                 (
                     "status::two_writable_servers",
                     KEEPS,
                     replication::two_writable_servers,
                 ),
                 ("sessions::locks", KEEPS, sessions::locks),
-                ("scale::new_replica", KEEPS, scale::new_replica),
                 ("switchover::in_turn", KEEPS, switchover::in_turn),
-                ("failover::hung", KEEPS, failover::hung),
                 ("replica::diverged", KEEPS, replica::diverged),
                 (
                     "backup::there_and_back::replication",
@@ -170,11 +148,34 @@ pub(super) fn smoke_groups() -> Vec<TestGroup> {
     ];
     groups.push(group(
         ClusterShape::deployment(V11_8),
-        &[(
-            "recreate::status_and_restart",
-            KEEPS,
-            recreate::status_and_restart,
-        )],
+        &[
+            (
+                "recreate::status_and_restart",
+                KEEPS,
+                recreate::status_and_restart,
+            ),
+            ("released::encrypted", KEEPS, released::encrypted),
+            (
+                "released::copy_aborted",
+                KEEPS,
+                released::moves::copy_aborted,
+            ),
+            (
+                "released::copy_resumed",
+                KEEPS,
+                released::moves::copy_resumed,
+            ),
+            (
+                "released::pvc_move_aborted",
+                KEEPS,
+                released::moves::pvc_move_aborted,
+            ),
+            (
+                "released::pvc_move_resumed",
+                SPOILS,
+                released::moves::pvc_move_resumed,
+            ),
+        ],
     ));
     groups.push(group(
         ClusterShape::new(ClusterKind::Single, V11_8),

@@ -1,0 +1,56 @@
+//! What every `cargo bed test` runs: the main commands, once each.
+
+use bed::testing::shape::{ClusterKind, ClusterShape, MariadbSeries};
+
+use super::{KEEPS, SPOILS, group};
+use crate::groups::TestGroup;
+use crate::{backup, failover, main_commands, recover, scale, sql, status};
+
+/// The groups run at once, and should take about equally long.
+pub(super) fn main_groups() -> Vec<TestGroup> {
+    use MariadbSeries::{V10_11, V11_8};
+    vec![
+        group(
+            ClusterShape::new(ClusterKind::Galera, V11_8),
+            &[
+                ("status::healthy_galera", KEEPS, status::healthy),
+                (
+                    "sql::right_server_of_galera",
+                    KEEPS,
+                    sql::right_server_of_galera,
+                ),
+                ("backup::there_and_back", KEEPS, backup::there_and_back),
+                ("recover::all_killed", KEEPS, recover::all_killed),
+                (
+                    "grastate::elected_and_bootstrapped",
+                    SPOILS,
+                    main_commands::elected_and_bootstrapped,
+                ),
+            ],
+        ),
+        group(
+            ClusterShape::new(ClusterKind::Galera, V10_11),
+            &[
+                ("upgrade::canary", KEEPS, main_commands::canary),
+                (
+                    "scale::in_and_pruned",
+                    SPOILS,
+                    main_commands::scaled_in_and_pruned,
+                ),
+            ],
+        ),
+        group(
+            ClusterShape::new(ClusterKind::Replication, V10_11),
+            &[
+                ("status::healthy_replication", KEEPS, status::healthy),
+                (
+                    "sql::right_server_of_replication",
+                    KEEPS,
+                    sql::right_server_of_replication,
+                ),
+                ("scale::new_replica", KEEPS, scale::new_replica),
+                ("failover::hung", SPOILS, failover::hung),
+            ],
+        ),
+    ]
+}
