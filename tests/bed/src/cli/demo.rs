@@ -180,7 +180,7 @@ pub enum BuildProfile {
 
 fn build_plugin(profile: BuildProfile, progress: &ProgressReporter) -> Result<PathBuf> {
     let (args, usual_seconds): (&[&str], _) = match profile {
-        BuildProfile::Dev => (QUICKEST_BUILD, 330),
+        BuildProfile::Dev => (QUICKEST_BUILD, 420),
         BuildProfile::Release => (&["build", "--release", "--package=kubectl-mariadb"], 360),
     };
     progress.run_step(

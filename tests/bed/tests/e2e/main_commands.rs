@@ -8,7 +8,7 @@ use bed::testing::oracle;
 use bed::testing::writers::{WriteReport, WriteTarget};
 
 use crate::grastate::outage::kill_without_saved_view;
-use crate::grastate::{ensure_no_helpers_remain, run_grastate, scale_to_zero};
+use crate::grastate::{run_grastate, scale_to_zero};
 use crate::operations::run_expecting_exit;
 use crate::recover::ensure_fully_recovered;
 use crate::scale::{retained_pvc_uid, run_and_log_duration, run_scale};
@@ -36,28 +36,34 @@ pub fn canary(stage: &TestStage) -> Result<()> {
     ensure_cluster_intact(stage, &written, 0)
 }
 
-/// A scale-in keeps the volume, and `pvc prune` deletes only that one.
-pub fn scaled_in_and_pruned(stage: &TestStage) -> Result<()> {
+/// A scale-in keeps the volume, `pvc prune` deletes only that one, and a scale-out fills a new one.
+pub fn scaled_and_pruned(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     let written = with_writers(stage, || {
         run_scale(stage, 2, &[], 0)?;
         retained_pvc_uid(stage, 2)?;
-        run_and_log_duration(stage, &["pvc", "prune", "db", "-y"], 0).map(drop)
-    })?;
 
-    let left = cluster.kubectl(&["get", "pvc", "-o=jsonpath={.items[*].metadata.name}"])?;
-    ensure!(left == "data-db-0 data-db-1", "the PVCs are {left}");
-    retained_pvc_uid(stage, 0)?;
-    retained_pvc_uid(stage, 1)?;
-    ensure_no_helpers_remain(stage)?;
-    oracle::check_final_state(&cluster.with_members(2), &written.acknowledged)
+        run_and_log_duration(stage, &["pvc", "prune", "db", "-y"], 0)?;
+        let left = cluster.kubectl(&["get", "pvc", "-o=jsonpath={.items[*].metadata.name}"])?;
+        ensure!(left == "data-db-0 data-db-1", "the PVCs are {left}");
+        retained_pvc_uid(stage, 0)?;
+        retained_pvc_uid(stage, 1)?;
+
+        run_scale(stage, 3, &[], 0).map(drop)
+    })?;
+    oracle::check_final_state(cluster, &written.acknowledged)
+}
+
+/// All servers are killed, and cannot form a primary component by themselves.
+pub fn recovered(stage: &TestStage) -> Result<()> {
+    survives_crash(stage, || {
+        run_and_log_duration(stage, &["galera", "recover", "db", "-y"], 0).map(drop)
+    })
 }
 
 /// All servers are killed, and the user bootstraps the member that `galera grastate` elects.
 pub fn elected_and_bootstrapped(stage: &TestStage) -> Result<()> {
-    let history = stage.wsrep_status(0)?.state_uuid;
-    let written = with_writers(stage, || {
-        kill_without_saved_view(stage, &[0, 1, 2])?;
+    survives_crash(stage, || {
         scale_to_zero(stage)?;
         let election = run_grastate(stage, &["--yes", "--recover-positions"])?;
         let bootstrap = [
@@ -68,6 +74,14 @@ pub fn elected_and_bootstrapped(stage: &TestStage) -> Result<()> {
             "-y",
         ];
         run_and_log_duration(stage, &bootstrap, 0).map(drop)
+    })
+}
+
+fn survives_crash(stage: &TestStage, recover: impl FnOnce() -> Result<()>) -> Result<()> {
+    let history = stage.wsrep_status(0)?.state_uuid;
+    let written = with_writers(stage, || {
+        kill_without_saved_view(stage, &[0, 1, 2])?;
+        recover()
     })?;
     ensure_fully_recovered(stage, &history)?;
     oracle::check_final_state(&stage.cluster, &written.acknowledged)

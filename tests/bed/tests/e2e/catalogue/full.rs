@@ -9,8 +9,10 @@ use crate::groups::TestGroup;
 use crate::krew;
 use crate::operations;
 use crate::permissions;
+use crate::recover;
 use crate::recreate;
 use crate::replica;
+use crate::scale;
 use crate::sessions;
 use crate::status::{self, galera, nodes, operator, replication, single};
 use crate::switchover;
@@ -26,8 +28,10 @@ pub(super) fn full_groups() -> Vec<TestGroup> {
             ClusterShape::new(ClusterKind::Galera, V11_8),
             &[
                 ("status::member_killed", KEEPS, galera::member_killed),
+                ("backup::there_and_back", KEEPS, backup::there_and_back),
                 ("contents::unusual", KEEPS, contents::unusual),
                 ("verify::differences", KEEPS, verify::differences),
+                ("recover::all_killed", SPOILS, recover::all_killed),
             ],
         ),
         group(
@@ -51,13 +55,9 @@ pub(super) fn full_groups() -> Vec<TestGroup> {
                     replication::two_writable_servers,
                 ),
                 ("sessions::locks", KEEPS, sessions::locks),
+                ("scale::new_replica", KEEPS, scale::new_replica),
                 ("switchover::in_turn", KEEPS, switchover::in_turn),
                 ("replica::diverged", KEEPS, replica::diverged),
-                (
-                    "backup::there_and_back::replication",
-                    KEEPS,
-                    backup::there_and_back,
-                ),
                 (
                     "backup::to_a_second::replication",
                     KEEPS,

@@ -4,7 +4,7 @@ use bed::testing::shape::{ClusterKind, ClusterShape, MariadbSeries};
 
 use super::{KEEPS, SPOILS, group};
 use crate::groups::TestGroup;
-use crate::{backup, failover, main_commands, recover, scale, sql, status};
+use crate::{backup, failover, main_commands, sql, status};
 
 /// The groups run at once, and should take about equally long.
 pub(super) fn main_groups() -> Vec<TestGroup> {
@@ -19,8 +19,7 @@ pub(super) fn main_groups() -> Vec<TestGroup> {
                     KEEPS,
                     sql::right_server_of_galera,
                 ),
-                ("backup::there_and_back", KEEPS, backup::there_and_back),
-                ("recover::all_killed", KEEPS, recover::all_killed),
+                ("recover::after_crash", KEEPS, main_commands::recovered),
                 (
                     "grastate::elected_and_bootstrapped",
                     SPOILS,
@@ -33,9 +32,9 @@ pub(super) fn main_groups() -> Vec<TestGroup> {
             &[
                 ("upgrade::canary", KEEPS, main_commands::canary),
                 (
-                    "scale::in_and_pruned",
+                    "scale::with_prune",
                     SPOILS,
-                    main_commands::scaled_in_and_pruned,
+                    main_commands::scaled_and_pruned,
                 ),
             ],
         ),
@@ -48,7 +47,11 @@ pub(super) fn main_groups() -> Vec<TestGroup> {
                     KEEPS,
                     sql::right_server_of_replication,
                 ),
-                ("scale::new_replica", KEEPS, scale::new_replica),
+                (
+                    "backup::there_and_back::replication",
+                    KEEPS,
+                    backup::there_and_back,
+                ),
                 ("failover::hung", SPOILS, failover::hung),
             ],
         ),
