@@ -114,7 +114,7 @@ const LAYER_RECIPE_VERSION: &str = "1";
 /// Increment this when the code produces different archives from the same layers.
 const ARCHIVE_RECIPE_VERSION: &str = "4";
 
-const USUAL_LAYER_BUILD_TIME: Duration = Duration::from_secs(95);
+const USUAL_LAYER_BUILD_TIME: Duration = Duration::from_secs(180);
 
 /// The user of the official images: name, UID and home directory.
 const MYSQL_USER: (&str, u32, &str) = ("mysql", 999, "/var/lib/mysql");

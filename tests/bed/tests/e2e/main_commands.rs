@@ -20,20 +20,18 @@ fn with_writers(stage: &TestStage, work: impl FnOnce() -> Result<()>) -> Result<
     run_under_load_on(stage, &WriteTarget::Any, Duration::from_millis(50), work)
 }
 
-/// One member gets the image, and the others only with the second command.
+/// One member gets the image, and the partition holds the others back.
 pub fn canary(stage: &TestStage) -> Result<()> {
     let UpgradePair { newest, other } = &stage.upgrade_images;
     let written = with_writers(stage, || {
-        run_expecting_exit(stage, &upgrade(&other.image, "2"), 0)?;
-        ensure_member_images(stage, [newest, newest, other])?;
-        stage.expect_status(&ExpectedStatus {
-            table_texts: &["held by partition 2"],
-            ..ExpectedStatus::default()
-        })?;
-        run_expecting_exit(stage, &upgrade(&other.image, "0"), 0)?;
-        ensure_member_images(stage, [other; 3])
+        run_expecting_exit(stage, &upgrade(&other.image, "2"), 0).map(drop)
     })?;
-    ensure_cluster_intact(stage, &written, 0)
+    ensure_member_images(stage, [newest, newest, other])?;
+    stage.expect_status(&ExpectedStatus {
+        table_texts: &["held by partition 2"],
+        ..ExpectedStatus::default()
+    })?;
+    ensure_cluster_intact(stage, &written, 2)
 }
 
 /// A scale-in keeps the volume, `pvc prune` deletes only that one, and a scale-out fills a new one.

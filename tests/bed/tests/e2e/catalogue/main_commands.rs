@@ -19,22 +19,19 @@ pub(super) fn main_groups() -> Vec<TestGroup> {
                     KEEPS,
                     sql::right_server_of_galera,
                 ),
+                ("scale::with_prune", KEEPS, main_commands::scaled_and_pruned),
+                ("upgrade::canary", SPOILS, main_commands::canary),
+            ],
+        ),
+        // Recoveries start many servers, and those of 11.8 each generate a TLS key.
+        group(
+            ClusterShape::new(ClusterKind::Galera, V10_11),
+            &[
                 ("recover::after_crash", KEEPS, main_commands::recovered),
                 (
                     "grastate::elected_and_bootstrapped",
                     SPOILS,
                     main_commands::elected_and_bootstrapped,
-                ),
-            ],
-        ),
-        group(
-            ClusterShape::new(ClusterKind::Galera, V10_11),
-            &[
-                ("upgrade::canary", KEEPS, main_commands::canary),
-                (
-                    "scale::with_prune",
-                    SPOILS,
-                    main_commands::scaled_and_pruned,
                 ),
             ],
         ),
