@@ -201,7 +201,7 @@ impl Bed {
             nodes: options.nodes,
             api_only: options.api_only,
         };
-        let activity = format!("starting the bed {}", self.layout.name());
+        let activity = format!("starting Kubernetes ({})", self.layout.name());
         progress
             .run_step(activity, Some(USUAL_UP_DURATION), |step| {
                 self.prepare_state(&kubernetes, topology)?;

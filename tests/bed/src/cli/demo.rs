@@ -21,14 +21,6 @@ use super::shell::set_bed_environment;
 /// The namespace of the demo cluster that runs from a plain StatefulSet.
 pub const DEMO_NAMESPACE: &str = "demo";
 
-/// The arguments of cargo that build the plugin soonest. The bed and the tests share its
-/// dependencies, whose features a `--package` would change.
-const QUICKEST_BUILD: &[&str] = &[
-    "build",
-    "--bin=kubectl-mariadb",
-    "--config=profile.dev.package.kubectl-mariadb.incremental=false",
-];
-
 /// Where to show it.
 #[derive(clap::Args)]
 pub struct DemoArgs {
@@ -172,7 +164,7 @@ fn start_cluster(bed: &Bed, source: DemoSource, progress: &ProgressReporter) -> 
 /// How the plugin is built.
 #[derive(Clone, Copy)]
 pub enum BuildProfile {
-    /// The dev profile, reduced to [`QUICKEST_BUILD`].
+    /// The profile of the tests, which share the build.
     Dev,
     /// The release profile, for a binary that the user keeps or that is measured.
     Release,
@@ -180,7 +172,8 @@ pub enum BuildProfile {
 
 fn build_plugin(profile: BuildProfile, progress: &ProgressReporter) -> Result<PathBuf> {
     let (args, usual_seconds): (&[&str], _) = match profile {
-        BuildProfile::Dev => (QUICKEST_BUILD, 420),
+        // A `--package` would change the features of the dependencies.
+        BuildProfile::Dev => (&["build", "--bin=kubectl-mariadb"], 420),
         BuildProfile::Release => (&["build", "--release", "--package=kubectl-mariadb"], 360),
     };
     progress.run_step(

@@ -128,7 +128,11 @@ fn run(args: &BedArgs) -> Result<ExitCode> {
                 ..UpOptions::default()
             })?;
         }
-        Command::Down { purge } => bed.down(*purge)?,
+        Command::Down { purge } => {
+            bed.down(*purge)?;
+            let state = if *purge { "deleted" } else { "kept for `up`" };
+            eprintln!("The bed is down, and its state is {state}.");
+        }
         Command::Status => {
             let status = bed.status();
             // A closed pipe (`| head`) is not a failure.

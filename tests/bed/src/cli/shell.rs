@@ -9,6 +9,8 @@ use std::process::Command;
 use anyhow::{Context, Result};
 use bed::Bed;
 
+use super::demo::DEMO_NAMESPACE;
+
 /// Replaces this process with the command `words`, or with the user's shell if `words` is empty.
 ///
 /// # Errors
@@ -24,8 +26,8 @@ pub fn run(bed: &Bed, words: &[String]) -> Result<()> {
         }
         None => {
             eprintln!(
-                "A shell in the bed {}; `exit` leaves it.",
-                bed.layout().name()
+                "This shell has kubectl and the plugin; `exit` leaves it.\n\
+                 `kubectl mariadb status -A` lists the clusters; the demo's needs `-n {DEMO_NAMESPACE}`."
             );
             Command::new(&shell)
         }

@@ -148,7 +148,7 @@ impl<'a> Outage<'a> {
         ensure_primary_is(stage, new)?;
         oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
         let plugin_actions = format!(
-            "`failover` promoted a replica; {} rows that only the old primary had were saved",
+            "`failover` promoted a replica; rows that only the old primary had, all saved: {}",
             missing.len()
         );
         eprintln!(

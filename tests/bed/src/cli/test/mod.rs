@@ -123,13 +123,13 @@ pub fn run(bed: &Bed, args: &TestArgs) -> Result<ExitCode> {
         }));
     }
     if let Some(built) = &built {
-        outcomes.push(run_tier("tiers 1 and 2: hermetic", || {
+        outcomes.push(run_tier("tests without a cluster", || {
             run_hermetic_tests(args)
         }));
-        outcomes.push(run_tier("tier 3: API server without nodes", || {
+        outcomes.push(run_tier("tests with an API server", || {
             run_api_tests(&api_bed, built, args)
         }));
-        outcomes.push(run_tier("tier 4: trials and lives", || {
+        outcomes.push(run_tier("trials and lives on real servers", || {
             run_on_real_servers(bed, built, args)
         }));
     }

@@ -31,11 +31,12 @@ impl fmt::Display for TierOutcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let TestCounts { passed, failed, .. } = self.counts;
         let duration = format_duration(self.duration);
-        write!(
-            f,
-            "{:34} {passed:>5} passed {failed:>4} failed {duration:>14}",
-            self.name
-        )?;
+        let counts = if passed + failed == 0 {
+            String::new()
+        } else {
+            format!("{passed:>5} passed {failed:>4} failed")
+        };
+        write!(f, "{:34} {counts:24} {duration:>14}", self.name)?;
         match &self.error {
             Some(why) => write!(f, "   {why}"),
             None => Ok(()),
@@ -149,10 +150,13 @@ pub fn run_and_count(test: &mut Command) -> Result<TestCounts> {
     let stdout = child.stdout.take().context("The tests have no output")?;
 
     let mut sum = TestCounts::default();
+    let mut empty_runs = EmptyRunFilter::default();
     for line in BufReader::new(stdout).lines() {
         let line = line?;
         sum = sum.plus(parse_summary_line(&line).unwrap_or_default());
-        println!("{line}");
+        if empty_runs.keeps(&line) {
+            println!("{line}");
+        }
     }
 
     let status = child.wait()?;
@@ -163,6 +167,26 @@ pub fn run_and_count(test: &mut Command) -> Result<TestCounts> {
         "The tests ended with {status}."
     );
     Ok(sum)
+}
+
+/// Leaves out what an executable prints in which no test was selected.
+#[derive(Default)]
+struct EmptyRunFilter {
+    is_in_run_with_tests: bool,
+}
+
+impl EmptyRunFilter {
+    fn keeps(&mut self, line: &str) -> bool {
+        if line.starts_with("running ") {
+            self.is_in_run_with_tests = line != "running 0 tests";
+            return self.is_in_run_with_tests;
+        }
+        let is_summary = parse_summary_line(line).is_some();
+        if is_summary {
+            return std::mem::take(&mut self.is_in_run_with_tests);
+        }
+        self.is_in_run_with_tests || !line.is_empty()
+    }
 }
 
 /// Parses a summary line such as `test result: ok. 46 passed; 0 failed; …`.
@@ -203,6 +227,18 @@ mod tests {
         assert_eq!((count.passed, count.failed, count.ignored), (46, 2, 3));
         assert!(parse_summary_line("test a ... ok").is_none());
         assert!(parse_summary_line("test result: ").is_none());
+    }
+
+    #[test]
+    fn executables_without_a_selected_test_print_nothing() {
+        let empty = "\nrunning 0 tests\n\ntest result: ok. 0 passed; 0 failed; 0 ignored\n\n";
+        let run = "running 1 test\n\nwhy\ntest result: FAILED. 0 passed; 1 failed; 0 ignored";
+        let printed = format!("{empty}{run}\n{empty}error: a crash");
+
+        let mut filter = EmptyRunFilter::default();
+        let kept: Vec<&str> = printed.lines().filter(|line| filter.keeps(line)).collect();
+
+        assert_eq!(kept.join("\n"), format!("{run}\nerror: a crash"));
     }
 
     #[test]
