@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
+use api::exec::script::PLAIN_SHELL_ARGV;
 use futures::future::{join, try_join_all};
 use futures::{SinkExt as _, StreamExt as _};
 use kube::api::AttachParams;
@@ -11,8 +12,7 @@ use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::core::Request;
 use kube::core::params::{GetParams, ListParams};
 use kube::{Client, Config};
-use kubectl_mariadb::internal::api::PLAIN_SHELL_ARGV;
-use kubectl_mariadb::internal::observe::SAMPLE_END_LINE;
+use observe::probe::SAMPLE_END_LINE;
 use serde::{Deserialize, Serialize};
 use tokio_tungstenite::tungstenite::Message;
 

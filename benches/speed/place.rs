@@ -6,13 +6,13 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
+use api::connection::connect;
+use api::connection::flags::ConnectionFlags;
 use kube::config::Kubeconfig;
-use kubectl_mariadb::internal::api::{ConnectionFlags, connect};
-use kubectl_mariadb::internal::model::Target;
-use kubectl_mariadb::internal::observe::{
-    ObserveOptions, ProbeMode, observe_cluster, probe_script,
-};
 use kubectl_mariadb::process::Clock;
+use model::names::Target;
+use observe::probe::{ProbeMode, probe_script};
+use observe::{ObserveOptions, observe_cluster};
 use tempfile::TempDir;
 
 use crate::bare::Ask;

@@ -53,25 +53,64 @@ struct Kind {
 /// # Errors
 /// cargo cannot tell.
 pub fn of(platform: Platform) -> Result<String> {
-    let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    cargo.current_dir(workspace()).args([
+    let target = platform.target;
+    let metadata = run_cargo(&[
         "metadata",
         "--format-version=1",
-        "--locked",
         "--filter-platform",
-        platform.target,
-    ]);
-    let said = cargo.output().context("cargo cannot be started")?;
-    ensure!(
-        said.status.success(),
-        "`cargo metadata` failed: {}",
-        String::from_utf8_lossy(&said.stderr)
-    );
-    let metadata: Metadata = serde_json::from_slice(&said.stdout)?;
+        target,
+    ])?;
+    let mut metadata: Metadata = serde_json::from_str(&metadata)?;
+
+    // `cargo metadata` has the features of the whole workspace, also those for tests.
+    let tree = run_cargo(&[
+        "tree",
+        "--package",
+        PROGRAM,
+        "--target",
+        target,
+        "--edges=normal",
+        "--prefix=none",
+        "--color=never",
+    ])?;
+    let built: BTreeSet<(&str, &str)> = tree
+        .lines()
+        .filter_map(|line| {
+            let (name, rest) = line.split_once(" v")?;
+            Some((name, rest.split(' ').next()?))
+        })
+        .collect();
+    let unbuilt: BTreeSet<&String> = metadata
+        .packages
+        .iter()
+        .filter(|package| !built.contains(&(package.name.as_str(), package.version.as_str())))
+        .map(|package| &package.id)
+        .collect();
+    for node in &mut metadata.resolve.nodes {
+        node.deps
+            .retain(|dependency| !unbuilt.contains(&dependency.pkg));
+    }
+
     let bill = serde_json::to_string_pretty(
         &bill(&metadata).context("cargo does not know its own package")?,
     )?;
     Ok(bill + "\n")
+}
+
+fn run_cargo(args: &[&str]) -> Result<String> {
+    let said = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
+        .current_dir(workspace())
+        .args(args)
+        .arg("--locked")
+        .output()
+        .context("cargo cannot be started")?;
+    ensure!(
+        said.status.success(),
+        "`cargo {}` failed: {}",
+        args[0],
+        String::from_utf8_lossy(&said.stderr)
+    );
+    Ok(String::from_utf8(said.stdout)?)
 }
 
 fn bill(metadata: &Metadata) -> Option<Value> {
@@ -168,7 +207,14 @@ mod tests {
         for linked in ["clap", "kube", "ring", "rustls", "tokio"] {
             assert!(names.contains(linked), "{linked} is missing");
         }
-        for other in ["insta", "proptest", "jsonschema", "bed", PROGRAM] {
+        for other in [
+            "insta",
+            "proptest",
+            "jsonschema",
+            "schemars",
+            "bed",
+            PROGRAM,
+        ] {
             assert!(!names.contains(other), "{other} is not in the program");
         }
         let references: BTreeSet<&str> = bill["components"]

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use hyper_util::client::legacy;
 
-use crate::failure::{Failure, FailureKind};
-use crate::model::fact::Why;
+use model::fact::Why;
+use model::failure::{Failure, FailureKind};
 
-use super::ApiRequest;
-use super::credential::CredentialError;
+use crate::ApiRequest;
+use crate::connection::credential::CredentialError;
 
 /// A failed request to the API server. Callers convert it to a [`Failure`] if the command cannot
 /// continue without the result, and otherwise to a [`Why`], the reason for an unknown value.

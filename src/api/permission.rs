@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use crate::failure::{Failure, FailureKind};
-use crate::model::fact::Why;
+use model::fact::Why;
+use model::failure::{Failure, FailureKind};
 
 /// An error that can tell whether it was caused by a missing RBAC permission. A missing permission
 /// has its own exit code, and a step that fails for that reason is not retried.

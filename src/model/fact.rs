@@ -6,7 +6,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::unsupported::UnsupportedServer;
+use crate::version::unsupported::UnsupportedServer;
 
 /// A value that was read from the cluster, or the reason why it could not be read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

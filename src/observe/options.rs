@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
-use crate::model::cluster::sessions::SessionScope;
-use crate::model::fact::{Fact, Why};
-use crate::process::Clock;
+use api::process::Clock;
+use model::cluster::sessions::SessionScope;
+use model::fact::{Fact, Why};
 
 /// The options for observing a cluster: whether its pods are queried, and the time limit.
 #[derive(Clone, Copy, Debug)]

@@ -7,16 +7,18 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::reading_script::read_with_script;
-use crate::api::objects::{NamespaceScope, PodFilter, list_pods};
-use crate::api::{Api, PodRef};
-use crate::decide::progress::transfer::describe_transfer;
-use crate::decide::progress::{ClusterProgress, working_container};
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::cluster::transfer::StateTransfer;
-use crate::model::fact::Why;
-use crate::model::kubernetes::Pod;
-use crate::model::process_counters::ProcessCounters;
+use api::exec::in_pod::{PodScriptError, run_script_for_text};
+use api::objects::{NamespaceScope, PodFilter, list_pods};
+use api::{Api, PodRef};
+use diagnose::progress::transfer::describe_transfer;
+use diagnose::progress::{ClusterProgress, working_container};
+use model::cluster::snapshot::Snapshot;
+use model::cluster::transfer::StateTransfer;
+use model::fact::Why;
+use model::kubernetes::Pod;
+use model::progress::ProcessCounters;
+
+use crate::reading_script::read_with_script;
 
 pub const SAMPLE_INTERVAL: Duration = Duration::from_secs(20);
 /// Short, because the operation loop renews no heartbeat meanwhile.
@@ -205,4 +207,18 @@ async fn list_job_pods(api: &Api, snapshot: &Snapshot) -> Vec<Pod> {
     let pods = found.into_values().flatten().map(|it| it.pod);
     pods.filter(|pod| claims.iter().any(|it| pod.claim_names.contains(&it.name)))
         .collect()
+}
+
+/// Runs a script for as long as its container is active, and returns its stdout as text.
+pub async fn run_long_script(
+    api: &Api,
+    pod: &PodRef,
+    script: &str,
+) -> Result<String, PodScriptError> {
+    let running = Box::pin(run_script_for_text(api, pod, script, Duration::MAX));
+    let ended = while_progressing(api, pod, running).await;
+    ended.map_err(|stall| PodScriptError::MayHaveRun {
+        why: Why::Failed(stall.to_string()),
+        pod: stall.pod,
+    })?
 }

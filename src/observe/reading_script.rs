@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::api::exec::{ExecOutcome, exec_until_line};
-use crate::api::script::{SCRIPT_LOADER_ARGV, append_minified, shell_assignments};
-use crate::api::{Api, PodRef};
-use crate::model::fact::Why;
+use api::exec::script::{SCRIPT_LOADER_ARGV, append_minified, shell_assignments};
+use api::exec::{ExecOutcome, exec_until_line};
+use api::{Api, PodRef};
+use model::fact::Why;
 
 const END_LINE: &str = "kubectl-mariadb: end";
 const MAX_OUTPUT_BYTES: usize = 64 << 20;

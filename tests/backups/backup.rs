@@ -520,8 +520,8 @@ fn a_backup_ends_when_its_client_dies() {
     use std::io::{BufRead as _, BufReader, Read as _};
     use std::process::{Command, Stdio};
 
-    let common = include_str!("../../src/carry_out/common.sh");
-    let send = include_str!("../../src/carry_out/backup/send.sh");
+    let common = include_str!("../../src/api/exec/common.sh");
+    let send = include_str!("../../src/execute/backup/send.sh");
     let backup = "backup() { sh -c 'echo started >&2; sleep 30; echo survived >&2'; }";
     let script = format!("{common}\n{send}\n{backup}\npacker=gzip to=''\nsend backup");
     let mut shell = Command::new("sh");

@@ -4,12 +4,16 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use api::connection::connect;
+use api::connection::flags::ConnectionFlags;
+use api::connection::reachability::ApiReachability;
+use api::exec::{ExecOutcome, exec_command};
+use api::objects::list_nodes;
+use api::watch::Watcher;
+use api::writes::{ChangeFailure, ResourceKind, create_object};
+use api::{Api, PodRef};
 use kubectl_mariadb::failure::{Failure, FailureKind};
-use kubectl_mariadb::internal::api::{
-    Api, ApiReachability, ChangeFailure, ConnectionFlags, ExecOutcome, PodRef, ResourceKind,
-    Watcher, connect, create_object, exec_command, list_nodes,
-};
-use kubectl_mariadb::internal::model::{Fact, Why};
+use model::fact::{Fact, Why};
 use serde_json::{Value, json};
 
 use crate::support::proxy::FakeProxy;

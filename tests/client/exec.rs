@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use kubectl_mariadb::internal::api::{ExecOutcome, PodRef, exec_command, exec_until_line};
-use kubectl_mariadb::internal::model::Why;
+use api::PodRef;
+use api::exec::{ExecOutcome, exec_command, exec_until_line};
+use model::fact::Why;
 use tokio::time::Instant;
 
 use crate::support::server::BEARER_TOKEN;

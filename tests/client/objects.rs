@@ -2,16 +2,18 @@
 
 use std::collections::BTreeMap;
 
+use api::lookup::workloads::{get_workload, list_stateful_sets};
+use api::objects::{
+    ByNamespace, NamespaceScope, PodFilter, get_nodes, is_event_about_set, list_claims,
+    list_endpoint_slices, list_events, list_nodes, list_pods, list_services,
+};
 use kubectl_mariadb::failure::FailureKind;
-use kubectl_mariadb::internal::api::{
-    ByNamespace, NamespaceScope, PodFilter, get_nodes, get_workload, is_event_about_set,
-    list_claims, list_endpoint_slices, list_events, list_nodes, list_pods, list_services,
-    list_stateful_sets,
+use model::fact::Fact;
+use model::kubernetes::{
+    ContainerState, ContainerTermination, NodeReady, Pod, PodManagement, UpdateStrategy,
+    VolumeSource, Workload,
 };
-use kubectl_mariadb::internal::model::{
-    ContainerState, ContainerTermination, Fact, NodeReady, Ordinal, Pod, PodManagement,
-    UpdateStrategy, VolumeSource, Workload,
-};
+use model::names::Ordinal;
 use serde_json::{Value, json};
 
 use crate::support::{FakeApiServer, FakeResponse};

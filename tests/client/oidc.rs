@@ -6,11 +6,14 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use api::Api;
+use api::connection::connect;
+use api::connection::flags::ConnectionFlags;
+use api::objects::list_nodes;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use kubectl_mariadb::failure::{Failure, FailureKind};
-use kubectl_mariadb::internal::api::{Api, ConnectionFlags, connect, list_nodes};
-use kubectl_mariadb::internal::model::Fact;
+use model::fact::Fact;
 use serde_json::{Value, json};
 
 use crate::support::server::encode_base64;

@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
+use api::PodRef;
+use api::exec::{ExecOutcome, exec_command};
+use api::lookup::workloads::get_workload;
+use api::objects::{NamespaceScope, PodFilter, list_nodes, list_pods};
 use futures::future::join_all;
 use kubectl_mariadb::failure::{Exit, FailureKind};
-use kubectl_mariadb::internal::api::{
-    ExecOutcome, NamespaceScope, PodFilter, PodRef, exec_command, get_workload, list_nodes,
-    list_pods,
-};
-use kubectl_mariadb::internal::model::{Fact, Why};
+use model::fact::{Fact, Why};
 use serde_json::json;
 use tokio::time::Instant;
 

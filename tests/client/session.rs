@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use kubectl_mariadb::internal::api::{ExecSession, PodRef};
-use kubectl_mariadb::internal::model::Why;
+use api::PodRef;
+use api::exec::session::ExecSession;
+use model::fact::Why;
 use tokio::time::Instant;
 
 use crate::support::time::{HANG_TIMEOUT, use_stepped_clock};

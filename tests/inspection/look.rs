@@ -2,19 +2,22 @@
 
 use std::time::Duration;
 
+use api::PodRef;
+use api::exec::script::SCRIPT_LOADER_ARGV;
+use api::exec::session::ExecSession;
+use api::lookup::workloads::get_workload;
+use api::objects::NamespaceScope;
 use jiff::Timestamp;
 use kubectl_mariadb::failure::Exit;
-use kubectl_mariadb::internal::api::{
-    ExecSession, NamespaceScope, PodRef, SCRIPT_LOADER_ARGV, get_workload,
-};
-use kubectl_mariadb::internal::model::{
-    ClusterStatus, Fact, LocalState, NodeReady, Ordinal, Server, Snapshot, SqlObstacle, Target, Why,
-};
-use kubectl_mariadb::internal::observe::{
-    ObserveOptions, ProbeMode, SAMPLE_END_LINE, observe_cluster, observe_fleet, parse_sample,
-    probe_script,
-};
 use kubectl_mariadb::process::Clock;
+use model::cluster::server::Server;
+use model::cluster::snapshot::Snapshot;
+use model::fact::{Fact, SqlObstacle, Why};
+use model::galera::wsrep::{ClusterStatus, LocalState};
+use model::kubernetes::NodeReady;
+use model::names::{Ordinal, Target};
+use observe::probe::{ProbeMode, SAMPLE_END_LINE, parse_sample, probe_script};
+use observe::{ObserveOptions, observe_cluster, observe_fleet};
 use tokio::time::Instant;
 
 use crate::support::log::ROUND_DELAY;

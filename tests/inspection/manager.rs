@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
+use api::objects::NamespaceScope;
 use jiff::Timestamp;
-use kubectl_mariadb::internal::api::NamespaceScope;
-use kubectl_mariadb::internal::model::{
-    BackupKind, ClusterManager, ClusterMode, Fact, OperatorApiGroup, OperatorObjects, Ordinal,
-    Target, Why,
-};
-use kubectl_mariadb::internal::observe::{ObserveOptions, observe_cluster, observe_fleet};
 use kubectl_mariadb::process::Clock;
+use model::cluster::manager::{ClusterManager, OperatorObjects};
+use model::fact::{Fact, Why};
+use model::names::{Ordinal, Target};
+use model::operator::{BackupKind, ClusterMode, OperatorApiGroup};
+use observe::{ObserveOptions, observe_cluster, observe_fleet};
 use serde_json::json;
 
 use crate::support::server::FakeApiServer;

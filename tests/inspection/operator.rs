@@ -4,11 +4,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use diagnose::compute_verdict;
 use jiff::Timestamp;
-use kubectl_mariadb::internal::decide::compute_verdict;
-use kubectl_mariadb::internal::model::Target;
-use kubectl_mariadb::internal::observe::{ObserveOptions, observe_cluster};
 use kubectl_mariadb::process::Clock;
+use model::names::Target;
+use observe::{ObserveOptions, observe_cluster};
 use serde_json::{Value, json};
 
 use crate::support::{FakeApiServer, FakeResponse};

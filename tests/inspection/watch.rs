@@ -5,13 +5,14 @@ mod terminal;
 
 use std::time::Duration;
 
+use api::lookup::workloads::get_workload;
 use jiff::Timestamp;
-use kubectl_mariadb::internal::api::get_workload;
-use kubectl_mariadb::internal::model::{Fact, Ordinal, Snapshot, Target, Why};
-use kubectl_mariadb::internal::observe::{
-    ClusterWatch, ClustersView, ObserveOptions, WatchSelection, observe_cluster,
-};
 use kubectl_mariadb::process::Clock;
+use model::cluster::snapshot::Snapshot;
+use model::fact::{Fact, Why};
+use model::names::{Ordinal, Target};
+use observe::watch::{ClusterWatch, ClustersView, WatchSelection};
+use observe::{ObserveOptions, observe_cluster};
 
 use crate::support::program::start_plugin;
 use crate::support::server::FakeApiServer;

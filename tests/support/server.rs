@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use kubectl_mariadb::internal::api::{Api, ConnectionFlags, connect};
+use api::Api;
+use api::connection::connect;
+use api::connection::flags::ConnectionFlags;
 
 use futures::stream;
 use http_body_util::combinators::BoxBody;

@@ -11,12 +11,14 @@ use std::time::{Duration, Instant};
 
 use tokio::time::timeout;
 
-use crate::api::channel::duplex::DuplexChannel;
-use crate::api::channel::{ExecChannel, ExecFinalStatus, ExecMessage, classify_exec_error};
-use crate::api::{Api, PodRef, script};
-use crate::model::fact::{SqlObstacle, Why};
-use crate::model::sql::Quoting;
-use crate::model::sql::split::{CLIENT_DELIMITER, escape_delimiter_word_in_bytes};
+use model::fact::{SqlObstacle, Why};
+use sql::statement::Quoting;
+use sql::statement::split::{CLIENT_DELIMITER, escape_delimiter_word_in_bytes};
+
+use crate::exec::channel::duplex::DuplexChannel;
+use crate::exec::channel::{ExecChannel, ExecFinalStatus, ExecMessage, classify_exec_error};
+use crate::exec::script;
+use crate::{Api, PodRef};
 
 pub use self::error::SqlSessionError;
 use self::pipeline::Pipeline;
@@ -46,7 +48,7 @@ pub struct SqlLogin {
     pub password: Option<String>,
     pub database: Option<String>,
     /// Whether the session keeps the server's defaults, as the statements of a user expect.
-    /// Otherwise it begins with [`crate::model::sql::session::SESSION_SETUP_SQL`].
+    /// Otherwise it begins with [`sql::statement::session::SESSION_SETUP_SQL`].
     pub keeps_server_defaults: bool,
     /// That of the container in bytes, if rows may be large enough for it to matter.
     pub memory_limit: Option<u64>,

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use sql::statement::Quoting;
+
 use super::NamedRow;
 use super::client::{ClientSession, SqlDiagnostic, SqlLogin, StatementOutput};
 use super::xml::SqlValue;
-use crate::api::writes::ChangeFailure;
-use crate::api::{Api, PodRef};
-use crate::model::sql::Quoting;
+use crate::writes::ChangeFailure;
+use crate::{Api, PodRef};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 

@@ -54,7 +54,7 @@ impl XmlReader {
     }
 
     /// The next item, if it has completely arrived.
-    pub fn next_item(&mut self) -> Option<XmlItem> {
+    pub(crate) fn next_item(&mut self) -> Option<XmlItem> {
         if let Some(row) = self.pending_row.take() {
             return Some(XmlItem::Row(row));
         }

@@ -13,18 +13,18 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tokio::sync::Notify;
 
-use crate::api::workloads::{workloads_request, workloads_selector};
-use crate::model::applications::pods::{claim_names, has_ended, name_of};
-use crate::model::fact::{Fact, WatchInterruption, Why};
-use crate::model::kubernetes::{
-    Claim, EndpointSlice, Event, Node, Service, Workload, WorkloadKind,
-};
-use crate::model::operator::{MariaDbObject, OperatorApiGroup};
+use model::applications::pods::{claim_names, has_ended, name_of};
+use model::fact::{Fact, WatchInterruption, Why};
+use model::kubernetes::{Claim, EndpointSlice, Event, Node, Service, Workload, WorkloadKind};
+use model::operator::{MariaDbObject, OperatorApiGroup};
+
+use crate::lookup::workloads::{workloads_request, workloads_selector};
 use crate::process::Clock;
 
-use super::objects::{ByNamespace, NamespaceScope, OwnedPod, PodFilter, operator_group_path};
-use super::reachability::ApiReachability;
-use super::{Api, raw};
+use crate::Api;
+use crate::connection::reachability::ApiReachability;
+use crate::objects::raw;
+use crate::objects::{ByNamespace, NamespaceScope, OwnedPod, PodFilter, operator_group_path};
 use task::WatchTask;
 
 /// The namespace and name of an object.
@@ -283,7 +283,7 @@ impl Watcher {
                 .map(drop_namespace))
         };
         self.start_watch(WatchSpec {
-            field_selector: Some(super::objects::problem_events_selector()),
+            field_selector: Some(crate::objects::problem_events_selector()),
             ..unfiltered_watch_spec("/api/v1", "events", scope, parse)
         })
     }

@@ -12,13 +12,14 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
+use model::fact::{WatchInterruption, Why};
+use model::failure::FailureKind;
+
 use super::{NamespacedName, WatchSpec, WatchState, Watcher, lock_state};
-use crate::api::ApiRequest;
-use crate::api::backoff::{Backoff, random_fraction};
-use crate::api::error::ApiError;
-use crate::api::objects::{ListPage, PAGE_SIZE};
-use crate::failure::FailureKind;
-use crate::model::fact::{WatchInterruption, Why};
+use crate::ApiRequest;
+use crate::connection::backoff::{Backoff, random_fraction};
+use crate::error::ApiError;
+use crate::objects::{ListPage, PAGE_SIZE};
 
 /// The minimum duration of one watch request. A random time is added, so that the watches do not
 /// all restart at once. Without a limit, the API server would end them after a few minutes anyway.

@@ -3,13 +3,14 @@
 use kube::core::params::ListParams;
 use serde_json::Value;
 
+use model::kubernetes::gitops::definition::{GitOpsDefinition, PAUSE_FIELD_MANAGER};
+use model::kubernetes::gitops::record::{AppliedKind, AppliedObject, GitOpsRecord};
+use model::kubernetes::gitops::{GitOpsKind, GitOpsOwner};
+
 use super::{
     Api, ApiRequest, ChangeFailure, MERGE_PATCH, ResourceKind, list_objects, read_object,
     send_patch_as,
 };
-use crate::model::kubernetes::gitops::definition::{GitOpsDefinition, PAUSE_FIELD_MANAGER};
-use crate::model::kubernetes::gitops::record::{AppliedKind, AppliedObject, GitOpsRecord};
-use crate::model::kubernetes::gitops::{GitOpsKind, GitOpsOwner};
 
 impl From<AppliedKind> for ResourceKind {
     fn from(kind: AppliedKind) -> Self {

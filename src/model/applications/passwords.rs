@@ -4,20 +4,20 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::model::applications::pods::containers_of;
-use crate::model::client_access::ClientName;
-use crate::model::client_access::settings::{SettingField, variable_of_file};
-use crate::model::client_access::url::parse_connection_string;
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::credentials::PasswordHash;
-use crate::model::credentials::SecretText;
-use crate::model::credentials::ValueOrigin;
-use crate::model::credentials::account::AuthMethod;
-use crate::model::credentials::account::LoginOutcome;
-use crate::model::credentials::account::ServerAccount;
-use crate::model::credentials::environment::ContainerEnvironment;
-use crate::model::credentials::environment::ReferencedData;
-use crate::model::json::items;
+use crate::applications::pods::containers_of;
+use crate::client_access::ClientName;
+use crate::client_access::settings::{SettingField, variable_of_file};
+use crate::client_access::url::parse_connection_string;
+use crate::cluster::snapshot::Snapshot;
+use crate::json::items;
+use crate::passwords::PasswordHash;
+use crate::passwords::SecretText;
+use crate::passwords::ValueOrigin;
+use crate::passwords::account::AuthMethod;
+use crate::passwords::account::LoginOutcome;
+use crate::passwords::account::ServerAccount;
+use crate::passwords::environment::ContainerEnvironment;
+use crate::passwords::environment::ReferencedData;
 
 /// These copy their variables into a file when they are installed, and read only that afterwards.
 const IMAGES_WITH_OWN_FILE: [&str; 2] = ["nextcloud", "matomo"];

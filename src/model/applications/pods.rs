@@ -3,10 +3,10 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::model::client_access::{ClientKind, ClientName};
-use crate::model::cluster::journal_summary::JOURNAL_LABEL;
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::json::items;
+use crate::client_access::{ClientKind, ClientName};
+use crate::cluster::journal_summary::JOURNAL_LABEL;
+use crate::cluster::snapshot::Snapshot;
+use crate::json::items;
 
 #[must_use]
 pub fn name_of(object: &Value) -> &str {

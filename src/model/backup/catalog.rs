@@ -1,6 +1,6 @@
 //! What a server reports about its tables and accounts before it is backed up.
 
-use crate::model::quote::{quote_name, quote_qualified_name};
+use sql::quote::{quote_name, quote_qualified_name};
 use std::fmt;
 
 /// The database and name of a table, a view, a routine or an event.

@@ -1,7 +1,7 @@
 //! Backups from before a cluster was created again or emptied.
 
 use super::BackupDescription;
-use crate::model::backup::BackupCreationMethod;
+use crate::backup::BackupCreationMethod;
 
 /// Why a backup is not replaced by a newer one: the cluster may have been created again
 /// or emptied in between. `may_replace` in `backup.sh` has the same rule.

@@ -14,10 +14,11 @@ use anyhow::{anyhow, bail};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::model::backup::settings::ServerSettings;
-use crate::model::sql::database_name::is_database_name;
+use sql::statement::database_name::is_database_name;
 
-use super::galera::position::GaleraPosition;
+use crate::backup::settings::ServerSettings;
+
+use crate::galera::position::GaleraPosition;
 
 /// The highest format version of a backup's description file (`FILE.json`) that this program can
 /// read.
@@ -183,7 +184,7 @@ impl BackupContents {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "testing", derive(schemars::JsonSchema))]
 pub struct Database {
     pub name: String,
     /// The number of tables in the database, not counting views.

@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 
-use crate::model::kubernetes::secret_key::SecretKey;
-use crate::model::operator::BackupKind;
+use crate::kubernetes::secret_key::SecretKey;
+use crate::operator::BackupKind;
 
 use super::format::FileFormat;
 

@@ -1,8 +1,8 @@
 //! What decides the result of a logged statement, and is not in the binary log.
 
-use crate::model::quote::quote_string;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
+use sql::quote::quote_string;
 
 pub const SETTINGS_QUERY: &str = include_str!("settings.sql");
 /// Beside stored binary logs, each start of a server has a file of this name and its Unix time.

@@ -1,4 +1,4 @@
-use crate::model::sql::database_name::is_builtin_database;
+use sql::statement::database_name::is_builtin_database;
 
 use super::*;
 

@@ -5,9 +5,9 @@ use core::net::Ipv4Addr;
 
 use serde_json::Value;
 
-use crate::model::credentials::account::{LoginOutcome, ServerAccount};
-use crate::model::denied_login::LOCAL_HOSTS;
-use crate::model::fact::{Fact, Why};
+use crate::fact::{Fact, Why};
+use crate::passwords::account::{LoginOutcome, ServerAccount};
+use crate::passwords::denied_login::LOCAL_HOSTS;
 
 /// The bits of `access` from SELECT to DROP.
 const TABLE_PRIVILEGES: u64 = 0b11_1111;

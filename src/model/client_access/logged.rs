@@ -72,7 +72,7 @@ fn fields_of_line(line: &str) -> impl Iterator<Item = (SettingField, &str)> {
 }
 
 /// A limit of an account: its name in errors and statements, and its field in `mysql.global_priv`.
-pub const HOURLY_LIMITS: [(&str, &str); 3] = [
+pub(crate) const HOURLY_LIMITS: [(&str, &str); 3] = [
     ("max_queries_per_hour", "max_questions"),
     ("max_updates_per_hour", "max_updates"),
     ("max_connections_per_hour", "max_connections"),

@@ -6,7 +6,7 @@ pub mod settings;
 pub mod survey;
 #[cfg(test)]
 mod tests;
-pub(super) mod url;
+pub(crate) mod url;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,10 +17,10 @@ use serde_json::Value;
 
 use self::accounts::ServerAccess;
 use self::settings::{ClientSettings, RunningValues};
-use super::credentials::{Credential, ValueOrigin};
-use super::fact::Fact;
-use super::names::Ordinal;
-use crate::model::target_name::is_valid_object_name;
+use crate::fact::Fact;
+use crate::kubernetes::target_name::is_valid_object_name;
+use crate::names::Ordinal;
+use crate::passwords::{Credential, ValueOrigin};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientKind {

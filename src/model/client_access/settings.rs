@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::url::parse_connection_string;
-use crate::model::credentials::environment::{ContainerEnvironment, DeclaredValue};
-use crate::model::credentials::{SecretText, ValueOrigin};
-use crate::model::fact::{Fact, Why};
+use crate::fact::{Fact, Why};
+use crate::passwords::environment::{ContainerEnvironment, DeclaredValue};
+use crate::passwords::{SecretText, ValueOrigin};
 
 use self::SettingField::{Database, Driver, Host, Password, Port, Tls, Url, User};
 
@@ -226,7 +226,7 @@ fn names_other_product(text: &str) -> bool {
 
 /// The variable that `NAME_FILE` or `FILE__NAME` stands for.
 #[must_use]
-pub fn variable_of_file(name: &str) -> Option<&str> {
+pub(crate) fn variable_of_file(name: &str) -> Option<&str> {
     name.strip_suffix("_FILE")
         .or_else(|| name.strip_prefix("FILE__"))
 }

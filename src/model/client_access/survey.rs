@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use super::logged::LoggedRejection;
 use super::{ClientFacts, NamespaceObjects};
-use crate::model::credentials::CheckedCredentials;
-use crate::model::denied_login::DeniedLogin;
-use crate::model::fact::Why;
-use crate::model::names::Ordinal;
+use crate::fact::Why;
+use crate::names::Ordinal;
+use crate::passwords::CheckedCredentials;
+use crate::passwords::denied_login::DeniedLogin;
 
 /// Only the commands that report health read it. No operation depends on it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -3,10 +3,8 @@ use serde_json::json;
 use super::settings::SettingField::{Database, Password, User};
 use super::settings::find_connections;
 use super::*;
-use crate::model::credentials::SecretText;
-use crate::model::credentials::environment::{
-    ContainerEnvironment, DataKind, DataObject, ReferencedData,
-};
+use crate::passwords::SecretText;
+use crate::passwords::environment::{ContainerEnvironment, DataKind, DataObject, ReferencedData};
 
 /// The most complete connection in `NAME=VALUE` words. The ConfigMap `files` is mounted at `/run`.
 fn connection(variables: &str, running: &[(&str, &str)]) -> Option<ClientSettings> {

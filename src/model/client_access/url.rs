@@ -4,7 +4,7 @@ use super::settings::SettingField::{self, Database, Host, Password, User};
 
 /// The fields of a connection string; the host may include a port. `None` if it is for another
 /// kind of server, or if a part of its password could be mistaken for another field.
-pub fn parse_connection_string(text: &str) -> Option<Vec<(SettingField, String)>> {
+pub(crate) fn parse_connection_string(text: &str) -> Option<Vec<(SettingField, String)>> {
     if let Some((login, rest)) = text.rsplit_once("@tcp(").or_else(|| text.rsplit_once("@(")) {
         let (host, rest) = rest.split_once(")/")?;
         let (database, query) = rest.split_once('?').unwrap_or((rest, ""));

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use crate::model::cluster::settings::ServerSettings;
-use crate::model::credentials::CheckedCredentials;
-use crate::model::fact::Fact;
-use crate::model::kubernetes::Node;
-use crate::model::kubernetes::disruption::DisruptionBudget;
-use crate::model::kubernetes::other_controllers::OtherControllers;
-use crate::model::kubernetes::secret_key::SecretKey;
-use crate::model::names::Ordinal;
-use crate::model::schedule::BackupCronJob;
+use crate::cluster::settings::ServerSettings;
+use crate::fact::Fact;
+use crate::kubernetes::Node;
+use crate::kubernetes::disruption::DisruptionBudget;
+use crate::kubernetes::other_controllers::OtherControllers;
+use crate::kubernetes::secret_key::SecretKey;
+use crate::names::Ordinal;
+use crate::passwords::CheckedCredentials;
+use crate::schedules::BackupCronJob;
 
 /// The configuration of one cluster, as far as a snapshot does not contain it.
 #[derive(Clone, Debug, PartialEq)]

@@ -6,8 +6,8 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::snapshot::{Member, Snapshot};
-use crate::model::kubernetes::{Mount, VolumeSource};
-use crate::model::names::Ordinal;
+use crate::kubernetes::{Mount, VolumeSource};
+use crate::names::Ordinal;
 
 /// The kinds of files for which a server can have a separate directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

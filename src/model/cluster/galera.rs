@@ -10,13 +10,13 @@ use uuid::Uuid;
 
 use super::server::{GaleraState, Server};
 use super::snapshot::{Member, Snapshot};
-use crate::model::cluster::member_lookup::responding_server;
-use crate::model::fact::{Fact, SqlObstacle, Why};
-use crate::model::galera::position::GaleraPosition;
-use crate::model::galera::quorum::Quorum;
-use crate::model::galera::wsrep::{ClusterStatus, LocalState, ViewMember, WsrepStatus};
-use crate::model::names::Ordinal;
-use crate::model::storage::disk::ServerProcess;
+use crate::cluster::member_lookup::responding_server;
+use crate::fact::{Fact, SqlObstacle, Why};
+use crate::galera::position::GaleraPosition;
+use crate::galera::quorum::Quorum;
+use crate::galera::wsrep::{ClusterStatus, LocalState, ViewMember, WsrepStatus};
+use crate::names::Ordinal;
+use crate::volumes::disk::ServerProcess;
 
 /// The components of a Galera cluster, derived from the views that its servers report.
 #[derive(Clone, Debug, PartialEq, Eq)]

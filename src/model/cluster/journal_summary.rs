@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::model::backup::LastBackup;
-use crate::model::replication::gtid::GtidList;
+use crate::backup::LastBackup;
+use crate::replication::gtid::GtidList;
 
 /// The label, as `(key, value)`, on every ConfigMap that holds an operation journal.
 pub const JOURNAL_LABEL: (&str, &str) = ("app.kubernetes.io/managed-by", "kubectl-mariadb");
@@ -136,7 +136,35 @@ pub fn journal_name(set: &str) -> String {
     format!("kubectl-mariadb.{set}")
 }
 
-/// What the stored operation contains while a restore loads in place. `backup.sh` looks for it, too.
-pub const LOADING_IN_PLACE_MARK: &str = r#""loading":true"#;
-/// The same, while a restore swaps tables.
-pub const SWAPPING_MARK: &str = r#""swapping":true"#;
+/// How far a stored operation has come with a restore. `backup.sh` looks for `"loading":true`, too.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct RestoreProgress {
+    memo: RestoreMemo,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct RestoreMemo {
+    restoring: Option<RestoreFlags>,
+    staging: Option<RestoreFlags>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct RestoreFlags {
+    loading: bool,
+    swapping: bool,
+}
+
+impl RestoreProgress {
+    #[must_use]
+    pub fn is_loading_in_place(&self) -> bool {
+        matches!(&self.memo.restoring, Some(restore) if restore.loading)
+    }
+
+    #[must_use]
+    pub fn is_swapping_tables(&self) -> bool {
+        matches!(&self.memo.staging, Some(restore) if restore.swapping)
+    }
+}

@@ -1,13 +1,13 @@
 //! The manager of a StatefulSet: mariadb-operator, or only Kubernetes.
 
-use crate::model::fact::{Fact, Why};
-use crate::model::kubernetes::Workload;
-use crate::model::operator::operator_version::{self, OperatorDeployment};
-use crate::model::operator::{MariaDbObject, OperatorApiGroup, OperatorBackup, OperatorVersion};
+use crate::fact::{Fact, Why};
+use crate::kubernetes::Workload;
+use crate::operator::operator_version::{self, OperatorDeployment};
+use crate::operator::{MariaDbObject, OperatorApiGroup, OperatorBackup, OperatorVersion};
 
 /// What manages the StatefulSet: mariadb-operator, or only Kubernetes. The Bitnami chart and
 /// hand-written manifests both count as [`ClusterManager::StatefulSet`], and differ only in their
-/// [`PodLayout`](crate::model::kubernetes::PodLayout).
+/// [`PodLayout`](crate::kubernetes::PodLayout).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClusterManager {
     Operator(Box<OperatorObjects>),
@@ -97,7 +97,7 @@ impl ClusterManager {
     pub fn api_group_to_search(set: &Workload) -> OperatorApiGroup {
         set.owner
             .as_ref()
-            .and_then(crate::model::kubernetes::ControllerRef::operator_api_group)
+            .and_then(crate::kubernetes::ControllerRef::operator_api_group)
             .unwrap_or(OperatorApiGroup::MariaDb)
     }
 

@@ -1,13 +1,13 @@
 //! Finds the pods, servers and files of members in a snapshot.
 
-use crate::model::cluster::manager::OperatorObjects;
-use crate::model::cluster::server::{GaleraState, Server};
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::fact::Fact;
-use crate::model::kubernetes::{Claim, Pod, Workload};
-use crate::model::names::Ordinal;
-use crate::model::operator::MariaDbObject;
-use crate::model::storage::disk::DataDirState;
+use crate::cluster::manager::OperatorObjects;
+use crate::cluster::server::{GaleraState, Server};
+use crate::cluster::snapshot::Snapshot;
+use crate::fact::Fact;
+use crate::kubernetes::{Claim, Pod, Workload};
+use crate::names::Ordinal;
+use crate::operator::MariaDbObject;
+use crate::volumes::disk::DataDirState;
 use std::borrow::Borrow;
 
 /// The server of a member, if it responded.

@@ -2,6 +2,7 @@
 
 pub mod activity;
 pub mod audit;
+pub mod failing_container;
 pub mod folders;
 pub mod galera;
 pub mod journal_summary;

@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::snapshot::Snapshot;
-use crate::model::fact::Fact;
-use crate::model::galera::cluster_address::ClusterAddress;
-use crate::model::kubernetes::{POD_NAME_LABEL, Service};
-use crate::model::names::{Ordinal, Target, stateful_set_of_pod};
+use crate::fact::Fact;
+use crate::galera::cluster_address::ClusterAddress;
+use crate::kubernetes::{POD_NAME_LABEL, Service};
+use crate::names::{Ordinal, Target, stateful_set_of_pod};
 
 /// The members of a Galera cluster that are not pods of the target StatefulSet: other StatefulSets,
 /// unidentified hosts and arbitrators.
@@ -96,7 +96,7 @@ pub enum ExternalMemberVolume {
         state_uuid: Uuid,
         seqno: u64,
         /// Whether the server was the only member of its primary component when it stopped. See
-        /// [`crate::model::storage::disk::DataDirState::was_sole_member`].
+        /// [`crate::volumes::disk::DataDirState::was_sole_member`].
         #[serde(rename = "wasAlone")]
         was_sole_member: bool,
     },

@@ -11,10 +11,10 @@ use super::member_lookup::responding_server;
 use super::server::Server;
 use super::snapshot::Snapshot;
 use super::writer_service::pod_named_by_selector;
-use crate::model::kubernetes::{POD_NAME_LABEL, Service};
-use crate::model::names::Ordinal;
-use crate::model::replication::gtid::GtidList;
-use crate::model::replication::replica::{IoThreadState, ReplicationChannel};
+use crate::kubernetes::{POD_NAME_LABEL, Service};
+use crate::names::Ordinal;
+use crate::replication::gtid::GtidList;
+use crate::replication::replica::{IoThreadState, ReplicationChannel};
 
 /// The server that a replication channel replicates from.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -333,7 +333,7 @@ fn service_name_in_host<'a>(snapshot: &Snapshot, host: &'a str) -> Option<&'a st
 }
 
 /// The IP address that is encoded in a cluster DNS name such as `10-0-0-7.NAMESPACE.pod.…`.
-pub fn ip_in_dns_name(host: &str) -> Option<IpAddr> {
+pub(crate) fn ip_in_dns_name(host: &str) -> Option<IpAddr> {
     let label = host.split('.').next()?;
     label
         .replace('-', ".")

@@ -8,14 +8,14 @@ use serde::{Deserialize, Serialize};
 
 use super::folders::FolderContents;
 use super::sessions::{ServerSessions, unread_sessions};
-use crate::model::fact::Fact;
-use crate::model::galera::position::GaleraPosition;
-use crate::model::galera::wsrep;
-use crate::model::image_profile::ImageProfile;
-use crate::model::replication::binary_log::BinlogStart;
-use crate::model::replication::gtid::{ErrantRange, Gtid, GtidList, GtidState};
-use crate::model::replication::replica::{IoThreadState, ReplicationChannel};
-use crate::model::version::Version;
+use crate::fact::Fact;
+use crate::galera::position::GaleraPosition;
+use crate::galera::wsrep;
+use crate::image_profile::ImageProfile;
+use crate::replication::binary_log::BinlogStart;
+use crate::replication::gtid::{ErrantRange, Gtid, GtidList, GtidState};
+use crate::replication::replica::{IoThreadState, ReplicationChannel};
+use crate::version::Version;
 
 /// The status and settings that one MariaDB server reported over SQL at one point in time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

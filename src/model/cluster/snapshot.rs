@@ -12,21 +12,19 @@ use super::replication_source::ip_in_dns_name;
 use super::server::Server;
 use super::testimony::Testimony;
 use super::workloads::Workloads;
-use crate::model::backup::{BackupCreationMethod, LastBackup};
-use crate::model::client_access::survey::ClientSurvey;
-use crate::model::fact::{Fact, Why};
-use crate::model::failing_container::FailingContainer;
-use crate::model::galera::recovered::LastStartOutcome;
-use crate::model::kubernetes::{
-    Claim, EndpointSlice, Event, Node, NodeReady, Pod, Service, Workload,
-};
-use crate::model::names::{Ordinal, Target};
-use crate::model::operator::BackupKind;
-use crate::model::probe_test::ProbeTest;
-use crate::model::schedule::BackupCronJob;
-use crate::model::storage::disk::DataDirState;
-use crate::model::storage::disk::ServerProcess;
-use crate::model::storage::volumes::StorageDetails;
+use crate::backup::{BackupCreationMethod, LastBackup};
+use crate::client_access::survey::ClientSurvey;
+use crate::cluster::failing_container::FailingContainer;
+use crate::fact::{Fact, Why};
+use crate::galera::recovered::LastStartOutcome;
+use crate::kubernetes::{Claim, EndpointSlice, Event, Node, NodeReady, Pod, Service, Workload};
+use crate::names::{Ordinal, Target};
+use crate::operator::BackupKind;
+use crate::passwords::probe_test::ProbeTest;
+use crate::schedules::BackupCronJob;
+use crate::volumes::claims::StorageDetails;
+use crate::volumes::disk::DataDirState;
+use crate::volumes::disk::ServerProcess;
 
 /// The observed state of one cluster at one time: its Kubernetes objects, servers and data
 /// directories. A cluster may have several StatefulSets: the target, and its peers.

@@ -9,12 +9,12 @@ use serde::{Deserialize, Serialize};
 use super::replication_source::{ReplicationSource, resolve_channel_source};
 use super::server::Server;
 use super::snapshot::{Member, Snapshot};
-use crate::model::fact::{Fact, Why};
-use crate::model::names::Ordinal;
-use crate::model::operator::ClusterMode;
-use crate::model::replication::replica::ReplicationChannel;
-use crate::model::start_failure::LoggedFailureCause;
-use crate::model::storage::disk::StateFile;
+use crate::fact::{Fact, Why};
+use crate::names::Ordinal;
+use crate::operator::ClusterMode;
+use crate::replication::replica::ReplicationChannel;
+use crate::start_failure::LoggedFailureCause;
+use crate::volumes::disk::StateFile;
 
 pub use evidence::{PrimaryEvidence, needs_journal_to_find_primary};
 

@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 
 use super::galera::{GaleraComponents, donor_ordinals};
 use super::snapshot::Snapshot;
-use crate::model::cluster::member_lookup::member_datadir_state;
-use crate::model::fact::{Fact, Why};
-use crate::model::names::Ordinal;
-use crate::model::storage::disk::{SstProcess, TransferSide};
+use crate::cluster::member_lookup::member_datadir_state;
+use crate::fact::{Fact, Why};
+use crate::names::Ordinal;
+use crate::volumes::disk::{SstProcess, TransferSide};
 
 /// How many seconds a transfer has to run before its rate is meaningful.
 const MIN_SECONDS_FOR_RATE: u64 = 10;

@@ -2,9 +2,9 @@
 
 use jiff::Timestamp;
 
-use crate::model::failing_container::FailingContainer;
-use crate::model::names::Target;
-use crate::model::operator::MariaDbObject;
+use crate::cluster::failing_container::FailingContainer;
+use crate::names::Target;
+use crate::operator::MariaDbObject;
 
 /// A `MariaDB` object for which no StatefulSet exists.
 #[derive(Clone, Debug, PartialEq, Eq)]

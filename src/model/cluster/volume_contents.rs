@@ -11,7 +11,7 @@ use super::written_volumes::WrittenVolume;
 /// A kind of files on a volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "testing", derive(schemars::JsonSchema))]
 pub enum FileKind {
     Tables,
     BinaryLogs,

@@ -2,9 +2,9 @@
 
 use super::folders::StorageMedium;
 use super::snapshot::Snapshot;
-use crate::model::kubernetes::ordinal_range::OrdinalRange;
-use crate::model::kubernetes::{Container, Pod, PodLayout, Workload, WorkloadKind};
-use crate::model::names::Ordinal;
+use crate::kubernetes::ordinal_range::OrdinalRange;
+use crate::kubernetes::{Container, Pod, PodLayout, Workload, WorkloadKind};
+use crate::names::Ordinal;
 use std::sync::LazyLock;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +23,7 @@ impl Workloads {
         }
     }
 
-    pub fn add_peers(&mut self, other: Self) {
+    pub(crate) fn add_peers(&mut self, other: Self) {
         self.peers.push(other.target);
         self.peers.extend(other.peers);
         self.peers.sort_by(|a, b| a.name.cmp(&b.name));
@@ -51,7 +51,7 @@ impl Snapshot {
         &self.objects.workloads.peers
     }
 
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     pub const fn peer_workloads_mut(&mut self) -> &mut Vec<Workload> {
         &mut self.objects.workloads.peers
     }

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::snapshot::Snapshot;
-use crate::model::kubernetes::set_role::is_meant_for_replicas;
-use crate::model::kubernetes::{POD_INDEX_LABEL, POD_NAME_LABEL, Service, Workload};
-use crate::model::names::Ordinal;
+use crate::kubernetes::set_role::is_meant_for_replicas;
+use crate::kubernetes::{POD_INDEX_LABEL, POD_NAME_LABEL, Service, Workload};
+use crate::names::Ordinal;
 
 /// Words in a Service's name or selector that indicate the writable server.
 const WRITER_WORDS: [&str; 7] = [

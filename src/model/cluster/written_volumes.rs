@@ -1,13 +1,11 @@
 //! The volumes that a server writes to, and how full they are.
 
-use crate::model::cluster::folders::{
-    FolderContents, StorageMedium, is_same_path, is_within_folder,
-};
-use crate::model::cluster::member_lookup::responding_server;
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::names::Ordinal;
-use crate::model::storage::disk::DataDirState;
-use crate::model::storage::file_system::FileSystemUsage;
+use crate::cluster::folders::{FolderContents, StorageMedium, is_same_path, is_within_folder};
+use crate::cluster::member_lookup::responding_server;
+use crate::cluster::snapshot::Snapshot;
+use crate::names::Ordinal;
+use crate::volumes::disk::DataDirState;
+use crate::volumes::file_system::FileSystemUsage;
 
 /// A volume with at least one directory that a server writes to.
 #[derive(Clone, Debug, PartialEq, Eq)]

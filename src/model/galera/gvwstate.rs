@@ -10,7 +10,7 @@ use super::position::parse_uuid;
 use super::state_file_error::StateFileError;
 
 /// The view type of a Primary component; Galera saves no other.
-pub const PRIMARY_VIEW_TYPE: &str = "3";
+pub(crate) const PRIMARY_VIEW_TYPE: &str = "3";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::model::replication::gtid::{Gtid, InvalidGtid};
+use crate::replication::gtid::{Gtid, InvalidGtid};
 
 /// The position of one data directory. Seqnos of different state UUIDs cannot be compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,7 +60,7 @@ impl GaleraPosition {
     ///
     /// # Errors
     /// The log has no such line, or the line is unreadable.
-    pub fn from_recover_log(log: &str) -> Result<Option<Self>, InvalidPosition> {
+    pub(crate) fn from_recover_log(log: &str) -> Result<Option<Self>, InvalidPosition> {
         const RECOVERED_POSITION_PREFIX: &str = "WSREP: Recovered position: ";
         const RECOVERY_SKIPPED_MESSAGE: &str = "WSREP: disabled, skipping position recovery";
 
@@ -120,7 +120,7 @@ impl From<GaleraPosition> for String {
 }
 
 /// Parses a UUID in the only form that Galera writes: 36 characters, with hyphens.
-pub fn parse_uuid(text: &str) -> Result<Uuid, InvalidPosition> {
+pub(crate) fn parse_uuid(text: &str) -> Result<Uuid, InvalidPosition> {
     let uuid = if text.len() == 36 {
         Uuid::try_parse(text).ok()
     } else {
@@ -131,7 +131,7 @@ pub fn parse_uuid(text: &str) -> Result<Uuid, InvalidPosition> {
 
 /// Parses a Galera seqno. The unknown seqno -1 becomes `None`, and so does 2^64-1, which is how
 /// Galera prints -1 from an unsigned variable.
-pub fn parse_seqno(text: &str) -> Result<Option<u64>, InvalidPosition> {
+pub(crate) fn parse_seqno(text: &str) -> Result<Option<u64>, InvalidPosition> {
     match text {
         "-1" | "18446744073709551615" => Ok(None),
         _ => text

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use crate::model::names::Ordinal;
+use crate::names::Ordinal;
 
 /// The votes of one Primary view.
 #[derive(Clone, Debug, PartialEq, Eq)]

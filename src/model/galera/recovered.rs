@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::position::{GaleraPosition, InvalidPosition};
-use crate::model::fact::{Fact, Why};
+use crate::fact::{Fact, Why};
 
 /// The result of position recovery for one data directory.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,10 +6,11 @@ pub mod job;
 pub mod ordinal_range;
 pub mod other_controllers;
 mod pod;
-pub mod pod_fault;
+mod pod_fault;
 mod pod_layout;
 pub mod secret_key;
 pub mod set_role;
+pub mod target_name;
 mod workload;
 
 use std::collections::BTreeMap;
@@ -17,7 +18,7 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::kubernetes::gitops::GitOpsOwner;
+use gitops::GitOpsOwner;
 
 pub use pod::{
     BLOCK_REPLACEMENT_FINALIZER, Container, ContainerState, ContainerTermination, LabelledRole,

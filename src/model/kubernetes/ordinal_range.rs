@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::names::Ordinal;
+use crate::names::Ordinal;
 
 /// The ordinals of a StatefulSet, `[start, start + replicas)`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

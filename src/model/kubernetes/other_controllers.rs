@@ -1,7 +1,7 @@
 //! Other controllers that change a StatefulSet: GitOps tools, Helm and autoscalers.
 
-use crate::model::fact::Fact;
-use crate::model::kubernetes::gitops::GitOpsOwner;
+use crate::fact::Fact;
+use crate::kubernetes::gitops::GitOpsOwner;
 
 /// The controllers besides this program that may change a StatefulSet: GitOps tools, Helm and
 /// autoscalers.

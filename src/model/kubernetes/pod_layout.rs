@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::secret_key::SecretKey;
-use crate::model::galera::bootstrap_switch::StartScripts;
-use crate::model::image_profile::ImageProfile;
+use crate::galera::bootstrap_switch::StartScripts;
+use crate::image_profile::ImageProfile;
 
 /// How a pod template runs MariaDB, whether it was written by hand or by a chart.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -67,7 +67,7 @@ pub struct PodLayout {
 
 impl Default for &'static ImageProfile {
     fn default() -> Self {
-        &crate::model::image_profile::OFFICIAL
+        &crate::image_profile::OFFICIAL
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::Workload;
 
-pub const REPLICA_WORDS: [&str; 10] = [
+pub(crate) const REPLICA_WORDS: [&str; 10] = [
     "secondary",
     "secondaries",
     "slave",
@@ -16,7 +16,7 @@ pub const REPLICA_WORDS: [&str; 10] = [
 ];
 
 /// Whether the template of `replicas` names a pod of `source`, or a Service of the same name.
-pub fn declares_source(replicas: &Workload, source: &Workload) -> bool {
+pub(crate) fn declares_source(replicas: &Workload, source: &Workload) -> bool {
     let Some(host) = &replicas.pod_layout.declared_source_host else {
         return false;
     };

@@ -10,9 +10,9 @@ use serde_json::Value;
 
 use super::ordinal_range::OrdinalRange;
 use super::{Claim, PodLayout};
-use crate::model::names::{Ordinal, Target, deployment_of_pod};
-use crate::model::operator::OperatorApiGroup;
-use crate::model::storage::quantity::Quantity;
+use crate::names::{Ordinal, Target, deployment_of_pod};
+use crate::operator::OperatorApiGroup;
+use crate::volumes::quantity::Quantity;
 
 /// The annotation with which `kubectl rollout restart` changes a pod template.
 pub const RESTARTED_AT_ANNOTATION: &str = "kubectl.kubernetes.io/restartedAt";
@@ -21,7 +21,7 @@ pub const OUTDATED_REVISION: &str = "earlier";
 
 /// The kind of object that runs the servers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "testing", derive(schemars::JsonSchema))]
 pub enum WorkloadKind {
     #[default]
     StatefulSet,

@@ -3,8 +3,8 @@
 use jiff::Timestamp;
 
 use super::Condition;
-use crate::model::fact::Fact;
-use crate::model::schedule::is_overdue;
+use crate::fact::Fact;
+use crate::schedules::is_overdue;
 
 /// A `Backup` or `PhysicalBackup` object of mariadb-operator.
 #[derive(Clone, Debug, PartialEq, Eq)]

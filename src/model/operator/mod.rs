@@ -18,9 +18,9 @@ use std::fmt;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::galera::position::GaleraPosition;
-use super::names::Ordinal;
-use super::replication::gtid::Gtid;
+use crate::galera::position::GaleraPosition;
+use crate::names::Ordinal;
+use crate::replication::gtid::Gtid;
 
 /// The API groups that serve `mariadbs`, all in version `v1alpha1`.
 #[derive(
@@ -288,7 +288,7 @@ impl OperatorVersion {
 
     /// The version in the tag of an image. `None` for a digest, `latest`, or a custom tag.
     #[must_use]
-    pub fn from_image(image: &str) -> Option<Self> {
+    pub(crate) fn from_image(image: &str) -> Option<Self> {
         let (_, tag) = image.split('@').next()?.rsplit_once(':')?;
         // If the colon belongs to a registry port, a path follows it, which does not parse as a
         // version.

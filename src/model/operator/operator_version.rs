@@ -1,7 +1,7 @@
 //! The version of the running mariadb-operator.
 
 use super::OperatorVersion;
-use crate::model::fact::{Fact, Why};
+use crate::fact::{Fact, Why};
 
 /// The Deployment of an operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,7 +24,7 @@ impl OperatorDeployment {
 /// The version that all `deployments` of mariadb-operator share. They must agree, because nothing
 /// shows which of them manages the cluster. Unknown if there is no Deployment, an image has no
 /// version, or the versions differ.
-pub fn shared_operator_version(
+pub(crate) fn shared_operator_version(
     deployments: &Fact<Vec<OperatorDeployment>>,
 ) -> Fact<OperatorVersion> {
     let deployments = match deployments {

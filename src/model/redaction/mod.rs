@@ -20,7 +20,7 @@ pub use self::objects::{redact_document, redact_object, referenced_secrets};
 pub use self::text::TextRedactor;
 
 /// Stands where something was removed.
-pub const REMOVED: &str = "(removed)";
+pub(crate) const REMOVED: &str = "(removed)";
 
 /// Matches the text after which a secret may follow.
 static SECRET_MARKER: LazyLock<Regex> = LazyLock::new(|| {
@@ -48,7 +48,7 @@ fn compile(pattern: &str) -> Regex {
 
 /// The offset in a line from which on it may contain a secret.
 #[must_use]
-pub fn find_secret_start(line: &str) -> Option<usize> {
+pub(crate) fn find_secret_start(line: &str) -> Option<usize> {
     let is_harmless = |start: usize| {
         let begins_with = |phrase: &&str| {
             let text = line.get(start..start + phrase.len());

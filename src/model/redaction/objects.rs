@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
+use sql::statement::values::error_without_values;
+
 use super::harmless::{is_harmless_anywhere, is_harmless_field, is_harmless_metadata};
 use super::known::is_secret_name;
 use super::settings::ValueFilter;
 use super::{KnownSecrets, REMOVED, TextRedactor};
-use crate::model::sql::values::error_without_values;
 
 /// Fields that repeat the whole object.
 const COPIES: [&str; 3] = [

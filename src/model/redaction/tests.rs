@@ -1,7 +1,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::model::text_log::LogKind;
+use crate::logs::LogKind;
 
 fn redact(text: &str) -> String {
     TextRedactor::new(&KnownSecrets::default()).redact_text(text)

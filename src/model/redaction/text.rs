@@ -4,11 +4,12 @@ use std::sync::LazyLock;
 
 use regex::Regex;
 
+use sql::statement::values::{find_quoted_value, mask_values};
+
 use super::harmless::is_harmless_setting;
 use super::{KnownSecrets, REMOVED, compile, find_secret_start};
-use crate::model::sql::values::{find_quoted_value, mask_values};
-use crate::model::text_log::LogKind;
-use crate::model::text_log::times::written_time;
+use crate::logs::LogKind;
+use crate::logs::times::written_time;
 
 /// Matches the text after which a server quotes a statement, or else (as the group) the first words
 /// of one.
@@ -74,7 +75,7 @@ impl<'a> TextRedactor<'a> {
 
     /// Redacts a whole text.
     #[must_use]
-    pub fn redact_text(mut self, text: &str) -> String {
+    pub(crate) fn redact_text(mut self, text: &str) -> String {
         let lines: Vec<String> = text.split('\n').map(|it| self.redact_line(it)).collect();
         lines.join("\n")
     }

@@ -69,7 +69,7 @@ impl BinlogStart {
 
     /// Whether the log begins after the transaction with number `sequence` in `domain`.
     #[must_use]
-    pub fn begins_after(&self, domain: u32, sequence: u64) -> bool {
+    pub(crate) fn begins_after(&self, domain: u32, sequence: u64) -> bool {
         self.preceding_sequence_by_domain
             .get(&domain)
             .is_some_and(|last| *last >= sequence)

@@ -186,7 +186,7 @@ impl<'a> LogEvent<'a> {
 
     /// For a GTID event: whether its transaction is a single statement without a COMMIT.
     #[must_use]
-    pub fn is_standalone_statement(&self) -> bool {
+    pub(crate) fn is_standalone_statement(&self) -> bool {
         self.body
             .get(12)
             .is_some_and(|flags| flags & GTID_STANDALONE_FLAG != 0)
@@ -213,7 +213,7 @@ impl<'a> LogEvent<'a> {
 
     /// For a format description event: whether it begins a relay log.
     #[must_use]
-    pub const fn begins_relay_log(&self) -> bool {
+    pub(crate) const fn begins_relay_log(&self) -> bool {
         self.header[EVENT_FLAGS_OFFSET] & RELAY_LOG_FLAG != 0
     }
 

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use sql::statement::values::error_without_values;
+
 use super::gtid::{GtidList, InvalidGtid};
-use crate::model::sql::values::error_without_values;
 
 /// The state of the replication IO thread (`Slave_IO_Running`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -89,7 +89,7 @@ impl LoggedFailureCause {
 
     /// Whether a Galera member has found no cluster to join.
     #[must_use]
-    pub fn is_missing_galera_cluster(self) -> bool {
+    pub(crate) fn is_missing_galera_cluster(self) -> bool {
         self == Self::PeersNotResolved || matches!(self.entry().cure, Cure::GaleraRecovery)
     }
 }

@@ -1,5 +1,5 @@
 use super::*;
-use crate::model::testing::fixture;
+use crate::testing::fixture;
 
 /// Ends of logs of MariaDB 10.11 and 11.8 and of the images' start scripts, as real containers
 /// wrote them.

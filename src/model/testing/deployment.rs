@@ -1,12 +1,12 @@
 //! Snapshots of Deployments.
 
 use super::{snapshot_from_servers, writable_server};
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::fact::Fact;
-use crate::model::kubernetes::WorkloadKind;
+use crate::cluster::snapshot::Snapshot;
+use crate::fact::Fact;
+use crate::kubernetes::WorkloadKind;
 
 /// A Deployment with the default strategy, whose pods all mount one PVC.
-pub(crate) fn deployment_with_pods(count: u32) -> Snapshot {
+pub fn deployment_with_pods(count: u32) -> Snapshot {
     let mut snapshot = snapshot_from_servers((0..count).map(writable_server));
     let claim = "data-db-0".to_owned();
     for (ordinal, member) in &mut snapshot.members {

@@ -1,34 +1,38 @@
 //! Snapshots for table-driven tests. The values are realistic, and taken from recorded servers
 //! where possible.
 
-pub(crate) mod deployment;
+pub mod deployment;
 mod objects;
+mod passwords;
 mod with_operator;
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use super::backup as backups;
-use super::cluster::journal_summary::{JournalSummary, RecordedPeers};
-use super::cluster::manager::ClusterManager;
-use super::cluster::server::{
+use crate::backup as backups;
+use crate::cluster::journal_summary::{JournalSummary, RecordedPeers};
+use crate::cluster::manager::ClusterManager;
+use crate::cluster::server::{
     Binlog, ClientAccessSettings, ConnectionCounts, GaleraState, GtidVariables, Server,
 };
-use super::cluster::snapshot::{ClusterObjects, Member, Snapshot};
-use super::fact::{Fact, SqlObstacle, Why};
-use super::galera::grastate::Grastate;
-use super::galera::gvwstate::Gvwstate;
-use super::galera::wsrep::{ViewMember, WsrepStatus, parse_provider_options};
-use super::kubernetes::{EndpointSlice, POD_NAME_LABEL, Service};
-use super::names::{Ordinal, Target};
-use super::replication::replica::{IoThreadState, ReplicationChannel};
-use super::storage::disk::{DataDirState, DiskSpace, ServerProcess, StateFile};
-use crate::model::cluster::workloads::Workloads;
+use crate::cluster::snapshot::{ClusterObjects, Member, Snapshot};
+use crate::cluster::workloads::Workloads;
+use crate::fact::{Fact, SqlObstacle, Why};
+use crate::galera::grastate::Grastate;
+use crate::galera::gvwstate::Gvwstate;
+use crate::galera::wsrep::{ViewMember, WsrepStatus, parse_provider_options};
+use crate::kubernetes::{EndpointSlice, POD_NAME_LABEL, Service};
+use crate::names::{Ordinal, Target};
+use crate::replication::replica::{IoThreadState, ReplicationChannel};
+use crate::volumes::disk::{DataDirState, DiskSpace, ServerProcess, StateFile};
 use jiff::Timestamp;
 
-pub(crate) use objects::{bound_claim, healthy_operator_view, running_pod, test_stateful_set};
-pub(crate) use with_operator::{
+pub use objects::{
+    NO_OTHER_CONTROLLERS, bound_claim, healthy_operator_view, running_pod, test_stateful_set,
+};
+pub use passwords::probed;
+pub use with_operator::{
     managing_operator_mut, operator_condition, operator_managed_galera,
     operator_managed_replication, operator_view_mut, set_operator_suspension,
 };
@@ -36,20 +40,21 @@ pub(crate) use with_operator::{
 use objects::{app_labels, pod_ip, ready_node};
 
 /// The text of a recorded output, by its path under `tests/fixtures`.
+#[macro_export]
 macro_rules! fixture {
     ($path:literal) => {
         include_str!(concat!(
             env!("CARGO_MANIFEST_DIR"),
-            "/tests/fixtures/",
+            "/../../tests/fixtures/",
             $path
         ))
     };
 }
-pub(crate) use fixture;
+pub use fixture;
 
 /// The path and bytes of every recorded output whose name has this ending.
-pub(crate) fn fixtures_ending_with(ending: &str) -> Vec<(String, Vec<u8>)> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures");
+pub fn fixtures_ending_with(ending: &str) -> Vec<(String, Vec<u8>)> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures");
     let mut found = Vec::new();
     let folders = std::fs::read_dir(root)
         .unwrap()
@@ -71,10 +76,10 @@ pub(crate) fn fixtures_ending_with(ending: &str) -> Vec<(String, Vec<u8>)> {
 }
 
 /// The name of the StatefulSet in all test snapshots.
-pub(crate) const TEST_SET_NAME: &str = "db";
+pub const TEST_SET_NAME: &str = "db";
 
 /// Parses the name and value on each line of `mariadb -N -B` output.
-pub(crate) fn parse_tsv_variables(tsv: &str) -> BTreeMap<String, String> {
+pub fn parse_tsv_variables(tsv: &str) -> BTreeMap<String, String> {
     let pair = |line: &str| {
         line.split_once('\t')
             .map(|(name, value)| (name.to_owned(), value.to_owned()))
@@ -83,12 +88,12 @@ pub(crate) fn parse_tsv_variables(tsv: &str) -> BTreeMap<String, String> {
 }
 
 /// The time at which all test snapshots are taken.
-pub(crate) fn noon() -> Timestamp {
+pub fn noon() -> Timestamp {
     "2026-11-20T12:00:00Z".parse().unwrap()
 }
 
 /// Three Primary, Synced members, each of which has all others in its view.
-pub(crate) fn healthy_galera() -> Snapshot {
+pub fn healthy_galera() -> Snapshot {
     galera_from_statuses(&[
         fixture!("galera-10.11/healthy-n1-status.tsv"),
         fixture!("galera-10.11/healthy-n2-status.tsv"),
@@ -97,7 +102,7 @@ pub(crate) fn healthy_galera() -> Snapshot {
 }
 
 /// One member per status recorded on n1, n2, n3 (`127.0.0.11` …), all in one view.
-pub(crate) fn galera_from_statuses(recorded: &[&str]) -> Snapshot {
+pub fn galera_from_statuses(recorded: &[&str]) -> Snapshot {
     let statuses: Vec<WsrepStatus> = recorded
         .iter()
         .map(|tsv| WsrepStatus::from_variables(&parse_tsv_variables(tsv)).unwrap())
@@ -116,7 +121,7 @@ pub(crate) fn galera_from_statuses(recorded: &[&str]) -> Snapshot {
 
 /// A Galera cluster as recorded in `fixtures/views-10.11`. Each member is named by its recording,
 /// such as `three-n1`; `-` stands for a member whose server accepts no connections.
-pub(crate) fn recorded_galera(servers: [&str; 3]) -> Snapshot {
+pub fn recorded_galera(servers: [&str; 3]) -> Snapshot {
     let mut snapshot =
         snapshot_from_servers(
             (0..)
@@ -151,24 +156,25 @@ pub(crate) fn recorded_galera(servers: [&str; 3]) -> Snapshot {
 
 /// A network partition in which the minority was bootstrapped with `pc.bootstrap`: two primary
 /// components with the same state UUID and view number.
-pub(crate) fn split_brain_galera() -> Snapshot {
+pub fn split_brain_galera() -> Snapshot {
     recorded_galera(["twoprimaries-n1", "twoprimaries-n2", "twoprimaries-n3"])
 }
 
 /// db-2 is partitioned from the others and has noticed.
-pub(crate) fn partitioned_galera() -> Snapshot {
+pub fn partitioned_galera() -> Snapshot {
     recorded_galera(["cut-10s-n1", "cut-10s-n2", "cut-10s-n3"])
 }
 
 /// A cluster that re-formed by itself after all members crashed: Primary, Synced, and with a zero
 /// state UUID.
-pub(crate) fn zero_uuid_galera() -> Snapshot {
+pub fn zero_uuid_galera() -> Snapshot {
     recorded_galera(["zero-n1", "zero-n2", "zero-n3"])
 }
 
 fn read_view_fixture(recorded: &str, table: &str) -> String {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join(format!("tests/fixtures/views-10.11/{recorded}-{table}.tsv"));
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!(
+        "../../tests/fixtures/views-10.11/{recorded}-{table}.tsv"
+    ));
     std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
@@ -186,7 +192,7 @@ fn parse_view_row(row: &str) -> ViewMember {
 }
 
 /// A replication cluster in which db-0 is the primary, and db-1 and db-2 are fully caught up.
-pub(crate) fn healthy_replication() -> Snapshot {
+pub fn healthy_replication() -> Snapshot {
     snapshot_from_servers((0..3).map(|ordinal| {
         let mut server = writable_server(ordinal);
         server.gtid_variables = gtid_variables("0-10-3514", "0-10-3514");
@@ -203,7 +209,7 @@ pub(crate) fn healthy_replication() -> Snapshot {
 
 /// After a failover from db-0 to db-1, which has accepted writes since. db-2 could not follow and
 /// still names db-0, which is back and writable. The Service and the journal name db-1.
-pub(crate) fn replica_left_behind() -> Snapshot {
+pub fn replica_left_behind() -> Snapshot {
     let mut snapshot = healthy_replication();
     server_report_mut(&mut snapshot, 0).connected_replica_count = 0;
 
@@ -222,7 +228,7 @@ pub(crate) fn replica_left_behind() -> Snapshot {
 }
 
 /// Lets the Service `db-primary` select one pod by its name. `None` removes the Service.
-pub(crate) fn point_writer_service_at(snapshot: &mut Snapshot, ordinal: Option<u32>) {
+pub fn point_writer_service_at(snapshot: &mut Snapshot, ordinal: Option<u32>) {
     let Fact::Known(services) = &mut snapshot.objects.services else {
         panic!("the Services are unknown");
     };
@@ -238,7 +244,7 @@ pub(crate) fn point_writer_service_at(snapshot: &mut Snapshot, ordinal: Option<u
 }
 
 /// Two replicas of a primary outside of their set.
-pub(crate) fn replicas_of_external_primary() -> Snapshot {
+pub fn replicas_of_external_primary() -> Snapshot {
     snapshot_from_servers((0..2).map(|ordinal| {
         let mut external_channel = running_channel_from(0, "0-900-3514");
         (
@@ -256,7 +262,7 @@ pub(crate) fn replicas_of_external_primary() -> Snapshot {
 }
 
 /// Three writable servers, each of which replicates from the one before it.
-pub(crate) fn ring_of_three_servers() -> Snapshot {
+pub fn ring_of_three_servers() -> Snapshot {
     snapshot_from_servers((0..3).map(|ordinal| {
         let mut server = writable_server(ordinal);
         server.channels = vec![running_channel_from((ordinal + 2) % 3, "0-10-7")];
@@ -266,7 +272,7 @@ pub(crate) fn ring_of_three_servers() -> Snapshot {
 }
 
 /// One more replica of [`healthy_replication`].
-pub(crate) fn healthy_replica_member(ordinal: u32) -> Member {
+pub fn healthy_replica_member(ordinal: u32) -> Member {
     let mut server = writable_server(ordinal);
     server.gtid_variables = gtid_variables("0-10-3514", "0-10-3514");
     server.read_only = true;
@@ -275,13 +281,13 @@ pub(crate) fn healthy_replica_member(ordinal: u32) -> Member {
 }
 
 /// A cluster with one server and no replication.
-pub(crate) fn single_server_snapshot() -> Snapshot {
+pub fn single_server_snapshot() -> Snapshot {
     snapshot_from_servers([writable_server(0)])
 }
 
 /// Moves the members from ordinal `first_moved` up to a second StatefulSet `name`. Returns a
 /// snapshot of each StatefulSet by itself.
-pub(crate) fn split_into_sets(mut own: Snapshot, first_moved: u32, name: &str) -> [Snapshot; 2] {
+pub fn split_into_sets(mut own: Snapshot, first_moved: u32, name: &str) -> [Snapshot; 2] {
     let moved = own.members.split_off(&Ordinal::new(first_moved));
     let mut other = own.clone();
     other.members.clear();
@@ -300,13 +306,13 @@ pub(crate) fn split_into_sets(mut own: Snapshot, first_moved: u32, name: &str) -
 }
 
 /// The cluster of [`healthy_replication`], with its replicas in the StatefulSet `db-replica`.
-pub(crate) fn replication_in_two_sets() -> Snapshot {
+pub fn replication_in_two_sets() -> Snapshot {
     let [primary, replicas] = split_into_sets(healthy_replication(), 1, "db-replica");
     primary.join_peers(vec![replicas])
 }
 
 /// db-2 has left, and its volume is there.
-pub(crate) fn galera_of_two() -> Snapshot {
+pub fn galera_of_two() -> Snapshot {
     let mut snapshot = healthy_galera();
     let gone = galera_state_mut(&mut snapshot, 2).status.gcomm_uuid;
     snapshot.members.remove(&Ordinal::new(2));
@@ -320,7 +326,7 @@ pub(crate) fn galera_of_two() -> Snapshot {
 }
 
 /// A cluster whose ordinals 0, 1 … are these servers.
-pub(crate) fn snapshot_from_servers(servers: impl IntoIterator<Item = Server>) -> Snapshot {
+pub fn snapshot_from_servers(servers: impl IntoIterator<Item = Server>) -> Snapshot {
     let members: BTreeMap<Ordinal, Member> = (0..)
         .zip(servers)
         .map(|(ordinal, server)| (Ordinal::new(ordinal), running_member(ordinal, server)))
@@ -375,7 +381,7 @@ pub(crate) fn snapshot_from_servers(servers: impl IntoIterator<Item = Server>) -
 }
 
 /// Removes the report of the server of one ordinal, as if it had not responded in time.
-pub(crate) fn make_unresponsive(snapshot: &mut Snapshot, ordinal: u32) {
+pub fn make_unresponsive(snapshot: &mut Snapshot, ordinal: u32) {
     snapshot
         .members
         .get_mut(&Ordinal::new(ordinal))
@@ -384,7 +390,7 @@ pub(crate) fn make_unresponsive(snapshot: &mut Snapshot, ordinal: u32) {
 }
 
 /// Mutable access to the report of the server with this ordinal.
-pub(crate) fn server_report_mut(snapshot: &mut Snapshot, ordinal: u32) -> &mut Server {
+pub fn server_report_mut(snapshot: &mut Snapshot, ordinal: u32) -> &mut Server {
     match &mut snapshot
         .members
         .get_mut(&Ordinal::of(&snapshot.target.name, ordinal))
@@ -397,7 +403,7 @@ pub(crate) fn server_report_mut(snapshot: &mut Snapshot, ordinal: u32) -> &mut S
 }
 
 /// Mutable access to the Galera state of the server with this ordinal.
-pub(crate) fn galera_state_mut(snapshot: &mut Snapshot, ordinal: u32) -> &mut GaleraState {
+pub fn galera_state_mut(snapshot: &mut Snapshot, ordinal: u32) -> &mut GaleraState {
     server_report_mut(snapshot, ordinal)
         .galera
         .as_mut()
@@ -405,7 +411,7 @@ pub(crate) fn galera_state_mut(snapshot: &mut Snapshot, ordinal: u32) -> &mut Ga
 }
 
 /// Mutable access to the files of the member with this ordinal.
-pub(crate) fn member_files_mut(snapshot: &mut Snapshot, ordinal: u32) -> &mut DataDirState {
+pub fn member_files_mut(snapshot: &mut Snapshot, ordinal: u32) -> &mut DataDirState {
     match &mut snapshot
         .members
         .get_mut(&Ordinal::new(ordinal))
@@ -418,7 +424,7 @@ pub(crate) fn member_files_mut(snapshot: &mut Snapshot, ordinal: u32) -> &mut Da
 }
 
 /// A running, ready pod with this server in it, and the files that go with it.
-pub(crate) fn running_member(ordinal: u32, server: Server) -> Member {
+pub fn running_member(ordinal: u32, server: Server) -> Member {
     let files = running_server_disk(server.galera.as_ref());
     Member {
         pod: Some(running_pod(ordinal)),
@@ -428,7 +434,7 @@ pub(crate) fn running_member(ordinal: u32, server: Server) -> Member {
 }
 
 /// The row of a member in every other member's table; `None` for a server without a group.
-pub(crate) fn view_member(ordinal: u32, status: &WsrepStatus) -> Option<ViewMember> {
+pub fn view_member(ordinal: u32, status: &WsrepStatus) -> Option<ViewMember> {
     Some(ViewMember {
         uuid: status.gcomm_uuid?,
         cluster_uuid: status.cluster_state_uuid,
@@ -438,7 +444,7 @@ pub(crate) fn view_member(ordinal: u32, status: &WsrepStatus) -> Option<ViewMemb
 }
 
 /// A Galera member with this status and this members table.
-pub(crate) fn galera_server(
+pub fn galera_server(
     ordinal: u32,
     status: WsrepStatus,
     last_primary_view_members: Vec<ViewMember>,
@@ -460,7 +466,7 @@ pub(crate) fn galera_server(
 }
 
 /// A writable server that is not a replica.
-pub(crate) fn writable_server(ordinal: u32) -> Server {
+pub fn writable_server(ordinal: u32) -> Server {
     Server {
         queried_at: noon(),
         version: "10.11.19-MariaDB-deb12-log".parse().unwrap(),
@@ -498,12 +504,12 @@ pub(crate) fn writable_server(ordinal: u32) -> Server {
         has_case_insensitive_names: false,
         is_event_scheduler_on: false,
         limited_account: None,
-        sessions: super::cluster::sessions::unread_sessions(),
+        sessions: crate::cluster::sessions::unread_sessions(),
     }
 }
 
 /// Positions of a server whose binary log ends in `logged` and that replicated up to `replicated`.
-pub(crate) fn gtid_variables(logged: &str, replicated: &str) -> GtidVariables {
+pub fn gtid_variables(logged: &str, replicated: &str) -> GtidVariables {
     GtidVariables {
         domain: 0,
         is_strict_mode: true,
@@ -515,7 +521,7 @@ pub(crate) fn gtid_variables(logged: &str, replicated: &str) -> GtidVariables {
 }
 
 /// A running channel from the pod of `source`, received up to `position`.
-pub(crate) fn running_channel_from(source: u32, position: &str) -> ReplicationChannel {
+pub fn running_channel_from(source: u32, position: &str) -> ReplicationChannel {
     ReplicationChannel {
         name: String::new(),
         source_host: format!(
@@ -540,7 +546,7 @@ pub(crate) fn running_channel_from(source: u32, position: &str) -> ReplicationCh
 
 /// The files of a running server. For a Galera member they include the state files that Galera
 /// keeps while it runs.
-pub(crate) fn running_server_disk(galera: Option<&GaleraState>) -> DataDirState {
+pub fn running_server_disk(galera: Option<&GaleraState>) -> DataDirState {
     let own_uuid = galera.and_then(|galera| galera.status.gcomm_uuid);
     let grastate = galera.map(|galera| Grastate {
         version: Some("2.1".to_owned()),
@@ -597,17 +603,17 @@ pub(crate) fn running_server_disk(galera: Option<&GaleraState>) -> DataDirState 
         },
         starts_read_only: Some(galera.is_none()),
         bootstrap_settings: Vec::new(),
-        switch_file_origins: super::galera::bootstrap_switch::SwitchFileOrigins::default(),
+        switch_file_origins: crate::galera::bootstrap_switch::SwitchFileOrigins::default(),
         certificate: None,
         binlog_states: BTreeMap::new(),
-        received_gtid_state: crate::model::replication::gtid::GtidState::default(),
+        received_gtid_state: crate::replication::gtid::GtidState::default(),
         has_innodb_binlog: false,
         has_replication_source: false,
     }
 }
 
 /// A physical backup of db-1.
-pub(crate) fn physical_backup_of_db_1() -> backups::BackupDescription {
+pub fn physical_backup_of_db_1() -> backups::BackupDescription {
     let [namespace, name, pod, server_version] =
         ["shop", "db", "db-1", "10.11.6"].map(str::to_owned);
     let dump = backups::BackupFileInfo {
@@ -629,7 +635,7 @@ pub(crate) fn physical_backup_of_db_1() -> backups::BackupDescription {
 
 impl Ordinal {
     /// A member of the StatefulSet that most tests have.
-    pub(crate) fn new(number: u32) -> Self {
+    pub fn new(number: u32) -> Self {
         Self::of(TEST_SET_NAME, number)
     }
 }

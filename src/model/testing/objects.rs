@@ -5,17 +5,19 @@ use std::collections::BTreeMap;
 use uuid::Uuid;
 
 use super::{TEST_SET_NAME, noon};
-use crate::model::galera::bootstrap_switch::StartScripts;
-use crate::model::kubernetes::{
+use crate::fact::{Fact, Why};
+use crate::galera::bootstrap_switch::StartScripts;
+use crate::kubernetes::other_controllers::OtherControllers;
+use crate::kubernetes::{
     Claim, Container, ContainerState, Mount, Node, NodeReady, OmittedSpecFields, Pod, PodLayout,
     PodManagement, UpdateStrategy, VolumeSource, Workload, WorkloadKind,
 };
-use crate::model::names::Ordinal;
-use crate::model::operator::{
+use crate::names::Ordinal;
+use crate::operator::{
     ClusterMode, Condition, MariaDbObject, MariaDbSpec, MariaDbStatus, OperatorApiGroup,
 };
 
-pub(crate) fn running_pod(ordinal: u32) -> Pod {
+pub fn running_pod(ordinal: u32) -> Pod {
     Pod {
         memory_limits: BTreeMap::new(),
         mounts: BTreeMap::new(),
@@ -52,7 +54,7 @@ pub(crate) fn running_pod(ordinal: u32) -> Pod {
     }
 }
 
-pub(crate) fn test_stateful_set(replicas: u32) -> Workload {
+pub fn test_stateful_set(replicas: u32) -> Workload {
     Workload {
         kind: WorkloadKind::StatefulSet,
         name: TEST_SET_NAME.to_owned(),
@@ -84,7 +86,7 @@ pub(crate) fn test_stateful_set(replicas: u32) -> Workload {
         claim_template_sizes: BTreeMap::new(),
         owner: None,
         pod_layout: PodLayout {
-            profile: &crate::model::image_profile::OFFICIAL,
+            profile: &crate::image_profile::OFFICIAL,
             upgrades_system_tables: false,
             shared_pvcs_by_volume: BTreeMap::new(),
             has_subpath_per_pod: false,
@@ -122,7 +124,7 @@ pub(crate) fn test_stateful_set(replicas: u32) -> Workload {
 }
 
 /// The `MariaDB` object of a healthy replication cluster named [`TEST_SET_NAME`].
-pub(crate) fn healthy_operator_view() -> MariaDbObject {
+pub fn healthy_operator_view() -> MariaDbObject {
     let condition = |name: &str, reason: &str, message: &str| Condition {
         name: name.to_owned(),
         status: Some(true),
@@ -178,7 +180,7 @@ pub(crate) fn healthy_operator_view() -> MariaDbObject {
     }
 }
 
-pub(crate) fn bound_claim(ordinal: u32) -> Claim {
+pub fn bound_claim(ordinal: u32) -> Claim {
     Claim {
         name: format!("data-{TEST_SET_NAME}-{ordinal}"),
         uid: Uuid::from_u128(u128::from(ordinal) + 100).to_string(),
@@ -200,7 +202,7 @@ pub(crate) fn bound_claim(ordinal: u32) -> Claim {
     }
 }
 
-pub(crate) fn ready_node(ordinal: u32) -> Node {
+pub fn ready_node(ordinal: u32) -> Node {
     Node {
         name: format!("node-{ordinal}"),
         readiness: NodeReady::Yes,
@@ -210,11 +212,19 @@ pub(crate) fn ready_node(ordinal: u32) -> Node {
     }
 }
 
-pub(crate) fn app_labels() -> BTreeMap<String, String> {
+pub fn app_labels() -> BTreeMap<String, String> {
     BTreeMap::from([("app".to_owned(), TEST_SET_NAME.to_owned())])
 }
 
 /// The IP address of a pod. These are the addresses of the recorded nodes n1, n2 and n3.
-pub(crate) fn pod_ip(ordinal: u32) -> String {
+pub fn pod_ip(ordinal: u32) -> String {
     format!("127.0.0.{}", 11 + ordinal)
 }
+
+/// A StatefulSet that no other controller changes.
+pub const NO_OTHER_CONTROLLERS: OtherControllers = OtherControllers {
+    gitops_owner: None,
+    helm_release: None,
+    horizontal_autoscalers: Fact::Known(Vec::new()),
+    vertical_autoscalers: Fact::Unknown(Why::NotRequested),
+};

@@ -1,13 +1,13 @@
 //! Clusters of mariadb-operator.
 
 use super::{healthy_galera, healthy_operator_view, healthy_replication, noon};
-use crate::model::cluster::manager::{ClusterManager, OperatorObjects};
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::fact::{Fact, Why};
-use crate::model::kubernetes::ControllerRef;
-use crate::model::operator::{ClusterMode, Condition, MariaDbObject};
+use crate::cluster::manager::{ClusterManager, OperatorObjects};
+use crate::cluster::snapshot::Snapshot;
+use crate::fact::{Fact, Why};
+use crate::kubernetes::ControllerRef;
+use crate::operator::{ClusterMode, Condition, MariaDbObject};
 
-pub(crate) fn operator_condition(name: &str, is_true: bool, reason: &str) -> Condition {
+pub fn operator_condition(name: &str, is_true: bool, reason: &str) -> Condition {
     let (name, reason, message) = (name.to_owned(), reason.to_owned(), reason.to_owned());
     Condition {
         name,
@@ -20,7 +20,7 @@ pub(crate) fn operator_condition(name: &str, is_true: bool, reason: &str) -> Con
 
 /// A replication cluster of three servers, managed by an operator that can copy the data for new
 /// replicas.
-pub(crate) fn operator_managed_replication() -> Snapshot {
+pub fn operator_managed_replication() -> Snapshot {
     let mut view = healthy_operator_view();
     view.spec.replica_bootstrap_backup = Some("db-model".to_owned());
     view.status.conditions.push(operator_condition(
@@ -32,7 +32,7 @@ pub(crate) fn operator_managed_replication() -> Snapshot {
 }
 
 /// A Galera cluster of three members, whose operator sends writers to db-0.
-pub(crate) fn operator_managed_galera() -> Snapshot {
+pub fn operator_managed_galera() -> Snapshot {
     let mut view = healthy_operator_view();
     view.spec.mode = ClusterMode::Galera;
     managed_by(healthy_galera(), view)
@@ -63,14 +63,14 @@ fn managed_by(mut snapshot: Snapshot, view: MariaDbObject) -> Snapshot {
     snapshot
 }
 
-pub(crate) fn managing_operator_mut(snapshot: &mut Snapshot) -> &mut OperatorObjects {
+pub fn managing_operator_mut(snapshot: &mut Snapshot) -> &mut OperatorObjects {
     match &mut snapshot.objects.manager {
         ClusterManager::Operator(operator) => operator,
         ClusterManager::StatefulSet => panic!("no operator manages this set"),
     }
 }
 
-pub(crate) fn operator_view_mut(snapshot: &mut Snapshot) -> &mut MariaDbObject {
+pub fn operator_view_mut(snapshot: &mut Snapshot) -> &mut MariaDbObject {
     match &mut managing_operator_mut(snapshot).mariadb_object {
         Fact::Known(view) => view,
         Fact::Unknown(why) => panic!("the view is unknown: {why}"),
@@ -78,7 +78,7 @@ pub(crate) fn operator_view_mut(snapshot: &mut Snapshot) -> &mut MariaDbObject {
 }
 
 /// Sets `spec.suspend`, and the condition with which the operator confirms it.
-pub(crate) fn set_operator_suspension(snapshot: &mut Snapshot, is_set: bool, is_confirmed: bool) {
+pub fn set_operator_suspension(snapshot: &mut Snapshot, is_set: bool, is_confirmed: bool) {
     let view = operator_view_mut(snapshot);
     view.spec.is_suspended = is_set;
     let reason = if is_confirmed { "Suspended" } else { "Running" };

@@ -2,17 +2,17 @@
 
 use futures::future::join_all;
 
-use crate::api::sql::connection::SqlConnection;
-use crate::api::writes::ChangeFailure;
-use crate::api::{Api, PodRef};
-use crate::model::cluster::server::Server;
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::fact::Fact;
-use crate::model::quote::quote_string;
-use crate::model::replication::binary_log::BinlogStart;
-use crate::model::replication::gtid::GtidList;
+use api::sql::connection::SqlConnection;
+use api::writes::ChangeFailure;
+use api::{Api, PodRef};
+use model::cluster::server::Server;
+use model::cluster::snapshot::Snapshot;
+use model::fact::Fact;
+use model::replication::binary_log::BinlogStart;
+use model::replication::gtid::GtidList;
+use sql::quote::quote_string;
 
-use crate::observe::options::{ObserveOptions, unknown_on_timeout};
+use crate::options::{ObserveOptions, unknown_on_timeout};
 
 /// How many events are read from the start of a binary log to find its first transaction. Only a
 /// few events precede it: the format description, an encryption marker, the GTID list, and
@@ -110,7 +110,7 @@ async fn read_binlog_start(
 
 /// Adds the start positions of binary logs to the snapshot with [`add_binlog_starts`], but only if
 /// they are needed to tell whether a server has errant transactions.
-pub async fn add_binlog_starts_if_needed(
+pub(crate) async fn add_binlog_starts_if_needed(
     api: &Api,
     snapshot: &mut Snapshot,
     observe_options: ObserveOptions,

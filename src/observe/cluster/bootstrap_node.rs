@@ -1,15 +1,15 @@
 //! Observes the bootstrap pod, which runs the server of an ordinal while the StatefulSet does not.
 
-use crate::api::Api;
-use crate::api::objects::get_pod;
-use crate::failure::Failure;
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::fact::{Fact, Why};
-use crate::model::names::Ordinal;
+use api::Api;
+use api::objects::get_pod;
+use model::cluster::snapshot::Snapshot;
+use model::fact::{Fact, Why};
+use model::failure::Failure;
+use model::names::Ordinal;
 
 use super::members::{apply_samples, observe_members};
-use crate::observe::objects::{assemble, logs};
-use crate::observe::options::ObserveOptions;
+use crate::objects::{assemble, failure_logs};
+use crate::options::ObserveOptions;
 
 /// Reads the temporary bootstrap pod `name`, and adds it to the snapshot as the member `ordinal`.
 /// Does nothing if that member has a regular pod.
@@ -40,8 +40,9 @@ pub async fn add_bootstrap_node(
     apply_samples(&mut single_member, samples);
 
     let failed_runs =
-        logs::read_failed_run_logs(api, &single_member, observe_options.pod_timeout, None).await;
-    Box::pin(logs::add_failure_reasons(
+        failure_logs::read_failed_run_logs(api, &single_member, observe_options.pod_timeout, None)
+            .await;
+    Box::pin(failure_logs::add_failure_reasons(
         api,
         &mut single_member,
         failed_runs,

@@ -7,24 +7,22 @@ use std::time::Duration;
 use futures::future::{join, join_all};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::api::disruption::get_local_volumes;
-use crate::api::objects::{NamespaceScope, PodFilter, get_nodes, list_claims, list_pods};
-use crate::api::pod_log::{LogPart, read_log_tail};
-use crate::api::{Api, Password, PodRef};
-use crate::failure::Failure;
-use crate::model::cluster::member_lookup::member_pod;
-use crate::model::cluster::snapshot::{Member, Snapshot};
-use crate::model::fact::{Fact, Why};
-use crate::model::galera::recovered::{
-    RecoveredBy, RecoveredPosition, recovered_position_if_still_valid,
-};
-use crate::model::kubernetes::{ContainerState, Node, Pod};
-use crate::model::names::{Ordinal, Target};
+use api::exec::pod_log::{LogPart, read_log_tail};
+use api::lookup::disruption::get_local_volumes;
+use api::objects::{NamespaceScope, PodFilter, get_nodes, list_claims, list_pods};
+use api::{Api, Password, PodRef};
+use model::cluster::member_lookup::member_pod;
+use model::cluster::snapshot::{Member, Snapshot};
+use model::fact::{Fact, Why};
+use model::failure::Failure;
+use model::galera::recovered::{RecoveredBy, RecoveredPosition, recovered_position_if_still_valid};
+use model::kubernetes::{ContainerState, Node, Pod};
+use model::names::{Ordinal, Target};
 
 use super::members::{owned_pods, sample_pod};
-use crate::observe::objects::assemble;
-use crate::observe::options::ObserveOptions;
-use crate::observe::probe::{ProbeMode, probe_script_with_password};
+use crate::objects::assemble;
+use crate::options::ObserveOptions;
+use crate::probe::{ProbeMode, probe_script_with_password};
 
 /// The pause between two polls of crash-looping containers.
 const CRASH_LOOP_POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -35,7 +33,7 @@ const MAX_INFERRED_MEMBERS: usize = 64;
 /// How many lines at the end of a log are searched for the recovered position.
 const LOG_LINES: i64 = 2000;
 
-/// Like [`crate::observe::observe_cluster`], but includes a member for every ordinal that has a PVC, even if
+/// Like [`crate::observe_cluster`], but includes a member for every ordinal that has a PVC, even if
 /// the StatefulSet is scaled down below that ordinal.
 pub async fn observe_datadirs(
     api: &Api,
@@ -44,7 +42,7 @@ pub async fn observe_datadirs(
 ) -> Result<Snapshot, Failure> {
     let claims = list_claims(api, NamespaceScope::Namespace(&target.namespace));
     let (snapshot, claims) = join(
-        crate::observe::observe_stateful_set(api, target, observe_options),
+        crate::observe_stateful_set(api, target, observe_options),
         claims,
     )
     .await;

@@ -7,24 +7,25 @@ use futures::future::{FutureExt, join_all, join3, join4, try_join, try_join_all}
 use futures::stream::{FuturesUnordered, StreamExt};
 use tokio::sync::Semaphore;
 
+use api::Api;
+use api::lookup::workloads::{ListedWorkloads, list_pods_of, list_workloads};
+use api::objects::{NamespaceScope, PodFilter, list_pods};
+use diagnose::MissingFact;
+use diagnose::pvc::removed_replicas::may_have_removed_replicas;
+use model::cluster::peer_sets::{SpecRelation, group_into_clusters, may_be_incomplete};
+use model::cluster::snapshot::Snapshot;
+use model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
+use model::failure::Failure;
+use model::kubernetes::Workload;
+use model::names::Target;
+
 use super::members::{apply_samples, member_node_names, observe_members, owned_pods};
 use super::witnesses;
-use crate::api::Api;
-use crate::api::objects::{NamespaceScope, PodFilter, list_pods};
-use crate::api::workloads::{ListedWorkloads, list_pods_of, list_workloads};
-use crate::decide::MissingFact;
-use crate::decide::volumes::removed_replicas::may_have_removed_replicas;
-use crate::failure::Failure;
-use crate::model::cluster::peer_sets::{SpecRelation, group_into_clusters, may_be_incomplete};
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
-use crate::model::kubernetes::Workload;
-use crate::model::names::Target;
-use crate::observe::ObservedTarget;
-use crate::observe::objects::extras::{self, OptionalObjectRequests};
-use crate::observe::objects::journals::ListedJournals;
-use crate::observe::objects::{assemble, jobs, logs, manager};
-use crate::observe::options::ObserveOptions;
+use crate::ObservedTarget;
+use crate::objects::extras::{self, OptionalObjectRequests};
+use crate::objects::journals::ListedJournals;
+use crate::objects::{assemble, failure_logs, jobs, manager};
+use crate::options::ObserveOptions;
 
 /// The maximum number of parallel execs.
 const MAX_PARALLEL_EXECS: usize = 32;
@@ -250,7 +251,7 @@ async fn observe_matching_clusters(
         .map(|mut snapshot| async {
             let limit = observe_options.pod_timeout;
             let permits = Some(&permits);
-            let failed_runs = logs::read_failed_run_logs(api, &snapshot, limit, permits);
+            let failed_runs = failure_logs::read_failed_run_logs(api, &snapshot, limit, permits);
             let (samples, failed_runs, shared) = join3(
                 observe_members(api, &snapshot, observe_options, permits),
                 failed_runs,
@@ -259,7 +260,8 @@ async fn observe_matching_clusters(
             .await;
             let (optional_objects, nodes, managers, journals) = &*shared;
             apply_samples(&mut snapshot, samples);
-            logs::add_failure_reasons(api, &mut snapshot, failed_runs, limit, permits).await;
+            failure_logs::add_failure_reasons(api, &mut snapshot, failed_runs, limit, permits)
+                .await;
             optional_objects.add_to_snapshot(&mut snapshot);
             snapshot.objects.nodes.clone_from(nodes);
             snapshot.objects.manager = managers.manager_of(snapshot.target_workload());

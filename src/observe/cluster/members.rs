@@ -5,30 +5,30 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::sync::Semaphore;
 
-use crate::api::exec::{ExecOutcome, exec_until_line};
-use crate::api::objects::OwnedPod;
-use crate::api::script::PLAIN_SHELL_ARGV;
-use crate::api::secret::read_password;
-use crate::api::{Api, Password, PodRef};
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::fact::{Fact, Why};
-use crate::model::kubernetes::{Pod, PodLayout, Workload};
-use crate::model::names::Ordinal;
+use api::exec::script::PLAIN_SHELL_ARGV;
+use api::exec::{ExecOutcome, exec_until_line};
+use api::objects::OwnedPod;
+use api::secret::read_password;
+use api::{Api, Password, PodRef};
+use model::cluster::snapshot::Snapshot;
+use model::fact::{Fact, Why};
+use model::kubernetes::{Pod, PodLayout, Workload};
+use model::names::Ordinal;
 
-use crate::observe::options::ObserveOptions;
-use crate::observe::probe::{self, PodSample, ProbeMode, SAMPLE_END_LINE};
+use crate::options::ObserveOptions;
+use crate::probe::{self, PodSample, ProbeMode, SAMPLE_END_LINE};
 
 /// The size limit for the output of the probe script in one pod. The output is normally a few
 /// kilobytes, and several megabytes with the most sessions that are read.
 const MAX_OUTPUT_BYTES: usize = 8 << 20;
 
-pub fn owned_pods(set: &Workload, pods: impl Iterator<Item = OwnedPod>) -> Vec<Pod> {
+pub(crate) fn owned_pods(set: &Workload, pods: impl Iterator<Item = OwnedPod>) -> Vec<Pod> {
     pods.filter(|it| it.belongs_to(set))
         .map(|it| it.pod)
         .collect()
 }
 
-pub fn member_node_names(snapshot: &Snapshot) -> Vec<String> {
+pub(crate) fn member_node_names(snapshot: &Snapshot) -> Vec<String> {
     let names = snapshot
         .members
         .values()
@@ -41,7 +41,7 @@ pub fn member_node_names(snapshot: &Snapshot) -> Vec<String> {
 
 /// Queries every member whose database container is running. The queries run in parallel, limited
 /// by the semaphore `permits`.
-pub async fn observe_members(
+pub(crate) async fn observe_members(
     api: &Api,
     snapshot: &Snapshot,
     observe_options: ObserveOptions,
@@ -180,7 +180,7 @@ pub async fn sample_pod(
     }
 }
 
-pub fn apply_samples(snapshot: &mut Snapshot, samples: Vec<(Ordinal, PodSample)>) {
+pub(crate) fn apply_samples(snapshot: &mut Snapshot, samples: Vec<(Ordinal, PodSample)>) {
     for (ordinal, sample) in samples {
         if let Some(member) = snapshot.members.get_mut(&ordinal) {
             member.server = sample.server;

@@ -4,20 +4,18 @@ use std::collections::BTreeSet;
 
 use futures::future::join_all;
 
-use crate::api::Api;
-use crate::api::neighbours::list_namespace_objects;
-use crate::api::objects::NamespaceScope;
-use crate::decide::helper::bootstrap_pod::bootstrap_pod_name;
-use crate::failure::Failure;
-use crate::model::cluster::outside::{
-    MembersOutsideStatefulSet, NamespaceObjects, OtherStatefulSet,
-};
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::cluster::topology::Topology;
-use crate::model::names::{Ordinal, Target};
+use api::Api;
+use api::lookup::neighbours::list_namespace_objects;
+use api::objects::NamespaceScope;
+use diagnose::helper::bootstrap_pod::bootstrap_pod_name;
+use model::cluster::outside::{MembersOutsideStatefulSet, NamespaceObjects, OtherStatefulSet};
+use model::cluster::snapshot::Snapshot;
+use model::cluster::topology::Topology;
+use model::failure::Failure;
+use model::names::{Ordinal, Target};
 
-use crate::observe::objects::journals::ListedJournals;
-use crate::observe::{ObserveOptions, add_bootstrap_node, observe_datadirs};
+use crate::objects::journals::ListedJournals;
+use crate::{ObserveOptions, add_bootstrap_node, observe_datadirs};
 
 /// Finds the members of a Galera cluster that do not belong to the StatefulSet `home`. Members in
 /// other StatefulSets are also queried. Fails if `home` cannot be read.

@@ -2,19 +2,20 @@
 
 use futures::future::{join, try_join_all};
 
-use crate::api::Api;
-use crate::api::objects::NamespaceScope;
-use crate::api::workloads::list_stateful_sets;
-use crate::failure::{Failure, FailureKind};
-use crate::model::cluster::peer_sets::{
+use api::Api;
+use api::lookup::workloads::list_stateful_sets;
+use api::objects::NamespaceScope;
+use model::cluster::peer_sets::{
     SpecRelation, could_be_peers, has_unidentified_partners, may_have_peers, take_cluster,
 };
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::fact::Why;
-use crate::model::kubernetes::Workload;
-use crate::model::names::Target;
-use crate::observe::objects::journals::ListedJournals;
-use crate::observe::{ObserveOptions, ObservedTarget, observe_target};
+use model::cluster::snapshot::Snapshot;
+use model::fact::Why;
+use model::failure::{Failure, FailureKind};
+use model::kubernetes::Workload;
+use model::names::Target;
+
+use crate::objects::journals::ListedJournals;
+use crate::{ObserveOptions, ObservedTarget, observe_target};
 
 /// The maximum number of StatefulSets that are queried only because they might be peers. Those
 /// that a spec or a journal names are queried in any case.
@@ -39,7 +40,7 @@ pub struct Neighbours {
 
 impl Neighbours {
     /// Lists the neighbours of `own`, and observes those whose specs relate them to it.
-    pub async fn observe_related(
+    pub(crate) async fn observe_related(
         api: &Api,
         own: &Workload,
         extent: Extent,
@@ -82,7 +83,7 @@ impl Neighbours {
 
     /// Returns the snapshot of the whole cluster. More neighbours are observed if a journal names
     /// them, or if the servers report a partner that is still unidentified.
-    pub async fn complete_cluster(
+    pub(crate) async fn complete_cluster(
         mut self,
         api: &Api,
         mut target: Snapshot,
@@ -139,12 +140,7 @@ pub async fn observe_if_it_has_peers(
         return Ok(None);
     }
 
-    let cluster = Box::pin(crate::observe::observe_cluster(
-        api,
-        target,
-        observe_options,
-    ))
-    .await?;
+    let cluster = Box::pin(crate::observe_cluster(api, target, observe_options)).await?;
     Ok(Some(cluster).filter(|cluster| cluster.has_peers()))
 }
 

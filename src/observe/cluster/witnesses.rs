@@ -5,25 +5,26 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::sync::Semaphore;
 
-use crate::api::script::CLIENT_SHELL_FUNCTIONS;
-use crate::api::sql::{parse_error_line, parse_result_sets};
-use crate::api::{Api, Password, PodRef};
-use crate::decide::evidence::witnesses::{channel_from, choose_witnesses};
-use crate::model::cluster::member_lookup::member_pod;
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::cluster::testimony::{SignOfLife, Testimony};
-use crate::model::fact::Why;
-use crate::model::names::Ordinal;
-use crate::observe::options::ObserveOptions;
-use crate::observe::probe::SECTION_MARK;
-use crate::observe::reading_script::read_with_script;
+use api::exec::script::CLIENT_SHELL_FUNCTIONS;
+use api::sql::{parse_error_line, parse_result_sets};
+use api::{Api, Password, PodRef};
+use diagnose::evidence::witnesses::{channel_from, choose_witnesses};
+use model::cluster::member_lookup::member_pod;
+use model::cluster::snapshot::Snapshot;
+use model::cluster::testimony::{SignOfLife, Testimony};
+use model::fact::Why;
+use model::names::Ordinal;
+
+use crate::options::ObserveOptions;
+use crate::probe::SECTION_MARK;
+use crate::reading_script::read_with_script;
 
 const WITNESS_FUNCTIONS: [&str; 2] = [CLIENT_SHELL_FUNCTIONS, include_str!("witnesses.sh")];
 /// The time that a witness gets in addition to the pod timeout. It waits for the suspect meanwhile.
 const WITNESS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Adds what the other members see of each server whose state is in doubt.
-pub async fn add_testimonies(
+pub(crate) async fn add_testimonies(
     api: &Api,
     snapshot: &mut Snapshot,
     options: ObserveOptions,

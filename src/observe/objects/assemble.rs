@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use crate::model::cluster::journal_summary::RecordedPeers;
-use crate::model::cluster::manager::ClusterManager;
-use crate::model::cluster::snapshot::{ClusterObjects, Member, Snapshot};
-use crate::model::cluster::workloads::Workloads;
-use crate::model::fact::{Fact, Why};
-use crate::model::kubernetes::{ContainerState, OUTDATED_REVISION, Pod, Workload};
-use crate::model::names::Ordinal;
+use model::cluster::journal_summary::RecordedPeers;
+use model::cluster::manager::ClusterManager;
+use model::cluster::snapshot::{ClusterObjects, Member, Snapshot};
+use model::cluster::workloads::Workloads;
+use model::fact::{Fact, Why};
+use model::kubernetes::{ContainerState, OUTDATED_REVISION, Pod, Workload};
+use model::names::Ordinal;
 
 /// Builds a cluster's snapshot from its StatefulSet and pods, without querying any server. Each
 /// member's server state and files start as unknown. The reason is `NotRequested` if the database
 /// container is running, and otherwise says why it is not.
 #[must_use]
-pub fn initial_snapshot(set: Workload, pods: Vec<Pod>, taken_at: Timestamp) -> Snapshot {
+pub(crate) fn initial_snapshot(set: Workload, pods: Vec<Pod>, taken_at: Timestamp) -> Snapshot {
     let mut by_ordinal = number_pods(&set, pods);
     let ordinals: Vec<Ordinal> = set
         .desired_ordinals()
@@ -98,7 +98,7 @@ fn number_pods(set: &Workload, mut pods: Vec<Pod>) -> BTreeMap<Ordinal, Pod> {
     (0..).map(|number| set.ordinal(number)).zip(pods).collect()
 }
 
-pub fn initial_member(set: &Workload, ordinal: Ordinal, pod: Option<Pod>) -> Member {
+pub(crate) fn initial_member(set: &Workload, ordinal: Ordinal, pod: Option<Pod>) -> Member {
     let why = match &pod {
         None if !set.is_stateful_set() => Why::NotRunning(format!("{} has no pod", set.name)),
         None => Why::NotRunning(format!("there is no pod {}", ordinal.name())),

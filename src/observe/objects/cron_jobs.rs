@@ -7,13 +7,13 @@ use jiff::Timestamp;
 use serde_json::Value;
 use tokio::time::timeout;
 
-use crate::api::Api;
-use crate::api::writes::{ResourceKind, read_all_objects, read_labelled_objects};
-use crate::model::backup::{BackupCreationMethod, LastBackup};
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::fact::{Fact, Why};
-use crate::model::kubernetes::job::{JobOutcome, is_owned_by};
-use crate::model::schedule::{
+use api::Api;
+use api::writes::{ResourceKind, read_all_objects, read_labelled_objects};
+use model::backup::{BackupCreationMethod, LastBackup};
+use model::cluster::snapshot::Snapshot;
+use model::fact::{Fact, Why};
+use model::kubernetes::job::{JobOutcome, is_owned_by};
+use model::schedules::{
     BINLOG_COPY_JOB_ANNOTATION, BackupCronJob, CLUSTER_LABEL, InstalledSchedule, KIND_LABEL,
     SCHEDULE_LABEL, SCRIPT_DIGEST_ANNOTATION, STORAGE_ANNOTATION,
 };

@@ -5,18 +5,17 @@ use std::time::Duration;
 
 use tokio::task::JoinHandle;
 
-use crate::api::Api;
-use crate::api::objects::{
+use api::Api;
+use api::objects::{
     ByNamespace, NamespaceScope, OwnedNamespaceScope, get_nodes, is_event_about_set, list_claims,
     list_endpoint_slices, list_events, list_nodes, list_services,
 };
-use crate::model::cluster::snapshot::{Member, Snapshot};
-use crate::model::fact::Fact;
-use crate::model::kubernetes::{
-    Claim, EndpointSlice, Event, Node, POD_NAME_LABEL, Service, Workload,
-};
-use crate::model::names::Ordinal;
-use crate::observe::options::{join_read_task, unknown_on_timeout};
+use model::cluster::snapshot::{Member, Snapshot};
+use model::fact::Fact;
+use model::kubernetes::{Claim, EndpointSlice, Event, Node, POD_NAME_LABEL, Service, Workload};
+use model::names::Ordinal;
+
+use crate::options::{join_read_task, unknown_on_timeout};
 
 /// The in-flight requests for a cluster's optional objects: PVCs, Services, EndpointSlices and
 /// events. They run in the background, so they do not delay querying the pods.
@@ -198,7 +197,7 @@ fn filter_in_namespace<T: Clone>(
 }
 
 /// Reads the nodes with these names, with a time limit.
-pub async fn read_nodes(api: &Api, names: Vec<String>, limit: Duration) -> Fact<Vec<Node>> {
+pub(crate) async fn read_nodes(api: &Api, names: Vec<String>, limit: Duration) -> Fact<Vec<Node>> {
     unknown_on_timeout(limit, get_nodes(api, names.iter().map(String::as_str))).await
 }
 
@@ -221,7 +220,7 @@ pub async fn read_all_nodes(api: &Api, limit: Duration) -> Fact<Vec<Node>> {
 }
 
 /// The name of the only node; `None` if there are several, or they cannot be listed.
-pub async fn only_node_name(api: &Api, limit: Duration) -> Option<String> {
+pub(crate) async fn only_node_name(api: &Api, limit: Duration) -> Option<String> {
     match read_all_nodes(api, limit).await.known()?.as_slice() {
         [node] => Some(node.name.clone()),
         _ => None,

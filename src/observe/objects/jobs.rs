@@ -6,21 +6,21 @@ use std::time::Duration;
 use futures::future::join_all;
 use jiff::Timestamp;
 
-use crate::api::objects::{NamespaceScope, PodFilter, list_pods};
-use crate::api::{Api, PodRef};
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::fact::Fact;
-use crate::model::failing_container::FailingContainer;
-use crate::model::kubernetes::Pod;
-use crate::model::names::Ordinal;
-use crate::model::operator::MariaDbObject;
-use crate::model::start_failure::parse_start_failure;
+use api::objects::{NamespaceScope, PodFilter, list_pods};
+use api::{Api, PodRef};
+use model::cluster::failing_container::FailingContainer;
+use model::cluster::snapshot::Snapshot;
+use model::fact::Fact;
+use model::kubernetes::Pod;
+use model::names::Ordinal;
+use model::operator::MariaDbObject;
+use model::start_failure::parse_start_failure;
 
-use super::logs::{last_failed_run, read_log_with_timeout};
-use crate::observe::options::unknown_on_timeout;
+use super::failure_logs::{last_failed_run, read_log_with_timeout};
+use crate::options::unknown_on_timeout;
 
 /// Finds the failing Jobs of one `MariaDB` object. No request is sent while the object is Ready.
-pub async fn find_failing_jobs(
+pub(crate) async fn find_failing_jobs(
     api: &Api,
     view: &MariaDbObject,
     now: Timestamp,
@@ -91,7 +91,7 @@ pub async fn find_failing_jobs(
 }
 
 /// Adds the failing Jobs to a cluster that an operator manages.
-pub async fn add_failing_jobs(api: &Api, snapshot: &mut Snapshot, limit: Duration) {
+pub(crate) async fn add_failing_jobs(api: &Api, snapshot: &mut Snapshot, limit: Duration) {
     let operator = snapshot
         .operator()
         .filter(|operator| operator.owns_stateful_set);

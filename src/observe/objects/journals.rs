@@ -8,24 +8,25 @@ use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 
-use crate::api::Api;
-use crate::api::objects::{NamespaceScope, list_claims, list_journals};
-use crate::api::workloads::get_workload;
-use crate::api::writes::gitops::has_pause_ended;
-use crate::decide::data_location::DataLocation;
-use crate::decide::data_volume::may_have_data_from;
-use crate::decide::galera::stop_record::ClusterStopRecord;
-use crate::decide::goal::Goal;
-use crate::failure::{Failure, FailureKind};
-use crate::model::cluster::journal_summary::{
-    GitOpsPauseSummary, JournalSummary, LOADING_IN_PLACE_MARK, RecordedPeers, SWAPPING_MARK,
+use api::Api;
+use api::lookup::workloads::get_workload;
+use api::objects::{NamespaceScope, list_claims, list_journals};
+use api::writes::gitops::has_pause_ended;
+use diagnose::galera::stop_record::ClusterStopRecord;
+use diagnose::operation::goal::Goal;
+use diagnose::volumes::data_location::DataLocation;
+use diagnose::volumes::data_volume::may_have_data_from;
+use model::cluster::journal_summary::{
+    GitOpsPauseSummary, JournalSummary, RecordedPeers, RestoreProgress,
 };
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::fact::{Fact, Why};
-use crate::model::kubernetes::Workload;
-use crate::model::kubernetes::gitops::record::GitOpsRecord;
-use crate::model::names::{Target, in_journal_of};
-use crate::observe::options::unknown_on_timeout;
+use model::cluster::snapshot::Snapshot;
+use model::fact::{Fact, Why};
+use model::failure::{Failure, FailureKind};
+use model::kubernetes::Workload;
+use model::kubernetes::gitops::record::GitOpsRecord;
+use model::names::{Target, in_journal_of};
+
+use crate::options::unknown_on_timeout;
 
 /// The label with the name of a journal's StatefulSet.
 const SET_LABEL: &str = "kubectl-mariadb/set";
@@ -68,7 +69,7 @@ impl ListedJournals {
         self.add_summary_to_snapshot(snapshot);
     }
 
-    pub fn add_summary_to_snapshot(&self, snapshot: &mut Snapshot) {
+    pub(crate) fn add_summary_to_snapshot(&self, snapshot: &mut Snapshot) {
         let summaries = snapshot.workloads().map(|set| self.summary(set));
         let summaries: Result<Vec<JournalSummary>, Why> = summaries.collect();
         let joined = summaries.map(|all| all.into_iter().reduce(JournalSummary::join_peer));
@@ -76,14 +77,14 @@ impl ListedJournals {
     }
 
     /// Adds the last promotion and the recorded peers to the snapshot of a single StatefulSet.
-    pub fn add_records_to_snapshot(&self, snapshot: &mut Snapshot) {
+    pub(crate) fn add_records_to_snapshot(&self, snapshot: &mut Snapshot) {
         snapshot.objects.last_promoted_member = self.record(snapshot.target_workload(), "primary");
         snapshot.objects.removed_replicas =
             Vec::from_iter(self.record(snapshot.target_workload(), "removed"));
         snapshot.objects.recorded_peers = self.recorded_peers(snapshot.target_workload());
     }
 
-    pub fn recorded_peers(&self, set: &Workload) -> RecordedPeers {
+    pub(crate) fn recorded_peers(&self, set: &Workload) -> RecordedPeers {
         let has_key = |key| self.record::<IgnoredAny>(set, key).is_some();
         let names = self.record(set, "peers");
         RecordedPeers {
@@ -259,14 +260,14 @@ fn parse_summary(config_map: &Value, set: &Workload) -> Result<JournalSummary, W
             ..JournalSummary::default()
         });
     }
-    let [current, suspended] =
-        ["current", "suspended"].map(|key| data[key].as_str().unwrap_or_default());
+    let current: RestoreProgress = parse_journal_key(config_map, "current")?.unwrap_or_default();
+    let suspended: RestoreProgress =
+        parse_journal_key(config_map, "suspended")?.unwrap_or_default();
     Ok(JournalSummary {
         unfinished_operation: parse_journal_key(config_map, "current")?,
         stop_record: parse_journal_key(config_map, "stopped")?,
-        is_overwriting_databases: current.contains(LOADING_IN_PLACE_MARK)
-            || suspended.contains(LOADING_IN_PLACE_MARK),
-        is_swapping_tables: current.contains(SWAPPING_MARK),
+        is_overwriting_databases: current.is_loading_in_place() || suspended.is_loading_in_place(),
+        is_swapping_tables: current.is_swapping_tables(),
         last_backup,
         gitops_pauses,
     })

@@ -7,20 +7,20 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::task::JoinHandle;
 
-use crate::api::objects::{
+use api::Api;
+use api::lookup::{groups, versions};
+use api::objects::{
     BackupOwner, ByNamespace, NamespaceScope, OwnedNamespaceScope, get_mariadb_object,
     list_backup_runs, list_backups, list_mariadb_objects,
 };
-use crate::api::{Api, groups, versions};
-use crate::model::cluster::manager::ClusterManager;
-use crate::model::fact::{Fact, Why};
-use crate::model::kubernetes::{ControllerRef, Workload};
-use crate::model::names::Target;
-use crate::model::operator::operator_version::OperatorDeployment;
-use crate::model::operator::{
-    BackupKind, BackupRun, MariaDbObject, OperatorApiGroup, OperatorBackup,
-};
-use crate::observe::options::{join_read_task, unknown_on_timeout};
+use model::cluster::manager::ClusterManager;
+use model::fact::{Fact, Why};
+use model::kubernetes::{ControllerRef, Workload};
+use model::names::Target;
+use model::operator::operator_version::OperatorDeployment;
+use model::operator::{BackupKind, BackupRun, MariaDbObject, OperatorApiGroup, OperatorBackup};
+
+use crate::options::{join_read_task, unknown_on_timeout};
 
 /// An in-flight request for the `MariaDB` object that has the same name as a StatefulSet. It is
 /// sent before the StatefulSet's owner is known, so it assumes the operator's current API group.
@@ -45,7 +45,7 @@ impl MariaDbObjectRequest {
 /// Determines what manages a StatefulSet, such as mariadb-operator. `lookup` supplies the `MariaDB`
 /// object of the current API group. Older API groups and backups are only requested if the
 /// StatefulSet's owner reference calls for them.
-pub async fn observe_manager(
+pub(crate) async fn observe_manager(
     api: &Api,
     set: &Workload,
     lookup: MariaDbObjectRequest,
@@ -223,7 +223,7 @@ impl MariaDbListRequests {
 
 impl ObservedManagers {
     /// What manages one of the StatefulSets.
-    pub fn manager_of(&self, set: &Workload) -> ClusterManager {
+    pub(crate) fn manager_of(&self, set: &Workload) -> ClusterManager {
         let view = match self
             .mariadb_objects_by_group
             .get(&ClusterManager::api_group_to_search(set))
@@ -254,7 +254,10 @@ impl ObservedManagers {
     }
 
     /// The `MariaDB` objects whose StatefulSet is not in `sets`.
-    pub fn objects_without_stateful_set(&self, sets: &BTreeSet<Target>) -> Vec<MariaDbObject> {
+    pub(crate) fn objects_without_stateful_set(
+        &self,
+        sets: &BTreeSet<Target>,
+    ) -> Vec<MariaDbObject> {
         let views = self
             .mariadb_objects_by_group
             .values()
@@ -287,7 +290,7 @@ impl ObservedManagers {
 }
 
 /// The API groups of the operators that own these StatefulSets.
-pub fn owner_groups<'a>(
+pub(crate) fn owner_groups<'a>(
     sets: impl IntoIterator<Item = &'a Workload>,
 ) -> BTreeSet<OperatorApiGroup> {
     sets.into_iter()

@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use futures::future::join_all;
 use serde_json::Value;
 
-use crate::api::Api;
-use crate::api::secret::read_secret_object;
-use crate::api::writes::{ChangeFailure, ResourceKind, read_all_objects, read_object};
-use crate::decide::MissingFact;
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::fact::Why;
-use crate::model::kubernetes::WorkloadKind;
-use crate::model::redaction::{KnownSecrets, referenced_secrets};
+use api::Api;
+use api::secret::read_secret_object;
+use api::writes::{ChangeFailure, ResourceKind, read_all_objects, read_object};
+use diagnose::MissingFact;
+use model::cluster::snapshot::Snapshot;
+use model::fact::Why;
+use model::kubernetes::WorkloadKind;
+use model::redaction::{KnownSecrets, referenced_secrets};
 
 /// The objects of a cluster, with their secrets still in them.
 #[derive(Default)]

@@ -1,9 +1,9 @@
 //! The `Restore` objects of mariadb-operator for one cluster.
 
-use crate::api::Api;
-use crate::api::writes::{ChangeFailure, ResourceKind, read_all_objects};
-use crate::decide::backup::operator_restore::{RestoreRun, parse_restore_runs};
-use crate::model::cluster::snapshot::Snapshot;
+use api::Api;
+use api::writes::{ChangeFailure, ResourceKind, read_all_objects};
+use diagnose::backup::operator_restore::{RestoreRun, parse_restore_runs};
+use model::cluster::snapshot::Snapshot;
 
 /// Lists the operator's restores of a cluster, the newest first. Empty if no operator manages the
 /// cluster.

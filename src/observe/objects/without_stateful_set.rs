@@ -2,20 +2,21 @@
 
 use futures::future::join_all;
 
+use api::Api;
+use api::objects::{OwnedPod, get_mariadb_object};
+use model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
+use model::fact::Fact;
+use model::failure::Failure;
+use model::names::Target;
+use model::operator::{MariaDbObject, OperatorApiGroup};
+
 use super::jobs;
-use crate::api::Api;
-use crate::api::objects::{OwnedPod, get_mariadb_object};
-use crate::failure::Failure;
-use crate::model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
-use crate::model::fact::Fact;
-use crate::model::names::Target;
-use crate::model::operator::{MariaDbObject, OperatorApiGroup};
-use crate::observe::options::{ObserveOptions, unknown_on_timeout};
+use crate::options::{ObserveOptions, unknown_on_timeout};
 
 /// Looks for a `MariaDB` object with the name of `target`, after no StatefulSet of that name was
 /// found. `current_view` is the result of that search in the operator's current API group. Returns
 /// the error `not_found` if no API group has the object.
-pub async fn find_mariadb_object(
+pub(crate) async fn find_mariadb_object(
     api: &Api,
     target: &Target,
     current_view: Fact<Option<MariaDbObject>>,
@@ -82,7 +83,7 @@ async fn with_failing_jobs(
 }
 
 /// The failure of a command that requires a StatefulSet, for a `MariaDB` object that has none.
-pub fn missing_stateful_set_failure(unmade: &ClusterWithoutStatefulSet) -> Failure {
+pub(crate) fn missing_stateful_set_failure(unmade: &ClusterWithoutStatefulSet) -> Failure {
     let view = &unmade.mariadb_object;
     let message = format!(
         "MariaDB {} in namespace {} has no StatefulSet: {}",
@@ -101,7 +102,7 @@ pub fn missing_stateful_set_failure(unmade: &ClusterWithoutStatefulSet) -> Failu
 
 /// Adds the command that releases a pod which a killed `rebuild` still holds. Without its
 /// StatefulSet the operation can be neither resumed nor aborted.
-pub fn with_held_pod_hint(
+pub(crate) fn with_held_pod_hint(
     not_found: Failure,
     target: &Target,
     mut pods: impl Iterator<Item = OwnedPod>,

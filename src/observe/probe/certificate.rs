@@ -7,11 +7,11 @@ use der::{AnyRef, Decode as _, Encode as _, Tag, Tagged as _};
 use jiff::Timestamp;
 use sha2::{Digest as _, Sha256};
 
-use crate::model::storage::disk::{Certificate, CertificateAuthority};
+use model::volumes::disk::{Certificate, CertificateAuthority};
 
 /// Parses the certificate file and the CA file. Each is a line with its path, followed by PEM bodies
 /// with a dash after each. `None` if there is no certificate, or it cannot be parsed.
-pub fn parse_certificate(
+pub(crate) fn parse_certificate(
     text: &str,
     authority: &str,
     loaded_not_after: &str,

@@ -8,16 +8,16 @@ use anyhow::{Context as _, anyhow};
 use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::api::sql::NamedRow;
-use crate::decide::copy::pause::PERMANENT;
-use crate::model::cluster::folders::FolderContents;
-use crate::model::cluster::server::{
+use api::sql::NamedRow;
+use diagnose::copy::pause::PERMANENT;
+use model::cluster::folders::FolderContents;
+use model::cluster::server::{
     Binlog, ClientAccessSettings, ConnectionCounts, GaleraState, GtidVariables, ReplicaHost,
     SemiSync, Server,
 };
-use crate::model::cluster::sessions::unread_sessions;
-use crate::model::galera::wsrep;
-use crate::model::replication::replica::ReplicationChannel;
+use model::cluster::sessions::unread_sessions;
+use model::galera::wsrep;
+use model::replication::replica::ReplicationChannel;
 
 /// The global variables that are read. None of them contains a secret.
 const VARIABLE_NAMES: &[&str] = &[
@@ -84,7 +84,7 @@ const STATUS_NAMES: &[&str] = &[
 /// Each result set is preceded by a row with its name. Variables are returned as one JSON object,
 /// so that parsing does not depend on the server version or the column order.
 #[must_use]
-pub fn status_statements(mark: &str) -> String {
+pub(crate) fn status_statements(mark: &str) -> String {
     let names = |list: &[&str]| {
         list.iter()
             .map(|name| format!("'{name}'"))
@@ -114,7 +114,7 @@ pub fn status_statements(mark: &str) -> String {
 /// Builds the statements that read `mysql.wsrep_cluster_members`; send them only if that table
 /// exists. On a non-Primary member, the table shows the members of the last primary component.
 #[must_use]
-pub fn cluster_members_statements(mark: &str) -> String {
+pub(crate) fn cluster_members_statements(mark: &str) -> String {
     format!(
         "SELECT 'view' AS `{mark}`;\n\
          SELECT node_uuid, cluster_uuid, node_name, node_incoming_address FROM mysql.wsrep_cluster_members;"
@@ -125,14 +125,14 @@ pub fn cluster_members_statements(mark: &str) -> String {
 /// proves that all earlier statements succeeded, because the client stops at the first error. `SHOW
 /// SLAVE HOSTS` comes after the marker, because it fails for accounts without the privilege.
 #[must_use]
-pub fn closing_probe_statements(mark: &str) -> String {
+pub(crate) fn closing_probe_statements(mark: &str) -> String {
     format!(
         "SELECT 'end' AS `{mark}`;\nSELECT 'end' AS sentinel;\nSELECT 'hosts' AS `{mark}`;\nSHOW SLAVE HOSTS;"
     )
 }
 
 /// Parses a server's state from the result sets of the probe script's SQL statements.
-pub fn parse_server(
+pub(crate) fn parse_server(
     sets: &BTreeMap<String, Vec<NamedRow>>,
     requested_at: Timestamp,
 ) -> anyhow::Result<Server> {

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::api::sql::NamedRow;
-use crate::model::cluster::server::Server;
-use crate::model::cluster::sessions::rates::{Counters, MIN_RATE_INTERVAL};
-use crate::model::cluster::sessions::{
+use api::sql::NamedRow;
+use model::cluster::server::Server;
+use model::cluster::sessions::rates::{Counters, MIN_RATE_INTERVAL};
+use model::cluster::sessions::{
     BACKUP_LOCK_NAME, LockedObject, MAX_SESSIONS, MetadataLock, RowLockWait, SLOW_STATEMENT_TIME,
     ServerSessions, Session, SessionScope, Transaction,
 };
-use crate::model::quote::quote_string;
+use sql::quote::quote_string;
 
 /// How many bytes of each statement are read.
 const STATEMENT_BYTES: usize = 200;
@@ -26,12 +26,12 @@ const COUNTERS_QUERY: &str = "SELECT LOWER(variable_name) name, variable_value v
 /// The name of the result set that proves that all statements have succeeded.
 const LAST_RESULT_SET: &str = "sessions-end";
 
-pub const LOCKS_RESULT_SET: &str = "metadata-locks";
+pub(crate) const LOCKS_RESULT_SET: &str = "metadata-locks";
 
-pub const HAS_LOCK_PLUGIN_SQL: &str = "EXISTS(SELECT 1 FROM information_schema.plugins WHERE \
+pub(crate) const HAS_LOCK_PLUGIN_SQL: &str = "EXISTS(SELECT 1 FROM information_schema.plugins WHERE \
     plugin_name='METADATA_LOCK_INFO' AND plugin_status='ACTIVE')";
 
-pub const PLUGIN_LOCKS_QUERY: &str = "SELECT thread_id session, lock_mode mode, lock_type object, \
+pub(crate) const PLUGIN_LOCKS_QUERY: &str = "SELECT thread_id session, lock_mode mode, lock_type object, \
     table_schema db, table_name name, 1 complete FROM information_schema.metadata_lock_info";
 
 /// `performance_schema` misses the locks from before its instrument was enabled, and shows an
@@ -44,7 +44,7 @@ const INSTRUMENTED_LOCKS_QUERY: &str = "SELECT processlist_id session, CONCAT('M
 /// The statements that read the metadata locks if `condition` is true, and if the server lists them
 /// as it is. The second one returns the rows.
 #[must_use]
-pub fn available_locks_statements(condition: &str) -> [String; 2] {
+pub(crate) fn available_locks_statements(condition: &str) -> [String; 2] {
     let limited = |query: &str| quote_string(&format!("{query} LIMIT {MAX_SESSIONS}"));
     let choose_query = format!(
         "SET @query=CASE WHEN NOT {condition} THEN 'DO 0' WHEN {HAS_LOCK_PLUGIN_SQL} THEN {} WHEN \
@@ -63,7 +63,7 @@ pub fn available_locks_statements(condition: &str) -> [String; 2] {
 /// take the mutex of InnoDB's locks. InnoDB reports times in the system's time zone. A request that
 /// queues for a row is listed as blocking all later ones; such rows are left out.
 #[must_use]
-pub fn session_list_queries(
+pub(crate) fn session_list_queries(
     condition: &str,
     statement_bytes: usize,
 ) -> [(&'static str, String); 3] {
@@ -95,7 +95,7 @@ pub fn session_list_queries(
 
 /// Joins queries to a script whose output `parse_result_sets` reads.
 #[must_use]
-pub fn named_queries(mark: &str, queries: &[(&str, String)]) -> String {
+pub(crate) fn named_queries(mark: &str, queries: &[(&str, String)]) -> String {
     let named = |(name, query): &(&str, String)| format!("SELECT '{name}' `{mark}`;\n{query};\n");
     queries.iter().map(named).collect()
 }
@@ -134,7 +134,7 @@ pub fn session_statements(mark: &str, scope: SessionScope) -> String {
 
 /// Parses the results of [`session_statements`]. `None` if they are incomplete.
 #[must_use]
-pub fn parse_sessions(
+pub(crate) fn parse_sessions(
     sets: &BTreeMap<String, Vec<NamedRow>>,
     server: &Server,
     backup_program: Option<String>,
@@ -152,7 +152,9 @@ pub fn parse_sessions(
 
 /// Parses the results of [`session_list_queries`], and the metadata locks.
 #[must_use]
-pub fn parse_session_lists(sets: &BTreeMap<String, Vec<NamedRow>>) -> Option<ServerSessions> {
+pub(crate) fn parse_session_lists(
+    sets: &BTreeMap<String, Vec<NamedRow>>,
+) -> Option<ServerSessions> {
     let rows = |name: &str| sets.get(name).into_iter().flatten().map(Row);
 
     let sessions: Option<Vec<Session>> = rows("sessions").map(parse_session).collect();

@@ -1,5 +1,5 @@
 use super::*;
-use crate::model::storage::volumes::StoredData;
+use model::volumes::claims::StoredData;
 
 const NOW: Timestamp = Timestamp::UNIX_EPOCH;
 
@@ -189,7 +189,7 @@ fn a_state_transfer_is_read_from_its_script() {
 
 #[test]
 fn the_script_carries_mount_paths_as_words_of_the_shell() {
-    use crate::model::kubernetes::{Mount, VolumeSource};
+    use model::kubernetes::{Mount, VolumeSource};
     let mount = |path: &str| Mount {
         path: path.into(),
         volume: "data".into(),
@@ -199,7 +199,7 @@ fn the_script_carries_mount_paths_as_words_of_the_shell() {
     };
     let layout = PodLayout {
         mounts: vec![mount("/data dir"), mount("/it's")],
-        ..crate::model::testing::test_stateful_set(1).pod_layout
+        ..model::testing::test_stateful_set(1).pod_layout
     };
     let text = probe_script(&layout, ProbeMode::Once);
     assert!(text.contains("mounts='/data dir\n/it'\\''s'\n"), "{text}");
@@ -319,7 +319,7 @@ fn a_joiner_is_measured_after_it_has_deleted_its_pid_file() {
     std::fs::write(folder.path().join("t.ibd"), "rows").unwrap();
 
     // This shell stands for the SST script. Only its own entry of /proc is searched.
-    let functions = include_str!("../probe.sh").replace("/proc/[0-9]*/", "/proc/$$/");
+    let functions = include_str!("probe.sh").replace("/proc/[0-9]*/", "/proc/$$/");
     let script = folder.path().join("wsrep_sst_mariabackup");
     std::fs::write(
         &script,

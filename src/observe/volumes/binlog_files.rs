@@ -5,19 +5,20 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use crate::api::sql::connection::SqlConnection;
-use crate::api::writes::ChangeFailure;
-use crate::api::{Api, PodRef};
-use crate::model::cluster::member_lookup::responding_server;
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::fact::Why;
-use crate::model::kubernetes::VolumeSource;
-use crate::model::names::Ordinal;
-use crate::model::quote::parse_hex;
-use crate::model::quote::quote_string;
-use crate::model::storage::binlog_files::{BinlogFile, BinlogFiles, BinlogHead, BinlogServerState};
-use crate::model::storage::file_system::{FileSystemUsage, STAT_FORMAT};
-use crate::observe::reading_script::read_with_script;
+use api::sql::connection::SqlConnection;
+use api::writes::ChangeFailure;
+use api::{Api, PodRef};
+use model::cluster::member_lookup::responding_server;
+use model::cluster::snapshot::Snapshot;
+use model::fact::Why;
+use model::kubernetes::VolumeSource;
+use model::names::Ordinal;
+use model::volumes::binlog_files::{BinlogFile, BinlogFiles, BinlogHead, BinlogServerState};
+use model::volumes::file_system::{FileSystemUsage, STAT_FORMAT};
+use sql::quote::parse_hex;
+use sql::quote::quote_string;
+
+use crate::reading_script::read_with_script;
 
 const LIST_FUNCTIONS: &str = include_str!("binlog_files.sh");
 /// The time limit for listing the files, and for the queries. There may be thousands of files.

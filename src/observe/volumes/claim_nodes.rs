@@ -3,15 +3,15 @@
 
 use std::collections::BTreeSet;
 
-use crate::api::Api;
-use crate::api::disruption::get_local_volumes;
-use crate::api::volumes::get_retained_volumes;
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::fact::Fact;
+use api::Api;
+use api::lookup::disruption::get_local_volumes;
+use api::lookup::volumes::get_retained_volumes;
+use model::cluster::snapshot::Snapshot;
+use model::fact::Fact;
 
-use crate::observe::cluster::members::member_node_names;
-use crate::observe::objects::extras;
-use crate::observe::options::ObserveOptions;
+use crate::cluster::members::member_node_names;
+use crate::objects::extras;
+use crate::options::ObserveOptions;
 
 /// Adds to the snapshot the nodes that the cluster's PVCs are bound to, and whether each volume is
 /// on a local disk or is retained. Only information that the snapshot lacks is requested.

@@ -1,8 +1,9 @@
 //! Observes PVCs, their nodes and their files.
 
 pub mod binlog_files;
-pub(super) mod claim_nodes;
-pub mod reserved;
-pub(super) mod sharing;
+pub(crate) mod claim_nodes;
+pub mod new_volume;
+pub(crate) mod reserved;
+pub(crate) mod sharing;
 pub mod storage;
 pub mod volume_contents;

@@ -5,19 +5,20 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::api::objects::ByNamespace;
-use crate::api::sql::connection::SqlConnection;
-use crate::api::volumes::list_reserved_volumes;
-use crate::api::writes::ChangeFailure;
-use crate::api::{Api, PodRef};
-use crate::decide::finding::Verb;
-use crate::decide::missing_claims::missing_claims;
-use crate::decide::replaced_volumes::{check_replaced_volumes, new_claims};
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::dump::inventory::is_user_database;
-use crate::model::fact::{Fact, Why};
-use crate::model::storage::volumes::ReservedVolume;
-use crate::observe::options::unknown_on_timeout;
+use api::lookup::volumes::list_reserved_volumes;
+use api::objects::ByNamespace;
+use api::sql::connection::SqlConnection;
+use api::writes::ChangeFailure;
+use api::{Api, PodRef};
+use diagnose::finding::Verb;
+use diagnose::verdict::replaced_volumes::{check_replaced_volumes, new_claims};
+use diagnose::volumes::missing_claims::missing_claims;
+use model::cluster::snapshot::Snapshot;
+use model::fact::{Fact, Why};
+use model::volumes::claims::ReservedVolume;
+use sql::dump::inventory::is_user_database;
+
+use crate::options::unknown_on_timeout;
 
 const MAX_LIST_AGE: Duration = Duration::from_secs(30);
 

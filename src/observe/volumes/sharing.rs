@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use crate::api::Api;
-use crate::api::volumes::get_storage_class;
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::fact::Fact;
+use api::Api;
+use api::lookup::volumes::get_storage_class;
+use model::cluster::snapshot::Snapshot;
+use model::fact::Fact;
 
-pub async fn mark_unshared_claims(api: &Api, snapshot: &mut Snapshot) {
+pub(crate) async fn mark_unshared_claims(api: &Api, snapshot: &mut Snapshot) {
     let Fact::Known(claims) = &mut snapshot.objects.claims else {
         return;
     };

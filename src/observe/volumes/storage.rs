@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::api::Api;
-use crate::api::volumes::{
+use api::Api;
+use api::lookup::volumes::{
     get_reclaim_policies, get_storage_class, list_pods_by_mounted_pvc, list_pvc_details,
 };
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::storage::volumes::PvcDetails;
+use model::cluster::snapshot::Snapshot;
+use model::volumes::claims::PvcDetails;
 
-use crate::observe::options::{ObserveOptions, unknown_on_timeout};
+use crate::options::{ObserveOptions, unknown_on_timeout};
 
 /// Adds to the snapshot what is needed to delete unused PVCs: the PVCs, the pods that mount them,
 /// and the reclaim policies of the PVCs whose ordinal the StatefulSet no longer has.

@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use futures::future::join_all;
 
-use crate::api::script::CLIENT_SHELL_FUNCTIONS;
-use crate::api::{Api, PodRef};
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::cluster::volume_contents::{FolderEntry, FolderListings};
-use crate::model::fact::Why;
-use crate::model::names::Ordinal;
-use crate::observe::reading_script::read_with_script;
+use api::exec::script::CLIENT_SHELL_FUNCTIONS;
+use api::{Api, PodRef};
+use model::cluster::snapshot::Snapshot;
+use model::cluster::volume_contents::{FolderEntry, FolderListings};
+use model::fact::Why;
+use model::names::Ordinal;
+
+use crate::reading_script::read_with_script;
 
 const MEASURE_FUNCTIONS: &str = include_str!("volume_contents.sh");
 /// The time limit for one pod, whose directories may contain very many files.

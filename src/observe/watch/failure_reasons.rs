@@ -5,11 +5,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::task::JoinHandle;
 
-use crate::api::watch::Watcher;
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::failing_container::FailingContainer;
-use crate::model::names::{Ordinal, Target};
-use crate::observe::{ObserveOptions, objects::logs};
+use api::watch::Watcher;
+use model::cluster::failing_container::FailingContainer;
+use model::cluster::snapshot::Snapshot;
+use model::names::{Ordinal, Target};
+
+use crate::ObserveOptions;
+use crate::objects::failure_logs;
 
 /// Caches, for each watched cluster, why its containers failed according to their logs.
 #[derive(Default)]
@@ -23,7 +25,7 @@ struct FailureReasons {
 
 struct LogReadTask {
     /// The failed container runs whose logs are being read.
-    failed_runs: Vec<logs::FailedRun>,
+    failed_runs: Vec<failure_logs::FailedRun>,
     failed_starts: Arc<Mutex<FailureReasons>>,
     task: JoinHandle<()>,
 }
@@ -43,14 +45,14 @@ impl FailureReasonCache {
         snapshot: &mut Snapshot,
         observe_options: ObserveOptions,
     ) {
-        let runs = logs::last_failed_runs(snapshot);
+        let runs = failure_logs::last_failed_runs(snapshot);
         if runs.is_empty() {
             self.0.remove(&snapshot.target);
             return;
         }
 
         let previous = self.0.get(&snapshot.target);
-        let is_of_replaced_pod = |old: &logs::FailedRun| {
+        let is_of_replaced_pod = |old: &failure_logs::FailedRun| {
             runs.iter()
                 .any(|run| run.pod == old.pod && run.uid != old.uid)
         };
@@ -97,8 +99,9 @@ async fn read_failure_reasons(
     failed_starts: Arc<Mutex<FailureReasons>>,
 ) {
     let limit = observe_options.pod_timeout;
-    let failed_runs = logs::read_failed_run_logs(&watcher.api, &snapshot, limit, None).await;
-    logs::add_failure_reasons(&watcher.api, &mut snapshot, failed_runs, limit, None).await;
+    let failed_runs =
+        failure_logs::read_failed_run_logs(&watcher.api, &snapshot, limit, None).await;
+    failure_logs::add_failure_reasons(&watcher.api, &mut snapshot, failed_runs, limit, None).await;
     *failed_starts.lock().unwrap_or_else(PoisonError::into_inner) = FailureReasons {
         containers: snapshot.failing_containers,
         certificate_errors: snapshot.certificate_errors,

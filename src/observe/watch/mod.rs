@@ -12,25 +12,26 @@ use jiff::Timestamp;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::cluster::peer_sets::observe_if_it_has_peers;
-use crate::api::objects::{NamespaceScope, OwnedPod, PodFilter};
-use crate::api::watch::{WatchHandle, Watcher};
-use crate::api::{Api, PodRef};
-use crate::failure::Failure;
-use crate::model::cluster::manager::ClusterManager;
-use crate::model::cluster::peer_sets::{group_into_clusters, may_be_incomplete};
-use crate::model::cluster::snapshot::{Member, Snapshot};
-use crate::model::fact::{Fact, WatchInterruption, Why};
-use crate::model::kubernetes::{
+use api::objects::{NamespaceScope, OwnedPod, PodFilter};
+use api::watch::{WatchHandle, Watcher};
+use api::{Api, PodRef};
+use model::cluster::manager::ClusterManager;
+use model::cluster::peer_sets::{group_into_clusters, may_be_incomplete};
+use model::cluster::snapshot::{Member, Snapshot};
+use model::fact::{Fact, WatchInterruption, Why};
+use model::failure::Failure;
+use model::kubernetes::{
     Claim, ContainerState, ControllerRef, EndpointSlice, Event, Node, Service, Workload,
     WorkloadKind, give_aliases_to_namesakes,
 };
-use crate::model::names::Target;
-use crate::model::operator::{MariaDbObject, OperatorApiGroup};
+use model::names::Target;
+use model::operator::{MariaDbObject, OperatorApiGroup};
 
-use super::objects::assemble;
-use super::objects::extras::OptionalObjects;
-use super::options::ObserveOptions;
+use crate::cluster::peer_sets::observe_if_it_has_peers;
+
+use crate::objects::assemble;
+use crate::objects::extras::OptionalObjects;
+use crate::options::ObserveOptions;
 use failure_reasons::FailureReasonCache;
 use polling::{PollerHandle, PollingMode};
 
@@ -161,7 +162,7 @@ impl ClusterWatch {
     ) -> Self {
         let (sender, views) = tokio::sync::watch::channel(None);
         let mut engine = ViewBuilder::new(api, selection, observe_options, sample_interval);
-        let mut volumes = super::ReservedVolumeLookup::default();
+        let mut volumes = crate::ReservedVolumeLookup::default();
         let task = tokio::spawn(async move {
             loop {
                 let mut view = engine.next_view().await;
@@ -667,7 +668,7 @@ impl ViewBuilder {
             NodeWatches::All(nodes) => nodes.objects(),
             NodeWatches::OfCluster(watches) => {
                 let names: BTreeSet<String> =
-                    clusters.iter().flat_map(super::member_node_names).collect();
+                    clusters.iter().flat_map(crate::member_node_names).collect();
                 watches.retain(|name, _| names.contains(name));
                 for name in names {
                     let watcher = &self.watcher;

@@ -7,16 +7,17 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::api::backoff::Backoff;
-use crate::api::script::SCRIPT_LOADER_ARGV;
-use crate::api::session::ExecSession;
-use crate::api::watch::Watcher;
-use crate::api::{Api, Password, PodRef};
-use crate::model::fact::Why;
-use crate::model::kubernetes::PodLayout;
-use crate::observe::cluster::members::sample_member;
-use crate::observe::options::ObserveOptions;
-use crate::observe::probe::{self, PodSample, ProbeMode, SAMPLE_END_LINE};
+use api::connection::backoff::Backoff;
+use api::exec::script::SCRIPT_LOADER_ARGV;
+use api::exec::session::ExecSession;
+use api::watch::Watcher;
+use api::{Api, Password, PodRef};
+use model::fact::Why;
+use model::kubernetes::PodLayout;
+
+use crate::cluster::members::sample_member;
+use crate::options::ObserveOptions;
+use crate::probe::{self, PodSample, ProbeMode, SAMPLE_END_LINE};
 
 /// How often the Secret of a pod is read while its server rejects the root password.
 const SECRET_RETRY_INTERVAL: Duration = Duration::from_secs(15);
@@ -88,7 +89,7 @@ impl PollerHandle {
     /// first sample takes longer than `limit`, a timed-out sample is returned, so that the cluster
     /// is still shown.
     #[must_use]
-    pub fn latest_sample(&self, limit: Duration) -> Option<PodSample> {
+    pub(crate) fn latest_sample(&self, limit: Duration) -> Option<PodSample> {
         let latest_sample = self
             .latest_sample
             .lock()

@@ -4,9 +4,9 @@
 use std::io::{Read as _, Write as _};
 
 use jiff::Timestamp;
-use kubectl_mariadb::internal::model::{
-    BINLOG_MAGIC, EVENT_HEADER_LENGTH, EventKind, Gtid, GtidList, LogEvent, encode_event,
-    event_length,
+use model::replication::gtid::{Gtid, GtidList};
+use model::replication::log_event::{
+    BINLOG_MAGIC, EVENT_HEADER_LENGTH, EventKind, LogEvent, encode_event, event_length,
 };
 
 use super::super::streams::FakeExec;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use bed::testing::shape::mix::StartCommand;
-use kubectl_mariadb::internal::observe::SECTION_MARK;
+use observe::probe::SECTION_MARK;
 
 use super::replication::default_server_id;
 use super::{ClusterEngine, ExecBehavior, SimCluster, SqlBehavior};

@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use crate::api::channel::ConnectionEnd;
-use crate::api::permission::MayBeForbidden;
-use crate::api::sql::xml::SqlValue;
-use crate::model::fact::Why;
+use model::fact::Why;
+
+use crate::exec::channel::ConnectionEnd;
+use crate::permission::MayBeForbidden;
+use crate::sql::xml::SqlValue;
 
 use super::SqlDiagnostic;
 

@@ -4,10 +4,11 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::api::sql::xml::{XmlItem, XmlReader};
-use crate::api::{Api, PodRef};
-use crate::model::sql::Quoting;
-use crate::model::sql::split::escape_delimiter_word_in_bytes;
+use sql::statement::Quoting;
+use sql::statement::split::escape_delimiter_word_in_bytes;
+
+use crate::sql::xml::{XmlItem, XmlReader};
+use crate::{Api, PodRef};
 
 use super::{
     CLEAR_WARNINGS_SQL, ClientSession, OnError, ResultSetOrigin, STATUS_QUERY_MARKER_COLUMN,

@@ -1,12 +1,12 @@
 use serde_json::json;
 
 use super::*;
-use crate::model::credentials::PasswordHash;
-use crate::model::credentials::SecretText;
-use crate::model::credentials::ValueOrigin;
-use crate::model::credentials::account::AuthMethod;
-use crate::model::credentials::account::ServerAccount;
-use crate::model::testing::single_server_snapshot;
+use crate::passwords::PasswordHash;
+use crate::passwords::SecretText;
+use crate::passwords::ValueOrigin;
+use crate::passwords::account::AuthMethod;
+use crate::passwords::account::ServerAccount;
+use crate::testing::single_server_snapshot;
 
 fn text(name: &str, text: &str) -> NamedText {
     NamedText {

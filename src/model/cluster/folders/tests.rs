@@ -1,6 +1,6 @@
 use super::*;
-use crate::model::fact::{Fact, Why};
-use crate::model::testing::{healthy_galera, member_files_mut, server_report_mut};
+use crate::fact::{Fact, Why};
+use crate::testing::{healthy_galera, member_files_mut, server_report_mut};
 
 fn mount(path: &str, volume: &str, source: VolumeSource) -> Mount {
     Mount {

@@ -1,7 +1,7 @@
 use uuid::uuid;
 
 use super::*;
-use crate::model::testing::{
+use crate::testing::{
     fixture, galera_from_statuses, galera_state_mut as galera_mut, healthy_galera,
     healthy_replication, make_unresponsive, member_files_mut, parse_tsv_variables,
     partitioned_galera, recorded_galera, server_report_mut, split_brain_galera, zero_uuid_galera,

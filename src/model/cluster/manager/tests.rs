@@ -1,6 +1,6 @@
 use super::*;
-use crate::model::kubernetes::ControllerRef;
-use crate::model::testing::{healthy_operator_view, test_stateful_set};
+use crate::kubernetes::ControllerRef;
+use crate::testing::{healthy_operator_view, test_stateful_set};
 
 fn set_owned_by(api_version: &str, uid: &str) -> Workload {
     let owner = ControllerRef {

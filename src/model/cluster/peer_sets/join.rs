@@ -1,7 +1,7 @@
 //! Makes one snapshot of the StatefulSets of a cluster.
 
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::fact::Fact;
+use crate::cluster::snapshot::Snapshot;
+use crate::fact::Fact;
 
 impl Snapshot {
     /// Adds the members and objects of `peers`, which are snapshots of single StatefulSets.

@@ -15,9 +15,9 @@ use super::replication_source::{
 use super::server::Server;
 use super::snapshot::Snapshot;
 use super::topology::Topology;
-use crate::model::kubernetes::set_role::{REPLICA_WORDS, declares_source, is_meant_for_replicas};
-use crate::model::kubernetes::{POD_NAME_LABEL, Workload};
-use crate::model::names::Ordinal;
+use crate::kubernetes::set_role::{REPLICA_WORDS, declares_source, is_meant_for_replicas};
+use crate::kubernetes::{POD_NAME_LABEL, Workload};
+use crate::names::Ordinal;
 
 /// The label in which Helm charts store the name of the release.
 const RELEASE_LABEL: &str = "app.kubernetes.io/instance";
@@ -108,7 +108,7 @@ pub fn has_unidentified_partners(snapshot: &Snapshot) -> bool {
 /// name or a shared Service counts only while the servers do not contradict it. An asynchronous
 /// replica of a Galera cluster is not a member of it.
 #[must_use]
-pub fn are_one_cluster(one: &Snapshot, other: &Snapshot) -> bool {
+pub(crate) fn are_one_cluster(one: &Snapshot, other: &Snapshot) -> bool {
     let sets = (one.target_workload(), other.target_workload());
     if !could_be_peers(sets.0, sets.1) {
         return false;

@@ -1,8 +1,8 @@
 use jiff::Timestamp;
 
 use super::*;
-use crate::model::cluster::topology::ReplicationPrimary;
-use crate::model::testing::{
+use crate::cluster::topology::ReplicationPrimary;
+use crate::testing::{
     healthy_galera, healthy_replication, make_unresponsive, server_report_mut,
     single_server_snapshot, split_into_sets, test_stateful_set,
 };

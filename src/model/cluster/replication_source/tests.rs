@@ -1,10 +1,10 @@
 use std::collections::BTreeMap;
 
 use super::*;
-use crate::model::cluster::server::ReplicaHost;
-use crate::model::fact::{Fact, Why};
-use crate::model::kubernetes::EndpointSlice;
-use crate::model::testing::{healthy_replication, make_unresponsive, server_report_mut};
+use crate::cluster::server::ReplicaHost;
+use crate::fact::{Fact, Why};
+use crate::kubernetes::EndpointSlice;
+use crate::testing::{healthy_replication, make_unresponsive, server_report_mut};
 
 /// Three servers, of which db-1 replicates from `host` and is connected to `server_id`. The
 /// server ids here are 10 + ordinal.

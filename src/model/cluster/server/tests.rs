@@ -1,5 +1,5 @@
 use super::*;
-use crate::model::testing::{healthy_replication, server_report_mut};
+use crate::testing::{healthy_replication, server_report_mut};
 
 fn gtids(binlog_state: &str, slave_pos: &str, binlog_pos: &str) -> GtidVariables {
     let position = |text: &str| text.parse::<GtidList>().unwrap();

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::Session;
-use crate::model::client_access::ClientName;
-use crate::model::cluster::replication_source::ip_in_dns_name;
-use crate::model::fact::Why;
+use crate::client_access::ClientName;
+use crate::cluster::replication_source::ip_in_dns_name;
+use crate::fact::Why;
 
 /// A pod from which clients may connect.
 #[derive(Clone, Debug, PartialEq, Eq)]

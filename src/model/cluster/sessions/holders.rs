@@ -12,7 +12,7 @@ use super::proof::conflicting_holder_ids;
 use super::statement::{StatementKind, TableAccess, TableUse, used_tables};
 use super::waits::{Blocker, Wait, WaitCause, waits_for_semi_sync};
 use super::{LockedObject, MAX_SESSIONS, MemberSessions, MetadataLock, Session, SessionKind};
-use crate::model::galera::wsrep::LocalState;
+use crate::galera::wsrep::LocalState;
 
 /// How much more memory a session uses while it holds `LOCK TABLES` (10.11 and 11.8).
 const LOCK_TABLES_MEMORY_BYTES: u64 = 8184;

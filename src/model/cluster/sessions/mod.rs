@@ -6,20 +6,21 @@ mod holders;
 mod proof;
 pub mod rates;
 pub mod statement;
-#[cfg(test)]
-pub(crate) mod testing;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
 #[cfg(test)]
 mod tests;
 pub mod waits;
 
 use std::time::Duration;
 
+use sql::statement::values::without_values;
+
 use super::server::Server;
 use super::snapshot::Snapshot;
-use crate::model::fact::{Fact, Why};
-use crate::model::names::Ordinal;
-use crate::model::sql::values::without_values;
-use crate::model::storage::disk::TransferSide;
+use crate::fact::{Fact, Why};
+use crate::names::Ordinal;
+use crate::volumes::disk::TransferSide;
 
 use self::rates::Counters;
 use self::statement::StatementKind;
@@ -175,7 +176,7 @@ impl Session {
     }
 
     #[must_use]
-    pub fn statement_kind(&self) -> Option<StatementKind> {
+    pub(crate) fn statement_kind(&self) -> Option<StatementKind> {
         self.statement.as_deref().map(StatementKind::of)
     }
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::MemberSessions;
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::names::Ordinal;
+use crate::cluster::snapshot::Snapshot;
+use crate::names::Ordinal;
 
 /// The least time over which rates are measured. In less, one burst of queries would dominate.
 pub const MIN_RATE_INTERVAL: Duration = Duration::from_secs(1);

@@ -1,6 +1,6 @@
 //! What the text of a running statement tells. The text may be cut off anywhere.
 
-use crate::model::sql::piece::{Quoting, SqlToken, SqlTokenKind, tokenize_sql};
+use sql::statement::piece::{Quoting, SqlToken, SqlTokenKind, tokenize_sql};
 
 /// How `mariadb-dump` begins the statement with which it reads a table.
 const DUMP_STATEMENT_PREFIX: &str = "SELECT /*!40001 SQL_NO_CACHE */";
@@ -55,7 +55,7 @@ impl StatementKind {
 
     /// Whether the statement needs a lock that makes later statements queue behind it.
     #[must_use]
-    pub const fn is_exclusive(self) -> bool {
+    pub(crate) const fn is_exclusive(self) -> bool {
         matches!(self, Self::Ddl | Self::Lock | Self::BackupStage)
     }
 }
@@ -103,7 +103,7 @@ fn is_one_of(token: &SqlToken, keywords: &str) -> bool {
 /// The tables that a statement names. Sessions are killed on this evidence, so in doubt a table is
 /// left out, or gets the weaker access.
 #[must_use]
-pub fn used_tables(statement: &str, default_database: &str) -> Vec<TableUse> {
+pub(crate) fn used_tables(statement: &str, default_database: &str) -> Vec<TableUse> {
     let tokens = significant_tokens(statement);
     let table_after = |index: usize, access| {
         let (database, name) = qualified_name(&tokens[index + 1..])?;

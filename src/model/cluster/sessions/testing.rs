@@ -3,18 +3,18 @@
 use std::time::Duration;
 
 use super::{LockedObject, MetadataLock, RowLockWait, ServerSessions, Session, Transaction};
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::fact::Fact;
-use crate::model::testing::server_report_mut;
+use crate::cluster::snapshot::Snapshot;
+use crate::fact::Fact;
+use crate::testing::server_report_mut;
 
-pub(crate) const METADATA_LOCK: &str = "Waiting for table metadata lock";
-pub(crate) const BACKUP_LOCK: &str = "Waiting for backup lock";
-pub(crate) const CERTIFICATION: &str = "Waiting for certification";
-pub(crate) const SEMI_SYNC: &str = "Waiting for semi-sync ACK from slave";
-pub(crate) const INSERT: &str = "insert into t(v) values(1)";
+pub const METADATA_LOCK: &str = "Waiting for table metadata lock";
+pub const BACKUP_LOCK: &str = "Waiting for backup lock";
+pub const CERTIFICATION: &str = "Waiting for certification";
+pub const SEMI_SYNC: &str = "Waiting for semi-sync ACK from slave";
+pub const INSERT: &str = "insert into t(v) values(1)";
 
 /// An idle session of the application. Earlier statements have lower query ids.
-pub(crate) fn idle(id: u64, seconds: u64) -> Session {
+pub fn idle(id: u64, seconds: u64) -> Session {
     Session {
         id,
         user: "app".to_owned(),
@@ -28,7 +28,7 @@ pub(crate) fn idle(id: u64, seconds: u64) -> Session {
     }
 }
 
-pub(crate) fn running(id: u64, seconds: u64, state: &str, statement: &str) -> Session {
+pub fn running(id: u64, seconds: u64, state: &str, statement: &str) -> Session {
     Session {
         command: "Query".to_owned(),
         state: state.to_owned(),
@@ -38,7 +38,7 @@ pub(crate) fn running(id: u64, seconds: u64, state: &str, statement: &str) -> Se
 }
 
 impl Session {
-    pub(crate) fn holding_lock_tables(self) -> Self {
+    pub fn holding_lock_tables(self) -> Self {
         let memory_bytes = 103_456;
         Self {
             memory_bytes,
@@ -46,12 +46,12 @@ impl Session {
         }
     }
 
-    pub(crate) fn of_local_root(self) -> Self {
+    pub fn of_local_root(self) -> Self {
         let (user, host) = ("root".to_owned(), "localhost".to_owned());
         Self { user, host, ..self }
     }
 
-    pub(crate) fn of_applier(self) -> Self {
+    pub fn of_applier(self) -> Self {
         Self {
             user: "system user".to_owned(),
             host: String::new(),
@@ -61,7 +61,7 @@ impl Session {
     }
 
     /// Adds a transaction with the session's id and time.
-    pub(crate) fn in_transaction(mut self, rows_modified: u64) -> Self {
+    pub fn in_transaction(mut self, rows_modified: u64) -> Self {
         self.transaction = Some(Transaction {
             id: self.id,
             age: self.time,
@@ -74,7 +74,7 @@ impl Session {
 }
 
 /// Sets the sessions of a member, and returns them.
-pub(crate) fn set_sessions(
+pub fn set_sessions(
     snapshot: &mut Snapshot,
     ordinal: u32,
     sessions: impl Into<Vec<Session>>,
@@ -92,7 +92,7 @@ pub(crate) fn set_sessions(
 
 impl ServerSessions {
     /// Adds a lock on `DATABASE.TABLE`, as the plugin `metadata_lock_info` lists it.
-    pub(crate) fn add_table_lock(&mut self, session_id: u64, mode: &str, table: &str) -> &mut Self {
+    pub fn add_table_lock(&mut self, session_id: u64, mode: &str, table: &str) -> &mut Self {
         let (database, table) = table.split_once('.').unwrap();
         self.has_all_metadata_locks = true;
         self.metadata_locks.push(MetadataLock {
@@ -106,7 +106,7 @@ impl ServerSessions {
     }
 
     /// Adds a session that waits for a row of the transaction `blocking`.
-    pub(crate) fn add_row_lock_wait(&mut self, id: u64, seconds: u64, blocking: u64) -> &mut Self {
+    pub fn add_row_lock_wait(&mut self, id: u64, seconds: u64, blocking: u64) -> &mut Self {
         let mut session =
             running(id, seconds, "Updating", "update t set v=3 where id=1").in_transaction(0);
         session.transaction.as_mut().unwrap().lock_wait = Some(session.time);

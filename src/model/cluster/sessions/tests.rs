@@ -4,8 +4,8 @@ use super::statement::used_tables;
 use super::testing::*;
 use super::waits::Blocker;
 use super::*;
-use crate::model::galera::wsrep::LocalState;
-use crate::model::testing::{galera_state_mut, healthy_galera, single_server_snapshot};
+use crate::galera::wsrep::LocalState;
+use crate::testing::{galera_state_mut, healthy_galera, single_server_snapshot};
 
 /// The trees of db-0, each as `CAUSE ROOT: WAITER >NESTED …`. `?` marks the first candidate.
 fn trees(snapshot: &Snapshot) -> Vec<String> {

@@ -27,7 +27,7 @@ const GALERA_ORDER_STATES: [&str; 5] = [
 /// What a session waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "testing", derive(schemars::JsonSchema))]
 pub enum WaitCause {
     RowLock,
     /// A metadata lock, or the table lock of an engine such as MyISAM.

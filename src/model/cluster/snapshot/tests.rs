@@ -1,5 +1,5 @@
 use super::*;
-use crate::model::testing::healthy_galera;
+use crate::testing::healthy_galera;
 
 #[test]
 fn a_host_is_a_pod_by_its_name_here_or_its_ip() {

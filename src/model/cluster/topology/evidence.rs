@@ -10,12 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{
     ReplicationPrimary, primary_from_topmost_sources, responding_servers, topmost_sources,
 };
-use crate::model::cluster::replication_source::ReplicationSource;
-use crate::model::cluster::server::Server;
-use crate::model::cluster::snapshot::Snapshot;
-use crate::model::cluster::writer_service::{selected_pod, writer_services};
-use crate::model::names::Ordinal;
-use crate::model::replication::replica::IoThreadState;
+use crate::cluster::replication_source::ReplicationSource;
+use crate::cluster::server::Server;
+use crate::cluster::snapshot::Snapshot;
+use crate::cluster::writer_service::{selected_pod, writer_services};
+use crate::names::Ordinal;
+use crate::replication::replica::IoThreadState;
 
 /// The evidence for which server is the primary: replication channels, `read_only`, Services and
 /// the operation journal. Known replicas are excluded as candidates, unless they replicate in a

@@ -1,5 +1,5 @@
 use super::*;
-use crate::model::testing::{
+use crate::testing::{
     fixture, galera_from_statuses, healthy_galera, healthy_replication, make_unresponsive,
     member_files_mut, running_channel_from, server_report_mut, single_server_snapshot,
     snapshot_from_servers, split_brain_galera, writable_server,

@@ -1,5 +1,5 @@
 use super::*;
-use crate::model::testing::{healthy_galera, member_files_mut};
+use crate::testing::{healthy_galera, member_files_mut};
 
 fn set_sst_process(
     snapshot: &mut Snapshot,

@@ -1,6 +1,6 @@
 use super::*;
-use crate::model::fact::Fact;
-use crate::model::testing::healthy_replication;
+use crate::fact::Fact;
+use crate::testing::healthy_replication;
 
 fn labels(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
     let owned = pairs

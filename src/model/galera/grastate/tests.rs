@@ -2,7 +2,7 @@ use proptest::prelude::*;
 use uuid::uuid;
 
 use super::*;
-use crate::model::testing::fixture;
+use crate::testing::fixture;
 
 fn grastate(uuid: Uuid, seqno: Option<u64>, safe: bool) -> Grastate {
     Grastate {

@@ -2,7 +2,7 @@ use proptest::prelude::*;
 use uuid::uuid;
 
 use super::*;
-use crate::model::testing::fixture;
+use crate::testing::fixture;
 
 #[test]
 fn a_running_member_lists_its_view() {

@@ -1,5 +1,5 @@
 use super::*;
-use crate::model::testing::fixture;
+use crate::testing::fixture;
 
 const RECOVERED_POSITION_LINE: &str = "2026-11-20 16:07:27 0 [Note] WSREP: Recovered position: 72b28e72-e4fc-11f1-865b-c6b6a0870b7b:2113\n";
 const FAILED_START_LINES: &str = "2026-11-20 16:07:30 0 [Note] WSREP: Shifting CLOSED -> OPEN (TO: 0)\n\

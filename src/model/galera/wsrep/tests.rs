@@ -1,7 +1,7 @@
 use uuid::uuid;
 
 use super::*;
-use crate::model::testing::{fixture, fixtures_ending_with, parse_tsv_variables};
+use crate::testing::{fixture, fixtures_ending_with, parse_tsv_variables};
 
 fn parse_status(fixture: &str) -> WsrepStatus {
     WsrepStatus::from_variables(&parse_tsv_variables(fixture)).unwrap()

@@ -1,5 +1,5 @@
 use super::*;
-use crate::model::testing::fixture;
+use crate::testing::fixture;
 
 /// Parses the rows of the client's `\G` output, in which NULL is printed as a word.
 fn parse_vertical_rows(vertical: &str) -> Vec<BTreeMap<String, Option<String>>> {

@@ -1,8 +1,9 @@
 use serde_json::json;
 
+use model::testing::deployment::deployment_with_pods;
+use model::testing::{replication_in_two_sets, single_server_snapshot};
+
 use super::*;
-use crate::model::testing::deployment::deployment_with_pods;
-use crate::model::testing::{replication_in_two_sets, single_server_snapshot};
 
 fn cron_job(cluster: &str, succeeded_at: &str) -> Value {
     json!({

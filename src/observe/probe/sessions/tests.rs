@@ -1,6 +1,6 @@
 use super::*;
-use crate::api::sql::parse_result_sets;
-use crate::model::testing::writable_server;
+use api::sql::parse_result_sets;
+use model::testing::writable_server;
 
 /// From MariaDB 11.8: a transaction is idle, and another one waits for its row.
 const ROW_LOCK_OUTPUT: &str = "@\nsessions\n\

@@ -1,8 +1,8 @@
 use super::*;
-use crate::model::cluster::folders::{FolderContents, StorageMedium};
-use crate::model::cluster::volume_contents::FileKind;
-use crate::model::cluster::written_volumes::WrittenVolume;
-use crate::model::storage::file_system::FileSystemUsage;
+use model::cluster::folders::{FolderContents, StorageMedium};
+use model::cluster::volume_contents::FileKind;
+use model::cluster::written_volumes::WrittenVolume;
+use model::volumes::file_system::FileSystemUsage;
 
 const OUTPUT: &str = "folder 7 /tmp\nsizes\n0\t.\ninodes\n1\t.
 folder 1792 /var/lib/mysql
@@ -39,7 +39,7 @@ fn each_file_counts_once_and_by_its_kind() {
         volume(68_800, &data_folders),
         volume(2048, &[(FolderContents::TemporaryFiles, "/tmp")]),
     ];
-    let mut server = crate::model::testing::writable_server(0);
+    let mut server = model::testing::writable_server(0);
     server.binlog.basename = Some("/var/lib/mysql/db-bin".to_owned());
 
     let usages = parse_listings(OUTPUT).usage_by_kind(&volumes, Some(&server));

@@ -168,7 +168,7 @@ mod tests {
         for file in [
             "Cargo.lock",
             "src/main.rs",
-            "src/observe/probe.sh",
+            "src/observe/probe/probe.sh",
             "tests/bed/trial.rs",
         ] {
             let path = root.path().join(file);
@@ -218,7 +218,7 @@ mod tests {
         for (file, standing) in [
             ("tests/bed/trial.rs", present),
             ("src/.main.rs.swp", present),
-            ("src/observe/probe.sh", earlier),
+            ("src/observe/probe/probe.sh", earlier),
             ("Cargo.lock", earlier),
         ] {
             let root = sample_repository();

@@ -1,5 +1,5 @@
 use super::*;
-use crate::model::testing::{
+use crate::testing::{
     healthy_replication, make_unresponsive, point_writer_service_at, replica_left_behind,
     replicas_of_external_primary, server_report_mut,
 };

@@ -1,5 +1,0 @@
-//! Operations on PersistentVolumeClaims.
-
-pub mod expand;
-pub mod prune;
-pub mod relocate;

@@ -1,0 +1,183 @@
+//! Why an application cannot connect: each step of a connection is one check.
+
+pub mod health;
+pub(crate) mod login;
+mod policies;
+pub(crate) mod route;
+mod services;
+pub mod set_password;
+pub mod switch;
+#[cfg(test)]
+mod tests;
+mod variables;
+
+use model::client_access::ClientFacts;
+use model::client_access::settings::ClientSettings;
+use model::cluster::snapshot::Snapshot;
+use model::fact::Why;
+
+use crate::check::{AuditFinding, Check, CheckOutcome, Fix};
+use crate::finding::Evidence;
+use crate::finding::{Finding, NextCommand};
+
+use self::login::LoginAttempt;
+
+type StepResult = Result<CheckOutcome, Why>;
+
+struct ClientContext<'a> {
+    snapshot: &'a Snapshot,
+    facts: &'a ClientFacts,
+    settings: &'a ClientSettings,
+    services: services::ClusterServices<'a>,
+}
+
+impl<'a> ClientContext<'a> {
+    fn new(snapshot: &'a Snapshot, facts: &'a ClientFacts) -> Result<Self, Why> {
+        let settings = facts.settings.required()?;
+        let objects = &facts.server_objects;
+        Ok(Self {
+            snapshot,
+            facts,
+            settings,
+            services: services::ClusterServices { snapshot, objects },
+        })
+    }
+
+    fn shares_namespace(&self) -> bool {
+        self.facts.namespace == self.snapshot.target.namespace
+    }
+}
+
+/// The checks, in the order in which their faults have to be repaired. The restart of an outdated
+/// pod is last, because the server has to accept the new values first.
+#[must_use]
+pub fn check_client(snapshot: &Snapshot, facts: &ClientFacts) -> Vec<Check> {
+    check_on_route(snapshot, facts, route::find_route)
+}
+
+fn check_on_route(
+    snapshot: &Snapshot,
+    facts: &ClientFacts,
+    find_route: fn(&ClientContext) -> route::ClientRoute,
+) -> Vec<Check> {
+    let check = |(name, result)| Check { name, result };
+    let context = match ClientContext::new(snapshot, facts) {
+        Ok(context) => context,
+        Err(why) => return vec![check(("settings", Err(why)))],
+    };
+    let route = find_route(&context);
+    let attempts = LoginAttempt::all(&context, &route);
+    let on_all = |step: fn(&LoginAttempt) -> StepResult| {
+        combine_results(
+            attempts
+                .iter()
+                .map(|it| step(it.as_ref().map_err(Why::clone)?)),
+        )
+    };
+
+    let password = on_all(login::check_password).or_else(|why| {
+        let tried = login::check_tried_password(&context);
+        tried.filter(|_| route.leads_here).ok_or(why)
+    });
+
+    [
+        ("settings", Ok(variables::check_declared(&context))),
+        (
+            "listener",
+            combine_results(
+                route
+                    .members
+                    .iter()
+                    .map(|it| route::check_listener(&context, *it)),
+            ),
+        ),
+        ("service", route.result.clone()),
+        (
+            "policies",
+            combine_results(
+                route
+                    .members
+                    .iter()
+                    .map(|it| policies::check_policies(&context, *it)),
+            ),
+        ),
+        ("account", on_all(login::check_account)),
+        ("password", password),
+        ("limits", on_all(login::check_limits)),
+        ("tls", on_all(login::check_tls)),
+        ("database", on_all(login::check_database)),
+        ("pods", variables::check_running(&context)),
+    ]
+    .map(check)
+    .to_vec()
+}
+
+/// One result for several servers and pods: all distinct faults, or else the first gap.
+fn combine_results(results: impl Iterator<Item = StepResult>) -> StepResult {
+    let mut faults: Vec<AuditFinding> = Vec::new();
+    let mut others = Vec::new();
+    for result in results {
+        let Ok(CheckOutcome::Found(found)) = result else {
+            others.push(result);
+            continue;
+        };
+        for fault in found {
+            match faults
+                .iter_mut()
+                .find(|it| it.finding.next_commands == fault.finding.next_commands)
+            {
+                Some(same) => {
+                    same.finding.pods.extend(fault.finding.pods);
+                    same.finding.pods.dedup();
+                }
+                None => faults.push(fault),
+            }
+        }
+    }
+    if !faults.is_empty() {
+        return Ok(CheckOutcome::Found(faults));
+    }
+    others
+        .into_iter()
+        .min_by_key(Result::is_ok)
+        .unwrap_or_else(|| Err(Why::NotRunning("no server runs".to_owned())))
+}
+
+/// What to do about a fault, in words and as commands.
+struct Remedy {
+    description: String,
+    commands: Vec<NextCommand>,
+}
+
+impl Remedy {
+    fn new(
+        description: impl Into<String>,
+        commands: impl IntoIterator<Item = NextCommand>,
+    ) -> Self {
+        Self {
+            description: description.into(),
+            commands: commands.into_iter().collect(),
+        }
+    }
+
+    fn for_status(self, mut finding: Finding) -> Finding {
+        finding.evidence.insert(
+            0,
+            Evidence {
+                source: "fix".to_owned(),
+                value: self.description,
+            },
+        );
+        finding.next_commands.splice(0..0, self.commands);
+        finding
+    }
+
+    fn for_fault(self, mut finding: Finding) -> CheckOutcome {
+        finding.next_commands = self.commands;
+        let fix = Some(Fix {
+            description: self.description,
+            snippet: None,
+        });
+        CheckOutcome::Found(vec![AuditFinding { finding, fix }])
+    }
+}

@@ -1,0 +1,322 @@
+//! What keeps the server of a pod from starting, as far as Kubernetes and the log show it.
+
+use model::cluster::member_lookup::{member_datadir_state, member_pod, responding_server};
+use model::cluster::snapshot::Snapshot;
+use model::kubernetes::{
+    Container, ContainerState, Event, Pod, Probe, ProbeHandler, UpdateStrategy,
+};
+use model::names::Ordinal;
+use model::passwords::denied_login::DeniedLogin;
+use model::passwords::probe_test::script_for_variables;
+use model::start_failure::{Cure, LoggedFailureCause, StartFailure, redact_log_line};
+use model::version::{Version, image_repository};
+use model::volumes::disk::ServerProcess;
+
+use super::exit::{ServerAvailability, database_container, server_availability};
+use crate::finding::NextCommand;
+
+/// How long a start script may run without any server process.
+const SETUP_SECONDS: i64 = 45;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StartFault {
+    ImageUnavailable(String),
+    /// Kubernetes does not run the container, for this reason.
+    Blocked(String),
+    OutOfMemory,
+    /// A probe or the command calls a program with a name of MySQL that the image lacks.
+    ProgramMissing,
+    /// A probe ends the server before it accepts connections.
+    KilledWhileStarting,
+    ProbeDenied,
+    /// A probe passes the name of a variable as its password.
+    ProbeLacksShell,
+    /// The account of `healthcheck.sh` is missing, or does not fit its file in the data directory.
+    HealthcheckDenied,
+    /// The volume was full at the last start, and has been expanded since.
+    VolumeWasFull,
+    Logged(StartFailure),
+    /// The server ends without an error in the log.
+    Hidden,
+}
+
+/// The upgrade that lets a member join whose Galera protocol is too old for the others.
+#[must_use]
+pub fn upgrade_to_rejoin(snapshot: &Snapshot, ordinal: Ordinal) -> Option<NextCommand> {
+    StartFault::find(snapshot, ordinal).filter(|it| it.cure() == Some(Cure::ImageOfOthers))?;
+    let (version, newest) = (snapshot.members.iter())
+        .filter_map(|(other, member)| Some((&responding_server(snapshot, *other)?.version, member)))
+        .max_by_key(|it| it.0)?;
+    let newest = database_container(snapshot, newest)?;
+    let own = database_container(snapshot, snapshot.members.get(&ordinal)?)?;
+    // A tag such as 11.8 names whatever each node has pulled.
+    let image = match newest.image_by_digest() {
+        _ if own.image != newest.image => newest.image.clone(),
+        Some(image) => image.to_owned(),
+        None => format!("{}:{version}", image_repository(&newest.image)),
+    };
+    let name = &snapshot.workload_of(ordinal).name;
+    Some(NextCommand::plugin(&format!(
+        "upgrade {name} --image {image}"
+    )))
+}
+
+/// Describes an option of the current configuration that a member rejects. No recovery that
+/// restarts the members can succeed with it.
+#[must_use]
+pub fn describe_rejected_option(snapshot: &Snapshot) -> Option<String> {
+    snapshot
+        .desired_ordinals()
+        .filter(|it| !has_outdated_pod(snapshot, *it))
+        .find_map(|member| {
+            let fault =
+                StartFault::find(snapshot, member).filter(|it| it.cure() == Some(Cure::Option))?;
+            Some(format!(
+                "{} does not start: {}",
+                snapshot.pod_name(member),
+                fault.explain()
+            ))
+        })
+}
+
+impl StartFault {
+    #[must_use]
+    pub fn find(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Self> {
+        let member = snapshot.members.get(&ordinal)?;
+        let pod = member
+            .pod
+            .as_ref()
+            .filter(|pod| pod.deletion_timestamp.is_none())?;
+        let events = snapshot
+            .objects
+            .events
+            .as_result()
+            .map_or(&[][..], Vec::as_slice);
+        let probe_says = |words: &[&str]| {
+            let has_words = |output: &String| words.iter().all(|word| output.contains(word));
+            match snapshot.probe_tests.get(&ordinal) {
+                Some(test) => test.failure.as_ref().is_some_and(has_words),
+                None => pod
+                    .events_with_reason(events, "Unhealthy")
+                    .any(|it| has_words(&it.message)),
+            }
+        };
+        if !pod.is_ready && probe_says(&["mysql", "not found"]) {
+            return Some(Self::ProgramMissing);
+        }
+        let lacks_shell = |it: &Probe| matches!(&it.handler, ProbeHandler::Exec(command) if script_for_variables(&Vec::from_iter(command.split(' '))).is_some());
+        if !pod.is_ready
+            && probe_says(&["Access denied"])
+            && snapshot.layout_of(ordinal).probes().any(lacks_shell)
+        {
+            return Some(Self::ProbeLacksShell);
+        }
+        if !pod.is_ready && is_healthcheck_denied(snapshot, ordinal, pod, events) {
+            return Some(Self::HealthcheckDenied);
+        }
+        if !matches!(
+            server_availability(snapshot, ordinal),
+            ServerAvailability::Down | ServerAvailability::NotAcceptingSql
+        ) {
+            return None;
+        }
+
+        let cannot_pull = |it: &&Container| {
+            it.image_fault()
+                .or_else(|| {
+                    it.describe_wait_if(|reason, _| {
+                        reason == "ImagePullBackOff" || reason == "ErrImagePull"
+                    })
+                })
+                .is_some()
+        };
+        if let Some(container) = pod.all_containers().find(cannot_pull) {
+            return Some(Self::ImageUnavailable(container.image.clone()));
+        }
+        let obstacle = pod
+            .all_containers()
+            .find_map(Container::configuration_fault);
+        if let Some(why) = obstacle
+            .or_else(|| pod.mount_fault(events))
+            .or_else(|| pod.unscheduled_reason.clone())
+        {
+            return Some(Self::Blocked(redact_log_line(&why)));
+        }
+
+        let logged = logged_failure(snapshot, ordinal);
+        let container = database_container(snapshot, member)?;
+        let end = match &container.state {
+            ContainerState::Terminated(end) => Some(end),
+            _ => container.last_termination.as_ref(),
+        };
+        let is_killed = pod
+            .events_with_reason(events, "Killing")
+            .any(|it| it.message.contains(" probe"));
+        let lacks_program = pod
+            .events_with_reason(events, "Failed")
+            .any(|it| it.message.contains("exec: \"mysql"));
+        let mut claims = snapshot.known_claims();
+        let is_expanded = end.and_then(|it| it.started_at).is_some_and(|at| {
+            claims.any(|it| pod.claim_names.contains(&it.name) && it.status_changed_at > Some(at))
+        });
+        let hides_errors = snapshot
+            .layout_of(ordinal)
+            .profile
+            .hidden_error_advice
+            .is_some();
+        let is_old = matches!(container.state, ContainerState::Running { since: Some(at) } if snapshot.taken_at.duration_since(at).as_secs() > SETUP_SECONDS);
+        let has_no_server = member.data_dir.as_result().is_ok_and(|it| {
+            it.has_server_exited
+                || (hides_errors && is_old && it.process == ServerProcess::NotRunning)
+        });
+        let has_server = member
+            .data_dir
+            .as_result()
+            .is_ok_and(|it| it.process != ServerProcess::NotRunning);
+        if has_server && !has_no_server && !is_killed && is_past_last_failure(snapshot, container) {
+            return None;
+        }
+        Some(match logged {
+            Some(failure) if is_expanded && failure.cause == Some(LoggedFailureCause::DiskFull) => {
+                Self::VolumeWasFull
+            }
+            _ if end.is_some_and(|end| end.reason == "OOMKilled") => Self::OutOfMemory,
+            _ if lacks_program => Self::ProgramMissing,
+            Some(failure)
+                if failure.cause.is_some()
+                    && !(is_killed
+                        && failure.cause == Some(LoggedFailureCause::InitScriptFailed)) =>
+            {
+                Self::Logged(failure.clone())
+            }
+            _ if is_killed && probe_says(&["Access denied"]) => Self::ProbeDenied,
+            _ if is_killed
+                && (probe_says(&["Can't connect"]) || probe_says(&["connection refused"])) =>
+            {
+                Self::KilledWhileStarting
+            }
+            Some(failure) if !hides_errors || !failure.log_line.contains("==>") => {
+                Self::Logged(failure.clone())
+            }
+            _ if end.is_some() || has_no_server => Self::Hidden,
+            _ => return None,
+        })
+    }
+
+    #[must_use]
+    pub fn explain(&self) -> String {
+        match self {
+            Self::ImageUnavailable(image) => format!("the image {image} cannot be pulled"),
+            Self::Blocked(why) => why.clone(),
+            Self::OutOfMemory => "it is OOMKilled".to_owned(),
+            Self::ProgramMissing => "a probe or its command calls a mysql… program, \
+                which the image has only as mariadb…"
+                .to_owned(),
+            Self::KilledWhileStarting => "a probe ends it before it accepts connections".to_owned(),
+            Self::HealthcheckDenied => "it rejects the login of healthcheck.sh".to_owned(),
+            Self::VolumeWasFull => "its volume was full, and Kubernetes \
+                has not started it again since the expansion"
+                .to_owned(),
+            Self::ProbeLacksShell => {
+                "a probe has no shell to expand the variable with its password".to_owned()
+            }
+            Self::ProbeDenied => "it rejects the password of its probe".to_owned(),
+            Self::Logged(failure) if failure.cause.is_some() => failure.explain(),
+            Self::Logged(failure) => format!(
+                "the cause is unknown; the first error is: {}",
+                failure.log_line
+            ),
+            Self::Hidden => "the container's log does not show why".to_owned(),
+        }
+    }
+
+    #[must_use]
+    pub fn cure(&self) -> Option<Cure> {
+        match self {
+            Self::Logged(failure) => failure.cure(),
+            Self::ImageUnavailable(_) => Some(Cure::OtherImage),
+            Self::ProgramMissing => Some(Cure::ProgramName),
+            _ => None,
+        }
+    }
+}
+
+/// Whether the last end of a running container says nothing about this start, which may be a long
+/// crash recovery: that run had served, or this one has lasted longer.
+fn is_past_last_failure(snapshot: &Snapshot, container: &Container) -> bool {
+    const SERVING_SECONDS: i64 = 600;
+    let ContainerState::Running { since: Some(since) } = container.state else {
+        return false;
+    };
+    let last_run = container
+        .last_termination
+        .as_ref()
+        .and_then(|it| Some(it.finished_at?.duration_since(it.started_at?).as_secs()));
+    last_run.is_some_and(|seconds| {
+        seconds > SERVING_SECONDS
+            || snapshot.taken_at.duration_since(since).as_secs() > seconds + SETUP_SECONDS
+    })
+}
+
+/// Without its file, the script logs in without a password. The temporary server of a first start
+/// denies it too, so a denial counts only from the present server, or from one that was ended.
+fn is_healthcheck_denied(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    pod: &Pod,
+    events: &[Event],
+) -> bool {
+    let is_healthcheck = |it: &Probe| matches!(&it.handler, ProbeHandler::Exec(command) if command.contains("healthcheck.sh"));
+    let is_current = |event: &&Event| match responding_server(snapshot, ordinal) {
+        Some(server) => event.last_seen_at > Some(snapshot.taken_at - server.uptime),
+        None => {
+            pod.events_with_reason(events, "Killing").next().is_some()
+                && logged_failure(snapshot, ordinal).is_none()
+        }
+    };
+    let test = snapshot.probe_tests.get(&ordinal);
+    let mut denials = pod
+        .events_with_reason(events, "Unhealthy")
+        .filter(is_current)
+        .filter_map(|it| DeniedLogin::parse(&it.message))
+        .filter(|_| test.is_none())
+        .chain(test.and_then(|it| it.denial.clone()));
+    snapshot.layout_of(ordinal).probes().any(is_healthcheck)
+        && denials.any(|it| it.user == "healthcheck" || !it.has_password)
+}
+
+#[must_use]
+pub fn logged_failure(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&StartFailure> {
+    let log = snapshot
+        .failing_containers
+        .iter()
+        .find(|it| it.pod == snapshot.pod_name(ordinal))?;
+    log.failure.known()?.as_ref()
+}
+
+/// Whether a new pod would get another template than the present one. A StatefulSet does not
+/// replace a pod that is not Ready.
+#[must_use]
+pub fn has_outdated_pod(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
+    let set = snapshot.workload_of(ordinal);
+    let is_held_back = matches!(set.update_strategy, UpdateStrategy::RollingUpdate { partition } if ordinal.number() < set.start_ordinal + partition);
+    let revision = member_pod(snapshot, ordinal).and_then(|pod| pod.revision.as_ref());
+    set.is_stateful_set() && !is_held_back && revision.is_some_and(|it| *it != set.update_revision)
+}
+
+/// The version of a running server's system tables, if that is of an earlier series.
+#[must_use]
+pub fn outdated_system_tables(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Version> {
+    let tables = system_tables_version(snapshot, ordinal)?;
+    responding_server(snapshot, ordinal)?
+        .version
+        .is_of_later_series(&tables)
+        .then_some(tables)
+}
+
+/// The version that has last upgraded the data directory.
+#[must_use]
+pub(crate) fn system_tables_version(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Version> {
+    let files = member_datadir_state(snapshot, ordinal)?;
+    files.upgrade_info_file_text.as_ref()?.parse().ok()
+}

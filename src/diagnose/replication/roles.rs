@@ -1,0 +1,52 @@
+//! Restoring the roles of a replication cluster without an operator. A restart resets `read_only`
+//! to the server's configuration, which may not match the role that the server has now.
+
+use model::cluster::member_lookup::responding_server;
+use model::cluster::replication_source::{
+    ReplicationSource, resolve_channel_source, upstream_channel,
+};
+use model::cluster::snapshot::Snapshot;
+use model::names::Ordinal;
+use model::replication::gtid::{ErrantRange, GtidState};
+
+use super::errant::transactions_missing_on_primary;
+
+/// The arguments of the command that makes `primary` the only writable server, and attaches the
+/// others to it.
+#[must_use]
+pub fn restore_roles_arguments(snapshot: &Snapshot, primary: Ordinal) -> String {
+    let name = &snapshot.target.name;
+    format!("switchover {name} --to {}", snapshot.pod_name(primary))
+}
+
+/// Returns a replica of `primary` and the transactions that it has replicated but `primary` lacks.
+/// Such a primary has lost data, and must not be made writable.
+///
+/// A replica needs no binary log for this, and the primary may have another server id by now.
+#[must_use]
+pub fn replica_ahead_of_primary(
+    snapshot: &Snapshot,
+    primary: Ordinal,
+) -> Option<(Ordinal, ErrantRange)> {
+    let source = responding_server(snapshot, primary)?;
+    let position = source.gtid_variables.applied_position();
+
+    snapshot.members.keys().copied().find_map(|ordinal| {
+        let replica = responding_server(snapshot, ordinal).filter(|_| ordinal != primary)?;
+        let channel = upstream_channel(snapshot, ordinal)?;
+        let has_no_other_source = replica.channels.len() == 1
+            && resolve_channel_source(snapshot, ordinal, channel)
+                == ReplicationSource::Pod(primary);
+
+        let replicated = replica.gtid_variables.slave_pos.0.values().copied();
+        let beyond_position = GtidState(replicated.collect())
+            .errant_ranges_after_position(&position)
+            .into_iter()
+            .filter(|gtids| has_no_other_source && !replica.may_be_newly_replicated(gtids, source));
+        let mut written_by_primary = transactions_missing_on_primary(snapshot, ordinal, primary)?;
+        written_by_primary.retain(|gtids| gtids.server == source.server_id);
+
+        let mut lost = written_by_primary.into_iter().chain(beyond_position);
+        Some((ordinal, lost.next()?))
+    })
+}

@@ -1,0 +1,36 @@
+//! Backup schedules: their Kubernetes objects, and whether they work.
+
+pub mod address;
+mod bucket;
+mod cron_job;
+mod encryption;
+mod health;
+mod login;
+pub mod on_demand;
+mod operator;
+mod plan;
+mod pool_room;
+mod refresh;
+mod request;
+pub mod source;
+#[cfg(test)]
+mod tests;
+
+pub use cron_job::{cron_job_manifests, job_from_cron_job, job_without_retention};
+pub(crate) use health::schedule_findings;
+pub use health::{BackupSchedule, ScheduleState, failed_job_finding};
+pub use login::{RootAccess, ScheduleAccount, ServerAccess, uses_own_account};
+pub use on_demand::manual_job_name;
+pub use operator::operator_manifests;
+pub(crate) use operator::{common_job_spec, existing_pvc_storage_spec};
+pub use plan::{
+    ScheduleManifests, ScheduleObjectChange, SchedulePlan, build_update_patch, object_reference,
+    plan_changes, plan_pvc,
+};
+pub use refresh::{OutdatedSchedule, plan_refresh};
+pub use request::{
+    BinlogCopySchedule, NewPvcSpec, S3BucketAccess, ScheduleError, ScheduleName, ScheduleRequest,
+    ScheduleStorage, StorageAddress,
+};
+
+pub use encryption::ScheduleEncryption;

@@ -1,0 +1,405 @@
+//! What a backup contains, and the script that makes it on a server.
+
+use futures::future::join_all;
+use jiff::Timestamp;
+
+use api::exec::transfer::find_reported_value;
+use api::process::Clock;
+use api::writes::ChangeFailure;
+use api::{Api, PodRef};
+use diagnose::backup::route::MemberTrafficEncryption;
+use diagnose::backup::source::CatchUpTarget;
+use diagnose::helper::SHARED_SHELL_FUNCTIONS;
+use model::backup::catalog::QualifiedName;
+use model::backup::{
+    BackupContents, BackupCreationMethod, BackupDescription, BackupFileInfo, BackupOrigin,
+    Compression,
+};
+use model::cluster::server::Server;
+use model::cluster::snapshot::Snapshot;
+use model::fact::Why;
+use model::galera::position::GaleraPosition;
+use model::names::Ordinal;
+
+use observe::backup::schemas::ServerSchemas;
+
+use super::dump_script::{DUMP_SCRIPT, DumpOptions, PreparedDump, compare_unreplicated_tables};
+use super::{BackupCreationError, SEND_BACKUP_SCRIPT, now_in_whole_seconds};
+use crate::backup::storage::encryption::BackupKey;
+use crate::client_site::{ClientSite, ClientTarget};
+use crate::executor::server::SqlConnection;
+use crate::replication::seed::PHYSICAL_COPY_SCRIPT;
+
+/// How long a server may take to apply what the other servers have committed.
+const CATCH_UP_TIMEOUT_SECONDS: u32 = 60;
+
+/// Waits until the server has caught up to `awaited`, and then lists its databases, including the
+/// system databases.
+pub async fn read_server_contents(
+    api: &Api,
+    pod: &PodRef,
+    awaited: &CatchUpTarget,
+) -> Result<BackupContents, ChangeFailure> {
+    let mut connection = SqlConnection::open(api, pod).await?;
+    match awaited {
+        CatchUpTarget::Nothing => {}
+        // With this setting, the next query waits until the member has caught up.
+        CatchUpTarget::GaleraCommits => drop(
+            connection
+                .execute("SET SESSION wsrep_sync_wait = 1")
+                .await?,
+        ),
+        CatchUpTarget::PrimaryPosition(position) => {
+            let rows = connection
+                .execute(&format!(
+                    "SELECT MASTER_GTID_WAIT('{position}', {CATCH_UP_TIMEOUT_SECONDS})"
+                ))
+                .await?;
+            if rows.first().and_then(|row| row.first()?.as_deref()) != Some("0") {
+                let why = format!(
+                    "{} has not applied {position} of its primary within {CATCH_UP_TIMEOUT_SECONDS} s",
+                    pod.name
+                );
+                return Err(ChangeFailure::Rejected(why));
+            }
+        }
+    }
+
+    let databases = ServerSchemas::read(api, pod, &mut connection)
+        .await?
+        .databases;
+    let setting_rows = connection
+        .execute("SELECT @@lower_case_table_names")
+        .await?;
+    connection.close();
+
+    let lower_case_table_names = setting_rows
+        .concat()
+        .pop()
+        .flatten()
+        .and_then(|setting| setting.parse().ok())
+        .ok_or_else(|| {
+            ChangeFailure::OutcomeUnknown("lower_case_table_names is not readable".to_owned())
+        })?;
+    Ok(BackupContents {
+        databases,
+        lower_case_table_names,
+        ..BackupContents::default()
+    })
+}
+
+/// Returns the database and name of each event that is enabled on any server that is not a replica.
+/// Servers that cannot be queried are skipped.
+pub async fn read_enabled_events(api: &Api, snapshot: &Snapshot) -> Vec<(String, String)> {
+    let is_source = |server: &Server| server.channels.is_empty();
+    let sources = snapshot
+        .members
+        .iter()
+        .filter(|(_, member)| member.server.as_result().is_ok_and(is_source));
+
+    let queries = sources.map(async |(ordinal, _)| {
+        let mut connection = SqlConnection::open(api, &PodRef::for_member(snapshot, *ordinal))
+            .await
+            .ok()?;
+        let rows = connection
+            .execute("SELECT EVENT_SCHEMA, EVENT_NAME FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'")
+            .await
+            .ok()?;
+        connection.close();
+        Some(
+            rows.into_iter().filter_map(|row| { let [database, name] = row.try_into().ok()?; database.zip(name) })
+        )
+    });
+
+    join_all(queries)
+        .await
+        .into_iter()
+        .flatten()
+        .flatten()
+        .collect()
+}
+
+/// A backup to be made: the source server, the method and the contents.
+pub struct BackupTask<'a> {
+    pub api: &'a Api,
+    pub pod: PodRef,
+    /// `None` for a temporary server.
+    pub member: Option<ClientTarget<'a>>,
+    pub member_traffic_encryption: MemberTrafficEncryption,
+    pub method: BackupCreationMethod,
+    /// Whether the server's binary log records every change. Only then can a dump contain the GTID
+    /// position of its data.
+    pub has_binlog: bool,
+    pub contents: BackupContents,
+    pub options: DumpOptions,
+    pub key: Option<BackupKey>,
+    pub origin: Option<BackupOrigin>,
+    pub galera_position: Option<GaleraPosition>,
+    /// The point in time that the backed-up data represents, and the GTID position of that data. It
+    /// is set only for a backup of a temporary server.
+    pub data_time_and_gtid: Option<(Timestamp, Option<String>)>,
+    pub clock: Clock,
+}
+
+/// A backup that was transferred completely, with what its script reported.
+pub(super) struct TransferredBackup {
+    pub file_info: BackupFileInfo,
+    pub omissions: Vec<String>,
+    pub is_incomplete: bool,
+    pub accounts: Vec<String>,
+    pub gtid: Option<String>,
+    /// When a physical backup ended. The time is from the server's clock, like the timestamps in
+    /// binary logs.
+    pub ended_at: Option<Timestamp>,
+}
+
+impl<'a> BackupTask<'a> {
+    /// Creates the task for a logical backup of a cluster member.
+    ///
+    /// # Errors
+    /// If the state of the member's server is unknown.
+    pub fn for_member(
+        api: &'a Api,
+        snapshot: &'a Snapshot,
+        ordinal: Ordinal,
+        clock: Clock,
+    ) -> Result<Self, Why> {
+        let pod = PodRef::for_member(snapshot, ordinal);
+
+        let server = snapshot
+            .members
+            .get(&ordinal)
+            .map(|member| member.server.as_result())
+            .transpose()
+            .map_err(Clone::clone)?;
+        let server =
+            server.ok_or_else(|| Why::NotRunning(format!("there is no pod {}", pod.name)))?;
+        let origin = BackupOrigin {
+            namespace: snapshot.target.namespace.clone(),
+            name: snapshot.target.name.clone(),
+            pod: pod.name.clone(),
+            server_version: server.version.to_string(),
+        };
+
+        let method = BackupCreationMethod::Logical;
+        let has_binlog = server.logs_all_changes() && server.limited_account.is_none();
+        Ok(Self {
+            api,
+            pod,
+            member: Some(ClientTarget {
+                api,
+                snapshot,
+                member: ordinal,
+                clock,
+                databases: &[],
+            }),
+            member_traffic_encryption: MemberTrafficEncryption::from_snapshot(snapshot),
+            method,
+            has_binlog,
+            contents: BackupContents::default(),
+            options: DumpOptions::for_member(snapshot, ordinal),
+            origin: Some(origin),
+            key: None,
+            galera_position: server.galera_position(),
+            data_time_and_gtid: None,
+            clock,
+        })
+    }
+
+    pub(super) fn build_description(
+        &self,
+        started_at: Timestamp,
+        transferred: TransferredBackup,
+    ) -> BackupDescription {
+        let (as_of, gtid) = self
+            .data_time_and_gtid
+            .clone()
+            .unwrap_or((started_at, transferred.gtid));
+        BackupDescription {
+            format_version: self.method.description_format_version(),
+            method: self.method,
+            origin: self.origin.clone(),
+            galera_position: self.galera_position,
+            started_at: as_of,
+            ended_at: transferred
+                .ended_at
+                .unwrap_or_else(|| now_in_whole_seconds(self.clock)),
+            gtid,
+            contents: self.contents.clone(),
+            file: transferred.file_info,
+            omissions: transferred.omissions,
+            is_incomplete: transferred.is_incomplete || self.options.is_original_backup_incomplete,
+            accounts: transferred.accounts,
+            encryption: None,
+        }
+        .with_encryption(self.key.as_ref().map(BackupKey::description))
+    }
+
+    /// Describes the dump that this task would make, and names the views that it would leave out.
+    pub async fn predict(&self) -> Result<(BackupDescription, Vec<QualifiedName>), ChangeFailure> {
+        let is_whole_server = self.contents.has_all_databases == Some(true);
+        let PreparedDump {
+            mut plan,
+            account_names,
+            ..
+        } = Box::pin(PreparedDump::prepare(
+            self.api,
+            &self.pod,
+            &self.database_names(),
+            is_whole_server,
+            &self.options,
+        ))
+        .await?;
+        plan.missing_parts
+            .extend(self.notes_on_unreplicated_rows().await);
+        let dump = TransferredBackup {
+            file_info: BackupFileInfo {
+                compression: None,
+                size_bytes: 0,
+                sha256: None,
+            },
+            is_incomplete: !plan.missing_parts.is_empty(),
+            omissions: [plan.missing_parts, plan.omission_notes].concat(),
+            accounts: account_names,
+            gtid: None,
+            ended_at: None,
+        };
+        Ok((
+            self.build_description(now_in_whole_seconds(self.clock), dump),
+            plan.unreadable_objects,
+        ))
+    }
+
+    fn database_names(&self) -> Vec<String> {
+        let databases = self.contents.databases.iter();
+        databases.map(|database| database.name.clone()).collect()
+    }
+
+    /// Returns notes about rows that the backup misses because they exist only on other Galera
+    /// members.
+    pub async fn notes_on_unreplicated_rows(&self) -> Vec<String> {
+        let others = &self.options.other_members;
+        let databases = self.database_names();
+        Box::pin(compare_unreplicated_tables(
+            self.api, &self.pod, others, &databases,
+        ))
+        .await
+    }
+
+    /// Builds the script that produces the backup. The script sends it to the receiving pod in a
+    /// pod-to-pod copy, and otherwise to stdout.
+    pub(crate) async fn build_script(
+        &self,
+        site: &ClientSite,
+        compressor: &str,
+    ) -> Result<String, ChangeFailure> {
+        let api = self.api;
+        let pod = &self.pod;
+        let options = &self.options;
+        let databases = self.database_names();
+
+        let mut notes = format_note_lines("missing", &self.notes_on_unreplicated_rows().await);
+        notes += &format_note_lines("left out", &options.omissions_of_original_backup);
+        let commands = if self.method == BackupCreationMethod::Logical {
+            let is_whole_server = self.contents.has_all_databases == Some(true);
+            let dump = Box::pin(PreparedDump::prepare(
+                api,
+                pod,
+                &databases,
+                is_whole_server,
+                options,
+            ))
+            .await?;
+            notes += &format_note_lines("missing", &dump.plan.missing_parts);
+            notes += &format_note_lines("left out", &dump.plan.omission_notes);
+            notes += &format_note_lines("account", &dump.account_names);
+            dump.shell_commands(&databases, &self.contents.enabled_events(), options)
+        } else {
+            "copy".to_owned()
+        };
+
+        let position_options = if self.has_binlog {
+            "--master-data=2 --gtid"
+        } else {
+            ""
+        };
+        let settings = [
+            ("position", position_options),
+            ("packer", compressor),
+            ("notes", &notes),
+        ];
+        Ok(site.build_script(
+            api,
+            &settings,
+            &[
+                SHARED_SHELL_FUNCTIONS,
+                PHYSICAL_COPY_SCRIPT,
+                SEND_BACKUP_SCRIPT,
+                DUMP_SCRIPT,
+            ],
+            &commands,
+        ))
+    }
+}
+
+/// Formats `texts` as `kubectl-mariadb: <kind> <text>` lines. The backup script prints these lines,
+/// and [`TransferredBackup::parse`] reads them back.
+fn format_note_lines(kind: &str, texts: &[String]) -> String {
+    texts
+        .iter()
+        .map(|text| {
+            format!(
+                "kubectl-mariadb: {kind} {}\n",
+                text.replace(char::is_control, " ")
+            )
+        })
+        .collect()
+}
+
+impl TransferredBackup {
+    /// Parses the values that the sending script printed.
+    pub fn parse(
+        script_output: &str,
+        size_bytes: u64,
+        sha256: String,
+    ) -> Result<Self, BackupCreationError> {
+        let compressor = find_reported_value(script_output, "compression")
+            .ok_or(BackupCreationError::CompressionUnknown)?;
+        let ended_at = find_reported_value(script_output, "clock")
+            .and_then(|clock| Timestamp::from_second(clock.parse().ok()?).ok());
+
+        let notes_with_prefix = |prefix: &str| {
+            let texts = script_output
+                .lines()
+                .filter_map(|line| line.strip_prefix(prefix));
+            texts.map(str::to_owned).collect()
+        };
+        let missing_parts: Vec<String> = notes_with_prefix("kubectl-mariadb: missing ");
+
+        Ok(Self {
+            file_info: BackupFileInfo {
+                compression: Compression::from_program(compressor),
+                size_bytes,
+                sha256: Some(sha256),
+            },
+            is_incomplete: !missing_parts.is_empty(),
+            omissions: [
+                missing_parts,
+                notes_with_prefix("kubectl-mariadb: left out "),
+            ]
+            .concat(),
+            accounts: notes_with_prefix("kubectl-mariadb: account "),
+            gtid: parse_gtid_position(script_output),
+            ended_at,
+        })
+    }
+}
+
+/// Finds the GTID position in a dump comment such as `-- SET GLOBAL gtid_slave_pos='0-100-7';`.
+fn parse_gtid_position(script_output: &str) -> Option<String> {
+    let (_, after) = script_output.split_once("gtid_slave_pos='")?;
+    after
+        .split_once('\'')
+        .map(|(position, _)| position.to_owned())
+        .filter(|position| !position.is_empty())
+}

@@ -1,0 +1,73 @@
+//! Closes the connections of clients, so that they move to another server.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use api::writes::ChangeFailure;
+use api::{Api, PodRef};
+
+use super::server::SqlConnection;
+
+/// The SQL table and condition that select the connections of clients. They exclude the server's
+/// own threads, replicas, and programs in the server's pod.
+const CLIENT_CONNECTIONS_SQL: &str = "information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND HOST NOT IN ('', 'localhost') AND USER NOT IN \
+                       ('system user', 'event_scheduler', 'unauthenticated user') AND COMMAND NOT LIKE 'Binlog Dump%'";
+const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Builds the statement that runs `action` for each `client` connection that matches `condition`.
+/// It ignores connections that end meanwhile (error 1094).
+fn for_each_client(condition: &str, action: &str) -> String {
+    format!(
+        "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1094 BEGIN END; FOR client IN (SELECT ID, \
+         QUERY_ID FROM {CLIENT_CONNECTIONS_SQL}{condition}) DO {action}; END FOR; END"
+    )
+}
+
+/// Builds the statement that kills the connections between two transactions. Each is checked again
+/// just before its turn, because it may have begun a transaction while the others were killed.
+fn kill_idle_clients_statement() -> String {
+    for_each_client(
+        " AND COMMAND = 'Sleep' AND ID NOT IN (SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX)",
+        "IF EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = client.ID AND \
+         QUERY_ID = client.QUERY_ID) THEN KILL client.ID; END IF",
+    )
+}
+
+/// Closes all client connections at once.
+pub(crate) async fn kill_client_connections(
+    connection: &mut SqlConnection,
+) -> Result<(), ChangeFailure> {
+    connection
+        .execute(&for_each_client("", "KILL client.ID"))
+        .await
+        .map(drop)
+}
+
+/// Closes each client connection as soon as it has no open transaction, and the remaining ones
+/// after `grace_period`.
+pub(crate) async fn drain_connections(
+    api: &Api,
+    pod: &PodRef,
+    grace_period: Duration,
+) -> Result<(), ChangeFailure> {
+    let mut connection = SqlConnection::open(api, pod).await?;
+    let deadline = Instant::now() + grace_period;
+    let kill_idle_clients = kill_idle_clients_statement();
+    let list_clients = format!("SELECT ID FROM {CLIENT_CONNECTIONS_SQL}");
+
+    loop {
+        if Instant::now() >= deadline {
+            kill_client_connections(&mut connection).await?;
+            break;
+        }
+        connection.execute(&kill_idle_clients).await?;
+        if connection.execute(&list_clients).await?.is_empty() {
+            break;
+        }
+        sleep(DRAIN_POLL_INTERVAL).await;
+    }
+
+    connection.close();
+    Ok(())
+}

@@ -1,0 +1,598 @@
+//! Minimizes the time during which no client can write in a switchover or failover. From the moment
+//! the old primary becomes read-only, or its pod is deleted, until the new one is promoted, the
+//! cluster is not checked and only connections that are already open are used. The changes are the
+//! same as in [`plan::replication::primary_move`], so its steps can continue
+//! wherever this code stops.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use futures::future::{join_all, try_join_all};
+use tokio::time::{sleep, timeout};
+
+use api::writes::ChangeFailure;
+use diagnose::refusal::loss_token::DataLossToken;
+use model::cluster::member_lookup::responding_server;
+use model::cluster::replication_source::upstream_channel;
+use model::cluster::snapshot::Snapshot;
+use model::names::Ordinal;
+use model::replication::gtid::GtidList;
+use observe::client_access::activity::describe_long_statements;
+use plan::decision::action::{Action, PrimaryMove, SemiSyncWaitSettings};
+use plan::decision::action_results::ActionResults;
+use plan::decision::{Plan, Step};
+use plan::lifecycle::events::{OperationEnd, OperationEvent};
+use plan::lifecycle::journal::Operation;
+use plan::lifecycle::task::Task;
+use plan::replication::switchover::failover::{
+    AcceptedLosses, replicas_to_disconnect, transactions_received_after_position, writable_replicas,
+};
+
+use crate::executor::StepExecutor;
+use crate::executor::drain::kill_client_connections;
+use crate::executor::events::disable_events;
+use crate::executor::server::{
+    MAX_READ_ONLY_DELAY, SHORT_LOCK_WAIT_SQL, SqlConnection, with_statements_timeout,
+};
+use crate::operation::journal::JournalHandle;
+use crate::replication::relay_log;
+use crate::replication::replication_source::{
+    ChangeSourceStatements, ReplicaLoginPolicy, mark_unlogged_writes, promotion_statements,
+    read_gtid_positions, unlogged_domain,
+};
+
+use super::OperationRunner;
+use super::steps::{StepError, journal_error_to_operation_end, record_step_start};
+
+/// How long the other servers may take to apply the remaining transactions, and to connect to the
+/// new primary.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
+/// How many times a switchover closes the client connections to the old primary. Once is not
+/// enough, because clients may reconnect there.
+const DISCONNECT_ROUNDS: u32 = 3;
+const DISCONNECT_INTERVAL: Duration = Duration::from_millis(500);
+/// Asks whether a replica is connected to its source and applies what it receives.
+const SLAVE_RUNNING_QUERY: &str = "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'SLAVE_RUNNING'";
+
+/// An open connection to each server, and the statements that make the other servers replicate from
+/// the new primary.
+struct PrimaryMoveConnections {
+    old_primary: Ordinal,
+    new_primary: Ordinal,
+    semi_sync_settings: Option<SemiSyncWaitSettings>,
+    /// The GTID domain of the new primary, if it has no binary log.
+    unlogged_domain: Option<u32>,
+    connections: BTreeMap<Ordinal, SqlConnection>,
+    repoint_statements: BTreeMap<Ordinal, ChangeSourceStatements>,
+}
+
+impl OperationRunner<'_> {
+    /// Carries out the steps of a switchover, up to and including the promotion of the new primary.
+    /// The first step of `plan` must be marked as begun already. The operation loop runs the steps
+    /// after the promotion.
+    pub(super) async fn run_switchover_steps(
+        &self,
+        handle: &mut JournalHandle<'_>,
+        snapshot: &Snapshot,
+        plan: &Plan,
+        primary_move: &PrimaryMove,
+        report_progress: &mut dyn FnMut(&OperationEvent<'_>),
+    ) -> Result<ActionResults, StepError> {
+        let executor = self.step_executor(handle);
+        let mut servers = PrimaryMoveConnections::open(
+            &executor,
+            snapshot,
+            primary_move,
+            ReplicaLoginPolicy::Required,
+            |ordinal| !primary_move.is_replica_still_down(snapshot, ordinal),
+        )
+        .await?;
+        servers.ensure_no_blocking_statements(snapshot).await?;
+
+        let began = Instant::now();
+        servers.make_old_primary_read_only().await?;
+        let repointed = timeout(
+            3 * CATCH_UP_TIMEOUT,
+            servers.catch_up_and_repoint(&executor, snapshot, primary_move),
+        )
+        .await;
+        if !matches!(repointed, Ok(true)) {
+            return Ok(ActionResults::default());
+        }
+        if !self
+            .record_and_promote(handle, &mut servers, plan, report_progress)
+            .await?
+        {
+            return Ok(ActionResults::default());
+        }
+
+        let write_downtime = began.elapsed();
+        servers.disconnect_old_clients().await;
+        Ok(ActionResults {
+            write_downtime: Some(write_downtime),
+            ..ActionResults::default()
+        })
+    }
+
+    /// Carries out a failover. The old primary must be down, or be fenced by the first step of
+    /// `plan`. When the new primary has applied all transactions, the Services are pointed to it,
+    /// it is promoted, and the replicas are connected to it.
+    pub(super) async fn run_failover_steps(
+        &self,
+        handle: &mut JournalHandle<'_>,
+        snapshot: &Snapshot,
+        plan: &Plan,
+        primary_move: &PrimaryMove,
+        report_progress: &mut dyn FnMut(&OperationEvent<'_>),
+    ) -> Result<ActionResults, StepError> {
+        let executor = self.step_executor(handle);
+        let responds = |ordinal: Ordinal| {
+            ordinal != primary_move.from && responding_server(snapshot, ordinal).is_some()
+        };
+        let fence_step = plan
+            .steps
+            .first()
+            .filter(|step| matches!(step.action, Action::FencePod { .. }));
+        let fencing = async {
+            match fence_step {
+                Some(step) => executor
+                    .execute(&step.action, snapshot, false)
+                    .await
+                    .map(drop),
+                None => Ok(()),
+            }
+        };
+        let opening = PrimaryMoveConnections::open(
+            &executor,
+            snapshot,
+            primary_move,
+            ReplicaLoginPolicy::BestEffort,
+            responds,
+        );
+        let preparations = async {
+            tokio::join!(
+                Box::pin(fencing),
+                opening,
+                executor.save_master_info(snapshot, primary_move.to)
+            )
+        };
+        let (fenced, servers, kept_source) = self.run_with_heartbeat(handle, preparations).await?;
+        fenced?;
+        let mut servers = servers?;
+        for replica in writable_replicas(snapshot, primary_move.from) {
+            let statements = [SHORT_LOCK_WAIT_SQL, "SET GLOBAL read_only = ON"];
+            with_statements_timeout(servers.execute_statements(replica, &statements)).await?;
+        }
+
+        let accepted = AcceptedLosses {
+            snapshot,
+            primary_move,
+            tokens: accepted_loss_tokens(handle),
+        };
+        // Only now is it certain that the old primary sends nothing more. If the new primary is
+        // behind, the next check waits for the relay log or elects another replica.
+        if timeout(
+            2 * CATCH_UP_TIMEOUT,
+            servers.has_new_primary_applied_all(snapshot, accepted),
+        )
+        .await
+            != Ok(Some(true))
+        {
+            let pod = snapshot.pod_name(primary_move.to);
+            return Err(ChangeFailure::Busy(format!(
+                "{pod} has not yet applied everything that the replicas have received"
+            ))
+            .into());
+        }
+
+        for replica in replicas_to_disconnect(snapshot, primary_move) {
+            with_statements_timeout(servers.execute_statements(replica, &["STOP SLAVE IO_THREAD"]))
+                .await?;
+        }
+
+        // Move the clients first: if the old primary starts again now, they do not reach it.
+        let services = primary_move
+            .services_to_repoint(snapshot)
+            .map_err(|why| ChangeFailure::OutcomeUnknown(why.to_string()))?;
+        executor
+            .repoint_services(
+                snapshot,
+                &services,
+                primary_move.role_label.as_ref(),
+                (primary_move.from, primary_move.to),
+                false,
+            )
+            .await?;
+
+        if let Some(Operation {
+            task: Task::Switchover(switchover),
+            ..
+        }) = &mut handle.journal.current_operation
+        {
+            // This is saved with the next write to the journal.
+            switchover.set_replica_settings_kept(kept_source.is_ok());
+        }
+
+        if self
+            .record_and_promote(handle, &mut servers, plan, report_progress)
+            .await?
+        {
+            // The next check shows which servers do not replicate yet.
+            let _ = timeout(CATCH_UP_TIMEOUT, servers.repoint_replicas()).await;
+            servers
+                .connections
+                .into_values()
+                .for_each(SqlConnection::close);
+        }
+        Ok(ActionResults::default())
+    }
+
+    /// Writes to the journal that the operation is now irreversible, and then promotes the new
+    /// primary. Returns whether the new primary accepts writes.
+    async fn record_and_promote(
+        &self,
+        handle: &mut JournalHandle<'_>,
+        servers: &mut PrimaryMoveConnections,
+        plan: &Plan,
+        report_progress: &mut dyn FnMut(&OperationEvent<'_>),
+    ) -> Result<bool, OperationEnd> {
+        let steps = steps_up_to_promotion(plan);
+        let at = handle.now();
+        handle
+            .write(|journal| {
+                steps
+                    .iter()
+                    .for_each(|step| record_step_start(journal, step, at));
+            })
+            .await
+            .map_err(journal_error_to_operation_end)?;
+        // If the process was suspended since the write, another client may have taken over (safety
+        // E1).
+        if handle.time_since_write() > self.pace.lease || !servers.promote().await {
+            return Ok(false);
+        }
+
+        self.report_step_starts(handle, &steps, plan.steps.len() - 1, report_progress);
+        Ok(true)
+    }
+}
+
+fn accepted_loss_tokens<'a>(handle: &'a JournalHandle<'_>) -> &'a [DataLossToken] {
+    if let Some(operation) = &handle.journal.current_operation
+        && let Task::Switchover(switchover) = &operation.task
+        && let Some(failed_primary) = &switchover.failed_primary
+    {
+        &failed_primary.accepted_losses
+    } else {
+        &[]
+    }
+}
+
+/// Returns the steps of a plan up to and including the promotion of the new primary, without the
+/// first step.
+fn steps_up_to_promotion(plan: &Plan) -> Vec<Step> {
+    let promotion_index = plan
+        .steps
+        .iter()
+        .position(|step| matches!(step.action, Action::PromoteReplica { .. }))
+        .unwrap_or_default();
+    plan.steps
+        .iter()
+        .take(promotion_index + 1)
+        .skip(1)
+        .cloned()
+        .collect()
+}
+
+impl PrimaryMoveConnections {
+    /// Opens a connection to each server that `is_selected` accepts.
+    async fn open(
+        executor: &StepExecutor<'_>,
+        snapshot: &Snapshot,
+        primary_move: &PrimaryMove,
+        login_check: ReplicaLoginPolicy,
+        is_selected: impl Fn(Ordinal) -> bool,
+    ) -> Result<Self, ChangeFailure> {
+        let old_primary = primary_move.from;
+        let new_primary = primary_move.to;
+        let ordinals = snapshot
+            .expected_ordinals()
+            .filter(|ordinal| is_selected(*ordinal));
+        let openings = ordinals.map(async |ordinal| {
+            let prepare_statements = async {
+                if primary_move.is_future_replica(ordinal) {
+                    let services = &primary_move.primary_service_names;
+                    executor
+                        .change_source_statements(
+                            snapshot,
+                            (ordinal, new_primary),
+                            services,
+                            login_check,
+                        )
+                        .await
+                        .map(Some)
+                } else {
+                    Ok(None)
+                }
+            };
+            let (connection, statements) = tokio::try_join!(
+                executor.connect_to_channel(snapshot, ordinal),
+                prepare_statements
+            )?;
+            Ok::<_, ChangeFailure>((ordinal, connection, statements))
+        });
+
+        let mut connections = BTreeMap::new();
+        let mut repoint_statements = BTreeMap::new();
+        for (ordinal, connection, statements) in try_join_all(openings).await? {
+            connections.insert(ordinal, connection);
+            repoint_statements.extend(statements.map(|statements| (ordinal, statements)));
+        }
+
+        Ok(Self {
+            old_primary,
+            new_primary,
+            semi_sync_settings: primary_move.semi_sync_to_copy,
+            unlogged_domain: unlogged_domain(snapshot, new_primary),
+            connections,
+            repoint_statements,
+        })
+    }
+
+    async fn execute_statements(
+        &mut self,
+        ordinal: Ordinal,
+        statements: &[impl AsRef<str>],
+    ) -> Result<(), ChangeFailure> {
+        let no_connection = || ChangeFailure::OutcomeUnknown("there is no connection".to_owned());
+        let connection = self
+            .connections
+            .get_mut(&ordinal)
+            .ok_or_else(no_connection)?;
+        for statement in statements {
+            connection.execute(statement.as_ref()).await?;
+        }
+        Ok(())
+    }
+
+    /// Fails if a long statement is running on the old primary, because making it read-only would
+    /// then block all writes. The switchover waits instead, and clients can keep writing.
+    async fn ensure_no_blocking_statements(
+        &mut self,
+        snapshot: &Snapshot,
+    ) -> Result<(), ChangeFailure> {
+        let pod = snapshot.pod_name(self.old_primary);
+        let Some(connection) = self.connections.get_mut(&self.old_primary) else {
+            return Ok(());
+        };
+        match describe_long_statements(connection, &pod).await? {
+            statements if statements.is_empty() => Ok(()),
+            statements => Err(ChangeFailure::Busy(statements.join("; "))),
+        }
+    }
+
+    /// Makes the old primary read-only. Clients that could still write there are disconnected, so
+    /// that they reconnect to the new primary.
+    async fn make_old_primary_read_only(&mut self) -> Result<(), ChangeFailure> {
+        let old = self.old_primary;
+        let making_read_only = async {
+            self.execute_statements(old, &[SHORT_LOCK_WAIT_SQL, "SET GLOBAL read_only = ON"])
+                .await?;
+            let Some(connection) = self.connections.get_mut(&old) else {
+                return Ok(());
+            };
+            disable_events(connection).await;
+            kill_client_connections(connection).await
+        };
+
+        match timeout(MAX_READ_ONLY_DELAY + CATCH_UP_TIMEOUT, making_read_only).await {
+            Ok(result) => result,
+            Err(_) => Err(ChangeFailure::OutcomeUnknown(
+                "no response to `SET GLOBAL read_only = ON`".to_owned(),
+            )),
+        }
+    }
+
+    /// Reads the GTID position at the end of the old primary's binary log. Returns `None` if it
+    /// cannot be read, or is empty: an empty position would be reached at once.
+    async fn old_primary_position(&mut self) -> Option<GtidList> {
+        let connection = self.connections.get_mut(&self.old_primary)?;
+        let (logged, _) = read_gtid_positions(connection).await.ok()?;
+        Some(logged).filter(|logged| !logged.is_empty())
+    }
+
+    /// Waits until the other servers have applied everything, then points the Services and all
+    /// servers, including the old primary, to the new primary. Returns whether all of that
+    /// succeeded.
+    async fn catch_up_and_repoint(
+        &mut self,
+        executor: &StepExecutor<'_>,
+        snapshot: &Snapshot,
+        primary_move: &PrimaryMove,
+    ) -> bool {
+        let Some(final_position) = self.old_primary_position().await else {
+            return false;
+        };
+        let wait_query = format!(
+            "SELECT MASTER_GTID_WAIT('{final_position}', {})",
+            CATCH_UP_TIMEOUT.as_secs()
+        );
+        if !self
+            .query_matches_on_selected_servers(
+                |ordinal| primary_move.must_catch_up(snapshot, ordinal),
+                &wait_query,
+                "0",
+            )
+            .await
+        {
+            return false;
+        }
+
+        let repointing_services = executor.repoint_services(
+            snapshot,
+            &primary_move.primary_service_names,
+            primary_move.role_label.as_ref(),
+            (primary_move.from, primary_move.to),
+            false,
+        );
+        let is_repointed = if self
+            .repoint_statements
+            .values()
+            .any(ChangeSourceStatements::needs_repointed_service)
+        {
+            repointing_services.await.is_ok() && self.repoint_replicas().await.is_ok()
+        } else {
+            tokio::try_join!(self.repoint_replicas(), repointing_services).is_ok()
+        };
+        if !is_repointed {
+            return false;
+        }
+
+        let deadline = Instant::now() + CATCH_UP_TIMEOUT;
+        while !self
+            .query_matches_on_selected_servers(
+                |ordinal| primary_move.is_future_replica(ordinal),
+                SLAVE_RUNNING_QUERY,
+                "ON",
+            )
+            .await
+        {
+            if Instant::now() >= deadline {
+                return false;
+            }
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+
+        // Some accounts can write on a read-only server, so make sure that the position has not
+        // moved.
+        self.old_primary_position().await == Some(final_position)
+    }
+
+    /// The GTID position that a replica has received. `None` if it is not known yet.
+    async fn read_received_position(&mut self, ordinal: Ordinal) -> Option<GtidList> {
+        relay_log::read_received_position(self.connections.get_mut(&ordinal)?)
+            .await
+            .ok()?
+    }
+
+    /// Whether the new primary has received at least as much as every replica, apart from the
+    /// losses that the user has accepted. Returns `None` if a server did not respond.
+    async fn is_new_primary_most_advanced(
+        &mut self,
+        snapshot: &Snapshot,
+        accepted: AcceptedLosses<'_>,
+    ) -> Option<bool> {
+        let position = self
+            .read_received_position(self.new_primary)
+            .await?
+            .max_per_domain(
+                &responding_server(snapshot, self.new_primary)?
+                    .gtid_variables
+                    .slave_pos,
+            );
+        let is_compared = |ordinal: &Ordinal| {
+            *ordinal != self.new_primary
+                && !accepted.is_given_up(*ordinal)
+                && upstream_channel(snapshot, *ordinal).is_some()
+        };
+
+        let replicas: Vec<Ordinal> = self
+            .connections
+            .keys()
+            .copied()
+            .filter(is_compared)
+            .collect();
+        for ordinal in replicas {
+            let replica = responding_server(snapshot, ordinal)?;
+            let received = self.read_received_position(ordinal).await?;
+            let lost = transactions_received_after_position(replica, &received, &position);
+            if !lost.iter().all(|gtids| accepted.covers(ordinal, gtids)) {
+                return Some(false);
+            }
+        }
+
+        Some(true)
+    }
+
+    /// Whether the new primary has applied everything that any replica has received. `None`: a
+    /// server did not respond.
+    async fn has_new_primary_applied_all(
+        &mut self,
+        snapshot: &Snapshot,
+        accepted: AcceptedLosses<'_>,
+    ) -> Option<bool> {
+        Some(
+            self.is_new_primary_most_advanced(snapshot, accepted)
+                .await?
+                && relay_log::apply_relay_log(self.connections.get_mut(&self.new_primary)?)
+                    .await
+                    .ok()?,
+        )
+    }
+
+    /// Makes all other servers replicate from the new primary.
+    async fn repoint_replicas(&mut self) -> Result<(), ChangeFailure> {
+        let repoint_statements = &self.repoint_statements;
+        let repointings = self
+            .connections
+            .iter_mut()
+            .filter_map(|(ordinal, connection)| {
+                let statements = repoint_statements.get(ordinal)?;
+                Some(statements.execute(connection))
+            });
+        try_join_all(repointings).await.map(drop)
+    }
+
+    /// Whether `statement` returns `expected` on every server that `is_selected` accepts.
+    async fn query_matches_on_selected_servers(
+        &mut self,
+        is_selected: impl Fn(Ordinal) -> bool,
+        statement: &str,
+        expected: &str,
+    ) -> bool {
+        let selected = self
+            .connections
+            .iter_mut()
+            .filter(|(ordinal, _)| is_selected(**ordinal));
+        let answers = join_all(selected.map(|(_, connection)| connection.execute(statement))).await;
+
+        answers.into_iter().all(|rows| {
+            rows.is_ok_and(|rows| {
+                rows.first()
+                    .and_then(|row| row.first()?.as_deref())
+                    .is_some_and(|value| value == expected)
+            })
+        })
+    }
+
+    /// Promotes the new primary. Returns whether it accepts writes now.
+    async fn promote(&mut self) -> bool {
+        let promotion = async {
+            if let Some(domain) = self.unlogged_domain
+                && let Some(connection) = self.connections.get_mut(&self.new_primary)
+            {
+                mark_unlogged_writes(connection, domain).await?;
+            }
+            let statements = promotion_statements(self.semi_sync_settings);
+            self.execute_statements(self.new_primary, &statements).await
+        };
+        matches!(timeout(CATCH_UP_TIMEOUT, promotion).await, Ok(Ok(())))
+    }
+
+    /// Closes the client connections to the old primary, so that clients do not stay on a read-only
+    /// server. It does this several times, because clients may reconnect there until every node
+    /// knows the Service's new endpoint.
+    async fn disconnect_old_clients(mut self) {
+        for round in 0..DISCONNECT_ROUNDS {
+            if round > 0 {
+                sleep(DISCONNECT_INTERVAL).await;
+            }
+            if let Some(connection) = self.connections.get_mut(&self.old_primary) {
+                let _ = timeout(CATCH_UP_TIMEOUT, kill_client_connections(connection)).await;
+            }
+        }
+        self.connections
+            .into_values()
+            .for_each(SqlConnection::close);
+    }
+}

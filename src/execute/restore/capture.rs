@@ -1,0 +1,201 @@
+//! Records what the swap replaces, in the control database.
+
+use api::writes::ChangeFailure;
+use plan::restore::logical::scope::RestoredDatabase;
+use plan::restore::logical::swap::{DatabaseSwapRecord, StoredProgram};
+use sql::dump::inventory::{DumpInventory, ObjectKey};
+use sql::dump::meaning::ObjectKind;
+use sql::quote::{quote_name, quote_qualified_name, to_hex};
+
+use crate::backup::read_enabled_events;
+
+use super::Restorer;
+use super::session::{RestoreSession, unreadable_result_error};
+use super::stage::SWAP_RECORDS_TABLE;
+use super::survey::read_database_objects;
+
+/// The columns of `SHOW CREATE` that hold the session settings of a stored program.
+const SESSION_SETTING_COLUMNS: [&str; 4] = [
+    "sql_mode",
+    "time_zone",
+    "character_set_client",
+    "collation_connection",
+];
+/// The maximum number of bytes of [`DatabaseSwapRecord`] JSON that one `INSERT` stores. It fits
+/// into the smallest common `max_allowed_packet`.
+const SWAP_RECORD_CHUNK_BYTES: usize = 256 << 10;
+
+impl Restorer<'_> {
+    /// Reads the records that describe what swapping in the restored tables changes in each
+    /// database. They are stored on the server. The list is empty if the swap has not begun.
+    pub(super) async fn read_swap_records(
+        &self,
+        session: &mut RestoreSession,
+    ) -> Result<Vec<DatabaseSwapRecord>, ChangeFailure> {
+        let query = format!(
+            "SELECT TO_BASE64(text) FROM {} ORDER BY id",
+            quote_qualified_name(&self.job.scope.control_database, SWAP_RECORDS_TABLE)
+        );
+
+        let mut json = Vec::new();
+        for piece in session.query_column(&query).await? {
+            let piece = piece.replace('\n', "");
+            base64::Engine::decode_vec(
+                &base64::engine::general_purpose::STANDARD,
+                piece,
+                &mut json,
+            )
+            .map_err(|_| unreadable_result_error(&query))?;
+        }
+
+        if json.is_empty() {
+            return Ok(Vec::new());
+        }
+        serde_json::from_slice(&json).map_err(|_| unreadable_result_error(&query))
+    }
+
+    /// Records on the server what swapping in the restored tables will change in each database, so
+    /// that an abort can undo it. The new records replace `earlier_records`, which come from an
+    /// earlier attempt.
+    pub(super) async fn write_swap_records(
+        &self,
+        session: &mut RestoreSession,
+        inventory: &DumpInventory,
+        earlier_records: &[DatabaseSwapRecord],
+    ) -> Result<Vec<DatabaseSwapRecord>, ChangeFailure> {
+        let mut records = Vec::new();
+        for (index, database) in self.job.scope.databases.iter().enumerate() {
+            let mut record = self.build_swap_record(session, inventory, database).await?;
+            // An earlier attempt may have created the database.
+            if let Some(earlier) = earlier_records.get(index) {
+                record
+                    .previous_options
+                    .clone_from(&earlier.previous_options);
+            }
+            records.push(record);
+        }
+        self.mark_events_enabled_elsewhere(&mut records).await;
+
+        let table = quote_qualified_name(&self.job.scope.control_database, SWAP_RECORDS_TABLE);
+        let json = serde_json::to_vec(&records).expect("a record has only string keys");
+        session.execute("START TRANSACTION").await?;
+        session.execute(&format!("DELETE FROM {table}")).await?;
+        for (id, piece) in json.chunks(SWAP_RECORD_CHUNK_BYTES).enumerate() {
+            session
+                .execute(&format!(
+                    "INSERT INTO {table} VALUES ({id}, X'{}')",
+                    to_hex(piece)
+                ))
+                .await?;
+        }
+        session.execute("COMMIT").await?;
+
+        Ok(records)
+    }
+
+    async fn build_swap_record(
+        &self,
+        session: &mut RestoreSession,
+        inventory: &DumpInventory,
+        database: &RestoredDatabase,
+    ) -> Result<DatabaseSwapRecord, ChangeFailure> {
+        let live_objects = read_database_objects(session, &database.name_on_cluster).await?;
+        let replaced_objects = database.objects_to_replace_or_drop(inventory, &live_objects);
+
+        // The triggers of a table fire in the order of their creation.
+        let mut keys: Vec<&ObjectKey> = replaced_objects
+            .iter()
+            .filter(|key| key.kind != ObjectKind::Table)
+            .collect();
+        keys.sort_by_key(|key| live_objects[key].trigger_order);
+        if !keys.is_empty() {
+            // With this, `SHOW CREATE VIEW` omits the database name for tables of the same
+            // database.
+            session
+                .execute(&format!("USE {}", quote_name(&database.name_on_cluster)))
+                .await?;
+        }
+
+        let mut replaced_programs = Vec::new();
+        for key in keys {
+            replaced_programs.push(read_stored_program(session, key).await?);
+        }
+
+        Ok(DatabaseSwapRecord {
+            database: database.clone(),
+            previous_options: session
+                .read_database_options(&database.name_on_cluster)
+                .await?,
+            restored_objects: database.objects_to_create(inventory),
+            replaced_objects,
+            replaced_programs,
+        })
+    }
+
+    /// Marks a scheduled event as enabled in `records` if it is enabled on another server. This is
+    /// needed on Galera, where an event is enabled on one member and disabled on all others.
+    async fn mark_events_enabled_elsewhere(&self, records: &mut [DatabaseSwapRecord]) {
+        const DISABLED_ON_REPLICA_CLAUSE: &str = " PRESERVE DISABLE ON SLAVE ";
+
+        let programs = records.iter_mut().flat_map(|record| {
+            std::iter::repeat(&record.database.name_on_cluster).zip(&mut record.replaced_programs)
+        });
+        let disabled: Vec<_> = programs
+            .filter(|(_, it)| {
+                it.key.kind == ObjectKind::Event
+                    && it.definition.contains(DISABLED_ON_REPLICA_CLAUSE)
+            })
+            .collect();
+        if disabled.is_empty() {
+            return;
+        }
+
+        let running = read_enabled_events(self.api, self.snapshot).await;
+        for (database, event) in disabled {
+            if running
+                .iter()
+                .any(|it| it.0 == *database && it.1.to_lowercase() == event.key.name)
+            {
+                event.definition =
+                    event
+                        .definition
+                        .replacen(DISABLED_ON_REPLICA_CLAUSE, " PRESERVE ENABLE ", 1);
+            }
+        }
+    }
+}
+
+/// Reads the definition of a stored program or view of the current database.
+async fn read_stored_program(
+    session: &mut RestoreSession,
+    key: &ObjectKey,
+) -> Result<StoredProgram, ChangeFailure> {
+    let name = quote_name(&key.name);
+    let query = format!("SHOW CREATE {} {name}", key.kind.keyword());
+    let row = session
+        .connection
+        .query_named_rows(&query)
+        .await?
+        .pop()
+        .ok_or_else(|| unreadable_result_error(&query))?;
+
+    let definition = row
+        .iter()
+        .find(|(column, _)| column.starts_with("Create ") || *column == "SQL Original Statement")
+        .and_then(|(_, definition)| definition.clone());
+    let context = SESSION_SETTING_COLUMNS
+        .into_iter()
+        .filter_map(|setting| Some((setting.to_owned(), row.get(setting)?.clone()?)));
+    let is_broken_view = key.kind == ObjectKind::View
+        && match session.execute(&format!("SHOW FIELDS FROM {name}")).await {
+            Err(ChangeFailure::SqlError { .. }) => true,
+            other => other.map(|()| false)?,
+        };
+
+    Ok(StoredProgram {
+        key: key.clone(),
+        definition: definition.ok_or_else(|| unreadable_result_error(&query))?,
+        session_settings: context.collect(),
+        is_broken_view,
+    })
+}

@@ -1,0 +1,135 @@
+//! Asks a server how the Job of a schedule can log in, and creates an account for it.
+
+use std::time::Duration;
+
+use tokio::time::timeout;
+
+use api::sql::connection::SqlConnection;
+use api::sql::xml::SqlValue;
+use api::writes::ChangeFailure;
+use api::{Api, PodRef};
+use diagnose::backup::saved_accounts::managed_users;
+use diagnose::backup::undeclared_accounts::find_undeclared_account;
+use diagnose::schedules::{RootAccess, ScheduleAccount, ServerAccess};
+use model::cluster::snapshot::Snapshot;
+use model::cluster::topology::{ReplicationPrimary, Topology};
+use model::fact::{Fact, Why};
+use observe::backup::schemas::read_hidden_databases;
+use observe::client_access::application::read_operator_users;
+use observe::unknown_on_timeout;
+use sql::quote::quote_string;
+
+use crate::random_password::generate_password;
+
+/// An account without access to the database `mysql` sees only its own privileges.
+const ACCESS_QUERY: &str = "SELECT /* backup */ @@port, MAX(PRIVILEGE_TYPE = 'CREATE USER'), \
+    MAX(PRIVILEGE_TYPE = 'SELECT' AND GRANTEE REGEXP '[%/]' AND BINARY SUBSTRING_INDEX(GRANTEE, '@', 1) \
+    IN (QUOTE('root'), QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', 1)))) \
+    FROM information_schema.USER_PRIVILEGES";
+
+const BACKUP_PRIVILEGES: &str = "SELECT, SHOW VIEW, TRIGGER, EVENT, RELOAD, PROCESS, BINLOG MONITOR, \
+    SLAVE MONITOR, REPLICATION SLAVE";
+
+/// `None` if the server cannot be asked. The first backup then shows whether the login works.
+pub async fn read_server_access(
+    api: &Api,
+    snapshot: &Snapshot,
+    limit: Duration,
+) -> Option<ServerAccess> {
+    let rows = timeout(limit, execute(api, snapshot, &[ACCESS_QUERY])).await;
+    let [port, is_administrator, has_remote_root]: [SqlValue; 3] =
+        rows.ok()?.ok()?.pop()?.try_into().ok()?;
+    let root = match (is_administrator? == "1", has_remote_root? == "1") {
+        (false, _) => RootAccess::Unavailable,
+        (true, false) => RootAccess::OnlyLocal,
+        (true, true) => RootAccess::Remote,
+    };
+    let hidden_databases = match root {
+        RootAccess::Unavailable => Box::pin(read_hidden_databases(api, snapshot)).await.ok()?,
+        _ => Vec::new(),
+    };
+    Some(ServerAccess {
+        hidden_databases,
+        port: port?.parse().ok()?,
+        root,
+        new_password: generate_password()?,
+    })
+}
+
+/// An account that mariadb-operator would not create again.
+pub async fn read_undeclared_account(
+    api: &Api,
+    snapshot: &Snapshot,
+    limit: Duration,
+) -> Fact<Option<String>> {
+    let reading = async {
+        let rows = execute(
+            api,
+            snapshot,
+            &["SELECT /* backup */ DISTINCT CAST(User AS CHAR) FROM mysql.global_priv"],
+        )
+        .await?;
+        let managed = managed_users(snapshot, snapshot.ordinal_range().first);
+        let names = rows
+            .into_iter()
+            .flatten()
+            .flatten()
+            .filter(|it| !managed.contains(it));
+        Ok::<_, Why>(find_undeclared_account(
+            names.collect(),
+            &read_operator_users(api, snapshot).await?,
+        ))
+    };
+    unknown_on_timeout(limit, Box::pin(async { reading.await.into() })).await
+}
+
+pub async fn create_account(
+    api: &Api,
+    snapshot: &Snapshot,
+    account: &ScheduleAccount,
+) -> Result<(), ChangeFailure> {
+    let (user, password) = (quote_string(&account.user), quote_string(&account.password));
+    let create = format!("CREATE OR REPLACE USER {user}@'%' IDENTIFIED BY {password}");
+    let grant = format!("GRANT {BACKUP_PRIVILEGES} ON *.* TO {user}@'%'");
+    execute(api, snapshot, &[&create, &grant]).await.map(drop)
+}
+
+pub async fn drop_account(api: &Api, snapshot: &Snapshot, user: &str) -> Result<(), ChangeFailure> {
+    let statement = format!("DROP USER IF EXISTS {}@'%'", quote_string(user));
+    execute(api, snapshot, &[&statement]).await.map(drop)
+}
+
+/// Runs statements on the server that accepts writes, and returns the rows of the last one.
+async fn execute(
+    api: &Api,
+    snapshot: &Snapshot,
+    statements: &[&str],
+) -> Result<Vec<Vec<SqlValue>>, ChangeFailure> {
+    let writer = match Topology::from_snapshot(snapshot) {
+        Topology::Replication {
+            primary: ReplicationPrimary::Pod(primary),
+        } => Some(primary),
+        Topology::Replication { .. } => None,
+        _ => snapshot.members.iter().find_map(|(ordinal, member)| {
+            let galera = member.server.known()?.galera.as_ref();
+            galera
+                .is_none_or(|it| it.status.is_synced())
+                .then_some(*ordinal)
+        }),
+    };
+    let writer = writer.ok_or_else(|| {
+        ChangeFailure::NotRun("no server that accepts writes responds".to_owned())
+    })?;
+
+    let mut connection = Box::pin(SqlConnection::open(
+        api,
+        &PodRef::for_member(snapshot, writer),
+    ))
+    .await?;
+    let mut rows = Vec::new();
+    for statement in statements {
+        rows = connection.execute(statement).await?;
+    }
+    connection.close();
+    Ok(rows)
+}

@@ -1,0 +1,3 @@
+//! Finds and kills the sessions that block others.
+
+pub mod kill;

@@ -1,0 +1,215 @@
+//! Reads what a move compares between its source and its target.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api::sql::connection::SqlConnection;
+use api::writes::ChangeFailure;
+use api::{Api, PodRef};
+use diagnose::copy::contents::{Contents, DEFINITION_SOURCES, GRANT_QUERIES, Grant};
+use model::backup::Database;
+use model::backup::catalog::Grantee;
+use model::verify_data::table::{ComparableTable, KeyRange, TableColumn, is_large_data_type};
+use sql::quote::quote_string;
+
+use crate::backup::provenance::read_values;
+
+pub struct ComparedServer(SqlConnection);
+
+impl ComparedServer {
+    pub async fn connect(api: &Api, pod: &PodRef) -> Result<Self, ChangeFailure> {
+        let mut connection = SqlConnection::open(api, pod).await?;
+        connection
+            .execute("SET SESSION time_zone = '+00:00', wsrep_sync_wait = IF(@@wsrep_on, 1, 0)")
+            .await?;
+        Ok(Self(connection))
+    }
+
+    async fn select<const N: usize>(
+        &mut self,
+        query: &str,
+    ) -> Result<Vec<[String; N]>, ChangeFailure> {
+        let rows = self.0.execute(query).await?.into_iter();
+        rows.map(|row| {
+            Vec::from_iter(row.into_iter().map(Option::unwrap_or_default))
+                .try_into()
+                .map_err(|_| {
+                    ChangeFailure::OutcomeUnknown("its catalog is not readable".to_owned())
+                })
+        })
+        .collect()
+    }
+
+    /// The definitions of all objects, and the number and checksum of the rows of each table.
+    pub async fn read_contents(
+        &mut self,
+        databases: &[Database],
+    ) -> Result<Contents, ChangeFailure> {
+        let list = sql_list(databases);
+        let mut contents = Contents::new();
+        for source in &DEFINITION_SOURCES {
+            for [name, properties, wording] in self.select(&source.query(&list)).await? {
+                contents.insert(name, (properties, wording));
+            }
+        }
+        for table in self.list_tables(databases, true).await? {
+            for [count, sum] in self
+                .select(&table.range_checksum_query(&KeyRange::default()))
+                .await?
+            {
+                contents.insert(
+                    format!("the rows of {}.{}", table.database, table.name),
+                    (format!("{count} with checksum {sum}"), String::new()),
+                );
+            }
+        }
+        Ok(contents)
+    }
+
+    /// The tables that store rows of their own, with the columns that no expression fills.
+    pub async fn list_tables(
+        &mut self,
+        databases: &[Database],
+        with_sequences: bool,
+    ) -> Result<Vec<ComparableTable>, ChangeFailure> {
+        let databases = sql_list(databases);
+        let query = format!(
+            "SELECT TABLE_SCHEMA, TABLE_NAME, TABLE_TYPE FROM information_schema.TABLES WHERE BINARY TABLE_SCHEMA IN ({databases}) \
+ AND ENGINE NOT IN ('MRG_MyISAM', 'FEDERATED', 'SPIDER', 'CONNECT')"
+        );
+        let mut tables = BTreeMap::from_iter(
+            self.select(&query)
+                .await?
+                .into_iter()
+                .map(|[database, name, kind]| ((database, name), (kind, Vec::new()))),
+        );
+        let query = format!(
+            "SELECT TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME, DATA_TYPE FROM information_schema.COLUMNS \
+ WHERE BINARY TABLE_SCHEMA IN ({databases}) AND IS_GENERATED = 'NEVER' ORDER BY ORDINAL_POSITION"
+        );
+        for [database, table, name, data_type] in self.select(&query).await? {
+            // A dump does not keep how often a sequence has cycled.
+            if let Some((kind, columns)) = tables.get_mut(&(database, table))
+                && (kind != "SEQUENCE" || name != "cycle_count")
+            {
+                columns.push(TableColumn {
+                    name,
+                    can_hold_large_values: is_large_data_type(&data_type),
+                    is_float: data_type == "float",
+                });
+            }
+        }
+        Ok(tables
+            .into_iter()
+            .filter(|(_, (kind, _))| with_sequences || kind != "SEQUENCE")
+            .map(|((database, name), (_, columns))| ComparableTable {
+                database,
+                name,
+                columns,
+                primary_key: Vec::new(),
+            })
+            .collect())
+    }
+
+    /// All users and roles, each with a digest of how it logs in.
+    pub async fn read_accounts(&mut self) -> Result<BTreeMap<Grantee, String>, ChangeFailure> {
+        let rows = self
+            .select("SELECT User, Host, MD5(JSON_VALUE(Priv, '$.authentication_string')) FROM mysql.global_priv")
+            .await?;
+        Ok(rows
+            .into_iter()
+            .map(|[user, host, login]| (Grantee { user, host }, login))
+            .collect())
+    }
+
+    pub async fn read_grants(
+        &mut self,
+        grantees: &[Grantee],
+    ) -> Result<BTreeSet<Grant>, ChangeFailure> {
+        let by_name = BTreeMap::from_iter(
+            grantees
+                .iter()
+                .map(|it| (format!("'{}'@'{}'", it.user, it.host), it)),
+        );
+        let mut grants = BTreeSet::new();
+        for query in GRANT_QUERIES {
+            for [name, privilege, kind, database, object, column, grantable] in
+                self.select(query).await?
+            {
+                grants.extend(by_name.get(&name).map(|it| Grant {
+                    grantee: (*it).clone(),
+                    privilege,
+                    kind,
+                    database,
+                    object,
+                    column,
+                    is_grantable: grantable == "YES",
+                }));
+            }
+        }
+        Ok(grants)
+    }
+
+    /// Adds the grants that a restore does not give, such as global ones of existing accounts. Returns
+    /// those that are still missing afterwards.
+    pub async fn complete_grants(
+        &mut self,
+        grantees: &[Grantee],
+        wanted: &BTreeSet<Grant>,
+    ) -> Result<Vec<String>, ChangeFailure> {
+        self.0
+            .execute("SET SESSION sql_mode = 'NO_AUTO_CREATE_USER'")
+            .await?;
+        let present = self.read_grants(grantees).await?;
+        for grant in wanted.iter().filter(|it| !it.is_among(&present)) {
+            self.0.execute(&grant.to_sql()).await?;
+        }
+        let present = self.read_grants(grantees).await?;
+        Ok(wanted
+            .iter()
+            .filter(|it| !it.is_among(&present))
+            .map(|it| format!("{}: missing", it.to_sql()))
+            .collect())
+    }
+
+    /// The plugins with which accounts log in, each with its library.
+    pub async fn read_login_plugins(
+        &mut self,
+        only_used: bool,
+    ) -> Result<BTreeMap<String, String>, ChangeFailure> {
+        let query = format!(
+            "SELECT PLUGIN_NAME, PLUGIN_LIBRARY FROM information_schema.PLUGINS WHERE PLUGIN_TYPE = 'AUTHENTICATION' AND PLUGIN_STATUS = 'ACTIVE' \
+ AND (NOT {only_used} OR PLUGIN_LIBRARY IS NOT NULL AND EXISTS (SELECT 1 FROM mysql.global_priv WHERE User <> 'root' AND LOCATE(JSON_QUOTE(PLUGIN_NAME), BINARY Priv)))"
+        );
+        Ok(self
+            .select(&query)
+            .await?
+            .into_iter()
+            .map(Into::into)
+            .collect())
+    }
+
+    pub async fn has_prepared_transactions(&mut self) -> Result<bool, ChangeFailure> {
+        Ok(!self.0.execute("XA RECOVER FORMAT='SQL'").await?.is_empty())
+    }
+
+    pub async fn read_connected_users(&mut self) -> Result<Vec<String>, ChangeFailure> {
+        read_values(
+            &mut self.0,
+            "SELECT DISTINCT USER FROM information_schema.PROCESSLIST",
+        )
+        .await
+    }
+
+    /// The number of Galera's last write set. Empty for other servers.
+    pub async fn read_galera_position(&mut self) -> Result<Vec<String>, ChangeFailure> {
+        read_values(
+            &mut self.0,
+            "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'WSREP_LAST_COMMITTED'",
+        )
+        .await
+    }
+}
+
+fn sql_list(databases: &[Database]) -> String {
+    Vec::from_iter(databases.iter().map(|it| quote_string(&it.name))).join(", ")
+}

@@ -1,0 +1,149 @@
+//! Reads the variables of a server, and the options of its next start.
+
+use std::time::Duration;
+
+use api::exec::script::CLIENT_SHELL_FUNCTIONS;
+use api::sql::connection::SqlConnection;
+use api::writes::{ChangeFailure, ResourceKind, read_object};
+use api::{Api, PodRef};
+use model::cluster::settings::{ServerSettings, Variable, options_in};
+use model::cluster::snapshot::Snapshot;
+use model::fact::{Fact, Why};
+use model::kubernetes::PodLayout;
+use model::names::Ordinal;
+
+use crate::reading_script::read_with_script;
+
+/// Leaves out passwords, as `settings.sh` does.
+const VARIABLES_QUERY: &str = "SELECT LOWER(VARIABLE_NAME), GLOBAL_VALUE, DEFAULT_VALUE, \
+    VARIABLE_TYPE, NUMERIC_BLOCK_SIZE, GLOBAL_VALUE_ORIGIN \
+    FROM information_schema.SYSTEM_VARIABLES WHERE VARIABLE_SCOPE <> 'SESSION ONLY' \
+    AND VARIABLE_NAME NOT RLIKE '(AUTH|PASSWORD|KEY|TOKEN|SECRET)$'";
+
+pub async fn read_server_settings(
+    api: &Api,
+    snapshot: &Snapshot,
+    member: Ordinal,
+    limit: Duration,
+) -> Fact<ServerSettings> {
+    let pod = &PodRef::for_member(snapshot, member);
+    let reading = async {
+        let mut settings = query_variables(api, pod).await?;
+        let declared = read_declared_options(
+            api,
+            &pod.namespace,
+            snapshot.layout_of(member),
+            &mut settings.unread_config_maps,
+        )
+        .await;
+        add_start_options(api, pod, &mut settings, &declared, limit).await?;
+        Ok(settings)
+    };
+    let result = tokio::time::timeout(limit, Box::pin(reading)).await;
+    result.unwrap_or(Err(Why::TimedOut(limit))).into()
+}
+
+async fn query_variables(api: &Api, pod: &PodRef) -> Result<ServerSettings, ChangeFailure> {
+    let mut connection = SqlConnection::open_read_only(api, pod).await?;
+    let rows = connection.execute(VARIABLES_QUERY).await;
+    connection.close();
+    let variables = rows?.into_iter().filter_map(|row| {
+        let row: [Option<String>; 6] = row.try_into().ok()?;
+        let [name, value, default, data_type, block_size, origin] =
+            row.map(Option::unwrap_or_default);
+        let variable = Variable {
+            value,
+            default,
+            data_type,
+            block_size: block_size.parse().unwrap_or(0),
+            is_set_by_sql: origin == "SQL",
+        };
+        Some((name, variable))
+    });
+    Ok(ServerSettings {
+        variables: variables.collect(),
+        ..ServerSettings::default()
+    })
+}
+
+async fn add_start_options(
+    api: &Api,
+    pod: &PodRef,
+    settings: &mut ServerSettings,
+    declared: &[String],
+    limit: Duration,
+) -> Result<(), Why> {
+    let changed = settings.variables.iter().filter(|(_, it)| it.is_set_by_sql);
+    let names = Vec::from_iter(changed.map(|(name, _)| name.as_str())).join("\n");
+    let init_file = settings
+        .variables
+        .get("init_file")
+        .map_or("", |it| &it.value);
+    let functions = [CLIENT_SHELL_FUNCTIONS, include_str!("settings.sh")];
+    let script = (&functions[..], "print_start_options");
+    let variables = [("names", names.as_str()), ("init_file", init_file)];
+    let output = read_with_script(api, pod, &variables, script, limit).await?;
+    for line in output.lines() {
+        match line.strip_prefix("init ") {
+            Some(name) => settings.names_in_init_file.push(name.to_lowercase()),
+            // A mounted file follows its ConfigMap late, and with subPath never.
+            None if line == "arguments" => {
+                for option in declared
+                    .iter()
+                    .filter(|it| output.lines().all(|line| line != *it))
+                {
+                    settings.add_option(option);
+                }
+            }
+            None => settings.add_option(line),
+        }
+    }
+    Ok(())
+}
+
+/// The options in the ConfigMaps that can be read, as `my_print_defaults` writes them.
+async fn read_declared_options(
+    api: &Api,
+    namespace: &str,
+    layout: &PodLayout,
+    unread: &mut Vec<String>,
+) -> Vec<String> {
+    let mut options = Vec::new();
+    for files in &layout.option_files {
+        let object = read_object(api, ResourceKind::ConfigMaps, namespace, &files.config_map).await;
+        let object = match object {
+            Ok(object) => object,
+            Err(ChangeFailure::NotFound) => continue,
+            Err(why) => {
+                unread.push(format!(
+                    "configmap/{} was not read, and may have newer options than the pod: {why}",
+                    files.config_map
+                ));
+                continue;
+            }
+        };
+        let is_read = |key: &String| {
+            files
+                .key
+                .as_ref()
+                .map_or(key.rsplit('.').next() == Some("cnf"), |it| it == key)
+        };
+        let texts = object["data"]
+            .as_object()
+            .into_iter()
+            .flatten()
+            .filter(|it| is_read(it.0))
+            .filter_map(|it| it.1.as_str());
+        options.extend(texts.flat_map(options_in).map(|(_, setting, _)| {
+            match setting.split_once('=') {
+                Some((name, value)) => format!(
+                    "--{}={}",
+                    name.trim(),
+                    value.trim().trim_matches(['"', '\''])
+                ),
+                None => format!("--{setting}"),
+            }
+        }));
+    }
+    options
+}

@@ -1,0 +1,98 @@
+//! Ends an operation that has nothing left to do. The operation restores what it has paused and
+//! finishes its journal, so that it blocks neither mariadb-operator nor the next command.
+
+use model::cluster::galera::GaleraComponents;
+use model::cluster::snapshot::Snapshot;
+
+use diagnose::finding::NextCommand;
+use diagnose::galera::stop_record::ClusterStopRecord;
+use diagnose::refusal::Refusal;
+use diagnose::rules::primary::REPLICATION_BROKEN;
+
+use super::journal::Operation;
+use crate::decision::Step;
+use crate::decision::action::Action;
+use crate::operator_settings;
+use crate::procedure::OperationSummary;
+use crate::procedure::undo::step_to_restore_retention_policy;
+
+impl Operation {
+    /// The summary of the completed operation.
+    #[must_use]
+    pub fn completion_summary(
+        &self,
+        snapshot: &Snapshot,
+        stop_record: Option<&ClusterStopRecord>,
+    ) -> OperationSummary {
+        if self.goal.elects_bootstrap_node() && self.task.bootstrap_node().is_none() {
+            return OperationSummary::new(format!(
+                "{} is running: its members have formed a primary component by themselves, and all \
+                 are Synced. No member was bootstrapped by this command.",
+                snapshot.target.name
+            ));
+        }
+
+        let mut summary = self.task.completion_summary(snapshot, stop_record);
+        if self.goal.repairs_start()
+            && stop_record.is_some()
+            && !self.task.has_missed_goal(snapshot)
+        {
+            summary.message += " `start` restores the rest of what `stop` has changed.";
+            let start = NextCommand::plugin(&format!("start {}", snapshot.target.name));
+            summary.next_commands.insert(0, start);
+        }
+        summary
+    }
+
+    /// Whether `refusal` ends the operation, instead of leaving it to be resumed or aborted. A broken
+    /// replica does, because its repair is another operation, which needs the lock.
+    #[must_use]
+    pub fn is_ended_by(&self, refusal: &Refusal) -> bool {
+        self.has_changed_nothing()
+            || (refusal.rule == &REPLICATION_BROKEN && self.task.primary_move().is_none())
+    }
+
+    /// Returns the steps that restore the original settings after a refusal ends the operation.
+    /// This applies to an operation that suspends mariadb-operator, if it has changed only the
+    /// operator's settings or has yet to elect its bootstrap node. Returns `None` if it has changed
+    /// nothing, or must stay open to be resumed or aborted.
+    #[must_use]
+    pub fn cleanup_steps_after_refusal(&self, snapshot: &Snapshot) -> Option<Vec<Step>> {
+        let memo = &self.memo;
+
+        let started_actions = self.started_steps.iter().map(|step| &step.action);
+        let has_only_suspended = started_actions
+            .filter(|action| action.properties().counts_as_cluster_change)
+            .all(|action| matches!(action, Action::SetOperatorSettings { .. }));
+        let is_before_election =
+            self.goal.elects_bootstrap_node() && self.task.bootstrap_node().is_none();
+        let is_plain_procedure = self.suspends_operator_around_procedure();
+        let has_no_work = (self.goal.suspends_operator() || is_plain_procedure)
+            && (has_only_suspended || is_before_election);
+
+        let has_primary_component = GaleraComponents::from_snapshot(snapshot).has_primary();
+        let serves_as_before = (has_primary_component || is_plain_procedure)
+            && snapshot.ordinal_range() == memo.original_ordinal_range
+            && operator_settings::check_settings_unchanged(snapshot, memo).is_none();
+
+        let should_close =
+            has_no_work && serves_as_before && !self.is_aborting && !self.has_changed_nothing();
+        should_close.then(|| self.steps_to_restore_settings(snapshot))
+    }
+
+    /// The remaining steps that restore `whenScaled` and the settings of mariadb-operator. They do
+    /// not depend on the health of the cluster, because a resumed operator may change the
+    /// StatefulSet at once.
+    #[must_use]
+    pub fn steps_to_restore_settings(&self, snapshot: &Snapshot) -> Vec<Step> {
+        let mut steps = Vec::new();
+        steps.extend(step_to_restore_retention_policy(
+            snapshot,
+            &self.started_steps,
+        ));
+        steps.extend(operator_settings::restore_operator_settings_step(
+            snapshot, &self.memo,
+        ));
+        steps
+    }
+}

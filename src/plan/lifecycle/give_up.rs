@@ -1,0 +1,651 @@
+//! For an operation that is given up: what it has changed, and the commands that finish the work
+//! manually.
+
+use std::collections::BTreeSet;
+
+use serde_json::json;
+
+use diagnose::advice::SpecChange;
+use diagnose::finding::{NextCommand, Verb};
+use diagnose::helper::{BootstrapTestResult, GrastateChange};
+use diagnose::manager::rollout::RolloutSettings;
+use diagnose::refusal::Refusal;
+use diagnose::rules::operations as rules;
+use diagnose::volumes::pod_loss::{commands_to_keep_volumes, doomed_claims};
+use model::cluster::galera::GaleraComponents;
+use model::cluster::member_lookup::member_pod;
+use model::cluster::snapshot::{Member, Snapshot};
+use model::cluster::topology::Topology;
+use model::fact::Fact;
+use model::galera::grastate::Grastate;
+use model::kubernetes::ordinal_range::OrdinalRange;
+use model::kubernetes::{Container, ContainerState, Workload};
+use model::names::Ordinal;
+
+use diagnose::helper::bootstrap_pod::bootstrap_pod_name;
+use diagnose::manager;
+use diagnose::operation::goal::Goal;
+use sql::statement::session::end_sessions_sql;
+
+use super::journal::{Journal, Operation};
+use super::other_volume::PresentData;
+use super::task::Task;
+use crate::decision::action::Action;
+use crate::galera::bootstrap_sequence::ordinals_joining_bootstrap_pod;
+use crate::galera::init_containers::requires_template_change;
+use crate::galera::progress::RecoveryProgress;
+use crate::hold::{is_hold_requested, release_command};
+use crate::rebuild::replica::ReplicaRebuild;
+use crate::restore::in_place::InPlaceRestore;
+use crate::restore::logical::swap_script::hiding::manual_reveal_sql;
+use crate::restore::server_to_load_into;
+
+/// What the user needs after abandoning an operation with `--give-up`: the current state of the
+/// cluster, and the commands that finish the operation manually.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct ManualCompletion {
+    /// The current state of the cluster as text, with one line for each change and for each pod.
+    pub state_lines: Vec<String>,
+    /// The commands to run, in order.
+    pub commands: Vec<NextCommand>,
+    /// Commands that come first, under conditions that only the user can check.
+    pub alternatives: Vec<(&'static str, Vec<NextCommand>)>,
+}
+
+/// Only the journal can give the tables of half a swap their triggers and keys back. So it is kept
+/// until an abort has failed, unless no server could run one.
+#[must_use]
+pub fn refusal_to_give_up(snapshot: &Snapshot, operation: &Operation) -> Option<Refusal> {
+    let is_swapping = matches!(&operation.task, Task::StagedRestore(it) if it.is_swapping)
+        && !matches!(operation.other_volume_refusal(snapshot), Ok(Some(_)));
+    (is_swapping && !operation.is_aborting && server_to_load_into(snapshot).is_ok()).then(|| {
+        let summary = "the restore is in the middle of its swap, so tables may reject clients";
+        Refusal::new(&rules::UNFINISHED, summary)
+            .with_evidence([
+                "an abort brings them back without the dump; if it fails, you can give up"
+                    .to_owned(),
+            ])
+            .suggest(Verb::Abort, &snapshot.target.name)
+    })
+}
+
+/// Describes how to finish an operation manually. `journal` is `None` if it cannot be read; the
+/// original state is unknown then.
+#[must_use]
+pub fn plan_manual_completion(snapshot: &Snapshot, journal: Option<&Journal>) -> ManualCompletion {
+    let operation = journal.and_then(|journal| journal.current_operation.as_ref());
+    let mut state_lines: Vec<String> = operation.map_or_else(
+        || describe_current_spec(snapshot),
+        |operation| describe_changes(snapshot, operation),
+    );
+    state_lines.extend(
+        snapshot
+            .members
+            .iter()
+            .map(|(ordinal, member)| describe_pod(snapshot, *ordinal, member)),
+    );
+
+    // The warning of an in-place restore is left out: it names commands that `--give-up` replaces.
+    let is_not_in_place_restore =
+        |operation: &&Operation| !matches!(operation.task, Task::InPlaceRestore(_));
+    state_lines.extend(
+        operation
+            .filter(is_not_in_place_restore)
+            .and_then(|operation| operation.blocked_writes_warning(snapshot)),
+    );
+
+    // The later commands may remove the last pod of a PVC that is being deleted.
+    let members = Vec::from_iter(snapshot.members.keys().copied());
+    let doomed = doomed_claims(snapshot, &members).unwrap_or_else(|why| {
+        state_lines.push(format!(
+            "the PVCs are unknown ({why}): stop no pod whose PVC is Terminating"
+        ));
+        Vec::new()
+    });
+    let [on_same_data, on_other_data] = [true, false].map(|is_same_data| {
+        let mut builder = ManualCommandList {
+            snapshot,
+            commands: commands_to_keep_volumes(snapshot, &doomed),
+        };
+        builder.push_commands_to_finish(journal, is_same_data);
+        builder.commands
+    });
+    let data = operation.map_or(PresentData::Same, |it| {
+        it.identify_data_to_give_up(snapshot)
+    });
+    let (mut commands, alternatives) = match data {
+        PresentData::Same => (on_same_data, Vec::new()),
+        // Another volume can be a copy of the half-restored one.
+        PresentData::Other(reason) | PresentData::Unknown(reason) => {
+            let scope = "the lines about data apply only to the volume on which the restore began, and to later copies of it";
+            state_lines.splice(..0, [reason, scope.to_owned()]);
+            if on_same_data == on_other_data {
+                (on_same_data, Vec::new())
+            } else {
+                (
+                    Vec::new(),
+                    vec![
+                        (
+                            "if the present data is the half-restored data, or a copy of it",
+                            on_same_data,
+                        ),
+                        ("if it is other data that you want to keep", on_other_data),
+                    ],
+                )
+            }
+        }
+    };
+    commands.push(NextCommand::plugin(&format!(
+        "status {}",
+        snapshot.target.name
+    )));
+    ManualCompletion {
+        state_lines,
+        commands,
+        alternatives,
+    }
+}
+
+/// The commands that do the rest of an operation's work, after a failover has ended it. `set` names
+/// the StatefulSet that was the operation's target.
+#[must_use]
+pub(crate) fn commands_to_complete(
+    snapshot: &Snapshot,
+    set: &str,
+    operation: &Operation,
+) -> Vec<NextCommand> {
+    let Some(own_view) = snapshot.targeting(set) else {
+        return Vec::new();
+    };
+    let mut builder = ManualCommandList {
+        snapshot: &own_view,
+        commands: Vec::new(),
+    };
+    builder.push_commands_to_restore_settings(operation);
+    builder.commands
+}
+
+fn describe_current_spec(snapshot: &Snapshot) -> Vec<String> {
+    let set = snapshot.target_workload();
+    vec![format!(
+        "replicas {}, ordinals.start {}, whenScaled {}",
+        set.replicas,
+        set.start_ordinal,
+        when_scaled_policy(set.deletes_claims_when_scaled)
+    )]
+}
+
+const fn when_scaled_policy(deletes_pvcs: bool) -> &'static str {
+    if deletes_pvcs { "Delete" } else { "Retain" }
+}
+
+/// Describes each field that the operation may have changed, with its original value.
+fn describe_changes(snapshot: &Snapshot, operation: &Operation) -> Vec<String> {
+    let set = snapshot.target_workload();
+    let original_range = operation.memo.original_ordinal_range;
+    let describe_field = |name: &str, now: String, before: String| {
+        if now == before {
+            format!("{name}: {now}, as before")
+        } else {
+            format!("{name}: {now}; before: {before}")
+        }
+    };
+    let mut lines = vec![
+        describe_field(
+            "replicas",
+            set.replicas.to_string(),
+            original_range.replicas.to_string(),
+        ),
+        describe_field(
+            "ordinals.start",
+            set.start_ordinal.to_string(),
+            original_range.start().to_string(),
+        ),
+        describe_field(
+            "whenScaled",
+            when_scaled_policy(set.deletes_claims_when_scaled).to_owned(),
+            when_scaled_policy(operation.memo.was_pvc_retention_delete).to_owned(),
+        ),
+    ];
+
+    if let Some((from, to)) = operation
+        .started_steps
+        .iter()
+        .find_map(|step| step.action.old_and_new_rollout())
+    {
+        let partition = RolloutSettings::from_snapshot(snapshot)
+            .map_or_else(|| "none".to_owned(), |now| now.partition.to_string());
+        lines.push(describe_field(
+            "image",
+            set.pod_layout.image.clone(),
+            from.image.clone(),
+        ));
+        lines.push(describe_field(
+            "partition",
+            partition,
+            from.partition.to_string(),
+        ));
+        lines.push(format!("image that was to be rolled out: {}", to.image));
+    }
+
+    if let Task::InPlaceRestore(restoring) = &operation.task
+        && restoring.is_partly_loaded()
+    {
+        lines.push(format!(
+            "databases {}: may be incomplete; before: as in {}",
+            restoring.format_database_names(),
+            restoring.pre_restore_dump_path
+        ));
+    }
+    if let Task::RepairStart(repair) = &operation.task {
+        lines.push(format!(
+            "files that were set aside, if any: .kubectl-mariadb-repair/{} on the volume",
+            repair.run_id
+        ));
+    }
+    if let Task::MovePvc(moving) = &operation.task {
+        lines.push(moving.describe_leftovers());
+    }
+    if let Task::StagedRestore(restore) = &operation.task {
+        lines.extend(restore.describe_leftovers());
+    }
+    if let Task::PhysicalRestore(replacing) = &operation.task {
+        if replacing.may_be_partly_replaced() {
+            let partial = "data directories: may be partly replaced, so start no server on them";
+            lines.push(partial.to_owned());
+        }
+        if replacing.has_disabled_events() {
+            let events = "scheduled events that were enabled in the backup: disabled, with \
+                          originator 0 in SHOW EVENTS; for each, run ALTER DEFINER = ITS_DEFINER \
+                          EVENT NAME ENABLE on one writable server";
+            lines.push(events.to_owned());
+        }
+        lines.extend(operation.task.final_remarks(snapshot));
+        lines.extend(replacing.describe_staging_pvc());
+    }
+
+    let describe_grastate = |state: &Option<Grastate>| {
+        state.as_ref().map_or_else(
+            || "none".to_owned(),
+            |state| {
+                let seqno = state
+                    .seqno
+                    .map_or_else(|| "-1".to_owned(), |seqno| seqno.to_string());
+                format!(
+                    "{}:{seqno}, safe_to_bootstrap {}",
+                    state.uuid,
+                    u8::from(state.safe_to_bootstrap == Some(true))
+                )
+            },
+        )
+    };
+    lines.extend(operation.started_steps.iter().filter(|step| !step.undoes_earlier_step).filter_map(|step| match &step.action {
+        Action::WriteGrastate { ordinal, change: GrastateChange { before, after }, .. } => {
+            Some(format!("grastate.dat of {}: written as {}; before: {}", snapshot.pod_name(*ordinal), describe_grastate(after), describe_grastate(before)))
+        }
+        Action::ReplaceDataWithCopy { ordinal, .. } if matches!(&operation.task, Task::RebuildReplica(rebuild) if !rebuild.is_data_replaced) => Some(format!(
+            "data of {}: being replaced by a copy; no server can start on it until it is rebuilt",
+            snapshot.pod_name(*ordinal)
+        )),
+        Action::InvalidateGaleraPosition { ordinal, .. } => {
+            Some(format!("data of {}: marked as not to be trusted, so that its next start takes an SST", snapshot.pod_name(*ordinal)))
+        }
+        _ => None,
+    }));
+
+    lines
+}
+
+fn describe_pod(snapshot: &Snapshot, ordinal: Ordinal, member: &Member) -> String {
+    let Some(pod) = &member.pod else {
+        return format!("{}: no pod", snapshot.pod_name(ordinal));
+    };
+
+    let container = pod
+        .containers
+        .iter()
+        .find(|container| container.name == snapshot.layout_of(ordinal).server_container);
+    let status = match container.map(|container| &container.state) {
+        Some(ContainerState::Running { .. }) => "running".to_owned(),
+        Some(ContainerState::Terminated(end)) => format!("ended with exit code {}", end.exit_code),
+        Some(ContainerState::Waiting { reason, .. }) => reason.clone(),
+        Some(ContainerState::Unreported) | None => pod.phase.clone(),
+    };
+    let blocking_init = pod.blocking_init_container(&snapshot.layout_of(ordinal).server_container);
+    let status = blocking_init.map_or(status, Container::describe_init_state);
+
+    let galera = match &member.server {
+        Fact::Known(server) => server
+            .galera
+            .as_ref()
+            .map(|galera| format!(", {}", galera.status.state_comment)),
+        Fact::Unknown(_) => None,
+    };
+
+    format!("{}: {status}{}", pod.name, galera.unwrap_or_default())
+}
+
+/// Collects the commands that finish a given-up operation manually.
+struct ManualCommandList<'a> {
+    snapshot: &'a Snapshot,
+    commands: Vec<NextCommand>,
+}
+
+impl ManualCommandList<'_> {
+    fn push_plugin_command(&mut self, arguments: &[&str]) {
+        self.commands.push(NextCommand::Plugin(
+            arguments.iter().map(|word| (*word).to_owned()).collect(),
+        ));
+    }
+
+    fn push_change(&mut self, change: SpecChange) {
+        self.commands
+            .push(change.of(self.snapshot.target_workload().reference()));
+    }
+
+    fn push_ordinal_range_patch(&mut self, to: OrdinalRange) {
+        let ordinals = if to.start() == 0 {
+            json!(null)
+        } else {
+            json!({"start": to.start()})
+        };
+        self.push_change(SpecChange::Merge(
+            json!({"replicas": to.replicas, "ordinals": ordinals}),
+        ));
+    }
+
+    fn push_commands_to_finish(&mut self, journal: Option<&Journal>, is_same_data: bool) {
+        let snapshot = self.snapshot;
+        let operation = journal.and_then(|it| it.current_operation.as_ref());
+        let has_stop_record = journal.is_some_and(|journal| journal.valid_stop_record().is_some());
+        match operation.map(|operation| {
+            (
+                &operation.task,
+                operation.memo.original_ordinal_range.replicas.to_string(),
+            )
+        }) {
+            Some((Task::PhysicalRestore(replacing), members))
+                if replacing.may_be_partly_replaced() && is_same_data =>
+            {
+                let until = replacing
+                    .restore_point
+                    .replay_binlogs_until
+                    .map(|time| format!("--to-time={time}"));
+                let mut words = vec![
+                    "restore",
+                    &snapshot.target.name,
+                    "--method",
+                    "physical",
+                    "--from",
+                    &replacing.restore_point.backup_location,
+                    "--replicas",
+                    &members,
+                ];
+                words.extend(until.as_deref());
+                self.push_plugin_command(&words);
+            }
+            Some((Task::StopServers(_) | Task::StartServers(_), _)) => {
+                let is_down = snapshot.desired_member_count() == 0;
+                let stopped = snapshot.workloads().filter(|set| set.replicas == 0);
+                for set in stopped.take(if is_down { 1 } else { usize::MAX }) {
+                    self.push_plugin_command(&["start", &set.name]);
+                }
+            }
+            _ if operation.is_some_and(|it| it.goal.is_maintenance()) => {}
+            _ => self.push_commands_to_start_members(operation, has_stop_record),
+        }
+        if let Some(operation) = operation {
+            self.push_command_to_restore_writes(operation);
+            self.push_commands_to_restore_settings(operation);
+        }
+        if !is_same_data {
+            self.commands
+                .retain(|it| !matches!(it, NextCommand::Plugin(words) if words[0] == "restore"));
+        }
+    }
+
+    /// Adds the commands that get all members of the StatefulSet running again.
+    fn push_commands_to_start_members(
+        &mut self,
+        operation: Option<&Operation>,
+        has_stop_record: bool,
+    ) {
+        let snapshot = self.snapshot;
+        let set = self.snapshot.target_workload();
+        let name = snapshot.target.name.as_str();
+        let mut current_range = set.ordinal_range();
+        let original_range = operation.map_or_else(
+            || range_of_pods_and_pvcs(set, snapshot),
+            |operation| operation.memo.original_ordinal_range,
+        );
+        let is_galera = match Topology::from_snapshot(snapshot) {
+            Topology::Galera => true,
+            Topology::Unknown { .. } => operation.is_none_or(|operation| match &operation.task {
+                Task::PhysicalRestore(replacing) => replacing.is_galera(),
+                Task::StagedRestore(restore) => restore.is_galera,
+                Task::InPlaceRestore(restore) => restore.originally_writable_servers.len() > 1,
+                _ => operation.goal.is_galera_only(),
+            }),
+            _ => false,
+        };
+        let has_primary = GaleraComponents::from_snapshot(snapshot).has_primary();
+
+        let progress = operation.and_then(|operation| operation.task.bootstrap_progress());
+        if let Some(operation) = operation
+            && let Some(bootstrap_node) = operation.task.bootstrap_node()
+            && let Some(pod) = member_pod(snapshot, bootstrap_node.ordinal)
+            && pod.name == bootstrap_pod_name(bootstrap_node.ordinal)
+        {
+            let borrowed_host =
+                progress.and_then(|progress| progress.recovery.borrowed_host_name_ordinal);
+            let all_joiners_range =
+                ordinals_joining_bootstrap_pod(&operation.memo, bootstrap_node, borrowed_host);
+            if has_primary {
+                // The other members must have the data before the bootstrap pod is deleted.
+                if current_range != all_joiners_range {
+                    self.push_ordinal_range_patch(all_joiners_range);
+                }
+                self.push_plugin_command(&["wait", name, "--for=synced"]);
+            }
+            self.commands.push(NextCommand::delete_pods([&pod.name]));
+        }
+
+        // After an unclear trial, the start program waits until all members run, and then
+        // bootstraps one of them itself.
+        if !has_primary
+            && operation.is_some_and(|operation| {
+                matches!(
+                    operation.task.startup_test_result(),
+                    Some(BootstrapTestResult::Inconclusive(_))
+                )
+            })
+        {
+            return self.push_ordinal_range_patch(original_range);
+        }
+
+        if is_galera && !has_primary {
+            let no_recovery = RecoveryProgress::default();
+            let recovery = progress.map_or(&no_recovery, |progress| &progress.recovery);
+            if let Some(operation) = operation
+                && let Some(node) = operation.task.bootstrap_node()
+                && requires_template_change(snapshot, &operation.memo, recovery, node.ordinal)
+            {
+                self.push_change(SpecChange::Edit);
+            }
+            if current_range.replicas == 0 && current_range.start() != original_range.start() {
+                current_range.first = original_range.first;
+                self.push_ordinal_range_patch(current_range);
+            }
+            let members = original_range.replicas.to_string();
+            let operator_bootstraps = manager::operator_handles_bootstrap(snapshot);
+            return match current_range.replicas {
+                0 if has_stop_record => self.push_plugin_command(&["start", name]),
+                0 if !operator_bootstraps => {
+                    self.push_plugin_command(&["galera", "recover", name, "--replicas", &members]);
+                }
+                _ => {
+                    if current_range != original_range && !operator_bootstraps {
+                        self.push_ordinal_range_patch(original_range);
+                    }
+                    self.push_plugin_command(&["galera", "recover", name]);
+                }
+            };
+        }
+
+        if current_range != original_range
+            && !operation.is_some_and(|operation| operation.goal == Goal::Scale)
+        {
+            self.push_ordinal_range_patch(original_range);
+        }
+    }
+
+    /// Adds the command that lets clients write again after an interrupted switchover.
+    fn push_command_to_restore_writes(&mut self, operation: &Operation) {
+        let snapshot = self.snapshot;
+        let name = snapshot.target.name.as_str();
+        if let Some(primary_move) = operation.task.primary_move()
+            && operation.blocked_writes_warning(snapshot).is_some()
+        {
+            let intended_primary = if primary_move.has_begun_promotion {
+                primary_move.to
+            } else {
+                primary_move.from
+            };
+            self.push_plugin_command(&[
+                "sql",
+                name,
+                "--on",
+                &snapshot.pod_name(intended_primary),
+                "--write",
+                "-e",
+                "SET GLOBAL read_only=OFF",
+            ]);
+        }
+    }
+
+    fn push_in_place_commands(&mut self, restore: &InPlaceRestore) {
+        let name = self.snapshot.target.name.as_str();
+        let pods = self
+            .snapshot
+            .pod_names(restore.servers_still_read_only(self.snapshot));
+        let on_each =
+            |sql: &str| Vec::from_iter(pods.iter().map(|it| NextCommand::sql_write(name, it, sql)));
+
+        if restore.stops_privileged_writers {
+            self.commands.extend(on_each("SET GLOBAL tx_read_only=OFF"));
+        }
+        let saved = restore.pre_restore_dump.as_ref();
+        if restore.is_partly_loaded() && saved.is_some_and(|it| it.file_info.is_some()) {
+            self.push_plugin_command(&["restore", name, "--from", &restore.pre_restore_dump_path]);
+        }
+        self.commands.extend(on_each("SET GLOBAL read_only=OFF"));
+        if restore.stops_privileged_writers {
+            self.commands.extend(on_each(&end_sessions_sql("TRUE")));
+        }
+    }
+
+    /// Adds the commands that finish the operation's own work, and restore changed settings other
+    /// than `replicas` and `ordinals.start`.
+    fn push_commands_to_restore_settings(&mut self, operation: &Operation) {
+        let snapshot = self.snapshot;
+        let set = self.snapshot.target_workload();
+        let name = snapshot.target.name.as_str();
+
+        if let Some((_, to)) = operation
+            .started_steps
+            .iter()
+            .find_map(|step| step.action.old_and_new_rollout())
+        {
+            self.push_plugin_command(&["upgrade", name, "--image", &to.image]);
+        }
+
+        for hold in operation.task.server_holds() {
+            self.commands.extend(hold.manual_release(snapshot));
+        }
+        match &operation.task {
+            Task::Rebuild(rebuild) => {
+                self.push_plugin_command(&["rebuild", &snapshot.pod_name(rebuild.ordinal)]);
+            }
+            Task::MovePvc(moving) => self.commands.extend(moving.manual_release(snapshot)),
+            Task::RebuildReplica(renewed) => self.push_rebuild_commands(renewed, operation),
+            Task::InPlaceRestore(restoring) => self.push_in_place_commands(restoring),
+            Task::StagedRestore(restore) => {
+                if restore.is_swapping && restore.is_galera {
+                    let reveal = manual_reveal_sql(&restore.job.scope);
+                    self.push_plugin_command(&["sql", name, "--write", "-e", &reveal]);
+                }
+                let query = format!(
+                    "SHOW DATABASES LIKE '{}%'",
+                    restore.job.scope.control_database
+                );
+                self.push_plugin_command(&["sql", name, "-e", &query]);
+            }
+            Task::Scale(scale) => {
+                self.push_plugin_command(&[
+                    "scale",
+                    name,
+                    "--replicas",
+                    &scale.desired_replicas.to_string(),
+                ]);
+            }
+            _ => {}
+        }
+
+        if operation.memo.was_pvc_retention_delete && !set.deletes_claims_when_scaled {
+            self.push_change(SpecChange::Merge(
+                json!({"persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}),
+            ));
+        }
+        if operation
+            .memo
+            .original_operator_settings
+            .as_ref()
+            .is_some_and(|before| !before.is_suspended)
+            && manager::operator_settings(snapshot).is_some_and(|now| now.is_suspended)
+        {
+            self.push_plugin_command(&["unsuspend", name]);
+        }
+    }
+}
+
+impl ManualCommandList<'_> {
+    /// Adds the commands that finish an interrupted replica rebuild. They remove the finalizer that
+    /// keeps the pod from restarting. The finalizer stays if the pod's data may be only partly
+    /// replaced.
+    fn push_rebuild_commands(&mut self, rebuild: &ReplicaRebuild, operation: &Operation) {
+        let pod = self.snapshot.pod_name(rebuild.ordinal);
+        let is_replacing_data = !rebuild.lost_pvc_uids.is_empty()
+            || operation
+                .started_steps
+                .iter()
+                .any(|step| matches!(step.action, Action::ReplaceDataWithCopy { .. }));
+
+        if is_hold_requested(self.snapshot, rebuild.ordinal)
+            && (rebuild.is_data_replaced || !is_replacing_data)
+        {
+            self.commands
+                .push(release_command(self.snapshot, rebuild.ordinal));
+        }
+        if !rebuild.is_data_replaced {
+            self.push_plugin_command(&["rebuild", &pod]);
+        }
+    }
+}
+
+/// The range of ordinals that have a pod or a PVC.
+fn range_of_pods_and_pvcs(set: &Workload, snapshot: &Snapshot) -> OrdinalRange {
+    let claims = snapshot
+        .known_claims()
+        .filter_map(|claim| set.ordinal_with_data_in(claim));
+    let ordinals: BTreeSet<Ordinal> = claims.chain(set.desired_ordinals()).collect();
+
+    let start = ordinals.first().map_or(set.start_ordinal, |first| {
+        first.number().min(set.start_ordinal)
+    });
+    OrdinalRange {
+        first: set.ordinal(start),
+        replicas: ordinals
+            .last()
+            .map_or(set.replicas, |last| last.number() + 1 - start),
+    }
+}

@@ -1,0 +1,418 @@
+//! The operation that the user requests, and the decision whether it begins.
+
+use diagnose::galera::signs::has_signs_of_galera;
+use diagnose::passwords::limited_account::refuse_unconverted_upgrade;
+use diagnose::refusal::loss_token::DataLossToken;
+use diagnose::verdict::replaced_volumes::check_start_on_new_volumes;
+use diagnose::volumes::pod_loss::unmovable_refusal;
+use model::cluster::snapshot::Snapshot;
+use model::fact::Why;
+use model::kubernetes::other_controllers::OtherControllers;
+use model::names::Ordinal;
+use model::volumes::quantity::Quantity;
+
+use diagnose::galera::stop_record::ClusterStopRecord;
+use diagnose::manager::max_scale;
+use diagnose::operation::goal::Goal;
+use diagnose::pvc::removed_replicas::replicas_without_own_data;
+use diagnose::volumes::data_location::DataLocation;
+
+use super::give_up::commands_to_complete;
+use super::journal::Operation;
+use super::task::Task;
+use crate::checks::preflight::{self, PreflightRequest};
+use crate::decision::action::Action;
+use crate::decision::begin_decision::BeginDecision;
+use crate::decision::memo::Memo;
+use crate::galera::{chosen_bootstrap_node, recover, start, stop};
+use crate::operator::failover::begin_failover_around_operator;
+use crate::operator::scale::begin_operator_scale;
+use crate::operator::scale::suspended::begin_suspended_scale;
+use crate::operator::suspension;
+use crate::passwords::begin::{PasswordMode, PasswordRequest};
+use crate::pvc::relocate::begin::MoveRequest;
+use crate::pvc::{expand, prune};
+use crate::repair::begin::RepairRequest;
+use crate::repair::running::TableRepairRequest;
+use crate::replication::switchover;
+use crate::replication::switchover::{SwitchoverRequest, failover};
+use crate::restore::physical::{PhysicalRestore, PhysicalRestoreRequest};
+use crate::rolling::restart;
+use crate::stop_start::start::{StartServers, other_size_refusal};
+use crate::stop_start::stop::StopServers;
+use crate::upgrade;
+use crate::{operator_settings, rebuild, restore, scale};
+
+/// A command that begins an operation, with its arguments.
+#[derive(Clone, Debug)]
+pub enum Intent {
+    Stop,
+    /// With the number of servers, if the user has given it.
+    Start(Option<u32>),
+    Recover(chosen_bootstrap_node::RecoveryRequest),
+    Rebuild(rebuild::RebuildRequest),
+    Scale(scale::ScaleRequest),
+    Suspend,
+    Unsuspend,
+    Upgrade(upgrade::UpgradeRequest),
+    /// Restarts one pod, or all pods if `None`.
+    Restart(Option<Ordinal>),
+    Switchover(SwitchoverRequest),
+    Failover(failover::FailoverRequest),
+    LogicalRestore(Box<restore::RestoreRequest>),
+    PhysicalRestore(Box<PhysicalRestoreRequest>),
+    /// Deletes leftover PVCs, with the data loss that the user accepts.
+    PrunePvcs(Option<DataLossToken>),
+    ExpandPvcs(Quantity),
+    MovePvc(Box<MoveRequest>),
+    RepairStart(Box<RepairRequest>),
+    RepairTables(TableRepairRequest),
+    ChangePasswords(Box<PasswordRequest>),
+}
+
+impl Intent {
+    #[must_use]
+    pub const fn goal(&self) -> Goal {
+        match self {
+            Self::Stop => Goal::Stop,
+            Self::Start(_) => Goal::Start,
+            Self::Recover(request) if request.bootstrap_choice.is_some() => Goal::Bootstrap,
+            Self::Recover(_) => Goal::Recover,
+            Self::Rebuild(_) => Goal::Rebuild,
+            Self::Scale(_) => Goal::Scale,
+            Self::Suspend => Goal::Suspend,
+            Self::Unsuspend => Goal::Unsuspend,
+            Self::Upgrade(_) => Goal::Upgrade,
+            Self::Restart(_) => Goal::Restart,
+            Self::Switchover(_) => Goal::Switchover,
+            Self::Failover(_) => Goal::Failover,
+            Self::LogicalRestore(_) => Goal::LogicalRestore,
+            Self::PhysicalRestore(_) => Goal::PhysicalRestore,
+            Self::PrunePvcs(_) => Goal::PrunePvcs,
+            Self::ExpandPvcs(_) => Goal::ExpandPvcs,
+            Self::MovePvc(_) => Goal::MovePvc,
+            Self::RepairStart(_) | Self::RepairTables(_) => Goal::Repair,
+            Self::ChangePasswords(request) if matches!(request.mode, PasswordMode::Reset) => {
+                Goal::ResetPassword
+            }
+            Self::ChangePasswords(_) => Goal::RotatePassword,
+        }
+    }
+
+    /// The pod that the command targets, if it targets a single one.
+    #[must_use]
+    pub fn target_ordinal(&self) -> Option<Ordinal> {
+        match self {
+            Self::Recover(request) => request
+                .bootstrap_choice
+                .as_ref()
+                .map(|choice| choice.ordinal),
+            Self::Rebuild(request) => Some(request.ordinal),
+            Self::Restart(only) => *only,
+            _ => None,
+        }
+    }
+
+    /// The desired number of members, if the command scales the cluster.
+    #[must_use]
+    pub const fn desired_members(&self) -> Option<u32> {
+        match self {
+            Self::Scale(request) => Some(request.replicas),
+            _ => None,
+        }
+    }
+
+    /// The command with its arguments, as the user types it.
+    #[must_use]
+    pub fn command_line(&self, set_name: &str) -> String {
+        let subject = match (self, self.target_ordinal()) {
+            (Self::Restart(_), Some(ordinal)) => {
+                format!("{set_name} --pod {}", ordinal.name())
+            }
+            (_, Some(ordinal)) => ordinal.name(),
+            (_, None) => set_name.to_owned(),
+        };
+
+        let flags = match self {
+            Self::Start(Some(replicas)) => format!(" --replicas {replicas}"),
+            Self::Rebuild(request) if request.needs_new_volume => " --new-volume".to_owned(),
+            Self::Stop
+            | Self::Start(_)
+            | Self::Suspend
+            | Self::Unsuspend
+            | Self::Rebuild(_)
+            | Self::Restart(_) => String::new(),
+            Self::Recover(request) => request.command_flags(),
+            Self::Scale(request) => request.command_line_flags(),
+            Self::Upgrade(request) => request.command_line_flags(),
+            Self::Switchover(request) => request.command_line_flags(),
+            Self::Failover(request) => request.command_line_flags(),
+            Self::LogicalRestore(request) => request.backup_selection_flags.clone(),
+            Self::PhysicalRestore(request) => request.command_line_flags(),
+            Self::PrunePvcs(accepted) => accepted.as_ref().map_or_else(String::new, |loss| {
+                format!(" --accept-data-loss={}", loss.0)
+            }),
+            Self::MovePvc(request) => request.target.flags(),
+            Self::ExpandPvcs(size) => format!(" --size {size}"),
+            Self::ChangePasswords(request) => request.flags(),
+            Self::RepairStart(request) => request.flags.clone(),
+            Self::RepairTables(request) => request.flags.clone(),
+        };
+
+        format!("{} {subject}{flags}", self.goal().command_name())
+    }
+
+    /// Whether this command may replace an unfinished operation. A PVC prune or expansion can
+    /// generally be replaced. If no client holds the lock, an upgrade can also be replaced by an
+    /// upgrade to another image. Likewise, a failover that has not promoted a server yet can be
+    /// replaced by another failover. An operation on pods never delays a failover.
+    #[must_use]
+    pub fn can_replace(&self, unfinished: &Operation) -> bool {
+        let supersedes = match (self, &unfinished.task) {
+            (Self::Upgrade(request), _) => {
+                request.image.is_some() && unfinished.goal == Goal::Upgrade
+            }
+            // It starts the servers itself, and takes over the stop record.
+            (Self::PhysicalRestore(_), Task::StartServers(_)) => true,
+            _ if self.goal().repairs_start() => unfinished.yields_to_repair(),
+            (Self::Failover(_), Task::Switchover(old)) => old.is_failover_before_promotion(),
+            _ => false,
+        };
+
+        // A scheduled prune does not end an expansion that is running.
+        let has_priority = !self.goal().is_preemptible()
+            || self.goal() == unfinished.goal
+            || unfinished.lock_holder.is_none();
+        (unfinished.goal.is_preemptible() && has_priority)
+            || (self.goal() == Goal::Failover && unfinished.yields_to_failover())
+            || unfinished.can_be_suspended_for(self.goal())
+            || (supersedes && unfinished.lock_holder.is_none() && !unfinished.is_aborting)
+    }
+
+    /// This command, with what it has to know about the operation that it replaces. `unfinished`
+    /// is that operation, with the name of the StatefulSet in whose journal it is.
+    #[must_use]
+    pub fn replacing(&self, unfinished: Option<&(String, Operation)>, snapshot: &Snapshot) -> Self {
+        let mut intent = self.clone();
+        if let Self::Upgrade(request) = &mut intent {
+            request.attempted_version =
+                unfinished.and_then(|(_, it)| it.as_upgrade()?.newest_version());
+        }
+        if let Self::Failover(request) = &mut intent
+            && let Some((set, operation)) = unfinished
+            && operation.yields_to_failover()
+        {
+            let mut newest_first = operation.started_steps.iter().rev();
+            let added_member = newest_first.find_map(|step| match step.action {
+                Action::CreatePvcs { ordinal, .. } => Some(ordinal),
+                _ => None,
+            });
+            request.interrupted_operation = Some(failover::InterruptedOperation {
+                goal: operation.goal,
+                added_member,
+                remaining_commands: commands_to_complete(snapshot, set, operation),
+            });
+        }
+        intent
+    }
+
+    /// Decides from the first snapshot whether the operation begins. If it does, the result holds
+    /// the initial state to store in the journal.
+    ///
+    /// # Errors
+    /// Required information about the cluster could not be read.
+    pub fn decide_begin(
+        &self,
+        snapshot: &Snapshot,
+        controllers: &OtherControllers,
+        stop_record: Option<&ClusterStopRecord>,
+    ) -> Result<BeginDecision<Task>, Why> {
+        let goal = self.goal();
+        if let Self::RepairStart(request) = self
+            && let Some(refusal) = request.referral()
+        {
+            return Ok(BeginDecision::Refuse(refusal.clone()));
+        }
+        if let Self::MovePvc(request) = self
+            && let Some(refusal) = request
+                .refusal
+                .clone()
+                .or_else(|| unmovable_refusal(snapshot))
+        {
+            return Ok(BeginDecision::Refuse(refusal));
+        }
+        let member_count_from_user = match self {
+            Self::Recover(request) => request.member_count_from_user,
+            Self::PhysicalRestore(request) => request.member_count,
+            Self::Start(replicas) => *replicas,
+            _ => None,
+        };
+        let command_line = self.command_line(&snapshot.target.name);
+        let preflight_request = PreflightRequest {
+            goal,
+            target_ordinal: self.target_ordinal(),
+            desired_member_count: self.desired_members(),
+            member_count_from_user,
+
+            only_scales: matches!(goal, Goal::Stop | Goal::Start)
+                && !has_signs_of_galera(snapshot, stop_record),
+            keeps_pods: matches!(self, Self::RepairTables(_))
+                || matches!(self, Self::ChangePasswords(request) if request.keeps_pods()),
+            command_line,
+        };
+
+        if let Some(refusal) =
+            preflight::run_shared_preflight_checks(&preflight_request, snapshot, controllers)
+        {
+            return Ok(BeginDecision::Refuse(refusal));
+        }
+
+        let mut decision = self.begin_procedure(snapshot, controllers, stop_record)?;
+        if let (Self::Upgrade(request), BeginDecision::Begin(..)) = (self, &decision)
+            && let Some(image) = &request.image
+            && let Some(refusal) = refuse_unconverted_upgrade(snapshot, image)
+        {
+            return Ok(BeginDecision::Refuse(refusal));
+        }
+        if goal == Goal::Scale {
+            decision = decision.map_memo(|memo| Memo {
+                replicas_without_own_data: replicas_without_own_data(snapshot),
+                ..memo
+            });
+        }
+        if matches!(goal, Goal::LogicalRestore | Goal::PhysicalRestore) {
+            decision = decision.map_memo(|memo| Memo {
+                data_locations: DataLocation::of_members(
+                    snapshot,
+                    memo.original_ordinal_range,
+                    goal == Goal::PhysicalRestore,
+                    None,
+                ),
+                ..memo
+            });
+        }
+        // Staging changes no setting that the operator would revert.
+        let is_staged = matches!(decision, BeginDecision::Begin(_, Task::StagedRestore(_)));
+        Ok(if goal.suspends_operator() && !is_staged {
+            decision.map_memo(|memo| operator_settings::with_operator_settings(snapshot, memo))
+        } else {
+            decision
+        })
+    }
+
+    fn begin_procedure(
+        &self,
+        snapshot: &Snapshot,
+        controllers: &OtherControllers,
+        stop_record: Option<&ClusterStopRecord>,
+    ) -> Result<BeginDecision<Task>, Why> {
+        let is_without_galera = !has_signs_of_galera(snapshot, stop_record);
+        Ok(match self {
+            Self::Stop
+                if is_without_galera
+                    && (snapshot.desired_member_count() > 0 || !snapshot.members.is_empty()) =>
+            {
+                StopServers::begin(snapshot, stop_record)?
+                    .map(|stop| Task::StopServers(Box::new(stop)))
+            }
+            Self::Start(_)
+                if let Some(refusal) =
+                    check_start_on_new_volumes(snapshot, stop_record.map(|it| it.stopped_at)) =>
+            {
+                BeginDecision::Refuse(refusal)
+            }
+            Self::Start(replicas) if is_without_galera => {
+                StartServers::begin(snapshot, stop_record, *replicas)?
+                    .map(|start| Task::StartServers(Box::new(start)))
+            }
+            Self::Stop => {
+                stop::begin_stop(snapshot, stop_record)?.map(|stop| Task::Stop(Box::new(stop)))
+            }
+            Self::Start(replicas) => {
+                if let Some(refusal) = stop_record.and_then(|it| {
+                    other_size_refusal(
+                        &snapshot.target.name,
+                        it.original_ordinals.replicas,
+                        *replicas,
+                    )
+                }) {
+                    return Ok(BeginDecision::Refuse(refusal));
+                }
+                start::begin_start(snapshot, stop_record)?.map(|start| Task::Start(Box::new(start)))
+            }
+            Self::Recover(request) => recover::begin_recovery(request, snapshot, stop_record)?
+                .map(|recover| Task::Recover(Box::new(recover))),
+            Self::Suspend => {
+                suspension::begin_suspend_or_unsuspend(Goal::Suspend, snapshot, stop_record)?
+                    .map(|()| Task::Suspend(suspension::SuspendOperator))
+            }
+            Self::Unsuspend => {
+                suspension::begin_suspend_or_unsuspend(Goal::Unsuspend, snapshot, stop_record)?
+                    .map(|()| Task::Unsuspend(suspension::UnsuspendOperator))
+            }
+            Self::Rebuild(request) => match rebuild::not_a_member_refusal(request, snapshot) {
+                Some(refusal) => BeginDecision::Refuse(refusal),
+                None => match rebuild::replica::begin_replica_rebuild(request, snapshot)? {
+                    Some(decision) => decision.map(Task::RebuildReplica),
+                    None => rebuild::begin_galera_rebuild(request, snapshot)?.map(Task::Rebuild),
+                },
+            },
+            Self::Scale(request) => begin_scale_task(request, snapshot)?,
+            Self::Upgrade(request) => {
+                match max_scale::upgrade_refusal(snapshot, request.image.as_deref()) {
+                    Some(refusal) => BeginDecision::Refuse(refusal),
+                    None => upgrade::begin_upgrade(request, snapshot)?
+                        .map(|upgrade| Task::Upgrade(Box::new(upgrade))),
+                }
+            }
+            Self::Restart(only) => restart::begin_restart(*only, snapshot)?.map(Task::Restart),
+            Self::Switchover(request) => switchover::begin_switchover(request, snapshot)?
+                .map(|switchover| Task::Switchover(Box::new(switchover))),
+            Self::Failover(request) => begin_failover_around_operator(request, snapshot)?
+                .map(|switchover| Task::Switchover(Box::new(switchover))),
+            Self::PhysicalRestore(request) => {
+                PhysicalRestore::begin(request, snapshot, stop_record)?
+                    .map(|procedure| Task::PhysicalRestore(Box::new(procedure)))
+            }
+            Self::PrunePvcs(accepted) => {
+                prune::begin_prune(accepted.as_ref(), snapshot, controllers, stop_record)?
+                    .map(|procedure| Task::PrunePvcs(Box::new(procedure)))
+            }
+            Self::MovePvc(request) => request
+                .begin(snapshot)
+                .map(|it| Task::MovePvc(Box::new(it))),
+            Self::ExpandPvcs(size) => expand::begin_expand(size, snapshot)?
+                .map(|procedure| Task::ExpandPvcs(Box::new(procedure))),
+            Self::RepairStart(request) => request
+                .begin(snapshot)
+                .map(|it| Task::RepairStart(Box::new(it))),
+            Self::RepairTables(request) => request
+                .begin(snapshot)?
+                .map(|it| Task::RepairTables(Box::new(it))),
+            Self::ChangePasswords(request) => request
+                .begin(snapshot)
+                .map(|it| Task::ChangePasswords(Box::new(it))),
+            Self::LogicalRestore(request) => {
+                restore::begin_logical_restore(request, snapshot).map(Task::from)
+            }
+        })
+    }
+}
+
+fn begin_scale_task(
+    request: &scale::ScaleRequest,
+    snapshot: &Snapshot,
+) -> Result<BeginDecision<Task>, Why> {
+    if let Some(refusal) = scale::scale_request_refusal(request, snapshot) {
+        return Ok(BeginDecision::Refuse(refusal));
+    }
+
+    let as_task = |scale| Task::Scale(Box::new(scale));
+    if let Some(decision) = begin_suspended_scale(request, snapshot)? {
+        return Ok(decision.map(as_task));
+    }
+    Ok(match begin_operator_scale(request, snapshot)? {
+        Some(decision) => decision.map(Task::OperatorScale),
+        None => scale::begin_scale(request, snapshot)?.map(as_task),
+    })
+}

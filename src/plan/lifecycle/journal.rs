@@ -1,0 +1,689 @@
+//! The journal of one cluster: the current operation, who carries it out, its progress, and earlier
+//! operations.
+//!
+//! The journal is also the lock: each step begins with a write to it, which fails if another client
+//! has written since (safety E1).
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use model::cluster::journal_summary::RemovedReplicas;
+use model::cluster::snapshot::Snapshot;
+use model::kubernetes::gitops::record::GitOpsRecord;
+use model::kubernetes::{UpdateStrategy, Workload};
+use model::names::Ordinal;
+
+use diagnose::evidence::wait_reason::WaitReason;
+use diagnose::galera::stop_record::ClusterStopRecord;
+use diagnose::operation::goal::{Goal, GoalEffect};
+use diagnose::pvc::removed_replicas::record_removed_replicas;
+
+use super::task::Task;
+use crate::decision::action::Action;
+use crate::decision::action_results::ActionResults;
+use crate::decision::memo::{Memo, VolumeReadResults};
+use crate::decision::{Plan, StartedStep, Step, StepId};
+use crate::galera::recover::RecoverProcedure;
+use crate::operator::failover::operator_remark;
+use crate::procedure::Procedure;
+use crate::rolling::termination;
+use crate::upgrade::Upgrade;
+
+/// The maximum number of finished operations in the history.
+pub(crate) const HISTORY_LIMIT: usize = 10;
+
+/// The stored state of a cluster's operations: the current operation, how the cluster was stopped,
+/// and the finished operations.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Journal {
+    /// The uid of the StatefulSet. A new StatefulSet with the same name is a different cluster.
+    #[serde(rename = "setUid")]
+    pub stateful_set_uid: String,
+    #[serde(rename = "current")]
+    pub current_operation: Option<Operation>,
+    /// An operation that waits for the current one to repair the cluster.
+    #[serde(skip)]
+    pub suspended_operation: Option<Box<Operation>>,
+    /// What `stop` saved about the cluster, so that `start` can bring it back.
+    #[serde(rename = "stopped")]
+    pub stop_record: Option<ClusterStopRecord>,
+    /// Finished operations, the latest first.
+    #[serde(default)]
+    pub history: Vec<FinishedOperation>,
+    /// The server that the most recent promotion targeted. Stored separately because old entries
+    /// drop out of the history.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "primary")]
+    pub last_promotion_target: Option<Ordinal>,
+    /// When that promotion began. Of the journals of peer StatefulSets, the newest counts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "promoted")]
+    pub last_promotion_at: Option<Timestamp>,
+    /// The other StatefulSets of the cluster when the last operation began.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(rename = "peers")]
+    pub peer_set_names: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "removed")]
+    pub removed_replicas: Option<RemovedReplicas>,
+    #[serde(skip)]
+    pub gitops: GitOpsRecord,
+}
+
+/// An operation that is not finished.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Operation {
+    pub goal: Goal,
+    /// Whether the operation is being aborted.
+    #[serde(default)]
+    #[serde(rename = "aborting")]
+    pub is_aborting: bool,
+    /// The client that carries out the operation. `None`: the lock was released, and any client may
+    /// resume at once.
+    #[serde(rename = "holder")]
+    pub lock_holder: Option<LockHolder>,
+    /// A counter that the lock holder increments with every journal write. It shows other clients
+    /// that the holder is alive, without relying on clocks.
+    #[serde(rename = "beat")]
+    pub heartbeat_counter: u64,
+    /// Whether the client that holds the lock has been asked to stop after its current step.
+    #[serde(default)]
+    #[serde(rename = "stopAsked")]
+    pub is_stop_requested: bool,
+    #[serde(rename = "started")]
+    pub started_at: Timestamp,
+    #[serde(rename = "renewed")]
+    pub lock_renewed_at: Timestamp,
+    /// The plan that the user confirmed.
+    #[serde(rename = "plan")]
+    pub confirmed_plan: Plan,
+    pub memo: Memo,
+    pub task: Task,
+    #[serde(default)]
+    #[serde(rename = "begun")]
+    pub started_steps: Vec<StartedStep>,
+}
+
+/// The client that holds the lock on an operation and carries it out.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct LockHolder {
+    /// The user and host of the client, as `user@host`, for messages.
+    #[serde(rename = "who")]
+    pub user_at_host: String,
+    /// An id that distinguishes this run of the plugin from all others.
+    #[serde(rename = "session")]
+    pub session_id: String,
+}
+
+impl Operation {
+    /// The pod that the operation targets, if the command names a single pod.
+    #[must_use]
+    pub fn target_ordinal(&self) -> Option<Ordinal> {
+        self.task.target_ordinal()
+    }
+
+    pub(super) fn as_upgrade(&self) -> Option<&Upgrade> {
+        if let Task::Upgrade(upgrade) = &self.task {
+            Some(upgrade)
+        } else {
+            None
+        }
+    }
+
+    /// Whether this is the procedure for a plain StatefulSet, which knows nothing of the suspended
+    /// mariadb-operator.
+    #[must_use]
+    pub(crate) const fn suspends_operator_around_procedure(&self) -> bool {
+        matches!(self.goal, Goal::Scale | Goal::Failover)
+            && self.memo.original_operator_settings.is_some()
+    }
+
+    /// Whether the operation has not yet started any step that changes the cluster.
+    #[must_use]
+    pub fn has_changed_nothing(&self) -> bool {
+        !self
+            .started_steps
+            .iter()
+            .any(|step| step.action.properties().counts_as_cluster_change)
+    }
+
+    /// Checks that the cluster was stable between two snapshots, so that the operation's next step
+    /// may run. Both snapshots must call for that step.
+    ///
+    /// # Errors
+    /// A message for the user that says what the operation is still waiting for.
+    pub fn verify_stable_between(
+        &self,
+        first: &Snapshot,
+        second: &Snapshot,
+    ) -> Result<(), WaitReason> {
+        self.task
+            .verify_stable_between_snapshots(first, second, self.is_aborting)
+    }
+
+    /// The step that withdraws a change that Kubernetes or the operator has not acted on within the
+    /// time limit.
+    #[must_use]
+    pub fn revert_after_timeout(&self, snapshot: &Snapshot) -> Option<Step> {
+        self.task
+            .revert_after_timeout(snapshot, &self.memo, &self.started_steps)
+    }
+
+    /// Whether the operation is a switchover or a failover, or is in the middle of one.
+    #[must_use]
+    pub fn moves_primary(&self) -> bool {
+        matches!(self.task, Task::Switchover(_)) || self.task.primary_move().is_some()
+    }
+
+    /// Whether clients cannot write during a part of the operation.
+    #[must_use]
+    pub fn interrupts_writes(&self) -> bool {
+        self.task.interrupts_writes()
+    }
+
+    /// Returns the steps that let clients write again if the operation is interrupted.
+    #[must_use]
+    pub fn steps_to_restore_writes(&self, snapshot: &Snapshot) -> Vec<Step> {
+        self.task
+            .steps_to_restore_writes(snapshot, &self.started_steps)
+    }
+
+    /// Records the details of `snapshot` that the operation needs but later snapshots may no longer
+    /// show. Returns whether anything new was recorded for the journal.
+    pub fn record_observations(&mut self, snapshot: &Snapshot) -> bool {
+        let previous_task = self.task.clone();
+        self.task.record_observations(snapshot);
+        let has_new_termination = self.task.measures_pod_termination()
+            && termination::record_terminations(&mut self.memo.pod_terminations, snapshot);
+        self.record_bound_volumes(snapshot) || has_new_termination || self.task != previous_task
+    }
+
+    /// The remarks that are printed when the operation ends.
+    #[must_use]
+    pub fn final_remarks(&self, snapshot: &Snapshot) -> Vec<String> {
+        let task_remarks = self.task.final_remarks(snapshot);
+        let operator_remark = match &self.task {
+            Task::Switchover(failover) => operator_remark(snapshot, &self.memo, failover),
+            _ => None,
+        };
+        termination::pod_shutdown_time_remark(&self.memo)
+            .into_iter()
+            .chain(task_remarks)
+            .chain(
+                self.task
+                    .bootstrap_progress()
+                    .filter(|it| it.has_bootstrapped)
+                    .and_then(|it| it.volume_passwords.final_remark(&snapshot.target.name)),
+            )
+            .chain(operator_remark)
+            .collect()
+    }
+
+    /// The warning to print if the command ends while no client can write.
+    #[must_use]
+    pub fn blocked_writes_warning(&self, snapshot: &Snapshot) -> Option<String> {
+        self.task
+            .blocked_writes_warning(snapshot, &self.started_steps)
+    }
+
+    /// The description of a step, for messages. Falls back to the id if the step is not in the
+    /// confirmed plan.
+    #[must_use]
+    pub fn describe_step(&self, id: &StepId) -> String {
+        self.confirmed_plan
+            .steps
+            .iter()
+            .find(|step| step.id == *id)
+            .map_or_else(|| id.to_string(), |step| step.description.full.clone())
+    }
+
+    /// Whether a failover may end this operation, even while a client carries it out. That client
+    /// stops at its next write to the journal, which precedes every step. The exception is a client
+    /// that may be promoting a server right now.
+    #[must_use]
+    pub(crate) fn yields_to_failover(&self) -> bool {
+        let may_be_promoting = self.lock_holder.is_some()
+            && self
+                .task
+                .primary_move()
+                .is_some_and(|primary_move| primary_move.has_begun_promotion);
+        self.goal.effect() == GoalEffect::StopsOrStartsPods && !may_be_promoting
+    }
+
+    /// Whether a command that repairs a failed start may end this operation.
+    #[must_use]
+    pub(crate) fn yields_to_repair(&self) -> bool {
+        match &self.task {
+            Task::Restart(restart) => restart.primary_move().is_none(),
+            // The stop record stays, so that another `start` does the rest.
+            Task::StartServers(_) => true,
+            _ => false,
+        }
+    }
+
+    /// Whether an operation with `goal` may run first. Only its own journal can complete or revert half a
+    /// restore, so that must not be given up. A cluster that is down runs no step of it.
+    #[must_use]
+    pub(crate) fn can_be_suspended_for(&self, goal: Goal) -> bool {
+        let is_swapping = matches!(&self.task, Task::StagedRestore(it) if it.is_swapping);
+        self.goal == Goal::LogicalRestore
+            && match goal {
+                Goal::Start | Goal::Recover | Goal::Bootstrap => true,
+                Goal::Repair => self.lock_holder.is_none(),
+                Goal::Rebuild => is_swapping && self.lock_holder.is_none(),
+                _ => false,
+            }
+    }
+
+    /// Whether only its client, which may be dead, keeps it from being suspended.
+    #[must_use]
+    pub fn is_held_against(&self, goal: Goal) -> bool {
+        let unheld = Self {
+            lock_holder: None,
+            ..self.clone()
+        };
+        unheld.can_be_suspended_for(goal) && !self.can_be_suspended_for(goal)
+    }
+
+    /// Whether the operation can still be aborted.
+    #[must_use]
+    pub fn can_abort(&self) -> bool {
+        self.goal.is_preemptible() || !self.started_steps.iter().any(|step| step.is_irreversible)
+    }
+
+    /// Records that `step` begins now, and that all earlier steps are done.
+    pub fn begin_step(&mut self, step: &Step, at: Timestamp) {
+        self.mark_other_steps_done(&step.id);
+        if self
+            .started_steps
+            .last()
+            .is_none_or(|last| last.id != step.id)
+        {
+            // An abort must not restore the state that an emergency step has ended, either.
+            let undoes_earlier_step =
+                self.is_aborting || step.is_emergency || step.undoes_earlier_step;
+            self.started_steps.push(StartedStep {
+                undoes_earlier_step,
+                ..StartedStep::new(step, at)
+            });
+        }
+
+        if let Some((from, to)) = step.action.old_and_new_ordinal_range()
+            && self.memo.is_of_target(to)
+        {
+            self.memo.expected_ordinal_ranges = vec![from, to];
+        }
+        if let Some((from, to)) = step.action.old_and_new_operator_settings() {
+            self.memo.expected_operator_settings = vec![from.clone(), to.clone()];
+        }
+
+        self.task.record_step_start(step, at);
+        if step.is_emergency {
+            self.memo.split_brain_stop_step_id = Some(step.id.clone());
+        }
+    }
+
+    /// Marks every started step as done, except the one with `running_id`.
+    pub(crate) fn mark_other_steps_done(&mut self, running_id: &StepId) {
+        for step in self
+            .started_steps
+            .iter_mut()
+            .filter(|step| step.id != *running_id)
+        {
+            step.is_done = true;
+        }
+    }
+}
+
+/// How an operation ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(feature = "testing", derive(schemars::JsonSchema))]
+pub enum Outcome {
+    Done,
+    Aborted,
+    /// The StatefulSet was deleted before the operation was finished.
+    #[serde(rename = "orphaned")]
+    StatefulSetDeleted,
+    /// The operation was refused or failed, and left nothing to resume or abort.
+    Refused,
+    /// The operation was replaced by another one before it finished.
+    Replaced,
+}
+
+impl Outcome {
+    /// How the operation ended, in a few words.
+    #[must_use]
+    pub const fn describe(self, was_given_up: bool) -> &'static str {
+        match self {
+            _ if was_given_up => "given up",
+            Self::Done => "done",
+            Self::Aborted => "reverted",
+            Self::StatefulSetDeleted => "its workload was deleted",
+            Self::Refused => "refused or failed",
+            Self::Replaced => "replaced by another operation",
+        }
+    }
+}
+
+/// A finished operation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct FinishedOperation {
+    /// `restart` stands for a goal that earlier releases could not read.
+    pub goal: Goal,
+    /// The command, if `goal` does not name it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub command: Option<String>,
+    #[serde(rename = "by")]
+    pub ended_by: String,
+    #[serde(rename = "started")]
+    pub started_at: Timestamp,
+    #[serde(rename = "ended")]
+    pub ended_at: Timestamp,
+    pub outcome: Outcome,
+    #[serde(rename = "steps")]
+    pub step_count: u32,
+    /// The original update strategy of mariadb-operator, to be restored when the rollout completes.
+    /// Set only for an upgrade that paused at a partition.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(rename = "strategy")]
+    pub update_strategy_to_restore: Option<String>,
+    /// Whether the operation was ended by `--give-up`. Its `outcome` is then stored as `aborted`,
+    /// so that older versions of the plugin can read the journal.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(rename = "givenUp")]
+    pub was_given_up: bool,
+    /// Whether the StatefulSet originally had no `updateStrategy.rollingUpdate`. Set only for an
+    /// upgrade that paused at a partition, in a cluster without an operator.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[serde(rename = "noRollingUpdate")]
+    pub lacked_rolling_update_field: bool,
+}
+
+impl FinishedOperation {
+    #[must_use]
+    pub fn command_name(&self) -> &str {
+        self.command.as_deref().unwrap_or(self.goal.command_name())
+    }
+}
+
+impl Journal {
+    /// Makes `operation` the current one of the StatefulSet with this uid.
+    pub fn begin_operation(&mut self, set_uid: &str, operation: Operation) {
+        let user_at_host = operation
+            .lock_holder
+            .as_ref()
+            .map_or("", |holder| &holder.user_at_host);
+        if self.stateful_set_uid == set_uid {
+            let current = &mut self.current_operation;
+            if let Some(mut waiting) = current.take_if(|it| it.can_be_suspended_for(operation.goal))
+            {
+                waiting.lock_holder = None;
+                self.suspended_operation = Some(Box::new(waiting));
+            }
+            self.end_operation(Outcome::Replaced, user_at_host, operation.started_at);
+        } else {
+            // The unfinished operation belongs to a deleted StatefulSet with the same name.
+            self.end_operation(
+                Outcome::StatefulSetDeleted,
+                user_at_host,
+                operation.started_at,
+            );
+            (
+                self.stateful_set_uid,
+                self.stop_record,
+                self.last_promotion_target,
+            ) = (set_uid.to_owned(), None, None);
+            self.suspended_operation = None;
+        }
+
+        self.current_operation = Some(operation);
+    }
+
+    /// The journal for later commands: a suspended operation is current again once the other has ended.
+    #[must_use]
+    pub fn to_stored(&self) -> Self {
+        let mut stored = self.clone();
+        if stored.current_operation.is_none() {
+            stored.current_operation = stored.suspended_operation.take().map(|it| *it);
+        }
+        stored
+    }
+
+    /// Makes a new operation responsible for restoring the settings that an earlier upgrade, or the
+    /// operation that it replaces, left changed.
+    pub(crate) fn inherit_settings_to_restore(&self, memo: &mut Memo, task: &mut Task) {
+        let replaced = self.current_operation.as_ref();
+        if let Some(replaced) = replaced.filter(|old| old.suspends_operator_around_procedure())
+            && memo.original_operator_settings.is_some()
+        {
+            memo.original_operator_settings
+                .clone_from(&replaced.memo.original_operator_settings);
+        }
+
+        if let Some(strategy) =
+            replaced.and_then(|it| it.memo.original_spec_details.overlapping_strategy.as_ref())
+        {
+            memo.original_spec_details
+                .overlapping_strategy
+                .get_or_insert_with(|| strategy.clone());
+        }
+
+        let last_upgrade = self.history.iter().find(|past| past.goal == Goal::Upgrade);
+        memo.original_spec_details.omits_rolling_update |=
+            last_upgrade.is_some_and(|past| past.lacked_rolling_update_field)
+                || self.current_operation.as_ref().is_some_and(|operation| {
+                    operation.memo.original_spec_details.omits_rolling_update
+                });
+
+        let finished_upgrade_strategy =
+            last_upgrade.and_then(|past| past.update_strategy_to_restore.clone());
+        // An unfinished upgrade that this operation replaces has not restored the strategy either.
+        let replaced_upgrade_strategy = self.current_operation.as_ref().and_then(|operation| {
+            operation
+                .as_upgrade()?
+                .original_operator_update_strategy
+                .clone()
+        });
+
+        if let (Task::Upgrade(upgrade), Some(strategy)) = (
+            task,
+            replaced_upgrade_strategy.or(finished_upgrade_strategy),
+        ) {
+            if upgrade.to.partition == 0 {
+                upgrade.to.operator_update_strategy = Some(strategy.clone());
+            }
+            upgrade.original_operator_update_strategy = Some(strategy);
+        }
+    }
+
+    /// Whether an operation with `goal` may still begin, although it was planned when the journal
+    /// was in the state `earlier`. It may if only operations that yield to it have written since.
+    #[must_use]
+    pub fn can_still_begin(&self, goal: Goal, earlier: &Self) -> bool {
+        self.current_operation.as_ref().is_none_or(|operation| {
+            operation.goal.is_preemptible()
+                || (goal == Goal::Failover && operation.yields_to_failover())
+                || operation.can_be_suspended_for(goal)
+        }) && self.history == earlier.history
+    }
+
+    /// Whether the newest operation was an upgrade that ended at a partition, and the rollout is
+    /// still held there.
+    #[must_use]
+    pub fn is_upgrade_paused_at_partition(&self, set: &Workload) -> bool {
+        let has_partition = matches!(set.update_strategy, UpdateStrategy::RollingUpdate { partition } if partition > 0);
+        let last_upgrade = self
+            .history
+            .first()
+            .filter(|past| past.goal == Goal::Upgrade && past.outcome == Outcome::Done);
+        has_partition
+            && set.current_revision != set.update_revision
+            && last_upgrade.is_some()
+            && self.current_operation.is_none()
+    }
+
+    /// Records what the last snapshot of a completed operation proves.
+    pub fn record_completion(&mut self, snapshot: &Snapshot) {
+        let scale = self.current_operation.as_ref();
+        if let Some(scale) = scale.filter(|it| it.goal == Goal::Scale && !it.is_aborting) {
+            let harmless = &scale.memo.replicas_without_own_data;
+            self.removed_replicas = record_removed_replicas(snapshot, harmless);
+        }
+    }
+
+    /// Ends the current operation without completing or reverting it (`--give-up`).
+    pub fn give_up(&mut self, ended_by: &str, at: Timestamp) {
+        self.current_operation
+            .take_if(|operation| operation.goal.is_preemptible());
+        if self.current_operation.is_some() {
+            self.stop_record = self.valid_stop_record().cloned();
+            self.end_operation(Outcome::Aborted, ended_by, at);
+            self.history[0].was_given_up = true;
+        }
+    }
+
+    /// The saved details of how `stop` stopped the cluster. Returns `None` if there are none, or if
+    /// a later bootstrap has made them outdated.
+    #[must_use]
+    pub(crate) fn valid_stop_record(&self) -> Option<&ClusterStopRecord> {
+        let is_outdated = self
+            .current_operation
+            .as_ref()
+            .and_then(|operation| operation.task.bootstrap_progress())
+            .is_some_and(|progress| progress.has_bootstrapped);
+        self.stop_record.as_ref().filter(|_| !is_outdated)
+    }
+
+    /// Ends the current operation and adds it to the history.
+    ///
+    /// A PVC prune or expansion is left out of the history, for two reasons. A scheduled `pvc
+    /// prune` would push out the entry of a paused upgrade, and older versions of the plugin could
+    /// not read such an entry.
+    pub fn end_operation(&mut self, outcome: Outcome, ended_by: &str, at: Timestamp) {
+        let Some(operation) = self
+            .current_operation
+            .take()
+            .filter(|operation| !operation.goal.is_preemptible())
+        else {
+            return;
+        };
+
+        let step_count = u32::try_from(operation.started_steps.len()).unwrap_or(u32::MAX);
+        let paused_upgrade = operation
+            .as_upgrade()
+            .filter(|upgrade| upgrade.to.partition > 0 || outcome == Outcome::Replaced);
+        let lacked_rolling_update_field =
+            paused_upgrade.is_some() && operation.memo.original_spec_details.omits_rolling_update;
+        let update_strategy_to_restore =
+            paused_upgrade.and_then(|upgrade| upgrade.original_operator_update_strategy.clone());
+        let goal = operation.goal;
+        let ended_by = ended_by.to_owned();
+        let started_at = operation.started_at;
+        let past = FinishedOperation {
+            goal: if goal.is_maintenance() {
+                Goal::Restart
+            } else {
+                goal
+            },
+            command: goal
+                .is_maintenance()
+                .then(|| goal.command_name().to_owned()),
+            ended_by,
+            started_at,
+            ended_at: at,
+            outcome,
+            step_count,
+            update_strategy_to_restore,
+            was_given_up: false,
+            lacked_rolling_update_field,
+        };
+
+        self.history.insert(0, past);
+        self.history.truncate(HISTORY_LIMIT);
+    }
+}
+
+impl Journal {
+    /// Records the results of a step that `user_at_host` has carried out.
+    pub fn record_result(
+        &mut self,
+        user_at_host: &str,
+        step: &Step,
+        results: &ActionResults,
+        snapshot: &Snapshot,
+    ) {
+        let Some(operation) = &mut self.current_operation else {
+            return;
+        };
+
+        operation.record_result(&step.action, results, snapshot);
+        match &step.action {
+            Action::RecordStop { stop_record } => {
+                let grastates = match &operation.task {
+                    Task::Stop(stop) => stop.stopped_grastates.clone(),
+                    _ => stop_record.grastates.clone(),
+                };
+                self.stop_record = Some(ClusterStopRecord {
+                    stopped_by: user_at_host.to_owned(),
+                    grastates,
+                    ..(**stop_record).clone()
+                });
+            }
+            Action::RemoveStopRecord => self.stop_record = None,
+            _ => {}
+        }
+    }
+}
+
+impl Operation {
+    /// Discards the elected bootstrap node and the data that was read to elect it. If the operation
+    /// is a `start`, it becomes a recovery.
+    pub(crate) fn discard_election(&mut self, now: Timestamp) {
+        let Some(progress) = self.task.bootstrap_progress_mut() else {
+            return;
+        };
+        progress.discard_election(now);
+        self.memo.volume_read_results = VolumeReadResults::default();
+
+        self.goal = if progress.recovery.bootstrap_choice.is_some() {
+            Goal::Bootstrap
+        } else {
+            Goal::Recover
+        };
+        if let Task::Start(start) = &mut self.task {
+            let progress = std::mem::take(&mut start.progress);
+            self.task = Task::Recover(Box::new(RecoverProcedure { progress }));
+        }
+    }
+
+    fn record_result(&mut self, action: &Action, results: &ActionResults, snapshot: &Snapshot) {
+        let generation = snapshot.target_workload().generation;
+        self.task.record_result(action, results, self.is_aborting);
+        self.memo
+            .volume_read_results
+            .record_result(action, results, generation);
+
+        match action {
+            // From now on, the previous value would mean a change by another client, too.
+            Action::SetOrdinalRange { to, .. } if self.memo.is_of_target(*to) => {
+                self.memo.expected_ordinal_ranges = vec![*to];
+            }
+            Action::SetOperatorSettings { to, .. } => {
+                self.memo.expected_operator_settings = vec![to.clone()];
+            }
+            Action::RecordStop { .. } | Action::RemoveStopRecord => {
+                self.memo.is_stop_record_current = true;
+            }
+            Action::DiscardElection { .. } => self.discard_election(snapshot.taken_at),
+            _ => {}
+        }
+    }
+}
+
+/// The key in the journal's ConfigMap under which an operation is saved when `--give-up` ends it.
+pub const GIVEN_UP_OPERATION_KEY: &str = "givenUp";

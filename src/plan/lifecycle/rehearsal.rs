@@ -1,0 +1,240 @@
+//! Which starts are rehearsed before an operation begins, and what follows from the results.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use diagnose::finding::Verb;
+use diagnose::helper::rehearsal::{RehearsalOutcome, RehearsalRequest};
+use diagnose::manager::edit_options_command;
+use diagnose::manager::has_operator;
+use diagnose::refusal::Refusal;
+use diagnose::rules::operations as rules;
+use model::cluster::member_lookup::responding_server;
+use model::cluster::snapshot::Snapshot;
+use model::fact::{Fact, Why};
+use model::names::Ordinal;
+use model::passwords::CheckedCredentials;
+use model::version::{Version, image_repository};
+
+use crate::guards::{Objection, REHEARSAL, judge_pod_passwords};
+
+use super::preview::PreparedOperation;
+
+/// The members whose start is rehearsed. Of the serving ones that the plan restarts, these are the
+/// first and the last of each StatefulSet, because start scripts choose the role by the ordinal.
+#[must_use]
+pub fn starts_to_rehearse(prepared: &PreparedOperation) -> Vec<RehearsalRequest<'_>> {
+    if !REHEARSAL.applies_to(prepared.goal) {
+        return Vec::new();
+    }
+    let snapshot = &prepared.snapshot;
+    let ordinals = BTreeSet::from_iter(prepared.impact().interrupted());
+    let new_image = new_image(prepared);
+    let request = |ordinal: &Ordinal| {
+        let member = snapshot.members.get(ordinal)?;
+        Some(RehearsalRequest {
+            ordinal: *ordinal,
+            pod: member.pod.as_ref()?,
+            new_image,
+            checks_passwords: prepared.has_unread_passwords,
+        })
+    };
+
+    let first_and_last = snapshot.workloads().flat_map(|set| {
+        let mut requests = ordinals
+            .iter()
+            .filter(|ordinal| snapshot.workload_of(**ordinal).name == set.name)
+            .filter_map(request);
+        [requests.next(), requests.next_back()]
+    });
+    first_and_last.flatten().collect()
+}
+
+/// The image that the plan sets.
+pub(super) fn new_image(prepared: &PreparedOperation) -> Option<&str> {
+    let mut steps = prepared.plan.steps.iter().rev();
+    steps.find_map(|it| Some(it.action.old_and_new_rollout()?.1.image.as_str()))
+}
+
+/// The members whose settings the plan compares with those of their next start.
+#[must_use]
+pub fn restarted_servers(prepared: &PreparedOperation) -> BTreeSet<Ordinal> {
+    let mut members = BTreeSet::from_iter(prepared.impact().interrupted());
+    members.retain(|it| {
+        REHEARSAL.applies_to(prepared.goal)
+            && !prepared.goal.is_urgent()
+            && responding_server(&prepared.snapshot, *it).is_some()
+    });
+    members
+}
+
+/// What the rehearsal of one member has shown.
+#[derive(Clone, Debug)]
+pub struct RehearsalReport {
+    pub image: String,
+    /// The version of the server in that image, if it has run.
+    pub version: Option<Version>,
+    /// The variables that applications notice, as far as that server has reported them.
+    pub variables: BTreeMap<String, String>,
+    pub outcome: RehearsalOutcome,
+    /// The passwords that its pod has got, if the request asks for them.
+    pub passwords: Fact<CheckedCredentials>,
+}
+
+impl RehearsalReport {
+    /// The refusal of the command `command_line`, if the pod must not be replaced.
+    #[must_use]
+    pub fn refusal(
+        &self,
+        snapshot: &Snapshot,
+        request: &RehearsalRequest<'_>,
+        command_line: &str,
+    ) -> Option<Refusal> {
+        let (pod, image) = (&request.pod.name, &self.image);
+        if let Some((running, next)) = self.unrequested_version_change(snapshot, request)
+            && running.series() != next.series()
+        {
+            let name = &snapshot.target.name;
+            let summary = format!(
+                "{pod} runs {running}, but would start with {next}, which cannot be undone"
+            );
+            let choices = [running]
+                .into_iter()
+                .chain((next > running).then_some(next));
+            let refusal = Refusal::new(&rules::RESTART_CHANGES_SERIES, summary)
+                .with_evidence([format!("version of {image} now: {next}")]);
+            return Some(choices.fold(refusal, |refusal, version| {
+                refusal.suggest_plugin_command(&format!(
+                    "upgrade {name} --image {}:{version}",
+                    image_repository(image)
+                ))
+            }));
+        }
+
+        let present_image = &snapshot.layout_of(request.ordinal).image;
+        let move_advice = (image_repository(image) != image_repository(present_image)).then(|| {
+            "for another vendor's image, install a second cluster, and restore a backup into it"
+                .to_owned()
+        });
+        match &self.outcome {
+            RehearsalOutcome::OtherDatadir { present, next } => {
+                let summary = format!(
+                    "{pod} would start without its data: with {image} it would use {next}, but the data is in {present}"
+                );
+                let limit = "if an option file on a PVC sets datadir, the rehearsal lacks it: add --skip-rehearsal";
+                let refusal = Refusal::new(&rules::REHEARSAL_FAILED, summary);
+                Some(match move_advice {
+                    Some(advice) => refusal
+                        .with_evidence([advice])
+                        .suggest(Verb::CreateBackup, &snapshot.target.name),
+                    None => refusal
+                        .with_evidence([
+                            format!("set datadir to {present}, and run the command again"),
+                            limit.to_owned(),
+                        ])
+                        .suggest_plugin_command(command_line),
+                })
+            }
+            RehearsalOutcome::Passed | RehearsalOutcome::Inconclusive(_) => None,
+            RehearsalOutcome::NotAdmitted(why) => {
+                let summary = format!("{pod} would not come back, because of a policy or a quota");
+                let advice = "adapt the pod template, the policy or the quota; if the policy only forbids you to create pods, add --skip-rehearsal";
+                Some(
+                    Refusal::new(&rules::REHEARSAL_FAILED, summary)
+                        .with_evidence([why.clone(), advice.to_owned()])
+                        .suggest_plugin_command(command_line),
+                )
+            }
+            RehearsalOutcome::ImageUnavailable(why) if request.new_image.is_some() => {
+                let summary = format!("{image} cannot be used: it cannot be pulled");
+                Some(Refusal::new(&rules::IMAGE_UNUSABLE, summary).with_evidence([why.clone()]))
+            }
+            RehearsalOutcome::Failed(why) | RehearsalOutcome::ImageUnavailable(why) => {
+                let summary = format!("{pod} would not work after a start with {image}: {why}");
+                let is_about_option = why.contains("variable '") || why.contains("option '");
+                let edit = edit_options_command(snapshot, request.ordinal)
+                    .filter(|_| is_about_option && !has_operator(snapshot));
+                let advice = "correct this and run the command again; if only the rehearsal has this fault, add --skip-rehearsal";
+                Some(
+                    Refusal::new(&rules::REHEARSAL_FAILED, summary)
+                        .with_evidence([advice.to_owned()].into_iter().chain(move_advice))
+                        .with_commands(Vec::from_iter(edit))
+                        .suggest_plugin_command(command_line),
+                )
+            }
+        }
+    }
+
+    /// The refusal if the next pod would get a password that the server rejects.
+    #[must_use]
+    pub fn password_refusal(&self, prepared: &PreparedOperation) -> Option<Refusal> {
+        let Objection::Refusal(refusal) =
+            judge_pod_passwords(&prepared.impact(), self.passwords.known()?)?
+        else {
+            return None;
+        };
+        Some(refusal.with_evidence([
+            "someone who may read that Secret must run the reset, with their own login".to_owned(),
+        ]))
+    }
+
+    /// Why a password of the server's container is still unknown, unless the outcome ends the command anyway.
+    #[must_use]
+    pub fn why_passwords_are_unread(&self, snapshot: &Snapshot, member: Ordinal) -> Option<&Why> {
+        if !matches!(
+            self.outcome,
+            RehearsalOutcome::Passed | RehearsalOutcome::Inconclusive(_)
+        ) {
+            return None;
+        }
+        let server = &snapshot.layout_of(member).server_container;
+        match &self.passwords {
+            Fact::Unknown(why) => Some(why),
+            Fact::Known(checked) => checked
+                .credentials
+                .iter()
+                .map(|it| &it.credential)
+                .filter(|it| {
+                    it.is_in_unread_secret() && it.uses_of(member).any(|it| it.container == *server)
+                })
+                .find_map(|it| it.hash.as_result().err()),
+        }
+    }
+
+    /// What the user should know before the operation continues.
+    #[must_use]
+    pub fn warnings(&self, snapshot: &Snapshot, request: &RehearsalRequest<'_>) -> Vec<String> {
+        let pod = &request.pod.name;
+        let mut warnings = Vec::new();
+        if let RehearsalOutcome::Inconclusive(why) = &self.outcome {
+            warnings.push(format!("the start of {pod} could not be rehearsed: {why}"));
+        }
+        if request.checks_passwords
+            && let Some(why) = self.why_passwords_are_unread(snapshot, request.ordinal)
+        {
+            warnings.push(format!(
+                "the next passwords of {pod} could not be checked: {why}"
+            ));
+        }
+        if let Some((running, next)) = self.unrequested_version_change(snapshot, request) {
+            warnings.push(format!(
+                "{pod} runs {running}, and will start with {next} from {}",
+                self.image
+            ));
+        }
+        warnings
+    }
+
+    /// The running and the next version, if they differ although the operation is no upgrade.
+    fn unrequested_version_change<'a>(
+        &'a self,
+        snapshot: &'a Snapshot,
+        request: &RehearsalRequest<'_>,
+    ) -> Option<(&'a Version, &'a Version)> {
+        let running = &responding_server(snapshot, request.ordinal)?.version;
+        let next = self.version.as_ref()?;
+        let revision = &snapshot.workload_of(request.ordinal).update_revision;
+        let is_in_rollout = request.pod.revision.as_ref() != Some(revision);
+        (request.new_image.is_none() && !is_in_rollout && running != next)
+            .then_some((running, next))
+    }
+}

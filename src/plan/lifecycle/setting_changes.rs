@@ -1,0 +1,131 @@
+//! What a plan and its rehearsal say about the settings that the restarts change.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use diagnose::finding::note_with_lines;
+use diagnose::manager::chart::{KnownRelease, place_options};
+use diagnose::manager::has_operator;
+use diagnose::next_start::{SettingChange, changed_defaults, lost_settings, noticeable_changes};
+use model::cluster::member_lookup::responding_server;
+use model::cluster::settings::ServerSettings;
+use model::fact::Fact;
+use model::names::Ordinal;
+use model::version::series_from_image_tag;
+
+use super::preview::PreparedOperation;
+use super::rehearsal::new_image;
+
+/// The settings of the servers that an operation restarts.
+pub struct RestartedServers(pub BTreeMap<Ordinal, Fact<ServerSettings>>);
+
+impl RestartedServers {
+    #[must_use]
+    pub fn plan_notes(&self, prepared: &PreparedOperation) -> Vec<String> {
+        let snapshot = &prepared.snapshot;
+        let mut notes = Vec::new();
+        let mut members_by_changes: BTreeMap<_, Vec<Ordinal>> = BTreeMap::new();
+        for (member, settings) in &self.0 {
+            match settings {
+                Fact::Known(settings) => {
+                    for note in settings
+                        .unread_config_maps
+                        .iter()
+                        .map(|it| format!("{it}."))
+                    {
+                        if !notes.contains(&note) {
+                            notes.push(note);
+                        }
+                    }
+                    for changes in predict_changes(prepared, *member, settings) {
+                        members_by_changes.entry(changes).or_default().push(*member);
+                    }
+                }
+                Fact::Unknown(why) => notes.push(format!(
+                    "It is unknown which settings of {} change: {why}.",
+                    snapshot.pod_name(*member)
+                )),
+            }
+        }
+        for ((cause, changes), members) in members_by_changes {
+            notes.extend(describe_changes(prepared, cause, &members, &changes));
+        }
+        notes
+    }
+
+    /// The changes that only the rehearsal has shown, such as those by the option files of an image.
+    #[must_use]
+    pub fn rehearsal_warning(
+        &self,
+        prepared: &PreparedOperation,
+        member: Ordinal,
+        next_values: &BTreeMap<String, String>,
+    ) -> Option<String> {
+        let settings = self.0.get(&member)?.known()?;
+        let predicted = predict_changes(prepared, member, settings)
+            .into_iter()
+            .flat_map(|it| it.1);
+        let named: BTreeSet<String> = predicted.map(|it| it.name).collect();
+        let mut changes = noticeable_changes(settings, next_values);
+        changes.retain(|it| !named.contains(&it.name));
+        describe_changes(
+            prepared,
+            "the next start changes settings",
+            &[member],
+            &changes,
+        )
+    }
+}
+
+/// The changes by their cause.
+fn predict_changes(
+    prepared: &PreparedOperation,
+    member: Ordinal,
+    settings: &ServerSettings,
+) -> [(&'static str, Vec<SettingChange>); 2] {
+    let snapshot = &prepared.snapshot;
+    let image = new_image(prepared).unwrap_or(&snapshot.layout_of(member).image);
+    let running =
+        responding_server(snapshot, member).map(|it| (it.version.major, it.version.minor));
+    let defaults = running
+        .zip(series_from_image_tag(image))
+        .map(|(from, to)| changed_defaults(settings, from, to));
+
+    [
+        (
+            "The new version changes defaults",
+            defaults.unwrap_or_default(),
+        ),
+        (
+            "The restart reverts a SET GLOBAL",
+            lost_settings(settings, has_operator(snapshot)),
+        ),
+    ]
+}
+
+fn describe_changes(
+    prepared: &PreparedOperation,
+    cause: &str,
+    members: &[Ordinal],
+    changes: &[SettingChange],
+) -> Option<String> {
+    changes.first()?;
+    let snapshot = &prepared.snapshot;
+    let release = KnownRelease::new(
+        prepared.memo.helm_release.as_deref(),
+        snapshot.layout_of(*members.first()?),
+    );
+    let options = changes.iter().filter_map(|it| it.option.clone()).collect();
+    let (place, lines) = place_options(snapshot, release.as_ref(), options);
+    let list = Vec::from_iter(
+        changes
+            .iter()
+            .map(|it| format!("{} {}", it.name, it.description)),
+    );
+    let text = format!(
+        "{cause} on {}: {}. To keep the present values, first add them to {place}{}",
+        snapshot.pod_names(members.iter()).join(", "),
+        list.join("; "),
+        if lines.is_empty() { '.' } else { ':' }
+    );
+    Some(note_with_lines(&text, &lines))
+}

@@ -1,0 +1,177 @@
+//! The state that the journal stores for each kind of operation, and its [`Procedure`].
+
+use std::ops::{Deref, DerefMut};
+
+use serde::{Deserialize, Serialize};
+
+use diagnose::galera::stop_record::BootstrapNode;
+use diagnose::helper::BootstrapTestResult;
+
+use crate::galera::progress::BootstrapProgress;
+use crate::galera::recover::RecoverProcedure;
+use crate::galera::start::StartProcedure;
+use crate::galera::stop::StopProcedure;
+use crate::hold::ServerHold;
+use crate::operator::scale::OperatorScale;
+use crate::operator::suspension::{SuspendOperator, UnsuspendOperator};
+use crate::passwords::PasswordChange;
+use crate::procedure::Procedure;
+use crate::pvc::expand::ExpandProcedure;
+use crate::pvc::prune::PruneProcedure;
+use crate::pvc::relocate::MoveProcedure;
+use crate::rebuild::GaleraRebuild;
+use crate::rebuild::replica::ReplicaRebuild;
+use crate::repair::StartRepair;
+use crate::repair::running::TableRepair;
+use crate::replication::switchover::Switchover;
+use crate::restore::LogicalRestore;
+use crate::restore::in_place::InPlaceRestore;
+use crate::restore::physical::PhysicalRestore;
+use crate::restore::staged::StagedRestore;
+use crate::rolling::restart::RestartProcedure;
+use crate::scale::ScaleProcedure;
+use crate::stop_start::start::StartServers;
+use crate::stop_start::stop::StopServers;
+use crate::upgrade::Upgrade;
+
+/// Defines [`Task`] from one row for each kind: its [`Procedure`], and its key in the journal.
+macro_rules! define_tasks {
+    ($($(#[$doc:meta])* $kind:ident($procedure:ty) = $key:literal,)*) => {
+        /// The kind of an operation, with the state that only this kind needs. State that all kinds
+        /// share is kept in `Memo`.
+        #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+        pub enum Task {
+            $($(#[$doc])* #[serde(rename = $key)] $kind($procedure),)*
+        }
+
+        impl Task {
+            pub(super) const STORED_KEYS: &[&str] = &[$($key),*];
+        }
+
+        impl Deref for Task {
+            type Target = dyn Procedure;
+
+            fn deref(&self) -> &Self::Target {
+                match self {
+                    $(Self::$kind(procedure) => procedure.as_procedure(),)*
+                }
+            }
+        }
+
+        impl DerefMut for Task {
+            fn deref_mut(&mut self) -> &mut Self::Target {
+                match self {
+                    $(Self::$kind(procedure) => procedure.as_procedure_mut(),)*
+                }
+            }
+        }
+    };
+}
+
+define_tasks! {
+    Stop(Box<StopProcedure>) = "stop",
+    Start(Box<StartProcedure>) = "start",
+    /// `stop` without Galera.
+    StopServers(Box<StopServers>) = "stopServers",
+    /// `start` without Galera.
+    StartServers(Box<StartServers>) = "startServers",
+    /// A recovery, with a bootstrap node that is elected or chosen by the user.
+    Recover(Box<RecoverProcedure>) = "recover",
+    Suspend(SuspendOperator) = "suspend",
+    Unsuspend(UnsuspendOperator) = "unsuspend",
+    /// Gives a Galera member a new copy of the data.
+    Rebuild(GaleraRebuild) = "rebuild",
+    /// Gives a replica a new copy of the data.
+    RebuildReplica(ReplicaRebuild) = "renewed",
+    Upgrade(Box<Upgrade>) = "upgrade",
+    Restart(RestartProcedure) = "restart",
+    Scale(Box<ScaleProcedure>) = "scale",
+    /// A change of the number of replicas that mariadb-operator carries out.
+    OperatorScale(OperatorScale) = "operated",
+    /// A switchover, or a failover.
+    Switchover(Box<Switchover>) = "switchover",
+    /// A restore into the databases in use.
+    InPlaceRestore(Box<InPlaceRestore>) = "restoring",
+    /// A restore through staging databases.
+    StagedRestore(Box<StagedRestore>) = "staging",
+    PhysicalRestore(Box<PhysicalRestore>) = "replacing",
+    PrunePvcs(Box<PruneProcedure>) = "pruning",
+    ExpandPvcs(Box<ExpandProcedure>) = "expanding",
+    MovePvc(Box<MoveProcedure>) = "movePvc",
+    RepairStart(Box<StartRepair>) = "repairStart",
+    RepairTables(Box<TableRepair>) = "repairTables",
+    ChangePasswords(Box<PasswordChange>) = "changePasswords",
+}
+
+/// Reaches a procedure whether or not it is boxed.
+trait AsProcedure: Procedure + Sized + 'static {
+    fn as_procedure(&self) -> &(dyn Procedure + 'static) {
+        self
+    }
+
+    fn as_procedure_mut(&mut self) -> &mut (dyn Procedure + 'static) {
+        self
+    }
+}
+
+impl<P: Procedure + 'static> AsProcedure for P {}
+
+impl Task {
+    #[must_use]
+    pub(crate) fn server_holds(&self) -> Vec<&ServerHold> {
+        match self {
+            Self::RepairStart(repair) => vec![&repair.hold],
+            Self::ChangePasswords(change) => change.holds().collect(),
+            _ => Vec::new(),
+        }
+    }
+
+    /// How far the bootstrap has come, if this kind of operation can bootstrap a Galera cluster.
+    #[must_use]
+    pub(crate) fn bootstrap_progress(&self) -> Option<&BootstrapProgress> {
+        match self {
+            Self::Start(start) => Some(&start.progress),
+            Self::Recover(recover) => Some(&recover.progress),
+            Self::PhysicalRestore(restore) => Some(&restore.bootstrap_progress),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn bootstrap_progress_mut(&mut self) -> Option<&mut BootstrapProgress> {
+        match self {
+            Self::Start(start) => Some(&mut start.progress),
+            Self::Recover(recover) => Some(&mut recover.progress),
+            Self::PhysicalRestore(restore) => Some(&mut restore.bootstrap_progress),
+            _ => None,
+        }
+    }
+
+    /// The member that bootstraps the cluster, once it is known. For `stop`, the one that will do
+    /// so at the next start.
+    #[must_use]
+    pub fn bootstrap_node(&self) -> Option<BootstrapNode> {
+        match self {
+            Self::Stop(stop) => stop.member_to_stop_last,
+            _ => self.bootstrap_progress()?.bootstrap_node,
+        }
+    }
+
+    /// The result of testing in a helper pod whether the cluster can be bootstrapped. `None` if no
+    /// test has run.
+    #[must_use]
+    pub fn startup_test_result(&self) -> Option<&BootstrapTestResult> {
+        match self {
+            Self::Stop(stop) => stop.startup_test_result.as_ref(),
+            _ => self.bootstrap_progress()?.startup_test_result.as_ref(),
+        }
+    }
+}
+
+impl From<LogicalRestore> for Task {
+    fn from(restore: LogicalRestore) -> Self {
+        match restore {
+            LogicalRestore::Staged(procedure) => Self::StagedRestore(procedure),
+            LogicalRestore::InPlace(procedure) => Self::InPlaceRestore(procedure),
+        }
+    }
+}

@@ -1,0 +1,5 @@
+//! Operations on PersistentVolumeClaims.
+
+pub(crate) mod expand;
+pub(crate) mod prune;
+pub mod relocate;

@@ -1,0 +1,8 @@
+//! Operations that replace the pods one after the other.
+
+pub(crate) mod pod_labels;
+pub(crate) mod recreate;
+pub mod restart;
+pub(crate) mod restarted_primary;
+pub(crate) mod restarted_replicas;
+pub(crate) mod termination;

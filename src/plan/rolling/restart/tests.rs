@@ -1,0 +1,42 @@
+use super::*;
+use crate::testing::{default_intent, try_begin_operation};
+use diagnose::operation::goal::Goal;
+use model::fact::Fact;
+use model::testing::{
+    noon, replication_in_two_sets, server_report_mut, snapshot_from_servers, writable_server,
+};
+
+#[test]
+fn independent_servers_restart_unless_one_may_be_a_replica() {
+    let mut snapshot = snapshot_from_servers((0..3).map(writable_server));
+    let Ok(BeginDecision::Begin(memo, restart)) = begin_restart(None, &snapshot) else {
+        panic!("the restart does not begin")
+    };
+    let decision = restart.decide(&snapshot, &memo);
+    assert!(
+        matches!(&decision, Ok(Decision::Proceed(plan)) if plan.steps.len() == 3),
+        "{decision:?}"
+    );
+
+    server_report_mut(&mut snapshot, 2).read_only = true;
+    assert!(matches!(
+        begin_restart(None, &snapshot),
+        Ok(BeginDecision::Refuse(_))
+    ));
+}
+
+#[test]
+fn a_terminating_pvc_of_the_primary_prevents_a_restart_under_either_name() {
+    let mut cluster = replication_in_two_sets();
+    let mut claims = cluster.objects.claims.as_result().unwrap().clone();
+    claims[0].deletion_timestamp = Some(noon());
+    cluster.objects.claims = Fact::Known(claims);
+    for name in ["db", "db-replica"] {
+        let snapshot = cluster.targeting(name).unwrap();
+        let Err(Ok(refusal)) = try_begin_operation(&default_intent(Goal::Restart), &snapshot)
+        else {
+            panic!("the restart of {name} is not refused")
+        };
+        assert_eq!(refusal.rule.code, "MDB709", "{name}");
+    }
+}

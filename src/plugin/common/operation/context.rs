@@ -1,0 +1,580 @@
+//! What all commands that change a cluster have in common: they ask for confirmation, carry out the
+//! operation, and report the result.
+
+use std::cell::Cell;
+use std::path::Path;
+use std::time::Duration;
+
+use serde_json::Value;
+
+use api::Api;
+use api::connection::connect;
+use api::lookup::other_writers::find_owning_mariadb;
+use api::lookup::workloads::get_workload;
+use api::process::deadline::Deadline;
+use api::process::presence::{SessionFile, SleepDetector, outlive_terminal};
+use api::process::{Pace, Process, SignalListener, run_async, run_until_interrupted};
+use api::secret::with_password_from_secret;
+use diagnose::operation::goal::Goal;
+use execute::executor::server::MAX_READ_ONLY_DELAY;
+use execute::lease::end_permanent_pauses;
+use execute::operation::journal::JournalHandle;
+use execute::operation::{OperationRunner, take_cluster_snapshot};
+use model::cluster::snapshot::Snapshot;
+use model::failure::{Exit, Failure, FailureKind};
+use model::kubernetes::target_name::TargetName;
+use model::names::{Ordinal, Target};
+use observe::ObserveOptions;
+use plan::decision::Plan;
+use plan::decision::memo::PausedBy;
+use plan::lifecycle::events::{OperationEnd, OperationEvent};
+use plan::lifecycle::journal::{LockHolder, Operation, Outcome};
+use plan::lifecycle::step_numbers::StepCounter;
+use plan::lifecycle::task::Task;
+use plan::replication::switchover::outcome::describe_writable_servers;
+
+use super::gitops::GitOpsSteps;
+use crate::common::backup::errant::save_errant_to_file;
+use crate::common::cluster::select_target_to_change;
+use crate::common::context::CommandContext;
+use crate::flags::global::OutputFormat;
+use crate::flags::write::ChangeFlags;
+use crate::output::command_line::InheritedFlags;
+use crate::output::gitops::GitOpsReport;
+use crate::output::operation::{OperationMessages, OperationOutput, ProgressEvent};
+use crate::output::progress::WaitIndicator;
+use crate::output::prompt::Prompter;
+use crate::output::{Printer, prompt};
+
+/// The environment and options of a command that changes a cluster.
+pub struct OperationContext<'a> {
+    pub process: &'a Process,
+    pub printer: &'a mut Printer,
+    pub prompter: Prompter,
+    pub flags: InheritedFlags,
+    pub change_flags: ChangeFlags,
+    /// Whether another command has begun the operation.
+    pub is_resuming: bool,
+    /// Who pauses Argo CD or Flux.
+    pub paused_by: PausedBy,
+    pub observe_options: ObserveOptions,
+    pub own_lock_identity: LockHolder,
+    pub deadline: Deadline,
+    pub stall_timeout: Duration,
+    /// The number of the latest step that this command has begun. A further plan continues from it.
+    pub last_step_number: usize,
+    /// The ids of the steps of a confirmed plan of which this operation is only a part.
+    pub enclosing_steps: Vec<String>,
+    /// What this command has last run, if that was on a cluster of mariadb-operator.
+    pub last_task_with_operator: Option<Task>,
+    /// Whether this command may have written a new operation to a journal.
+    pub may_have_begun: bool,
+    pub interrupt_count: &'a Cell<u32>,
+}
+
+impl OperationContext<'_> {
+    /// The proof that the process of `holder` is gone, if it ran on this machine.
+    pub fn find_abandoned_session(&self, holder: Option<&LockHolder>) -> Option<SessionFile> {
+        SessionFile::find_abandoned(
+            &holder
+                .filter(|it| it.user_at_host == self.process.who)?
+                .session_id,
+        )
+    }
+
+    /// The pace at which the heartbeat of `holder` is watched before a takeover (safety E1). If that
+    /// process is gone, only the requests that it has sent are awaited.
+    pub fn takeover_pace(&self, holder: Option<&LockHolder>) -> Pace {
+        let mut pace = self.process.pace;
+        if self.find_abandoned_session(holder).is_some() {
+            pace.silence = pace.silence.min(MAX_READ_ONLY_DELAY);
+        }
+        pace
+    }
+}
+
+/// Connects, finds the cluster, runs `work`, and shows its result.
+pub fn run_with_context(
+    (target_name, change_flags): (Option<&TargetName>, ChangeFlags),
+    command: &mut CommandContext,
+    work: impl AsyncFnOnce(&mut OperationContext<'_>, &Api, &Target) -> Result<OperationOutput, Failure>,
+) -> Result<Exit, Failure> {
+    let CommandContext {
+        global,
+        process,
+        printer,
+    } = command;
+    let interrupt_count = Cell::new(0);
+    let signals = process.signals;
+    let mut context = OperationContext {
+        prompter: Prompter::new(process),
+        flags: InheritedFlags::of(global, false),
+        change_flags,
+        observe_options: ObserveOptions::new(global.pod_timeout, process.clock),
+        paused_by: PausedBy::Plugin,
+        is_resuming: false,
+        last_step_number: 0,
+        enclosing_steps: Vec::new(),
+        last_task_with_operator: None,
+        may_have_begun: false,
+        own_lock_identity: LockHolder {
+            user_at_host: process.who.clone(),
+            session_id: process.session(),
+        },
+        deadline: Deadline::after(change_flags.timeout, &process.deadline_clock),
+        stall_timeout: global.stall_timeout(),
+        interrupt_count: &interrupt_count,
+        process,
+        printer,
+    };
+
+    let work = async {
+        let api = connect(
+            &(&global.connection).into(),
+            &context.process.env,
+            context.process.home.as_deref(),
+        )
+        .await?;
+        let api = with_password_from_secret(api, global.password_from.as_ref(), false)
+            .await?
+            .with_change_logging(change_flags.show_requests);
+        let target = select_target_to_change(
+            &api,
+            target_name,
+            change_flags.yes,
+            context.process.terminal,
+        )
+        .await?;
+        let mut output = Box::pin(work(&mut context, &api, &target)).await?;
+        if global.output.format == OutputFormat::Name
+            && let OperationOutput::Ended(report) = &mut output
+            && let Ok(workload) = get_workload(&api, &report.namespace, &report.name).await
+        {
+            report.workload_path = workload.path();
+        }
+        Ok(output)
+    };
+
+    let output = run_async(
+        false,
+        exit_on_second_interrupt(signals, &interrupt_count, work),
+    )?;
+    Ok(print_operation_output(output, printer))
+}
+
+/// Runs `work` and counts interrupts. The first Ctrl-C ends the operation after its current step;
+/// the second one ends the program at once.
+async fn exit_on_second_interrupt<T>(
+    signals: bool,
+    interrupt_count: &Cell<u32>,
+    work: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    let mut listener = SignalListener::new(signals);
+    let second_interrupt = async {
+        while interrupt_count.get() < 2 {
+            listener.next_signal().await;
+            interrupt_count.set(interrupt_count.get() + 1);
+        }
+    };
+
+    tokio::select! {
+        biased;
+        result = work => result,
+        () = second_interrupt => Err(Failure::new(FailureKind::Interrupted, "exited at once; the current step may be incomplete")
+            .with_hint("`kubectl mariadb operation show` shows its progress; `operation resume` continues it, and ends any pause of writes")),
+    }
+}
+
+pub fn print_operation_output(output: OperationOutput, printer: &mut Printer) -> Exit {
+    match output {
+        OperationOutput::Refused(refused) => printer.print_result(&refused),
+        OperationOutput::Planned(planned) => printer.print_result(&planned),
+        OperationOutput::Ended(ended) => printer.print_result(&ended),
+        OperationOutput::VolumeChange(change) => printer.print_result(&change),
+    }
+}
+
+pub fn add_nothing_changed_note(failure: Failure) -> Failure {
+    if failure.kind == FailureKind::Interrupted {
+        failure.with_detail("nothing was changed")
+    } else {
+        failure
+    }
+}
+
+/// Shows the plan and asks the user to confirm it. Returns `None` if the user confirms or has
+/// passed `--yes`, and otherwise the output with which the command ends.
+pub async fn confirm_plan(
+    context: &mut OperationContext<'_>,
+    messages: &OperationMessages<'_>,
+    plan: &Plan,
+    question: &str,
+) -> Result<Option<OperationOutput>, Failure> {
+    let planned = messages.plan_output(plan, None);
+    if planned
+        .steps
+        .first()
+        .is_some_and(|it| context.enclosing_steps.contains(&it.id))
+    {
+        return Ok(None);
+    }
+    let first_number = context.last_step_number + 1;
+    context
+        .printer
+        .print_to_stderr(|out| planned.render_steps(first_number, out));
+
+    if context.change_flags.yes {
+        return Ok(None);
+    }
+    if !context.prompter.can_ask() {
+        return Ok(Some(messages.no_terminal_output()));
+    }
+
+    let asking = async {
+        if plan.discards_data() {
+            context
+                .prompter
+                .confirm_loss(question, &messages.pod_or_cluster_name(), context.printer)
+                .await
+        } else {
+            context.prompter.confirm(question, context.printer).await
+        }
+    };
+    let confirmation = run_until_interrupted(context.process.signals, async { Ok(asking.await) })
+        .await
+        .map_err(add_nothing_changed_note)?;
+    Ok((confirmation != prompt::Confirmation::Yes).then(|| messages.declined_output()))
+}
+
+/// Runs the journal's current operation, within the pause of Argo CD or Flux that it requires.
+pub async fn run_confirmed_operation(
+    context: &mut OperationContext<'_>,
+    api: &Api,
+    messages: &OperationMessages<'_>,
+    workload_json: &Value,
+    handle: &mut JournalHandle<'_>,
+) -> Result<OperationOutput, Failure> {
+    let mut session_file = None;
+    if context.process.signals {
+        // The plan is confirmed, and stopping halfway could leave a server down.
+        outlive_terminal();
+        session_file = SessionFile::create(&context.own_lock_identity.session_id);
+    }
+    let output = match Box::pin(pause_gitops(context, api, messages, handle)).await {
+        Ok(()) => Box::pin(run_steps(context, api, messages, workload_json, handle)).await,
+        Err(failure) => Err(failure),
+    };
+    let report = Box::pin(GitOpsSteps::new(context, api, messages.target).conclude(handle)).await;
+    let holder = handle
+        .journal
+        .current_operation
+        .as_ref()
+        .and_then(|it| it.lock_holder.as_ref());
+    if let Some(file) = session_file.filter(|_| holder.is_none()) {
+        file.remove();
+    }
+    if output.is_err() && report.is_some() {
+        context
+            .printer
+            .print_to_stderr(|out| GitOpsReport::render(report.as_ref(), out));
+    }
+    let operation =
+        find_owning_mariadb(&workload_json["metadata"]).and(handle.current_or_last_operation());
+    context.last_task_with_operator = operation.map(|it| it.task.clone());
+    Ok(output?.with_gitops(report))
+}
+
+async fn pause_gitops(
+    context: &mut OperationContext<'_>,
+    api: &Api,
+    messages: &OperationMessages<'_>,
+    handle: &mut JournalHandle<'_>,
+) -> Result<(), Failure> {
+    let Err(failure) = GitOpsSteps::new(context, api, messages.target)
+        .pause(&messages.pauses, handle)
+        .await
+    else {
+        return Ok(());
+    };
+    // If this write fails, too, the lock expires.
+    if handle
+        .journal
+        .current_operation
+        .as_ref()
+        .is_some_and(Operation::has_changed_nothing)
+    {
+        handle.end_operation(Outcome::Refused).await.ok();
+    } else {
+        handle
+            .write(|journal| {
+                journal
+                    .current_operation
+                    .iter_mut()
+                    .for_each(|it| it.lock_holder = None);
+            })
+            .await
+            .ok();
+    }
+    Err(messages.add_recovery_hint(failure, handle.journal.current_operation.as_ref()))
+}
+
+/// Runs the operation loop until it ends, and returns the output to print. If reading the volumes
+/// changes the plan, the user is asked to confirm the new plan.
+async fn run_steps(
+    context: &mut OperationContext<'_>,
+    api: &Api,
+    messages: &OperationMessages<'_>,
+    workload_json: &Value,
+    handle: &mut JournalHandle<'_>,
+) -> Result<OperationOutput, Failure> {
+    let runner = OperationRunner {
+        api,
+        target: messages.target,
+        observe_options: context.observe_options,
+        pace: context.process.pace,
+        workload_json,
+        interrupt_count: context.interrupt_count,
+        deadline: context.deadline.clone(),
+        stall_timeout: context.stall_timeout,
+        step_counter: Cell::new(StepCounter::after(context.last_step_number)),
+        sleep_detector: SleepDetector::new(context.process.clock),
+        saved_tables: Cell::default(),
+    };
+    let wait_indicator = WaitIndicator::new(context.process.terminal, "running");
+
+    let mut end = loop {
+        runner
+            .step_counter
+            .set(StepCounter::after(context.last_step_number));
+        let resume_step_count = usize::from(!handle.journal.gitops.pauses.is_empty());
+        let printer = &mut *context.printer;
+        let mut report_progress = |event: &OperationEvent<'_>| {
+            wait_indicator.hide();
+            let mut event = ProgressEvent::new(event);
+            event.step_count = event
+                .step_count
+                .map(|it| (it + resume_step_count).max(context.enclosing_steps.len()));
+            printer.print_operation_progress(&event);
+            wait_indicator.unhide();
+        };
+        let end = wait_indicator
+            .show_during(runner.run_operation(handle, &mut report_progress))
+            .await;
+        context.last_step_number = runner.step_counter.get().last_number();
+
+        match end {
+            // The files that were read decide how the operation continues, so the new plan must be
+            // confirmed as well.
+            OperationEnd::PlanChanged(plan)
+                if handle
+                    .current_or_last_operation()
+                    .is_some_and(Operation::expects_further_plan) =>
+            {
+                let messages = &mut messages.with_progress_from(handle.current_or_last_operation());
+                if handle
+                    .current_or_last_operation()
+                    .is_some_and(|it| it.memo.gitops.is_some())
+                {
+                    let snapshot = Box::pin(take_cluster_snapshot(
+                        messages.goal,
+                        api,
+                        messages.target,
+                        context.observe_options,
+                        None,
+                    ))
+                    .await?;
+                    messages.pauses = GitOpsSteps::new(context, api, messages.target)
+                        .plan_midway(&snapshot, &plan, &handle.journal)
+                        .await?;
+                }
+                let question = messages.continuation_question(&plan);
+                if let Some(output) = confirm_plan(context, messages, &plan, &question)
+                    .await
+                    .transpose()
+                {
+                    handle.abort_if_preemptible().await;
+                    if output.is_err() || messages.goal.is_preemptible() {
+                        return output;
+                    }
+                    let started_step_ids = handle
+                        .journal
+                        .current_operation
+                        .iter()
+                        .flat_map(|operation| &operation.started_steps)
+                        .map(|step| step.id.to_string());
+                    return Ok(
+                        messages.declined_midway_output(&started_step_ids.collect::<Vec<_>>())
+                    );
+                }
+
+                let holder = context.own_lock_identity.clone();
+                let lock_write = handle.write(|journal| {
+                    if let Some(operation) = &mut journal.current_operation {
+                        operation.lock_holder = Some(holder.clone());
+                        operation.confirmed_plan.clone_from(&plan);
+                    }
+                });
+                if let Err(why) = lock_write.await {
+                    return messages.lock_not_acquired_output(why);
+                }
+                Box::pin(pause_gitops(context, api, messages, handle)).await?;
+            }
+            end => break end,
+        }
+    };
+
+    if matches!(end, OperationEnd::Refused(_)) {
+        handle.abort_if_preemptible().await;
+    }
+    let Some(operation) = handle.current_or_last_operation() else {
+        return Ok(OperationMessages::nothing_to_resume_output(messages.target));
+    };
+
+    if context.is_resuming && handle.journal.current_operation.is_none() {
+        announce_leftover_file(&operation.task, context.printer);
+    }
+    if let OperationEnd::Done { snapshot, remarks } = &mut end {
+        if handle.journal.suspended_operation.is_some() {
+            remarks.push(format!(
+                "A restore is unfinished, and tables may be incomplete or reject clients: run \
+                 `operation resume {}` now.",
+                messages.target.name
+            ));
+        }
+        if operation.is_aborting && operation.goal == Goal::Stop {
+            for remark in Box::pin(end_permanent_pauses(api, snapshot)).await {
+                context.printer.print_progress(&remark);
+            }
+        }
+        remarks.extend(
+            Box::pin(super::schedules::refresh(
+                context,
+                api,
+                operation.goal,
+                snapshot,
+            ))
+            .await,
+        );
+        remarks.extend(Box::pin(super::manifest::manifest_remarks(api, operation, snapshot)).await);
+    }
+    if let (OperationEnd::Done { snapshot, remarks }, Task::Switchover(switchover)) =
+        (&mut end, &operation.task)
+        && switchover.has_old_primary_diverged(snapshot)
+        && !operation.is_aborting
+    {
+        remarks.push(
+            Box::pin(save_errant_transactions(
+                context.observe_options,
+                api,
+                snapshot,
+                (switchover.from, switchover.to),
+            ))
+            .await,
+        );
+    }
+
+    if let Some(output) = messages
+        .with_progress_from(handle.current_or_last_operation())
+        .ended_pvc_operation_output(&end)
+        .filter(|_| !operation.is_aborting)
+    {
+        return output;
+    }
+
+    let writers = Box::pin(describe_writability_after_operation(
+        &runner, operation, &end,
+    ))
+    .await;
+    let has_reverted_itself =
+        handle.journal.current_operation.is_none() && operation.task.failure_message().is_some();
+    match end {
+        OperationEnd::Failed(failure) if has_reverted_itself => Err(failure),
+        OperationEnd::Failed(failure) => {
+            let failure =
+                messages.add_recovery_hint(failure, handle.journal.current_operation.as_ref());
+            Err(match writers {
+                Some(writers) => failure.with_detail(&writers.replacen("No ", "no ", 1)),
+                None => failure,
+            })
+        }
+        end => Ok(messages
+            .ended_operation_output(end, operation, &handle.journal)
+            .with_final_state_note(writers.as_deref())),
+    }
+}
+
+/// Returns a sentence that says which server accepts writes after the operation. Returns `None`
+/// unless the operation moves the primary.
+async fn describe_writability_after_operation(
+    runner: &OperationRunner<'_>,
+    operation: &Operation,
+    end: &OperationEnd,
+) -> Option<String> {
+    if !operation.moves_primary() {
+        return None;
+    }
+    if let OperationEnd::Done { snapshot, .. } = end {
+        return describe_writable_servers(snapshot);
+    }
+
+    match take_cluster_snapshot(
+        operation.goal,
+        runner.api,
+        runner.target,
+        runner.observe_options,
+        None,
+    )
+    .await
+    {
+        Ok(snapshot) => describe_writable_servers(&snapshot),
+        Err(_) => {
+            Some("No server could be queried, so it is unknown which one accepts writes".to_owned())
+        }
+    }
+}
+
+/// Saves the transactions that only the old primary has after a failover, and returns a note for
+/// the user. An error is only reported in that note, because the failover itself has succeeded.
+async fn save_errant_transactions(
+    observe_options: ObserveOptions,
+    api: &Api,
+    snapshot: &mut Snapshot,
+    old_and_new_primary: (Ordinal, Ordinal),
+) -> String {
+    let pod = snapshot.pod_name(old_and_new_primary.0);
+    let file = format!(
+        "{pod}-errant-{}.sql",
+        observe_options.clock.now().strftime("%Y%m%dT%H%M%SZ")
+    );
+
+    match save_errant_to_file(
+        api,
+        snapshot,
+        observe_options,
+        old_and_new_primary,
+        Path::new(&file),
+    )
+    .await
+    {
+        Ok(saved) => saved.summary(),
+        Err(failure) => format!(
+            "Run `kubectl mariadb backup errant {pod} --to {file}` before the rebuild: {}.",
+            failure.message
+        ),
+    }
+}
+
+/// Names the temporary file that the command which began a restore has left. Its name is no proof, so it is not deleted.
+fn announce_leftover_file(task: &Task, printer: &mut Printer) {
+    let file = match task {
+        Task::StagedRestore(it) => &it.job.dump_path,
+        Task::InPlaceRestore(it) => &it.dump_path,
+        Task::PhysicalRestore(it) => &it.restore_point.backup_location,
+        _ => return,
+    };
+    if [".copy-", ".dump-"].iter().any(|it| file.contains(it)) && Path::new(file).exists() {
+        printer.print_progress(&format!(
+            "the temporary files {file}* are not encrypted, and can be deleted now"
+        ));
+    }
+}

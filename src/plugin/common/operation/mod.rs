@@ -1,0 +1,12 @@
+//! Runs an operation for a verb: plan, confirmation, steps and result.
+
+pub mod begin;
+pub mod context;
+pub mod gitops;
+mod manifest;
+pub mod new_operation;
+mod rehearsal;
+pub mod resume;
+mod schedules;
+pub mod stages;
+mod takeover;

@@ -1,0 +1,151 @@
+//! The rehearsal between the confirmation of a plan and its first step. It changes nothing in the
+//! cluster, so it needs neither the lock nor the journal.
+
+use futures::future::join_all;
+
+use api::process::run_until_interrupted;
+use api::{Api, PodRef};
+use execute::executor::dirty_pages::{TIME_LIMIT, write_dirty_pages};
+use execute::helper::HelperRunner;
+use model::failure::Failure;
+use observe::next_start::read_server_settings;
+use plan::lifecycle::events::OperationEvent;
+use plan::lifecycle::intent::Intent;
+use plan::lifecycle::preview::PreparedOperation;
+use plan::lifecycle::rehearsal::{restarted_servers, starts_to_rehearse};
+use plan::lifecycle::setting_changes::RestartedServers;
+
+use super::context::OperationContext;
+use crate::output::operation::{OperationMessages, OperationOutput, ProgressEvent};
+use crate::output::prompt::Confirmation;
+
+pub(super) async fn read_restarted_servers(
+    context: &OperationContext<'_>,
+    api: &Api,
+    prepared: &PreparedOperation,
+) -> RestartedServers {
+    let limit = context.observe_options.pod_timeout;
+    let reads = restarted_servers(prepared).into_iter().map(async |member| {
+        (
+            member,
+            read_server_settings(api, &prepared.snapshot, member, limit).await,
+        )
+    });
+    RestartedServers(join_all(reads).await.into_iter().collect())
+}
+
+/// Rehearses the starts that an operation depends on. Returns the output with which the command
+/// ends, or `None` if the operation may begin.
+pub(super) async fn rehearse_starts(
+    context: &mut OperationContext<'_>,
+    api: &Api,
+    messages: &OperationMessages<'_>,
+    intent: &Intent,
+    prepared: &PreparedOperation,
+    servers: &RestartedServers,
+) -> Result<Option<OperationOutput>, Failure> {
+    let (snapshot, process) = (&prepared.snapshot, context.process);
+    let requests = starts_to_rehearse(prepared);
+    if requests.is_empty() || context.change_flags.skips_rehearsal {
+        return Ok(None);
+    }
+    let pods: Vec<&str> = requests
+        .iter()
+        .map(|request| request.pod.name.as_str())
+        .collect();
+    let activity = format!(
+        "rehearsing the start of {} on scratch volumes",
+        pods.join(", ")
+    );
+    report_progress(context, &activity);
+
+    let runner = HelperRunner::new(
+        api,
+        &snapshot.target.namespace,
+        process.clock,
+        process.pace.check,
+    );
+    let run_id = &context.own_lock_identity.session_id;
+    let rehearsals = join_all(
+        requests
+            .iter()
+            .map(|request| runner.rehearse_start(snapshot, request, run_id)),
+    );
+    let limit = context.deadline.remaining();
+    let reports = run_until_interrupted(process.signals, async {
+        Ok(tokio::time::timeout(limit, rehearsals).await)
+    })
+    .await;
+    // Under a quota, a remaining pod could take the place of the next one.
+    runner.remove_all_jobs().await;
+    let Ok(reports) = reports? else {
+        return Ok(Some(messages.wait_timed_out_output(&activity, limit)));
+    };
+
+    let command_line = intent.command_line(&snapshot.target.name);
+    let mut warnings = Vec::new();
+    for (request, report) in requests.iter().zip(&reports) {
+        if let Some(refusal) = report
+            .refusal(snapshot, request, &command_line)
+            .or_else(|| report.password_refusal(prepared))
+        {
+            return Ok(Some(messages.refusal_output(&refusal, false)));
+        }
+        warnings.extend(report.warnings(snapshot, request));
+        warnings.extend(servers.rehearsal_warning(prepared, request.ordinal, &report.variables));
+    }
+    for warning in &warnings {
+        report_progress(context, &format!("warning: {warning}"));
+    }
+    if warnings.is_empty() || context.change_flags.yes {
+        return Ok(None);
+    }
+
+    let asking = async {
+        Ok(context
+            .prompter
+            .confirm("Continue anyway?", context.printer)
+            .await)
+    };
+    let answer = run_until_interrupted(process.signals, asking).await?;
+    Ok((answer != Confirmation::Yes).then(|| messages.declined_output()))
+}
+
+/// Shortens the outage of a single server. If that fails, its shutdown does the work.
+pub(super) async fn prepare_shutdown(
+    context: &mut OperationContext<'_>,
+    api: &Api,
+    prepared: &PreparedOperation,
+) -> Result<(), Failure> {
+    let snapshot = &prepared.snapshot;
+    let Some(member) = restarted_servers(prepared)
+        .pop_first()
+        .filter(|_| snapshot.desired_member_count() == 1)
+    else {
+        return Ok(());
+    };
+    let pod = PodRef::for_member(snapshot, member);
+    let (signals, limit) = (context.process.signals, context.deadline.remaining() / 2);
+    let writing = write_dirty_pages(api, &pod, || {
+        report_progress(
+            context,
+            &format!(
+                "{} is writing its changed pages, so that it stops sooner",
+                pod.name
+            ),
+        );
+    });
+    run_until_interrupted(signals, async {
+        tokio::time::timeout(limit.min(TIME_LIMIT), writing)
+            .await
+            .ok();
+        Ok(())
+    })
+    .await
+}
+
+fn report_progress(context: &mut OperationContext<'_>, message: &str) {
+    context
+        .printer
+        .print_operation_progress(&ProgressEvent::new(&OperationEvent::Rehearsal { message }));
+}

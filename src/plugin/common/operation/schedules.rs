@@ -1,0 +1,112 @@
+//! Keeps the backup schedules in step with an operation that changes the image or the servers.
+
+use api::Api;
+use diagnose::operation::goal::Goal;
+use diagnose::schedules::{OutdatedSchedule, plan_refresh};
+use execute::backup::job::JobClient;
+use execute::schedules::ScheduleObjects;
+use execute::schedules::log_gap::restart_log_copies;
+use model::cluster::snapshot::Snapshot;
+use model::failure::Failure;
+use model::schedules::BackupCronJob;
+use observe::objects::cron_jobs::ScheduleCronJobs;
+
+use super::context::OperationContext;
+
+async fn list_affected(
+    context: &OperationContext<'_>,
+    api: &Api,
+    goal: Goal,
+    snapshot: &Snapshot,
+) -> Vec<BackupCronJob> {
+    if !matches!(
+        goal,
+        Goal::Upgrade
+            | Goal::Scale
+            | Goal::Repair
+            | Goal::MovePvc
+            | Goal::Switchover
+            | Goal::PhysicalRestore
+    ) {
+        return Vec::new();
+    }
+    let limit = context.observe_options.pod_timeout;
+    ScheduleCronJobs::list(api, &snapshot.target.namespace, limit)
+        .await
+        .of_cluster(snapshot, &[])
+}
+
+pub(super) async fn plan_note(
+    context: &OperationContext<'_>,
+    api: &Api,
+    goal: Goal,
+    snapshot: &Snapshot,
+) -> Option<String> {
+    let jobs = list_affected(context, api, goal, snapshot).await;
+    let restart =
+        if goal == Goal::PhysicalRestore && jobs.iter().any(BackupCronJob::is_copying_logs) {
+            " It then makes a backup, which the new binary logs continue."
+        } else {
+            ""
+        };
+    let names = Vec::from_iter(
+        jobs.into_iter()
+            .filter(|it| !it.copies_binlogs && !it.is_suspended)
+            .map(|it| it.name),
+    );
+    (!names.is_empty()).then(|| {
+        format!(
+            "Last, the backup schedule {} is refreshed if the image or the servers have changed.{restart}",
+            names.join(", ")
+        )
+    })
+}
+
+/// Returns a remark for each schedule. A failure does not fail the operation; `status` reports it.
+pub(super) async fn refresh(
+    context: &OperationContext<'_>,
+    api: &Api,
+    goal: Goal,
+    snapshot: &Snapshot,
+) -> Vec<String> {
+    let mut remarks = Vec::new();
+    let jobs = list_affected(context, api, goal, snapshot).await;
+    for schedule in OutdatedSchedule::find_misfits(&jobs, snapshot) {
+        let (Some(snapshot), Ok(name)) =
+            (snapshot.targeting(&schedule.cluster), schedule.name.parse())
+        else {
+            continue;
+        };
+        let objects = ScheduleObjects {
+            job_client: JobClient {
+                api,
+                namespace: &snapshot.target.namespace,
+                poll_interval: context.process.pace.check,
+            },
+            target: &snapshot.target,
+            name: &name,
+            operator_group: None,
+        };
+        let refreshing = async {
+            let plan = plan_refresh(&name, &snapshot, &objects.read_existing().await?)?;
+            Ok::<_, Failure>(objects.apply(&plan.changes, false).await?)
+        };
+        remarks.push(match refreshing.await {
+            Ok(()) => format!(
+                "The backup schedule {name} has the new {}.",
+                schedule.parts.join(" and ")
+            ),
+            Err(why) => format!(
+                "The backup schedule {name} may fail until you run `kubectl mariadb {}`: {why}.",
+                schedule.refresh_command
+            ),
+        });
+    }
+    if goal == Goal::PhysicalRestore {
+        let now = context.process.clock.now();
+        for job in jobs.iter().filter(|it| it.is_copying_logs()) {
+            remarks.extend(restart_log_copies(api, &snapshot.target.namespace, job, now).await);
+        }
+    }
+    remarks
+}

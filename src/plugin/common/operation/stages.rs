@@ -1,0 +1,76 @@
+//! Upgrades the StatefulSets of a cluster one after the other. Each has its own plan and journal, so an
+//! interrupted command leaves what `operation resume` continues.
+
+use api::Api;
+use api::process::run_until_interrupted;
+use diagnose::evidence::start_fault::outdated_system_tables;
+use model::failure::Failure;
+use model::names::Target;
+use plan::lifecycle::intent::Intent;
+use plan::repair::running::TableRepairRequest;
+use plan::upgrade::UpgradeRequest;
+use plan::upgrade::stages::plan_upgrade_stages;
+
+use super::context::OperationContext;
+use super::new_operation::begin_operation;
+use crate::flags::write::DryRun;
+use crate::output::operation::OperationOutput;
+
+/// Upgrades the StatefulSets of `target`'s cluster in turn, until one does not complete.
+pub async fn upgrade_cluster(
+    context: &mut OperationContext<'_>,
+    api: &Api,
+    target: &Target,
+    request: &UpgradeRequest,
+    is_gitops_paused: bool,
+) -> Result<OperationOutput, Failure> {
+    let observing = observe::observe_if_it_has_peers(api, target, context.observe_options);
+    let cluster = run_until_interrupted(context.process.signals, Box::pin(observing)).await?;
+    let mut stages = match cluster {
+        Some(cluster) => plan_upgrade_stages(request, &cluster)
+            .into_iter()
+            .map(|stage| (target.sibling(&stage.stateful_set), stage.request))
+            .collect(),
+        None => vec![(target.clone(), request.clone())],
+    };
+
+    let mut has_changed = false;
+    loop {
+        let (set, request) = stages.remove(0);
+        let intent = Intent::Upgrade(request);
+        let mut output = Box::pin(begin_operation(
+            context,
+            api,
+            &set,
+            &intent,
+            is_gitops_paused,
+        ))
+        .await?;
+        if let OperationOutput::Refused(refusal) = &mut output {
+            refusal.follows_other_stage = has_changed;
+        }
+        has_changed |= !output.had_nothing_to_do() && context.change_flags.dry_run == DryRun::None;
+
+        if stages.is_empty() && output.had_nothing_to_do() {
+            // Another client may have changed the image.
+            let cluster = observe::observe_cluster(api, target, context.observe_options).await?;
+            if cluster
+                .desired_ordinals()
+                .any(|it| outdated_system_tables(&cluster, it).is_some())
+            {
+                let intent = Intent::RepairTables(TableRepairRequest::default());
+                return Box::pin(begin_operation(context, api, target, &intent, false)).await;
+            }
+        }
+        if stages.is_empty() || !output.is_completed() || context.interrupt_count.get() > 0 {
+            return Ok(output);
+        }
+        show_stage_result(context, &output);
+    }
+}
+
+pub fn show_stage_result(context: &mut OperationContext<'_>, output: &OperationOutput) {
+    context
+        .printer
+        .print_to_stderr(|out| output.render_as_stage(out));
+}

@@ -1,0 +1,468 @@
+//! What `copy --final` adds: the pause of the source, the comparison, the clients, and the stop.
+
+use std::collections::BTreeSet;
+
+use futures::future::join_all;
+
+use api::lookup::workloads::get_workload;
+use api::writes::ChangeFailure;
+use diagnose::client_access::switch::{ClientSwitch, plan_switch};
+use diagnose::copy::contents::Differences;
+use diagnose::copy::servers_to_pause;
+use execute::lease::Lease;
+use execute::restore::other_members::describe_unshared_rows;
+use model::backup::BackupDescription;
+use model::backup::catalog::{Grantee, QualifiedName};
+use model::failure::{Exit, Failure, FailureKind};
+use model::names::Ordinal;
+use observe::client_access::application::redirect_client;
+use observe::copy::ComparedServer;
+use observe::next_start::read_server_settings;
+use plan::decision::StepId;
+use plan::lifecycle::intent::Intent;
+use plan::restore::choose_restore_server;
+use sql::quote::{quote_string, shell_quote_if_needed};
+
+use super::clients::{FoundClients, find_clients};
+use super::screen::{CopyStep, SourceEnd};
+use super::{CopyRun, EarlyEnd, Limits, unread};
+use crate::common::operation::context::OperationContext;
+use crate::output::operation::{OperationOutput, OperationReport, PlanOutput};
+use crate::output::style::TextStyle;
+
+pub(super) struct Relocation<'a> {
+    run: &'a CopyRun<'a>,
+    target_server: Ordinal,
+    databases: Vec<String>,
+    broken_views: Vec<QualifiedName>,
+    found: FoundClients,
+    /// For the plan and for the result.
+    notes: Vec<String>,
+    can_stop: bool,
+}
+
+impl<'a> Relocation<'a> {
+    /// Adds the steps and notes of a move to `plan`.
+    pub async fn prepare(
+        run: &'a CopyRun<'a>,
+        context: &mut OperationContext<'_>,
+        (expected, broken_views): (&BackupDescription, Vec<QualifiedName>),
+        plan: &mut PlanOutput,
+    ) -> Result<Self, Failure> {
+        let target_server = choose_restore_server(&run.target.snapshot)
+            .map_err(|it| Failure::refused(it.summary))?;
+        let mut relocation = Self {
+            run,
+            target_server,
+            broken_views,
+            databases: expected
+                .contents
+                .databases
+                .iter()
+                .map(|it| it.name.clone())
+                .collect(),
+            found: FoundClients::default(),
+            notes: Vec::new(),
+            can_stop: false,
+        };
+        let saving = [StepId::SaveReplacedTables, StepId::SaveDatabases].map(|it| it.to_string());
+        let replaces_tables = plan.steps.iter().any(|it| saving.contains(&it.id));
+        Limits::of(context)
+            .apply(relocation.survey(expected, replaces_tables))
+            .await?;
+        let stop_steps = match run
+            .preview(context, &run.source.cluster, &Intent::Stop)
+            .await
+        {
+            Ok(OperationOutput::Planned(stop)) => Ok(stop.steps),
+            Err(failure) if failure.kind == FailureKind::Interrupted => return Err(failure),
+            other => Err(reason_of(other)),
+        };
+        relocation.can_stop = stop_steps.is_ok();
+        let clients = relocation.found.names();
+        run.messages.add_move(plan, expected, &clients, stop_steps);
+        plan.notes.extend_from_slice(&relocation.notes);
+        Ok(relocation)
+    }
+
+    async fn connect(&self) -> Result<(ComparedServer, ComparedServer), ChangeFailure> {
+        let CopyRun {
+            source,
+            target,
+            server,
+            ..
+        } = self.run;
+        let pods = (source.pod(*server), target.pod(self.target_server));
+        tokio::try_join!(
+            ComparedServer::connect(&source.cluster.api, &pods.0),
+            ComparedServer::connect(&target.cluster.api, &pods.1)
+        )
+    }
+
+    /// Finds the clients while they are still connected, and what they will find different.
+    async fn survey(
+        &mut self,
+        expected: &BackupDescription,
+        replaces_tables: bool,
+    ) -> Result<(), Failure> {
+        let CopyRun {
+            source,
+            target,
+            server,
+            messages,
+            global,
+            ..
+        } = self.run;
+        ensure_no_rows_stay(
+            &self
+                .run
+                .backup_task()
+                .await?
+                .notes_on_unreplicated_rows()
+                .await,
+        )?;
+        let (mut old, mut new) = self.connect().await.map_err(unread)?;
+        let (mut accounts, existing) =
+            tokio::try_join!(old.read_accounts(), new.read_accounts()).map_err(unread)?;
+        accounts.retain(|it, _| {
+            !it.is_role()
+                && (it.user == "root" && it.host == "%"
+                    || expected.accounts.contains(&it.to_string()))
+        });
+        let changed = accounts
+            .iter()
+            .filter(|(account, login)| existing.get(account).is_some_and(|it| it != *login));
+        self.notes
+            .extend(messages.other_passwords(changed.map(|it| it.0.to_string()).collect()));
+        let limit = global.pod_timeout * 5;
+        let settings = tokio::join!(
+            read_server_settings(&source.cluster.api, &source.snapshot, *server, limit),
+            read_server_settings(
+                &target.cluster.api,
+                &target.snapshot,
+                self.target_server,
+                limit
+            )
+        );
+        self.notes
+            .extend(messages.other_settings(&settings.0, &settings.1));
+
+        let (used, loaded) =
+            tokio::try_join!(old.read_login_plugins(true), new.read_login_plugins(false))
+                .map_err(unread)?;
+        let name = &target.cluster.target.name;
+        if let Some((plugin, library)) = used.iter().find(|it| !loaded.contains_key(it.0)) {
+            let statement =
+                shell_quote_if_needed(&format!("INSTALL SONAME {}", quote_string(library)))
+                    .to_string();
+            return Err(Failure::refused(format!(
+                "{name} lacks the plugin {plugin}, with which accounts of the source log in"
+            ))
+            .with_hint(format!(
+                "run `kubectl mariadb sql {name} --write -e {statement}`"
+            )));
+        }
+
+        let users = BTreeSet::from_iter(accounts.into_keys().map(|it| it.user));
+        if replaces_tables && !self.run.args.ignore_clients {
+            let found = find_clients(target, &mut new, &users, global.pod_timeout).await?;
+            if !found.clients.is_empty() {
+                return Err(Failure::refused(format!(
+                    "{name} is in use by {}, whose data the move would replace",
+                    found.names().join(", ")
+                ))
+                .with_hint("check the direction, and whether you have moved already; then stop these clients, or add --ignore-clients"));
+            }
+        }
+        self.found = find_clients(source, &mut old, &users, global.pod_timeout).await?;
+        self.notes.append(&mut self.found.gaps);
+        Ok(())
+    }
+
+    pub async fn run(
+        self,
+        context: &mut OperationContext<'_>,
+    ) -> Result<OperationReport, EarlyEnd> {
+        let CopyRun {
+            source,
+            target,
+            server,
+            messages,
+            ..
+        } = self.run;
+        self.run.announce(context, CopyStep::Pause);
+        // Events on the target would change the rows before they are compared.
+        let (mut of_source, mut of_target) = (Vec::new(), Vec::new());
+        for (side, primary, leases, stops_writes) in [
+            (source, *server, &mut of_source, true),
+            (target, self.target_server, &mut of_target, false),
+        ] {
+            for member in servers_to_pause(&side.snapshot, primary) {
+                leases.push(
+                    Lease::reserve(&side.cluster.api, side.pod(member), stops_writes)
+                        .await
+                        .map_err(|it| unread(it).with_detail("nothing was changed"))?,
+                );
+            }
+        }
+
+        let heartbeats = async {
+            join_all(of_source.iter().chain(&of_target).map(Lease::keep_alive)).await;
+            std::future::pending().await
+        };
+        let result = tokio::select! {
+            result = Box::pin(self.copy_paused(context, &of_source, &of_target)) => result,
+            never = heartbeats => never,
+        };
+        let mut report = match result {
+            Ok(report) => report,
+            Err(end) => {
+                let (problems, of_events) =
+                    tokio::join!(end_leases(of_source), end_leases(of_target));
+                for problem in of_events {
+                    context.printer.print_progress(&problem);
+                }
+                return Err(with_state(end, &messages.not_moved(&problems)));
+            }
+        };
+        report.notes.extend(end_leases(of_target).await);
+
+        let pods = Vec::from_iter(of_source.iter().map(|it| it.pod.name.clone()));
+        let end = if self.can_stop {
+            match self.stop_source(context).await {
+                Ok(end) => end,
+                Err(failure) => {
+                    return Err(failure
+                        .with_detail(&messages.not_moved(&end_leases(of_source).await))
+                        .into());
+                }
+            }
+        } else {
+            SourceEnd::ReadOnly
+        };
+        Ok(messages.moved(report, end, &pods))
+    }
+
+    async fn copy_paused(
+        &self,
+        context: &mut OperationContext<'_>,
+        of_source: &[Lease<'_>],
+        of_target: &[Lease<'_>],
+    ) -> Result<OperationReport, EarlyEnd> {
+        let CopyRun { source, server, .. } = self.run;
+        let connect = async || {
+            ComparedServer::connect(&source.cluster.api, &source.pod(*server))
+                .await
+                .map_err(unread)
+        };
+        for lease in of_target.iter().chain(of_source) {
+            lease.begin().await.map_err(unread)?;
+        }
+        let mut paused = connect().await?;
+        if paused.has_prepared_transactions().await.map_err(unread)? {
+            return Err(Failure::refused(
+                "the source has prepared XA transactions, which no copy contains",
+            )
+            .with_hint("commit or roll back those that XA RECOVER lists")
+            .into());
+        }
+        let position = paused.read_galera_position().await.map_err(unread)?;
+        let unshared = async {
+            Box::pin(describe_unshared_rows(
+                &source.cluster.api,
+                (&source.snapshot, *server),
+                &self.databases,
+            ))
+            .await
+            .map_err(unread)
+        };
+        ensure_no_rows_stay(&Limits::of(context).apply(unshared).await?)?;
+        let (dump, mut report) = Box::pin(self.run.transfer(context)).await?;
+
+        self.run.announce(context, CopyStep::Compare);
+        // The checks add how to switch the clients, which is wrong after a failure.
+        let restore_notes = report.notes.clone();
+        let checking = async {
+            let differences = self.compare(&dump).await.map_err(unread)?;
+            let switches = self.check_clients().await;
+            self.run.messages.add_checks(
+                &mut report,
+                &differences,
+                switches,
+                self.run.args.ignore_clients,
+            )?;
+            for lease in of_source {
+                lease.seal().await.map_err(unread)?;
+            }
+            if connect()
+                .await?
+                .read_galera_position()
+                .await
+                .map_err(unread)?
+                != position
+            {
+                return Err(Failure::other(
+                    "a client has overridden tx_read_only, and written during the copy",
+                )
+                .with_hint("stop that client, and repeat the command"));
+            }
+            for lease in of_source {
+                lease.make_permanent().await.map_err(unread)?;
+            }
+            Ok(())
+        };
+        if let Err(failure) = Limits::of(context).apply(checking).await {
+            for note in &restore_notes {
+                context.printer.print_progress(note);
+            }
+            return Err(failure
+                .with_detail(&format!("{} keeps the copy", self.run.messages.target_name))
+                .into());
+        }
+        if self.can_stop {
+            let note = self.run.messages.complete_copy(&report);
+            context
+                .printer
+                .print_to_stderr(|out| out.push_note(Vec::new(), TextStyle::Plain, &note));
+        }
+        report.notes.extend_from_slice(&self.notes);
+        Ok(report)
+    }
+
+    async fn compare(&self, dump: &BackupDescription) -> Result<Differences, ChangeFailure> {
+        let (mut old, mut new) = self.connect().await?;
+        let databases = &dump.contents.databases;
+        let (mut original, copy) =
+            tokio::try_join!(old.read_contents(databases), new.read_contents(databases))?;
+        for view in &self.broken_views {
+            original.remove(&format!("the view {view}"));
+        }
+        let mut differences = Differences::between(&original, &copy);
+
+        let (accounts, existing) = tokio::try_join!(old.read_accounts(), new.read_accounts())?;
+        let is_public = |it: &Grantee| it.user == "PUBLIC" && it.is_role();
+        let grantees = Vec::from_iter(
+            accounts
+                .into_keys()
+                .filter(|it| is_public(it) || dump.accounts.contains(&it.to_string())),
+        );
+        differences.faults.extend(
+            grantees
+                .iter()
+                .filter(|it| !is_public(it) && !existing.contains_key(it))
+                .map(|it| format!("the account {it}: missing")),
+        );
+        if differences.faults.is_empty() {
+            let mut wanted = old.read_grants(&grantees).await?;
+            // Some images give everyone the databases `test…`.
+            wanted.retain(|it| {
+                !is_public(&it.grantee) || !["test", r"test\_%"].contains(&it.database.as_str())
+            });
+            differences.faults = new.complete_grants(&grantees, &wanted).await?;
+        }
+        Ok(differences)
+    }
+
+    async fn check_clients(&self) -> Vec<ClientSwitch> {
+        let CopyRun {
+            source,
+            target,
+            global,
+            ..
+        } = self.run;
+        let is_same_kubernetes = self.run.args.source_context.is_none() || {
+            let read = get_workload(
+                &source.cluster.api,
+                &target.cluster.target.namespace,
+                &target.cluster.target.name,
+            )
+            .await;
+            read.is_ok_and(|seen| target.snapshot.workloads().any(|it| it.uid == seen.uid))
+        };
+        join_all(self.found.clients.iter().map(async |(facts, on_source)| {
+            let facts = Box::pin(redirect_client(
+                &target.cluster.api,
+                &target.snapshot,
+                facts.clone(),
+                global.pod_timeout,
+            ))
+            .await;
+            plan_switch(&target.snapshot, &facts, on_source, is_same_kubernetes)
+        }))
+        .await
+    }
+
+    /// A restart would make the source writable for the clients that have not been switched. Fails if the stop has not begun.
+    async fn stop_source(&self, context: &mut OperationContext<'_>) -> Result<SourceEnd, Failure> {
+        context.change_flags.yes = true;
+        context.flags = self.run.messages.source_flags.clone();
+        let (source, step_before) = (&self.run.source.cluster, context.last_step_number);
+        match self.run.operate(context, source, &Intent::Stop).await {
+            Ok(OperationOutput::Ended(report)) if report.exit == Exit::Ok => {
+                Ok(SourceEnd::Stopped(report.gitops))
+            }
+            other
+                if context.last_step_number == step_before
+                    && source
+                        .is_known_to_be_idle(self.run.global.pod_timeout)
+                        .await =>
+            {
+                let kind = other
+                    .as_ref()
+                    .err()
+                    .map_or(FailureKind::Other, |it| it.kind);
+                Err(Failure::new(
+                    kind,
+                    format!(
+                        "the source was not stopped: {}",
+                        reason_of(other).trim_end_matches("; nothing was changed")
+                    ),
+                ))
+            }
+            other => Ok(SourceEnd::StopUnfinished(reason_of(other))),
+        }
+    }
+}
+
+/// `parts` are the rows that only other Galera members have.
+fn ensure_no_rows_stay(parts: &[String]) -> Result<(), Failure> {
+    const HINT: &str = "name the member that has all rows with --from POD; \
+        if it is refused too, stop the clients, and leave out --final";
+
+    parts.first().map_or(Ok(()), |it| {
+        Err(Failure::refused(format!("the move would leave behind {it}")).with_hint(HINT))
+    })
+}
+
+/// Returns a sentence for each server that was not seen to work as before.
+async fn end_leases(leases: Vec<Lease<'_>>) -> Vec<String> {
+    let endings = leases.into_iter().map(async |lease| {
+        let pod = lease.pod.name.clone();
+        lease
+            .end()
+            .await
+            .err()
+            .map(|_| format!("{pod} could not be checked; its pause ends by itself within a minute, or with its pod"))
+    });
+    join_all(endings).await.into_iter().flatten().collect()
+}
+
+fn with_state(end: EarlyEnd, state: &str) -> EarlyEnd {
+    match end {
+        EarlyEnd::Failure(failure) => failure.with_detail(state).into(),
+        EarlyEnd::Output(output) => EarlyEnd::Output(Box::new(output.with_final_state_note(Some(
+            &format!("Repeat `copy --final` once the restore has ended: {state}"),
+        )))),
+    }
+}
+
+fn reason_of(output: Result<OperationOutput, Failure>) -> String {
+    match output {
+        Ok(OperationOutput::Refused(refusal)) => refusal.message,
+        Ok(OperationOutput::Ended(report)) => report.message.trim_end_matches('.').to_owned(),
+        Ok(OperationOutput::Planned(_) | OperationOutput::VolumeChange(_)) => {
+            "the API server would reject a step".to_owned()
+        }
+        Err(failure) => failure.message,
+    }
+}

@@ -1,0 +1,486 @@
+//! The plan and the result of `copy`. A command for the source never stands in backquotes, where it
+//! would get the connection flags of the target.
+
+use std::path::Path;
+
+use diagnose::client_access::switch::ClientSwitch;
+use diagnose::copy::contents::Differences;
+use diagnose::copy::estimate_pause;
+use diagnose::copy::pause::RELEASE_SQL;
+use diagnose::finding::{NextCommand, note_with_lines};
+use diagnose::next_start::{noticeable_changes, noticeable_variables};
+use model::backup::BackupDescription;
+use model::cluster::settings::ServerSettings;
+use model::cluster::snapshot::Snapshot;
+use model::cluster::transfer::ByteSize;
+use model::fact::Fact;
+use model::failure::{Exit, Failure};
+use model::names::Target;
+use plan::decision::StepId;
+use plan::restore::logical::job::RestoreInputs;
+use plan::restore::logical::swap_script::hiding::HIDING_NOTE;
+use sql::dump::meaning::ObjectKind;
+
+use crate::flags::global::GlobalArgs;
+use crate::output::age::format_duration;
+use crate::output::command_line::InheritedFlags;
+use crate::output::gitops::GitOpsReport;
+use crate::output::operation::{OperationReport, PlanOutput, PlannedStep};
+
+const MAX_LISTED: usize = 8;
+
+/// The steps around those of the restore.
+#[derive(Clone, Copy)]
+pub enum CopyStep {
+    Pause,
+    Dump,
+    Compare,
+}
+
+/// What has become of the source of a move.
+pub enum SourceEnd {
+    Stopped(Option<Box<GitOpsReport>>),
+    /// As planned, because it cannot be stopped.
+    ReadOnly,
+    StopUnfinished(String),
+}
+
+pub struct CopyMessages {
+    source: Target,
+    /// With the namespace, and with the context if the two differ.
+    source_name: String,
+    pub target_name: String,
+    pub source_flags: InheritedFlags,
+    target_flags: InheritedFlags,
+    dump_file: String,
+}
+
+fn list(items: &[String], separator: &str) -> String {
+    match items.split_at_checked(MAX_LISTED) {
+        Some((first, more @ [_, ..])) => format!(
+            "{}{separator}and {} more",
+            first.join(separator),
+            more.len()
+        ),
+        _ => items.join(separator),
+    }
+}
+
+fn count_tables(count: u64) -> String {
+    format!("{count} table{}", if count == 1 { "" } else { "s" })
+}
+
+impl CopyMessages {
+    #[must_use]
+    pub fn new(
+        source: (&GlobalArgs, &Snapshot),
+        target: (&GlobalArgs, &Snapshot),
+        dump_file: &Path,
+    ) -> Self {
+        let name = |(line, snapshot): (&GlobalArgs, &Snapshot)| {
+            let Target { namespace, name } = &snapshot.target;
+            match &line.connection.context {
+                _ if source.0.connection.context == target.0.connection.context => {
+                    format!("{namespace}/{name}")
+                }
+                Some(context) => format!("{namespace}/{name} in context {context}"),
+                None => format!("{namespace}/{name} in the current context"),
+            }
+        };
+        Self {
+            source: source.1.target.clone(),
+            source_name: name(source),
+            target_name: name(target),
+            source_flags: InheritedFlags::of(source.0, false),
+            target_flags: InheritedFlags::of(target.0, false),
+            dump_file: dump_file.display().to_string(),
+        }
+    }
+
+    #[must_use]
+    pub fn step(&self, step: CopyStep) -> PlannedStep {
+        let source = &self.source_name;
+        let (id, description) = match step {
+            CopyStep::Pause => (
+                "stop writes",
+                format!("stop all writes to {source}, and pause scheduled events on both"),
+            ),
+            CopyStep::Dump => (
+                "dump the source",
+                format!("dump {source} to the temporary file {}", self.dump_file),
+            ),
+            CopyStep::Compare => (
+                "compare",
+                "compare rows, definitions and grants, and check the clients".to_owned(),
+            ),
+        };
+        PlannedStep {
+            id: id.to_owned(),
+            description,
+            is_irreversible: false,
+            api_server_response: None,
+        }
+    }
+
+    /// Turns the plan of the restore into that of the copy.
+    #[must_use]
+    pub fn plan(
+        &self,
+        mut plan: PlanOutput,
+        dump: &BackupDescription,
+        inputs: Option<&RestoreInputs>,
+    ) -> PlanOutput {
+        let Self {
+            source_name,
+            target_name,
+            ..
+        } = self;
+        "copy".clone_into(&mut plan.command_name);
+        plan.subject = Some(format!("FROM {source_name} TO {target_name}"));
+        plan.steps.insert(0, self.step(CopyStep::Dump));
+        let read = Vec::from_iter(
+            dump.contents
+                .databases
+                .iter()
+                .map(|it| format!("{} ({})", it.name, count_tables(it.table_count))),
+        );
+        let replaced = Vec::from_iter(inputs.iter().flat_map(|inputs| {
+            inputs.scope.databases.iter().filter_map(|it| {
+                let tables = inputs
+                    .pre_restore_state
+                    .databases
+                    .get(&it.name_on_cluster)?
+                    .keys()
+                    .filter(|it| it.kind == ObjectKind::Table);
+                Some(format!(
+                    "{} ({})",
+                    it.name_on_cluster,
+                    count_tables(tables.count() as u64)
+                ))
+            })
+        }));
+        let mut notes = vec![
+            format!(
+                "READ from {source_name}: {}; about {}.",
+                list(&read, ", "),
+                ByteSize(dump.contents.data_bytes())
+            ),
+            if replaced.is_empty() {
+                format!("Nothing is replaced on {target_name}.")
+            } else {
+                format!("REPLACED on {target_name}: {}.", list(&replaced, ", "))
+            },
+        ];
+        notes.extend((!dump.accounts.is_empty()).then(|| {
+            format!(
+                "Accounts, with their grants: {}. One that exists keeps its password.",
+                list(&dump.accounts, ", ")
+            )
+        }));
+        notes.extend(omissions(dump));
+        // The other notes of a staged restore speak of a backup, and of the clients of a live server.
+        if plan
+            .steps
+            .iter()
+            .any(|it| it.id == StepId::StageBackup.to_string())
+        {
+            plan.notes.retain(|it| it == HIDING_NOTE);
+        }
+        notes.append(&mut plan.notes);
+        PlanOutput { notes, ..plan }
+    }
+
+    #[must_use]
+    pub fn stays_in_service(&self) -> String {
+        format!(
+            "{} stays in service, and its later writes are not copied. To move, add --final.",
+            self.source_name
+        )
+    }
+
+    /// `stop` has the steps that stop the source, or why it cannot be stopped.
+    pub fn add_move(
+        &self,
+        plan: &mut PlanOutput,
+        dump: &BackupDescription,
+        clients: &[String],
+        stop: Result<Vec<PlannedStep>, String>,
+    ) {
+        let source = &self.source_name;
+        plan.steps.insert(0, self.step(CopyStep::Pause));
+        plan.steps.push(self.step(CopyStep::Compare));
+        plan.notes.retain(|it| !it.contains(PUBLIC_GRANTS));
+        let [least, most] = estimate_pause(&dump.contents.databases).map(format_duration);
+        plan.notes
+            .push(format!("Clients cannot write for about {least} to {most}, and then until you switch them. If this command fails or is killed before it says that the copy is complete, {source} is writable again."));
+        plan.notes.push(match stop {
+            Ok(steps) => {
+                plan.steps.extend(steps.into_iter().map(|it| PlannedStep {
+                    description: format!("{source}: {}", it.description),
+                    ..it
+                }));
+                format!("At the end, {source} is stopped, so that no client writes there. It keeps its data.")
+            }
+            Err(why) => format!("{source} stays read-only until it restarts, and is not stopped: {why}."),
+        });
+        plan.notes.push(if clients.is_empty() {
+            "No client was found.".to_owned()
+        } else {
+            format!("Clients to switch: {}.", list(clients, ", "))
+        });
+    }
+
+    #[must_use]
+    pub fn other_passwords(&self, accounts: Vec<String>) -> Option<String> {
+        (!accounts.is_empty()).then(|| {
+            format!(
+                "{} has another password for {}.",
+                self.target_name,
+                list(&accounts, ", ")
+            )
+        })
+    }
+
+    #[must_use]
+    pub fn other_settings(
+        &self,
+        source: &Fact<ServerSettings>,
+        target: &Fact<ServerSettings>,
+    ) -> Option<String> {
+        let (source, target) = match (source.as_result(), target.as_result()) {
+            (Ok(source), Ok(target)) => (source, target),
+            (Err(why), _) | (_, Err(why)) => {
+                return Some(format!("It is unknown whether the settings differ: {why}."));
+            }
+        };
+        let values = target
+            .variables
+            .iter()
+            .map(|(name, it)| (name.clone(), it.value.clone()))
+            .collect();
+        let mut changes = Vec::from_iter(
+            noticeable_changes(source, &values)
+                .iter()
+                .map(|it| format!("{} {}", it.name, it.description)),
+        );
+        for name in [
+            "event_scheduler",
+            "time_zone",
+            "system_time_zone",
+            "max_allowed_packet",
+        ] {
+            if let Some((old, new)) = source.variables.get(name).zip(values.get(name))
+                && old.value != *new
+                && noticeable_variables().all(|it| it != name)
+            {
+                changes.push(format!("{name} from {} to {new}", old.value));
+            }
+        }
+        (!changes.is_empty()).then(|| {
+            format!(
+                "{} has other settings: {}.",
+                self.target_name,
+                changes.join("; ")
+            )
+        })
+    }
+
+    #[must_use]
+    pub fn question(&self, is_final: bool) -> String {
+        format!(
+            "{} from {} to {}?",
+            if is_final { "Move" } else { "Copy" },
+            self.source_name,
+            self.target_name
+        )
+    }
+
+    /// Turns the result of the restore into that of the copy.
+    #[must_use]
+    pub fn copied(
+        &self,
+        mut report: OperationReport,
+        dump: &BackupDescription,
+        into: Option<&str>,
+    ) -> OperationReport {
+        let renamed = into.map(|it| format!(" as {it}")).unwrap_or_default();
+        "copy".clone_into(&mut report.command_name);
+        let reservation = if dump.is_incomplete {
+            ", but not completely"
+        } else if dump.omissions.iter().all(|it| it == PUBLIC_GRANTS) {
+            ""
+        } else {
+            ", with omissions"
+        };
+        report.message = format!(
+            "Copied {} from {} to {}{renamed}{reservation}.",
+            dump.describe_databases(),
+            self.source_name,
+            self.target_name
+        );
+        report.notes.extend(omissions(dump));
+        if dump.is_incomplete {
+            set_unhealthy(&mut report);
+        }
+        report
+    }
+
+    /// Fails if the copy differs, or a client could not use it.
+    pub fn add_checks(
+        &self,
+        report: &mut OperationReport,
+        differences: &Differences,
+        switches: Vec<ClientSwitch>,
+        ignores_clients: bool,
+    ) -> Result<(), Failure> {
+        let target = &self.target_name;
+        if !differences.faults.is_empty() {
+            return Err(Failure::other(format!(
+                "the copy differs in {}",
+                list(&differences.faults, "; ")
+            ))
+            .with_hint("stop the target's own clients, correct its settings, and repeat; to accept this, stop the source's clients, and leave out --final"));
+        }
+        let obstacles = Vec::from_iter(switches.iter().flat_map(|it| it.obstacles.clone()));
+        if !obstacles.is_empty() && !ignores_clients {
+            return Err(Failure::refused(format!(
+                "a client could not work with {target}: {}",
+                list(&obstacles, "; ")
+            ))
+            .with_hint("correct that and repeat the command, or add --ignore-clients"));
+        }
+
+        report.notes.retain(|it| !it.contains(PUBLIC_GRANTS));
+        report
+            .notes
+            .extend(obstacles.iter().map(|it| format!("{it}.")));
+        report
+            .notes
+            .extend((!differences.reworded.is_empty()).then(|| {
+            format!(
+                "{target} shows another expression or counter for {}; SHOW CREATE has the details.",
+                list(&differences.reworded, ", ")
+            )
+        }));
+
+        report.notes.extend(
+            switches
+                .is_empty()
+                .then(|| format!("Give your clients an address that leads to {target}.")),
+        );
+        report.next_commands.clear();
+        for switch in switches {
+            report.notes.extend(switch.notes);
+            for line in switch
+                .commands
+                .iter()
+                .map(|it| self.target_flags.format_command(it, &report.namespace))
+            {
+                if !report.next_commands.contains(&line) {
+                    report.next_commands.push(line);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    #[must_use]
+    pub fn not_moved(&self, problems: &[String]) -> String {
+        if problems.is_empty() {
+            format!(
+                "nothing was moved, and {} accepts writes as before",
+                self.source_name
+            )
+        } else {
+            format!("nothing was moved; {}", problems.join("; "))
+        }
+    }
+
+    /// What the user has to know if the command is killed while it stops the source.
+    #[must_use]
+    pub fn complete_copy(&self, report: &OperationReport) -> String {
+        let Target { namespace, name } = &self.source;
+        let status = self
+            .source_flags
+            .format_command(&NextCommand::plugin(&format!("status {name}")), namespace);
+        let colon = if report.next_commands.is_empty() {
+            '.'
+        } else {
+            ':'
+        };
+        let (source, target) = (&self.source_name, &self.target_name);
+        note_with_lines(
+            &format!(
+                "The copy is complete. If this command is killed now, {source} stays closed: go back as `{status}` says, or switch the clients to {target}{colon}"
+            ),
+            &report.next_commands,
+        )
+    }
+
+    /// `pods` are the paused servers of the source.
+    #[must_use]
+    pub fn moved(
+        &self,
+        mut report: OperationReport,
+        end: SourceEnd,
+        pods: &[String],
+    ) -> OperationReport {
+        let (Target { namespace, name }, source) = (&self.source, &self.source_name);
+        let line = |command: &NextCommand| self.source_flags.format_command(command, namespace);
+        report.message = report.message.replacen("Copied", "Moved", 1)
+            + " Rows, definitions and grants were compared. Switch the clients now.";
+        report.notes.push(format!(
+            "Change the clients' manifests too, and schedule backups of {}.",
+            self.target_name
+        ));
+        let start = line(&NextCommand::plugin(&format!("start {name}")));
+        let release = Vec::from_iter(
+            pods.iter()
+                .map(|pod| line(&NextCommand::sql_write(name, pod, RELEASE_SQL))),
+        );
+        let (state, way_back) = match end {
+            SourceEnd::Stopped(gitops) => {
+                report.gitops = gitops.or(report.gitops);
+                (
+                    format!(
+                        "{source} is stopped and keeps its data; applying its manifest would start it"
+                    ),
+                    vec![start],
+                )
+            }
+            SourceEnd::ReadOnly => (
+                format!("{source} is read-only until it restarts: delete it once the clients work"),
+                release,
+            ),
+            SourceEnd::StopUnfinished(why) => {
+                set_unhealthy(&mut report);
+                report.message +=
+                    &format!(" {source} accepts no writes, but its stop has not ended: {why}.");
+                let stop = line(&NextCommand::plugin(&format!("operation resume {name}")));
+                report.next_commands.push(stop.clone());
+                (
+                    format!(
+                        "A restart would make {source} writable, so the last command below stops it"
+                    ),
+                    vec![stop, start],
+                )
+            }
+        };
+        report.with_note(note_with_lines(
+            &format!("{state}. To go back before a client has written:"),
+            &way_back,
+        ))
+    }
+}
+
+/// A dump leaves these out, and a move adds them.
+const PUBLIC_GRANTS: &str = "the grants to PUBLIC";
+
+fn omissions(dump: &BackupDescription) -> impl Iterator<Item = String> {
+    dump.omissions.iter().map(|it| format!("NOT copied: {it}."))
+}
+
+const fn set_unhealthy(report: &mut OperationReport) {
+    report.exit = Exit::Unhealthy;
+    report.exit_code = report.exit.code();
+}

@@ -1,0 +1,161 @@
+//! One module for each verb, with its flags, help, examples, code and screen. A verb connects the
+//! layers; its decisions belong in `diagnose` and `plan`.
+
+pub mod backup;
+pub mod binlog;
+pub mod can_stop;
+pub mod completion;
+pub mod copy;
+pub mod doctor;
+pub mod explain;
+pub mod failover;
+pub mod galera;
+pub mod kill;
+pub mod logs;
+pub mod operation;
+pub mod password;
+pub mod pvc;
+pub mod rebuild;
+pub mod repair;
+pub mod report;
+pub mod restart;
+pub mod restore;
+pub mod scale;
+pub mod sql;
+pub mod start;
+pub mod status;
+pub mod stop;
+pub mod suspend;
+pub mod switchover;
+pub mod top;
+pub mod unsuspend;
+pub mod upgrade;
+pub mod verify_data;
+pub mod version;
+pub mod wait;
+
+use clap::Subcommand;
+
+use model::failure::{Exit, Failure};
+
+use crate::common::context::CommandContext;
+use crate::flags::manual::ManualPage;
+
+#[derive(Subcommand, Clone, Debug)]
+pub enum Verb {
+    Status(status::args::StatusArgs),
+    Doctor(doctor::args::DoctorArgs),
+    Wait(wait::args::WaitArgs),
+    CanStop(can_stop::args::CanStopArgs),
+    Top(top::args::TopArgs),
+    Kill(kill::args::KillArgs),
+    Logs(logs::args::LogsArgs),
+    Sql(sql::args::SqlArgs),
+    Galera(galera::args::GaleraArgs),
+    Stop(stop::StopArgs),
+    Start(start::StartArgs),
+    Suspend(suspend::SuspendArgs),
+    Unsuspend(unsuspend::UnsuspendArgs),
+    Upgrade(upgrade::UpgradeArgs),
+    Restart(restart::RestartArgs),
+    Switchover(switchover::SwitchoverArgs),
+    Failover(failover::FailoverArgs),
+    Scale(scale::ScaleArgs),
+    Rebuild(rebuild::RebuildArgs),
+    Repair(repair::args::RepairArgs),
+    Backup(backup::args::BackupArgs),
+    Restore(restore::args::RestoreArgs),
+    Copy(copy::args::CopyArgs),
+    VerifyData(verify_data::args::VerifyDataArgs),
+    Password(password::args::PasswordArgs),
+    Pvc(pvc::args::PvcArgs),
+    Binlog(binlog::args::BinlogArgs),
+    Operation(operation::args::OperationArgs),
+    Report(report::args::ReportArgs),
+    Explain(explain::args::ExplainArgs),
+    Completion(completion::args::CompletionArgs),
+    Version(version::args::VersionArgs),
+}
+
+impl Verb {
+    pub fn run(&self, context: &mut CommandContext) -> Result<Exit, Failure> {
+        match self {
+            Self::Status(args) => status::run_status(args, context),
+            Self::Doctor(args) => doctor::run_doctor(args, context),
+            Self::Wait(args) => wait::run_wait(args, context),
+            Self::CanStop(args) => can_stop::run_can_stop(args, context),
+            Self::Top(args) => top::run_top(args, context),
+            Self::Kill(args) => kill::run_kill(args, context),
+            Self::Logs(args) => logs::run_logs(args, context),
+            Self::Sql(args) => sql::run_sql(args, context),
+            Self::Galera(args) => galera::run_galera(args, context),
+            Self::Stop(args) => stop::run_stop(args, context),
+            Self::Start(args) => start::run_start(args, context),
+            Self::Suspend(args) => suspend::run_suspend(args, context),
+            Self::Unsuspend(args) => unsuspend::run_unsuspend(args, context),
+            Self::Upgrade(args) => upgrade::run_upgrade(args, context),
+            Self::Restart(args) => restart::run_restart(args, context),
+            Self::Switchover(args) => switchover::run_switchover(args, context),
+            Self::Failover(args) => failover::run_failover(args, context),
+            Self::Scale(args) => scale::run_scale(args, context),
+            Self::Rebuild(args) => rebuild::run_rebuild(args, context),
+            Self::Repair(args) => repair::run_repair(args, context),
+            Self::Backup(args) => backup::run_backup(args, context),
+            Self::Restore(args) => restore::run_restore(args, context),
+            Self::Copy(args) => copy::run_copy(args, context),
+            Self::VerifyData(args) => verify_data::run_verify_data(args, context),
+            Self::Password(args) => password::run_password(args, context),
+            Self::Pvc(args) => pvc::run_pvc(args, context),
+            Self::Binlog(args) => binlog::run_binlog(args, context),
+            Self::Operation(args) => operation::run_operation(args, context),
+            Self::Report(args) => report::run_report(args, context),
+            Self::Explain(args) => explain::run_explain(args, context),
+            Self::Completion(args) => completion::run_completion(args, context),
+            Self::Version(args) => version::run_version(args, context),
+        }
+    }
+}
+
+/// In the order of `docs/commands.md`, within each of its groups.
+pub const MANUALS: &[&[ManualPage]] = &[
+    status::args::MANUAL,
+    doctor::args::MANUAL,
+    wait::args::MANUAL,
+    can_stop::args::MANUAL,
+    top::args::MANUAL,
+    logs::args::MANUAL,
+    kill::args::MANUAL,
+    sql::args::MANUAL,
+    galera::args::MANUAL,
+    stop::MANUAL,
+    start::MANUAL,
+    suspend::MANUAL,
+    unsuspend::MANUAL,
+    upgrade::MANUAL,
+    restart::MANUAL,
+    switchover::MANUAL,
+    failover::MANUAL,
+    scale::MANUAL,
+    password::args::MANUAL,
+    repair::args::MANUAL,
+    rebuild::MANUAL,
+    backup::create::args::MANUAL,
+    backup::schedule::args::MANUAL,
+    backup::list::args::MANUAL,
+    backup::prune::args::MANUAL,
+    backup::logs::args::MANUAL,
+    backup::show::args::MANUAL,
+    backup::verify::args::MANUAL,
+    backup::extract::args::MANUAL,
+    backup::errant::args::MANUAL,
+    restore::args::MANUAL,
+    copy::args::MANUAL,
+    verify_data::args::MANUAL,
+    pvc::args::MANUAL,
+    binlog::args::MANUAL,
+    operation::args::MANUAL,
+    report::args::MANUAL,
+    explain::args::MANUAL,
+    completion::args::MANUAL,
+    version::args::MANUAL,
+];

@@ -1,0 +1,79 @@
+//! The `upgrade` command.
+
+use clap::Args;
+
+use model::failure::{Exit, Failure};
+use plan::decision::memo::PausedBy;
+use plan::upgrade as upgrading;
+
+use crate::common::context::CommandContext;
+use crate::common::operation::context::run_with_context;
+use crate::common::operation::stages::upgrade_cluster;
+use crate::flags::manual::{ManualPage, WRITE_COMMAND_EXITS};
+use crate::flags::write::ClusterChangeArgs;
+
+/// Roll out a new image, one pod at a time
+///
+/// First, a pod without volumes tries the image. Then image and partition are set in one request,
+/// and the partition is lowered by one ordinal at a time, down to --partition. The next pod is
+/// replaced only when two checks 8 seconds apart agree that every Galera member is Synced in one
+/// component, or that every replica has caught up and is read-only. For a newer series, the system
+/// tables of each server are upgraded.
+///
+/// The command ends at --partition. Run it again with a lower partition to continue; --image is
+/// optional then. Within a series, --image with the old image reverts the upgrade; so does
+/// `operation abort` while the command that set the image is unfinished.
+#[derive(Args, Clone, Debug)]
+pub struct UpgradeArgs {
+    /// Image for the database container [default: the one in the pod template]
+    #[arg(long, help_heading = "Changes")]
+    pub image: Option<String>,
+    /// Lowest ordinal that gets the image; the pods below keep theirs [default: all pods get it]
+    #[arg(long, value_name = "ORDINAL", help_heading = "Changes")]
+    pub partition: Option<u32>,
+    /// Change only the partition, because Argo CD or Flux sets the image
+    #[arg(long, conflicts_with_all = ["image", "gitops_paused"], help_heading = "Changes")]
+    pub follow: bool,
+    /// Allow a Galera cluster to skip a long-term series, which MariaDB does not document
+    #[arg(long, help_heading = "Changes")]
+    pub allow_lts_skip: bool,
+    /// Do not try the next start on scratch volumes first
+    #[arg(long, help_heading = "Changes")]
+    pub skip_rehearsal: bool,
+    #[command(flatten)]
+    pub cluster_change: ClusterChangeArgs,
+}
+
+pub const MANUAL: &[ManualPage] = &[ManualPage {
+    command: "upgrade",
+    examples: &[
+        (
+            "Upgrade only the pod with the highest ordinal",
+            "upgrade db --image mariadb:11.8.9 --partition 2",
+        ),
+        ("Then the others", "upgrade db --partition 0"),
+    ],
+    exit_codes: WRITE_COMMAND_EXITS,
+}];
+
+pub fn run_upgrade(args: &UpgradeArgs, context: &mut CommandContext) -> Result<Exit, Failure> {
+    let upgrade = upgrading::UpgradeRequest {
+        image: args.image.clone(),
+        partition: args.partition,
+        allows_lts_skip: args.allow_lts_skip,
+        attempted_version: None,
+    };
+
+    let change = args.cluster_change.skipping_rehearsal(args.skip_rehearsal);
+    run_with_context(
+        (change.target.as_ref(), change.write),
+        context,
+        async |context, api, target| {
+            if args.follow {
+                context.paused_by = PausedBy::PluginIfPossible;
+                context.flags.repeat_gitops_flag("upgrade", "--follow");
+            }
+            upgrade_cluster(context, api, target, &upgrade, change.gitops_paused).await
+        },
+    )
+}
