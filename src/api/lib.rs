@@ -52,6 +52,8 @@ pub struct Api {
     namespace: Arc<str>,
     request_timeout: Option<Duration>,
     stall_timeout: Duration,
+    slow_server_timeout: Duration,
+    late_servers: PodMemory<Lateness>,
     log: RequestLog,
     /// The password of the database account, if the user provided one.
     password: Option<Arc<Password>>,
@@ -60,6 +62,14 @@ pub struct Api {
     /// password is only ever sent to the pod that names its Secret.
     secret_passwords: PodMemory<Password>,
     known_logins: PodMemory<String>,
+}
+
+/// What has come of waiting for a server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lateness {
+    Slow,
+    /// It is not waited for again until it has responded in time.
+    Silent,
 }
 
 /// A database password. It is only ever sent through the stdin of an exec, never in argv or in a
@@ -194,6 +204,21 @@ impl Api {
     #[must_use]
     pub const fn stall_timeout(&self) -> Duration {
         self.stall_timeout
+    }
+
+    /// How long a server that has missed the time limit of a check is waited for.
+    #[must_use]
+    pub const fn slow_server_timeout(&self) -> Duration {
+        self.slow_server_timeout
+    }
+
+    #[must_use]
+    pub fn lateness(&self, pod: &PodRef) -> Option<Lateness> {
+        self.late_servers.get(pod).as_deref().copied()
+    }
+
+    pub fn record_lateness(&self, pod: &PodRef, lateness: Lateness) {
+        self.late_servers.remember(pod, lateness);
     }
 
     /// Returns this connection with a password for the database servers.

@@ -25,7 +25,7 @@ use crate::next_start::read_server_settings;
 
 use crate::objects::cron_jobs::list_backup_cron_jobs;
 use crate::options::unknown_on_timeout;
-use crate::passwords::check_credentials;
+use crate::passwords::check_stored_logins;
 
 /// Lists the tables outside InnoDB or without a primary key, from their definitions alone. A join
 /// of the two lists would take quadratic time. The first column of each table is selected so that a
@@ -89,7 +89,7 @@ pub async fn read_audit_facts(
         )),
         nodes,
         classes,
-        Box::pin(check_credentials(api, snapshot, limit)),
+        Box::pin(check_stored_logins(api, snapshot, limit)),
     );
     let (variables, settings) = variables.into_iter().unzip();
     AuditFacts {

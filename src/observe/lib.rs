@@ -44,6 +44,7 @@ use model::names::Target;
 
 pub use cluster::binary_logs::{add_binlog_starts, add_binlog_starts_including_galera};
 pub use cluster::bootstrap_node::add_bootstrap_node;
+pub use cluster::causal_read::is_view_intact;
 pub use cluster::datadirs::{
     find_volume_nodes, observe_datadirs, recovered_positions_in_logs, sample_crash_looping_members,
 };

@@ -19,6 +19,8 @@ pub struct ObserveOptions {
     pub pod_timeout: Duration,
     pub clock: Clock,
     pub sessions: SessionScope,
+    /// Whether clients wait for the command, so that no slow server is waited for.
+    pub is_hurried: bool,
 }
 
 impl ObserveOptions {
@@ -30,6 +32,7 @@ impl ObserveOptions {
             pod_timeout,
             clock,
             sessions: SessionScope::IfSlow,
+            is_hurried: false,
         }
     }
 

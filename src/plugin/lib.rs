@@ -63,7 +63,10 @@ fn run_on_this_thread(mut process: Process) -> Exit {
         };
 
     let mut printer = Printer::new(&mut process, global.output);
-    global.connection.log = printer.request_logger(global.connection.verbosity);
+    global.connection.log = printer.request_logger(global.connection.verbosity, process.terminal);
+    if verb.needs_server() && !global.is_pod_timeout_given {
+        global.connection.slow_server_timeout = process.pace.patience / 4;
+    }
     // The commands in an explanation are examples, and belong to no cluster.
     if !matches!(verb, Verb::Explain(_)) {
         printer.set_connection_flags(InheritedFlags::of(&global, false));

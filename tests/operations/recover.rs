@@ -277,7 +277,8 @@ async fn a_choice_that_loses_something_names_it_and_is_made_only_with_its_own_wo
         played(&server, &other, 5).await.stdout.contains("MDB732"),
         "other words accept nothing"
     );
-    played(&server, ABORT, 0).await;
+    // The printed line continues the operation that was refused.
+    assert!(unfinished(&world));
     let words = accepts(&refused);
     let accepted = [BOOTSTRAP, &[words.as_str()]].concat();
     let run = played(&server, &accepted, 0).await;

@@ -388,6 +388,81 @@ async fn assert_way_out_of_crashing_image(ordered: bool, way: &[&str]) {
     assert!(!unfinished(&world));
 }
 
+const UNDO: &[&str] = &["upgrade", "db", "--undo", "-y"];
+
+#[tokio::test]
+async fn a_canary_is_undone_whether_it_runs_or_crashes() {
+    for (world, crashes) in [
+        (galera(true), true),
+        (galera(false), false),
+        (replication(), true),
+    ] {
+        if crashes {
+            let mut world = world.lock();
+            world
+                .cluster("db")
+                .rollout
+                .crashing_images
+                .insert(NEWER.to_owned());
+        }
+        let server = serve(&world, &Fates::default()).await;
+        let canary = played(
+            &server,
+            &to(NEWER, &["--partition", "2"]),
+            if crashes { 5 } else { 0 },
+        )
+        .await;
+        assert!(
+            canary.stdout.contains("upgrade db --undo"),
+            "{}",
+            canary.stdout
+        );
+
+        let undo = played(&server, UNDO, 0).await;
+        assert_eq!(rollout(&world), all(OLD, 0), "{}", undo.stderr);
+        assert!(
+            !unfinished(&world) && !undo.stderr.contains("copied again"),
+            "{}",
+            undo.stderr
+        );
+        let again = played(&server, UNDO, 0).await;
+        assert!(
+            again.stdout.contains("runs mariadb:11.8 again"),
+            "{}",
+            again.stdout
+        );
+    }
+}
+
+#[tokio::test]
+#[ignore = "long"]
+async fn a_newer_series_is_undone_only_while_a_member_was_held_back() {
+    const FORMER: &str = "mariadb:11.4.5";
+    let mut cluster = cluster(true);
+    (cluster.version, cluster.image) = ("11.4.5".into(), FORMER.into());
+    let world = World::with_clusters([cluster]);
+    let server = serve(&world, &Fates::default()).await;
+
+    played(&server, &to(NEWER, &["--partition", "1"]), 0).await;
+    let undo = played(&server, UNDO, 0).await;
+    assert_eq!(
+        (rollout(&world), standing(&world)),
+        (all(FORMER, 0), runs(false)),
+        "{}",
+        undo.stderr
+    );
+    let copies = [0, 1, 2].map(|ordinal| world.lock().cluster("db").as_galera().sst_count(ordinal));
+    assert_eq!(copies, [0, 1, 1]);
+
+    played(&server, UPGRADE, 0).await;
+    let refused = played(&server, UNDO, 5).await;
+    assert!(refused.stdout.contains("MDB741"), "{}", refused.stdout);
+    assert_eq!(
+        (rollout(&world), unfinished(&world)),
+        (all(NEWER, 0), false)
+    );
+}
+
 #[tokio::test]
 async fn a_member_that_does_not_join_keeps_the_next_one_running() {
     let world = galera(false);

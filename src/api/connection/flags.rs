@@ -33,6 +33,8 @@ pub struct ConnectionFlags {
     pub request_timeout: Option<Duration>,
     /// How long work in a pod may make no progress.
     pub stall_timeout: Duration,
+    /// How long a server that has missed the time limit of a check is waited for.
+    pub slow_server_timeout: Duration,
     /// Whether the run cannot prompt the user and may be cut short, as a completion is.
     pub is_unattended: bool,
     pub request_log: RequestLog,
@@ -59,6 +61,7 @@ impl Default for ConnectionFlags {
             client_key: None,
             request_timeout: Some(Duration::from_secs(10)),
             stall_timeout: Duration::MAX,
+            slow_server_timeout: Duration::ZERO,
             is_unattended: false,
             request_log: RequestLog::default(),
         }

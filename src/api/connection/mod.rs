@@ -104,6 +104,8 @@ pub async fn connect(
         namespace,
         request_timeout: flags.request_timeout,
         stall_timeout: flags.stall_timeout,
+        slow_server_timeout: flags.slow_server_timeout,
+        late_servers: PodMemory::default(),
         log,
         password: None,
         db_user: flags.db_user.as_deref().map(Arc::from),

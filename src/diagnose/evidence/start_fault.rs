@@ -61,6 +61,19 @@ pub fn upgrade_to_rejoin(snapshot: &Snapshot, ordinal: Ordinal) -> Option<NextCo
     )))
 }
 
+/// The command that takes back the new image of this member, while older pods lack it.
+#[must_use]
+pub(crate) fn undo_upgrade_command(snapshot: &Snapshot, member: Ordinal) -> Option<NextCommand> {
+    let set = snapshot.workload_of(member);
+    let has_new_image = |member: Ordinal| {
+        let container = database_container(snapshot, snapshot.members.get(&member)?)?;
+        Some(container.image == set.pod_layout.image)
+    };
+    let has_older_pod = (set.desired_ordinals()).any(|other| has_new_image(other) == Some(false));
+    (has_older_pod && has_new_image(member)?)
+        .then(|| NextCommand::plugin(&format!("upgrade {} --undo", set.name)))
+}
+
 /// Describes an option of the current configuration that a member rejects. No recovery that
 /// restarts the members can succeed with it.
 #[must_use]

@@ -91,6 +91,9 @@ pub fn build_bootstrap_pod_with_host_name(
             .flatten()
             .for_each(|container| set_pod_name_variables(container, &host_name));
     }
+    (spec["containers"].as_array_mut().into_iter().flatten())
+        .filter(|container| container["name"] == *set.pod_layout.server_container)
+        .for_each(hasten_readiness);
     super::admission::keep_node(&mut annotations);
     inject_server_option(set, &mut annotations, &mut spec, server_option)?;
 
@@ -104,6 +107,27 @@ pub fn build_bootstrap_pod_with_host_name(
         },
         "spec": spec,
     }))
+}
+
+/// Lets the only server become Ready at once, and stay so while it is a donor.
+fn hasten_readiness(container: &mut Value) {
+    const PERIOD_SECONDS: u64 = 2;
+
+    for name in ["startupProbe", "readinessProbe"] {
+        let Some(probe) = container.get_mut(name).filter(|probe| probe.is_object()) else {
+            continue;
+        };
+        let setting = |key: &str, default| probe[key].as_u64().unwrap_or(default);
+        let seconds_until_failure = if name == "startupProbe" {
+            setting("initialDelaySeconds", 0)
+                + setting("periodSeconds", 10) * setting("failureThreshold", 3)
+        } else {
+            24 * 3600
+        };
+        probe["initialDelaySeconds"] = json!(0);
+        probe["periodSeconds"] = json!(PERIOD_SECONDS);
+        probe["failureThreshold"] = json!(seconds_until_failure.div_ceil(PERIOD_SECONDS) + 1);
+    }
 }
 
 pub fn member_pod_volumes(set: &Workload, spec: &Value, pod_name: &str) -> Vec<Value> {

@@ -219,6 +219,11 @@ pub struct Helper {
 }
 
 impl Helper {
+    pub fn set_image(&mut self, image: &str) {
+        self.job_manifest["spec"]["template"]["spec"]["containers"][0]["image"] = image.into();
+        image.clone_into(&mut self.image);
+    }
+
     /// The pod as the Job would create it, for a server-side dry run (safety C3).
     #[must_use]
     pub fn pod_manifest(&self) -> Value {

@@ -1,5 +1,6 @@
 # Receives a copy of another server's data. `new`: to an empty volume. `copy`: beside the old data, on which a server may still run.
-# `place` replaces the old data by the copy, when no server runs on it. `discard` deletes the copy. After folders.sh, files.sh and launch.sh.
+# `place` replaces the old data by the copy, when no server runs on it. `discard` deletes the copy, and `erase` the data.
+# After folders.sh, files.sh and launch.sh.
 datadir=$1 task=$2 mark=$3 donor=$4
 seed=$datadir/.kubectl-mariadb-seed moving=$datadir/.kubectl-mariadb-moving seeded=$datadir/.kubectl-mariadb-seeded
 # This file names the operation whose copy is complete.
@@ -105,6 +106,13 @@ server_files() {
     [ ! -e "$name" ] || echo "$name"
   done
 }
+delete_data() {
+  server_files | while IFS= read -r name; do rm -rf "$name" || exit; done || refuse "the old data cannot be deleted"
+}
+# By now the command may have been killed, and a server started.
+ensure_not_after() { # ensure_not_after SECONDS
+  [ "$(date +%s)" -le "$1" ] || refuse "this pod started too late to replace data, or the clock of its node is ahead of yours"
+}
 
 mkdir -p "$datadir" && cd "$datadir" || refuse "$datadir cannot be created"
 case $task in
@@ -135,15 +143,19 @@ copy)
 place)
   # Completed by an earlier run whose response was lost.
   [ -e "$moving" ] || [ "$(cat "$seeded" 2>/dev/null)" != "$mark" ] || { say finished; exit 0; }
-  # By now the command may have been killed, and a server started.
-  not_after=$4
-  [ "$(date +%s)" -le "$not_after" ] || refuse "this pod started too late to replace data, or the clock of its node is ahead of yours"
+  ensure_not_after "$4"
   if [ ! -e "$moving" ]; then
     [ "$(cat "$copied" 2>/dev/null)" = "$mark" ] || refuse "there is no complete copy in $seed"
-    server_files | while IFS= read -r name; do rm -rf "$name" || exit; done || refuse "the old data cannot be deleted"
+    delete_data
     : >"$moving" || refuse "$datadir cannot be written"
   fi
   place
+  ;;
+erase)
+  ensure_not_after "$3"
+  delete_data
+  sync
+  say finished
   ;;
 discard)
   rm -rf "$seed" "$copied" || refuse "$seed cannot be deleted"

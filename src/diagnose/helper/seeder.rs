@@ -43,6 +43,8 @@ pub enum ReseedTask<'a> {
     },
     /// The helper deletes the received copy, and keeps the replica's old data.
     Discard,
+    /// The helper deletes the member's data.
+    Erase { checked_at: Timestamp },
 }
 
 /// The role of the server whose data is copied. It decides from where the copy replicates.
@@ -107,48 +109,33 @@ impl HelperBuilder<'_> {
         datadir: &str,
         task: ReseedTask<'_>,
     ) -> Result<Helper, PodTemplateError> {
-        match task {
+        let deadline =
+            |checked_at: Timestamp| (checked_at + MAX_INSTALL_DELAY).as_second().to_string();
+        let arguments = match task {
             ReseedTask::Copy {
                 operation_id,
                 donor,
             } => {
-                let donor = donor.script_argument();
-                self.copy_receiving_helper(ordinal, pod, datadir, &["copy", operation_id, donor])
+                let task = ["copy", operation_id, donor.script_argument()];
+                return self.copy_receiving_helper(ordinal, pod, datadir, &task);
             }
             ReseedTask::Install {
                 operation_id,
                 checked_at,
-            } => self.data_writing_helper(
-                ordinal,
-                HelperKind::InstallCopy,
-                pod,
-                datadir,
-                &json!([
-                    "sh",
-                    "-c",
-                    with_image_lists(DATA_COPY_SCRIPT),
-                    "seed",
-                    datadir,
-                    "place",
-                    operation_id,
-                    (checked_at + MAX_INSTALL_DELAY).as_second().to_string()
-                ]),
-            ),
-            ReseedTask::Discard => self.data_writing_helper(
-                ordinal,
-                HelperKind::InstallCopy,
-                pod,
-                datadir,
-                &json!([
-                    "sh",
-                    "-c",
-                    with_image_lists(DATA_COPY_SCRIPT),
-                    "seed",
-                    datadir,
-                    "discard"
-                ]),
-            ),
-        }
+            } => vec!["place".into(), operation_id.into(), deadline(checked_at)],
+            ReseedTask::Discard => vec!["discard".into()],
+            ReseedTask::Erase { checked_at } => vec!["erase".into(), deadline(checked_at)],
+        };
+        let script = with_image_lists(DATA_COPY_SCRIPT);
+        let mut command = Vec::from(["sh", "-c", &script, "seed", datadir].map(str::to_owned));
+        command.extend(arguments);
+        self.data_writing_helper(
+            ordinal,
+            HelperKind::InstallCopy,
+            pod,
+            datadir,
+            &json!(command),
+        )
     }
 
     fn copy_receiving_helper(

@@ -136,9 +136,7 @@ impl Goal {
             Self::PhysicalRestore => "complete it, then restore the archive of the old data",
             Self::Scale => "complete it, then scale back",
             Self::Rebuild => "complete it, so that the member has complete data again",
-            Self::Upgrade => {
-                "complete it, because a newer server has opened data, or the former state is unknown"
-            }
+            Self::Upgrade => "undo or complete it",
             _ => "complete it",
         }
     }
@@ -240,6 +238,9 @@ impl Goal {
     pub fn needs_delayed_second_observation(self, snapshot: &Snapshot) -> bool {
         match self.effect() {
             GoalEffect::StopsCluster => Topology::from_snapshot(snapshot) == Topology::Galera,
+            GoalEffect::StopsOrStartsPods if self.replaces_pods_in_turn() => {
+                Topology::from_snapshot(snapshot) != Topology::SingleServer
+            }
             GoalEffect::StopsOrStartsPods => !self.is_maintenance(),
             GoalEffect::MovesPrimary | GoalEffect::ReplacesDatabases => {
                 !self.can_skip_delay_between_observations(snapshot)
@@ -247,6 +248,22 @@ impl Goal {
             GoalEffect::ChangesOperatorSettings => self == Self::Unsuspend,
             GoalEffect::BootstrapsCluster | GoalEffect::ChangesPvcs => false,
         }
+    }
+
+    #[must_use]
+    pub const fn may_change_accounts(self) -> bool {
+        matches!(
+            self,
+            Self::LogicalRestore
+                | Self::PhysicalRestore
+                | Self::ResetPassword
+                | Self::RotatePassword
+        )
+    }
+
+    #[must_use]
+    pub const fn replaces_pods_in_turn(self) -> bool {
+        matches!(self, Self::Restart | Self::Upgrade)
     }
 
     /// Whether clients cannot write until the operation is done, as in a failover.

@@ -24,6 +24,7 @@ use crate::MissingFact;
 use crate::advice::SpecChange;
 use crate::finding::{Finding, NextCommand, Verb};
 use crate::rules::logins as rule;
+use crate::schedules::denied_schedule_findings;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum LoginProblem {
@@ -83,6 +84,7 @@ pub fn login_findings(snapshot: &Snapshot, checked: &CheckedCredentials) -> Vec<
             ));
         }
     }
+    findings.extend(denied_schedule_findings(checked));
     findings.sort_by_key(|it| Reverse(it.rule.severity));
     findings
         .into_iter()
@@ -343,6 +345,11 @@ pub fn unchecked_logins(snapshot: &Snapshot, checked: &CheckedCredentials) -> Ve
     };
     for (_, why) in &checked.unread {
         add("declared passwords", None, why);
+    }
+    for login in &checked.schedules {
+        if let Fact::Unknown(why) = &login.outcome {
+            add("logins of schedules", None, why);
+        }
     }
     if snapshot.members.is_empty() {
         add(

@@ -141,3 +141,24 @@ fn the_second_password_of_a_locked_account_is_reported() {
         ["MDB560", "MDB557"]
     );
 }
+
+#[test]
+fn a_schedule_with_an_outdated_copy_is_refreshed_only_if_the_secret_is_its_own() {
+    for (secret, verb) in [("login-of-nightly", "backup"), ("mine", "explain")] {
+        let mut checked = probed(&[(Accepted, Accepted)]);
+        checked.schedules.push(model::passwords::ScheduleLogin {
+            schedule: "nightly".to_owned(),
+            cluster: "db".to_owned(),
+            user: "root".to_owned(),
+            secret: format!("secret/{secret}:password").parse().unwrap(),
+            password: Fact::Known(SecretText::new("an earlier one")),
+            outcome: Fact::Known(WrongPassword),
+        });
+        let findings = login_findings(&healthy_replication(), &checked);
+        assert_eq!(codes(&checked), ["MDB565"]);
+        assert_eq!(findings[0].next_commands[0].words()[0], verb);
+
+        checked.schedules[0].outcome = Fact::Known(Accepted);
+        assert!(codes(&checked).is_empty());
+    }
+}

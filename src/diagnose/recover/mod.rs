@@ -119,10 +119,12 @@ pub fn choose_recovery_strategy(snapshot: &Snapshot) -> RecoveryStrategy {
     choose_strategy_with(snapshot, false)
 }
 
-/// Whether a primary component has no state UUID. There may be another one beside it.
+/// Whether members that accept writes may have different rows: they are in separate primary
+/// components, or one has no state UUID.
 #[must_use]
-pub fn runs_with_zero_uuid(snapshot: &Snapshot) -> bool {
-    GaleraComponents::from_snapshot(snapshot).has_primary_with_zero_uuid()
+pub fn may_have_diverged(snapshot: &Snapshot) -> bool {
+    let components = GaleraComponents::from_snapshot(snapshot);
+    components.has_primary_with_zero_uuid() || !components.split_brain_components().is_empty()
 }
 
 /// Whether `finding` says that members may have different rows, which keeping one of them ends.
@@ -136,16 +138,16 @@ pub fn is_about_diverged_members(finding: &Finding) -> bool {
     .contains(&finding.rule)
 }
 
-/// Like [`choose_recovery_strategy`]. With `may_replace_zero_uuid`, a cluster that runs with a zero
-/// UUID is stopped and bootstrapped instead of refused.
+/// Like [`choose_recovery_strategy`]. With `keeps_one_member`, a cluster that
+/// [may have diverged](may_have_diverged) is stopped and bootstrapped instead of refused.
 #[must_use]
-pub fn choose_strategy_with(snapshot: &Snapshot, may_replace_zero_uuid: bool) -> RecoveryStrategy {
-    let replaces_uuid = may_replace_zero_uuid && runs_with_zero_uuid(snapshot);
+pub fn choose_strategy_with(snapshot: &Snapshot, keeps_one_member: bool) -> RecoveryStrategy {
+    let stops_primary = keeps_one_member && may_have_diverged(snapshot);
     let findings = compute_verdict_ignoring_sessions(snapshot).findings;
     let is_locked_out = are_probes_denied(snapshot);
     if let Some(blocking) = findings.iter().find(|finding| {
         FINDING_CODES_FORBIDDING_RECOVERY.contains(&finding.rule.code)
-            && !(replaces_uuid && is_about_diverged_members(finding))
+            && !(stops_primary && is_about_diverged_members(finding))
             && !(is_locked_out && finding.rule == &galera::PRIMARY_UNCERTAIN)
     }) {
         return RecoveryStrategy::Refused(Box::new(blocking.clone()));
@@ -174,7 +176,7 @@ pub fn choose_strategy_with(snapshot: &Snapshot, may_replace_zero_uuid: bool) ->
     }
 
     // They may be Primary, but all are stopped before their files are read (safety A1).
-    if is_locked_out || replaces_uuid {
+    if is_locked_out || stops_primary {
         return RecoveryStrategy::Bootstrap {
             running_members: BTreeSet::new(),
         };

@@ -31,8 +31,8 @@ bootstrap during a network partition. The sides do not reconnect by themselves, 
 positions do not mean equal rows.
 
 Stop the clients of one side now. Choose the side to keep, and dump what only the other one has. \
-Then run `kubectl mariadb rebuild POD` for each member of the losing side. If it has several, \
-first run `SET GLOBAL wsrep_cluster_address=''` on all but the one that you rebuild.
+If that is one member, run `kubectl mariadb rebuild POD` for it. Otherwise `kubectl mariadb galera \
+recover NAME` prints the commands that save each side and keep one.
 
 Do not just restart the losing side: it would rejoin as Synced, and keep its different rows. Do \
 not delete `grastate.dat`: the member could bootstrap another cluster.";
@@ -49,9 +49,9 @@ then: for about 6 s after a network partition begins, both sides still report Pr
 Both accept writes, and their positions cannot be compared.
 
 Restart nothing: a member that joins the other cluster loses all of its data. Stop the clients of \
-the wrong cluster, dump what only it has, and remove the bootstrap switch. Then run `kubectl \
-mariadb rebuild POD` for each of its members. If one cluster has a zero UUID (MDB207), `kubectl \
-mariadb galera recover NAME` prints the commands that save both and keep one.";
+the wrong cluster, dump what only it has, and remove the bootstrap switch. `kubectl mariadb \
+galera recover NAME` prints the commands that save each cluster and keep one. A single member beside \
+a larger cluster only needs `kubectl mariadb rebuild POD`.";
 
     PRIMARY_UNCERTAIN = "MDB206", Error, "No member that responds is Primary, and some could not be queried",
     "The members that respond are `non-Primary`. The others may be down, or may be the primary \

@@ -147,6 +147,14 @@ process, the start script is waiting.
 Read `kubectl logs POD`. If it shows an InnoDB recovery, wait: a restart would begin it again. \
 Otherwise correct what it waits for.";
 
+    START_STUCK = "MDB196", Error, "A pod is stuck before its server starts",
+    "An init container or a start script has printed the same line for a minute, or has run for ten \
+minutes, and no server has started. Kubernetes does not end it. The finding shows the last line of \
+its log.
+
+If the pod has just got a new image, `kubectl mariadb upgrade NAME --undo` brings the previous one \
+back. If the script copies data, wait. Otherwise correct what it waits for.";
+
     SERVER_HANGS = "MDB120", Error, "A server process runs but does not respond",
     "The server process exists, but does not respond in time. Usual causes: storage that hangs \
 (process state `D`), a stopped process (state `T`), or no CPU. A hung Galera member delays all \

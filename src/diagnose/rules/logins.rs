@@ -46,4 +46,11 @@ A rotation does not begin if mariadb-operator could end the old password before 
 `patch` on `users`. Without them, add `--ignore-clients`, and restart the clients right afterwards.
 
 With `--ignore-clients`, `password rotate --finish` ends the old password at once. Open sessions stay: the command `kill` ends them.";
+
+    SCHEDULE_DENIED = "MDB565", Error, "A backup schedule cannot log in",
+    "Its next backup will fail. If the pod template has the password as a literal value, the schedule has a copy in a Secret of its own. \
+Or it has an account of its own, which a restore has removed.
+
+`kubectl mariadb backup schedule NAME --refresh` renews both. If you have named the Secret with `--password-from`, put the present \
+password into it. If the server also rejects the password of its pods, run `kubectl mariadb password reset` first.";
 }

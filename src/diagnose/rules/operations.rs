@@ -302,9 +302,9 @@ has the newest template.";
     "The replaced pod does not start, or runs another version than the image had in the test. No \
 other pod is replaced.
 
-If the image is wrong, run `kubectl mariadb upgrade NAME --image IMAGE` with another one. If the \
-refusal offers `operation abort`, that brings the old image back. Otherwise correct what the pod's \
-log shows, delete the pod, and run `kubectl mariadb operation resume NAME`.";
+`kubectl mariadb upgrade NAME --undo` brings the previous image back, and `--image` tries another \
+one. Or correct what the pod's log shows, delete the pod, and run `kubectl mariadb operation resume \
+NAME`.";
 
     REHEARSAL_FAILED = "MDB772", Error, "A pod would not work after its next start",
     "Before it replaces a running pod, the command starts the pod template on scratch volumes, with \
@@ -348,8 +348,9 @@ Correct the flag, and run the command again.";
     "A newer series has converted this data. An older server may start on it without an error, and \
 damage it. No flag allows that.
 
-Keep the newer series on this pod. To return to the older one, restore a backup from before the \
-upgrade into a cluster of that series. Pods that were not upgraded need no change.";
+While a primary or a Galera member still has the older series, `kubectl mariadb upgrade NAME --undo` \
+copies the data again from there. Otherwise keep the newer series, or restore a backup into a \
+cluster of the older one.";
 
     REPLICA_RESTARTS_WRITABLE = "MDB742", Error, "A read-only replica would accept writes after its restart",
     "Only earlier releases of the plugin refuse with this code. The replica's configuration does \

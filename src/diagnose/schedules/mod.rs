@@ -13,6 +13,7 @@ mod pool_room;
 mod refresh;
 mod request;
 pub mod source;
+mod stored_login;
 #[cfg(test)]
 mod tests;
 
@@ -34,3 +35,5 @@ pub use request::{
 };
 
 pub use encryption::ScheduleEncryption;
+pub use stored_login::LoginRenewal;
+pub(crate) use stored_login::denied_schedule_findings;

@@ -136,9 +136,11 @@ fn check_client_access(
     }
 
     if let Some(blocking_setting) = network_blocking_setting(context, server) {
-        let summary = format!(
-            "{name} accepts connections from its own pod only, so no client can connect ({blocking_setting})"
-        );
+        let problem = match &server.client_access.refusing_address {
+            Some(address) => format!("does not listen on its pod's address {address}"),
+            None => "accepts connections from its own pod only".to_owned(),
+        };
+        let summary = format!("{name} {problem}, so no client can connect ({blocking_setting})");
         return Some(with_setting(
             with_listener_fix(
                 Finding::new(&rule::ACCEPTS_NO_NETWORK, summary),

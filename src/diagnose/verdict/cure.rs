@@ -95,7 +95,7 @@ fn repair_commands(context: &VerdictContext, finding: &Finding) -> Vec<NextComma
             plugin("galera recover")
         }
         cluster::SPLIT_BRAIN | cluster::TWO_CLUSTERS => rebuild_lone_member_command(context)
-            .map_or_else(|| plugin("galera grastate"), |command| vec![command]),
+            .map_or_else(|| plugin("galera recover"), |command| vec![command]),
         cluster::SEVERAL_SAFE_TO_BOOTSTRAP => plugin("galera grastate"),
         cluster::ZERO_UUID => [plugin("galera recover"), plugin("verify-data")].concat(),
 

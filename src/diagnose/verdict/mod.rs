@@ -131,6 +131,7 @@ fn verdict_with(
         (rank(a), &a.pods).cmp(&(rank(b), &b.pods))
     });
 
+    managers::primary::lead_with_switchover(&context, &mut findings);
     cure::add_next_commands(&context, &mut findings);
     let mut findings = Vec::from_iter(findings.into_iter().map(|it| it.with_safe_advice(snapshot)));
     for command in findings
@@ -313,6 +314,8 @@ fn cluster_state(context: &VerdictContext, findings: &[Finding]) -> ClusterState
         && findings
             .iter()
             .any(|it| clients::APPLICATION_RULES.contains(&it.rule));
+    let is_switching = (findings.iter())
+        .any(|finding| managers::primary::is_switchover_blocking(context, finding));
     let is_locked_out = findings
         .iter()
         .any(|it| it.rule == &rules::kubernetes::PROBE_DENIED)
@@ -324,6 +327,7 @@ fn cluster_state(context: &VerdictContext, findings: &[Finding]) -> ClusterState
         .max()
     {
         Some(FindingWeight::Critical) => ClusterState::Critical,
+        _ if is_switching => ClusterState::Critical,
         Some(FindingWeight::Error)
             if (none_responds && !has_unqueried_server)
                 || is_locked_out

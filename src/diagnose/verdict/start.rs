@@ -4,10 +4,12 @@ use model::cluster::failing_container::FailingContainer;
 use model::kubernetes::{Container, ContainerState};
 use model::start_failure::{Cure, LoggedFailureCause, Recurrence, StartFailure};
 
+use crate::age::format_seconds;
 use crate::finding::{Evidence, Finding, LoggedStartError, NextCommand, Verb};
 use crate::rules::{find_rule, galera, kubernetes, start as rule};
 
 use crate::evidence::exit::ServerAvailability;
+use crate::evidence::start_fault::undo_upgrade_command;
 use crate::verdict::context::VerdictContext;
 
 /// The codes of the findings that report a terminated container, whose log may show the cause.
@@ -56,6 +58,7 @@ pub(super) fn add_start_failure_causes(
     }
 
     for finding in &mut findings {
+        explain_pending_start(context, finding);
         if finding.rule == &kubernetes::CRASH_LOOP
             && finding.start_error.is_none()
             && let Some(pod) = finding.pods.first()
@@ -71,6 +74,36 @@ pub(super) fn add_start_failure_causes(
         }
     }
     findings
+}
+
+/// Adds the last log line to a finding about a starting pod. A stuck one gets a rule of its own.
+fn explain_pending_start(context: &VerdictContext, finding: &mut Finding) -> Option<()> {
+    let snapshot = context.snapshot;
+    let is_about_start = CONTAINER_STARTING_FINDING_CODES.contains(&finding.rule.code)
+        || finding.rule == &kubernetes::SLOW_START;
+    let pod = finding.pods.first().filter(|_| is_about_start)?.clone();
+    let member = snapshot.ordinal_of_pod(&pod)?;
+    let start = snapshot.pending_starts.get(&member)?;
+    if let Some(line) = &start.last_line {
+        finding.evidence.push(Evidence {
+            source: format!("last line of {} in {pod}", start.subject()),
+            value: line.text.clone(),
+        });
+    }
+    if finding.rule == &kubernetes::SLOW_START || snapshot.stuck_start(member).is_none() {
+        return None;
+    }
+
+    let why = snapshot.describe_start_loop(member).unwrap_or_else(|| {
+        let time = format_seconds(start.running_seconds);
+        format!("{} has run for {time}", start.subject())
+    });
+    finding.rule = &kubernetes::START_STUCK;
+    finding.summary = format!("{pod} is stuck: its {why}");
+    let logs = format!("logs {pod} -c {} --tail=50", start.container);
+    finding.next_commands = Vec::from_iter(undo_upgrade_command(snapshot, member));
+    finding.next_commands.push(NextCommand::kubectl(&logs));
+    Some(())
 }
 
 /// Returns a finding for a crash-looping container that happens to be running, and has not yet

@@ -140,19 +140,19 @@ fn read_failure_finding(
         .replace("WHY", &why);
 
     let mut finding = Finding::new(rule, summary);
-    if let [(ordinal, failure)] = pods
+    if let [(ordinal, _)] = pods
         && let Some(proof) = proof_of_life(context.snapshot, *ordinal)
     {
         let pod = context.pod_name(*ordinal);
         finding.summary = format!("{pod} could not be queried, but is alive: {proof}");
-        if rule == &rule::POD_UNRESPONSIVE {
-            let status = context.status_command_arguments();
-            let seconds = match failure {
-                Why::TimedOut(limit) => limit.as_secs().saturating_mul(2).max(30),
-                _ => 30,
-            };
-            finding = finding.suggest_plugin_command(&format!("{status} --pod-timeout {seconds}s"));
-        }
+    }
+    if rule == &rule::POD_UNRESPONSIVE {
+        let status = context.status_command_arguments();
+        let seconds = match pods.first() {
+            Some((_, Why::TimedOut(limit))) => limit.as_secs().saturating_mul(2).max(30),
+            _ => 30,
+        };
+        finding = finding.suggest_plugin_command(&format!("{status} --pod-timeout {seconds}s"));
     }
     for (ordinal, why) in pods {
         finding = finding.with_evidence(format!("exec in {}", context.pod_name(*ordinal)), why);

@@ -24,7 +24,7 @@ use serde_json::Value;
 use api::process::Clock;
 use api::writes::{ChangeFailure, ResourceKind, delete_object};
 use api::{Api, PodRef};
-use diagnose::helper::{Helper, HelperBuilder};
+use diagnose::helper::{Helper, HelperBuilder, ReseedTask};
 use model::backup::catalog::QualifiedName;
 use model::cluster::snapshot::Snapshot;
 use model::kubernetes::{Pod, Workload};
@@ -238,18 +238,21 @@ impl StepExecutor<'_> {
                 datadir,
                 copy_id,
             } => {
-                Box::pin(self.install_or_discard_copy(
-                    snapshot,
-                    *ordinal,
-                    datadir,
-                    Some(copy_id),
-                    dry_run,
-                ))
-                .await?;
+                let task = ReseedTask::Install {
+                    operation_id: copy_id,
+                    checked_at: snapshot.taken_at,
+                };
+                Box::pin(self.change_data(snapshot, *ordinal, datadir, task, dry_run)).await?;
             }
             Action::DiscardDonorCopy { ordinal, datadir } => {
-                Box::pin(self.install_or_discard_copy(snapshot, *ordinal, datadir, None, dry_run))
-                    .await?;
+                let task = ReseedTask::Discard;
+                Box::pin(self.change_data(snapshot, *ordinal, datadir, task, dry_run)).await?;
+            }
+            Action::EraseData { ordinal, datadir } => {
+                let task = ReseedTask::Erase {
+                    checked_at: snapshot.taken_at,
+                };
+                Box::pin(self.change_data(snapshot, *ordinal, datadir, task, dry_run)).await?;
             }
             Action::PhysicalRestoreStep { volumes, action } => {
                 Box::pin(self.run_physical_restore_action(snapshot, volumes, action, dry_run))
@@ -490,6 +493,17 @@ impl StepExecutor<'_> {
                 .await?;
                 if !dry_run {
                     Box::pin(self.disconnect_clients(snapshot, *from)).await;
+                }
+            }
+            Action::RouteClients { service, from, to } => {
+                let services = std::slice::from_ref(service);
+                let moving = self.repoint_services(snapshot, services, None, (*from, *to), dry_run);
+                match moving.await {
+                    Err(ChangeFailure::Forbidden(_)) => self.api.log_notice(&format!(
+                        "you may not patch Service {service}: its clients wait for {}",
+                        from.name()
+                    )),
+                    result => result?,
                 }
             }
             Action::AddPodLabels { ordinal, labels } => {

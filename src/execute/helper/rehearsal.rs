@@ -20,6 +20,7 @@ use diagnose::helper::rehearsal::{
 };
 use diagnose::helper::{HELPER_CONTAINER_NAME, HelperBuilder, parse_server_version};
 use diagnose::progress::pod_setup::is_setup_in_time;
+use model::cluster::pending_start::LastLogLine;
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};
 use model::kubernetes::{Container, ContainerState, Event, Pod};
@@ -37,6 +38,7 @@ const MAX_UNSCHEDULED_POLLS: u32 = 50;
 /// How many polls its containers may run: 30 s. A start program may wait for other members forever.
 const MAX_RUNNING_POLLS: u32 = 100;
 const POLLS_PER_EVENT_READ: u32 = 15;
+const POLLS_PER_LOG_READ: u32 = 7;
 const MEMBER_QUERY_TIMEOUT: Duration = Duration::from_secs(30);
 const PRINT_EXISTING_PROGRAMS_SCRIPT: &str =
     "for name; do command -v \"$name\" >/dev/null && echo \"$name\"; done; true";
@@ -307,6 +309,11 @@ impl HelperRunner<'_> {
                 .any(|it| matches!(it.state, ContainerState::Running { .. }))
             {
                 running_polls += 1;
+                if running_polls % POLLS_PER_LOG_READ == 0
+                    && let Some(why) = self.find_loop(&pod).await
+                {
+                    return Ok((pod, RehearsalOutcome::Inconclusive(why)));
+                }
                 if running_polls == MAX_RUNNING_POLLS {
                     let why = format!("{reason}, and may be waiting for other members");
                     return Ok((pod, RehearsalOutcome::Inconclusive(why)));
@@ -328,6 +335,17 @@ impl HelperRunner<'_> {
             reason,
             init_log: String::new(),
         })
+    }
+
+    /// Describes an init container that keeps trying the same, and so would not end.
+    async fn find_loop(&self, pod: &Pod) -> Option<String> {
+        let init = pod.blocking_init_container(HELPER_CONTAINER_NAME)?;
+        let log = self.read_container_log(pod, &init.name).await.ok()?;
+        let line = LastLogLine::parse(&log).filter(|line| line.is_repeated)?;
+        Some(format!(
+            "its container {} keeps printing: {}",
+            init.name, line.text
+        ))
     }
 
     /// The outcome of a rehearsal, or `None` while its pod may still make progress.

@@ -50,7 +50,7 @@ pub(super) struct OperationLoopState {
 
 /// What the operation loop decided after one observation of the cluster. Consecutive observations
 /// agree if this value is equal.
-#[derive(PartialEq)]
+#[derive(Clone, PartialEq)]
 pub(super) enum ObservationConclusion {
     Done,
     RunStep(StepId),

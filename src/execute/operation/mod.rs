@@ -81,6 +81,10 @@ pub async fn take_cluster_snapshot(
     observe_options: ObserveOptions,
     bootstrap_node: Option<Ordinal>,
 ) -> Result<Snapshot, Failure> {
+    let observe_options = ObserveOptions {
+        is_hurried: observe_options.is_hurried || goal.is_urgent() || goal.elects_bootstrap_node(),
+        ..observe_options
+    };
     // `stop` and `start` act on all StatefulSets, except with Galera.
     let may_span = matches!(goal, Goal::Stop | Goal::Start) && bootstrap_node.is_none();
     let mut snapshot = if goal.spans_stateful_sets() || may_span {
@@ -272,9 +276,6 @@ impl OperationRunner<'_> {
             report_progress(&OperationEvent::StopRequested);
         }
 
-        let agreement_time = self.required_agreement_time(
-            operation.required_snapshots_for_cluster(&snapshot, state.has_waited_for_joiner),
-        );
         match operation.decide_next(&snapshot) {
             Err(why) => {
                 self.wait_for_missing_information(handle, state, &snapshot, &why, report_progress)
@@ -296,9 +297,15 @@ impl OperationRunner<'_> {
                 )
                 .await
             }
-            Ok(Decision::Done)
-                if state.confirm_conclusion(ObservationConclusion::Done, agreement_time) =>
-            {
+            Ok(Decision::Done) => {
+                let required = operation
+                    .required_snapshots_for_cluster(&snapshot, state.has_waited_for_joiner);
+                // After a bootstrap, the delay also shows whether the cluster stays up.
+                let may_read = operation.goal.replaces_pods_in_turn();
+                let done = (ObservationConclusion::Done, required, may_read);
+                if !self.is_confirmed(state, &snapshot, done).await {
+                    return Ok(());
+                }
                 Err(self
                     .finish_operation(handle, operation.is_aborting, snapshot)
                     .await)
@@ -330,7 +337,7 @@ impl OperationRunner<'_> {
                 let refusal = refusal.with_evidence(self.restore_writes(handle).await?);
                 Err(self.end_with_refusal(handle, &operation, refusal).await)
             }
-            Ok(Decision::Done | Decision::Refuse(_)) => Ok(()),
+            Ok(Decision::Refuse(_)) => Ok(()),
             Ok(Decision::Proceed(plan)) => {
                 Box::pin(self.run_next_step(
                     handle,
@@ -391,11 +398,15 @@ impl OperationRunner<'_> {
 
         let required_checks =
             operation.required_snapshots_for_step(step, snapshot, state.has_waited_for_joiner);
+        let may_read =
+            operation.goal.replaces_pods_in_turn() || operation.goal.elects_bootstrap_node();
+        let run = (
+            ObservationConclusion::RunStep(step.id.clone()),
+            required_checks,
+            may_read,
+        );
         if required_checks != RequiredSnapshots::One
-            && !state.confirm_conclusion(
-                ObservationConclusion::RunStep(step.id.clone()),
-                self.required_agreement_time(required_checks),
-            )
+            && !self.is_confirmed(state, snapshot, run).await
         {
             state
                 .first_snapshot_of_conclusion
@@ -496,6 +507,7 @@ impl OperationRunner<'_> {
         };
         let observe_options = ObserveOptions {
             pod_timeout,
+            is_hurried: operation.moves_primary(),
             ..self.observe_options
         };
 
@@ -537,14 +549,19 @@ impl OperationRunner<'_> {
         }
     }
 
-    /// Returns how long consecutive observations of the cluster must lead to the same decision
-    /// before a step of the operation may run.
-    fn required_agreement_time(&self, required_checks: RequiredSnapshots) -> Duration {
-        if required_checks == RequiredSnapshots::TwoWithDelayBetween {
-            self.pace.settle
-        } else {
-            Duration::ZERO
-        }
+    /// Whether enough checks have led to this conclusion. With `may_read`, a causal read can replace
+    /// the delay between them.
+    async fn is_confirmed(
+        &self,
+        state: &mut OperationLoopState,
+        snapshot: &Snapshot,
+        (conclusion, required, may_read): (ObservationConclusion, RequiredSnapshots, bool),
+    ) -> bool {
+        let delay = self.pace.settle;
+        state.confirm_conclusion(conclusion.clone(), Duration::ZERO)
+            && (required != RequiredSnapshots::TwoWithDelayBetween
+                || state.confirm_conclusion(conclusion, delay)
+                || (may_read && observe::is_view_intact(self.api, snapshot, delay).await))
     }
 
     /// How much of its limit a wait has used. Also reports the progress of an SST.

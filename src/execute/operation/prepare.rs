@@ -26,7 +26,7 @@ use model::names::{Ordinal, Target};
 use observe::client_access::activity::{read_activity, read_replicated_events};
 use observe::objects::restores::list_restores;
 use observe::passwords::check_pod_credentials;
-use observe::{ObserveOptions, add_backups, add_binlog_starts, unknown_on_timeout};
+use observe::{ObserveOptions, add_backups, add_binlog_starts, is_view_intact, unknown_on_timeout};
 use plan::decision::Plan;
 use plan::decision::action::Action;
 use plan::decision::begin_decision::BeginDecision;
@@ -147,12 +147,21 @@ impl OperationPreparer<'_> {
             None if goal.is_urgent() => Box::pin(find_peer_operation(handle, peers)).await?,
             None => None,
         };
-        let intent = self.intent.replacing(replaced.as_ref(), &snapshot);
+        let intent = self.intent.replacing(replaced.as_ref(), journal, &snapshot);
 
         let mut beginning = begin(&intent, &snapshot)?;
         if matches!(beginning, BeginDecision::Begin(..)) {
-            if goal.needs_delayed_second_observation(&snapshot) {
-                tokio::time::sleep(self.pace.settle).await;
+            let delay = self.pace.settle;
+            if goal.needs_delayed_second_observation(&snapshot)
+                && !(goal.replaces_pods_in_turn()
+                    && is_view_intact(self.api, &snapshot, delay).await)
+            {
+                if delay.as_secs() > 0 {
+                    let (name, seconds) = (&self.target.name, delay.as_secs());
+                    self.api
+                        .log_notice(&format!("checking {name} twice, {seconds} s apart"));
+                }
+                tokio::time::sleep(delay).await;
             }
             if !goal.is_urgent() {
                 snapshot =

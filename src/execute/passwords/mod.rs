@@ -15,7 +15,6 @@ use api::PodRef;
 use api::sql::connection::SqlConnection;
 use api::writes::{ChangeFailure, ResourceKind, create_object, patch_if_unchanged, read_object};
 use model::cluster::member_lookup::galera_state_of;
-use model::cluster::sessions::SessionScope;
 use model::cluster::snapshot::Snapshot;
 use model::cluster::topology::{ReplicationPrimary, Topology};
 use model::fact::Fact;
@@ -243,12 +242,7 @@ impl StepExecutor<'_> {
     ) -> Vec<String> {
         if change.users.contains("root") && !change.users_keeping_old.contains("root") {
             // This finds the new password for the containers that have the ended one.
-            let options = ObserveOptions {
-                should_exec: true,
-                pod_timeout: accounts::READ_TIMEOUT,
-                clock: self.clock,
-                sessions: SessionScope::IfSlow,
-            };
+            let options = ObserveOptions::new(accounts::READ_TIMEOUT, self.clock);
             for (member, _) in snapshot.servers_by_member() {
                 sample_member(
                     self.api,

@@ -11,7 +11,7 @@ use diagnose::helper::{
     DonorRole, HELPER_CONTAINER_NAME, Helper, ReseedTask, confirm_copy_task_finished,
 };
 use diagnose::replication::binary_log_setup::lacks_binary_log;
-use model::cluster::member_lookup::responding_server;
+use model::cluster::member_lookup::{member_pod, responding_server};
 use model::cluster::snapshot::Snapshot;
 use model::kubernetes::Pod;
 use model::names::Ordinal;
@@ -141,10 +141,17 @@ impl StepExecutor<'_> {
             operation_id,
             donor: seed_donor.role,
         };
-        let helper = self
+        let mut helper = self
             .helper_builder(set)
             .reseed_helper(ordinal, scheduled_pod(snapshot, ordinal), datadir, task)
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
+        // Only the donor's series can prepare its copy.
+        let container_of = |member| snapshot.server_container_in(member_pod(snapshot, member)?);
+        if let Some((source, own)) = container_of(donor).zip(container_of(ordinal))
+            && source.image != own.image
+        {
+            helper.set_image(source.image_by_digest().unwrap_or(&source.image));
+        }
 
         self.copy_to_helper(snapshot, &seed_donor, &helper, dry_run)
             .await
@@ -233,27 +240,22 @@ impl StepExecutor<'_> {
         )
     }
 
-    /// Replaces the data of a replica with the copy in its staging directory. If `mark` is `None`,
-    /// the copy is deleted instead.
-    pub(crate) async fn install_or_discard_copy(
+    /// Installs or discards the copy in a member's staging directory, or erases its data.
+    pub(crate) async fn change_data(
         &self,
         snapshot: &Snapshot,
         ordinal: Ordinal,
         datadir: &str,
-        mark: Option<&str>,
+        task: ReseedTask<'_>,
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let set = snapshot.workload_of(ordinal);
-        let task = mark.map_or(ReseedTask::Discard, |operation_id| ReseedTask::Install {
-            operation_id,
-            checked_at: snapshot.taken_at,
-        });
         let helper = self
             .helper_builder(set)
             .reseed_helper(ordinal, scheduled_pod(snapshot, ordinal), datadir, task)
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
 
-        if mark.is_some() && !dry_run {
+        if !matches!(task, ReseedTask::Discard) && !dry_run {
             self.ensure_held_pod_stopped(snapshot, ordinal).await?;
         }
 

@@ -4,6 +4,7 @@ mod blockers;
 mod capture;
 mod catalog;
 mod in_place;
+pub mod kept_accounts;
 mod live_load;
 mod new_database;
 pub mod operator;

@@ -2,18 +2,21 @@
 
 use std::time::Duration;
 
+use k8s_openapi::ByteString;
+use serde_json::json;
 use tokio::time::timeout;
 
 use api::sql::connection::SqlConnection;
 use api::sql::xml::SqlValue;
-use api::writes::ChangeFailure;
+use api::writes::{ChangeFailure, ResourceKind, apply_json_patch};
 use api::{Api, PodRef};
 use diagnose::backup::saved_accounts::managed_users;
 use diagnose::backup::undeclared_accounts::find_undeclared_account;
-use diagnose::schedules::{RootAccess, ScheduleAccount, ServerAccess};
+use diagnose::schedules::{LoginRenewal, RootAccess, ScheduleAccount, ServerAccess};
 use model::cluster::snapshot::Snapshot;
 use model::cluster::topology::{ReplicationPrimary, Topology};
 use model::fact::{Fact, Why};
+use model::passwords::ScheduleLogin;
 use observe::backup::schemas::read_hidden_databases;
 use observe::client_access::application::read_operator_users;
 use observe::unknown_on_timeout;
@@ -92,6 +95,32 @@ pub async fn create_account(
     let create = format!("CREATE OR REPLACE USER {user}@'%' IDENTIFIED BY {password}");
     let grant = format!("GRANT {BACKUP_PRIVILEGES} ON *.* TO {user}@'%'");
     execute(api, snapshot, &[&create, &grant]).await.map(drop)
+}
+
+pub async fn renew_login(
+    api: &Api,
+    snapshot: &Snapshot,
+    login: &ScheduleLogin,
+    renewal: &LoginRenewal,
+) -> Result<(), ChangeFailure> {
+    let password = match renewal {
+        LoginRenewal::CreateAccount(account) => {
+            return create_account(api, snapshot, account).await;
+        }
+        LoginRenewal::CopyPassword(password) => ByteString(password.reveal().into()),
+    };
+    let (namespace, secret) = (&snapshot.target.namespace, &login.secret);
+    let path = format!("/data/{}", secret.key);
+    let patch = json!([{"op": "replace", "path": path, "value": password}]);
+    let patching = apply_json_patch(
+        api,
+        ResourceKind::Secrets,
+        namespace,
+        &secret.name,
+        &patch,
+        false,
+    );
+    patching.await.map(drop)
 }
 
 pub async fn drop_account(api: &Api, snapshot: &Snapshot, user: &str) -> Result<(), ChangeFailure> {

@@ -10,6 +10,7 @@ pub mod manager;
 pub mod member_lookup;
 pub mod outside;
 pub mod peer_sets;
+pub mod pending_start;
 pub mod replication_source;
 pub mod server;
 pub mod sessions;

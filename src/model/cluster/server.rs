@@ -437,6 +437,9 @@ pub struct ClientAccessSettings {
     pub skip_networking: bool,
     /// `@@bind_address`, if one was given.
     pub bind_address: Option<String>,
+    /// The address of its pod, if a connection to it was tried and refused.
+    #[serde(skip)]
+    pub refusing_address: Option<String>,
     /// `@@innodb_force_recovery`: from 4 on, InnoDB accepts no writes.
     pub innodb_force_recovery: u32,
     /// Whether InnoDB is read-only (`@@innodb_read_only`).
@@ -466,10 +469,9 @@ impl ClientAccessSettings {
 
         let is_local =
             |host: &str| host == "localhost" || host == "::1" || host.starts_with("127.");
-        address
-            .split(',')
-            .all(|host| is_local(host.trim()))
-            .then(|| format!("bind_address: {address}"))
+        let is_closed =
+            self.refusing_address.is_some() || address.split(',').all(|host| is_local(host.trim()));
+        is_closed.then(|| format!("bind_address: {address}"))
     }
 
     /// The setting other than `read_only` that prevents writes, as `NAME: VALUE`.

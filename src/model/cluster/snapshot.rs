@@ -44,6 +44,8 @@ pub struct Snapshot {
     /// The containers that keep exiting, with the reasons from their logs. Empty if the logs were
     /// not read.
     pub failing_containers: Vec<FailingContainer>,
+    /// The starts that take longer than most. Empty if the logs were not read.
+    pub pending_starts: BTreeMap<Ordinal, super::pending_start::PendingStart>,
     /// What other members see of servers that could not be queried, by the uid of the pod.
     pub testimonies: BTreeMap<String, Fact<Testimony>>,
     pub clients: Arc<ClientSurvey>,

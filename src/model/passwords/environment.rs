@@ -127,7 +127,7 @@ impl ReferencedData {
             .collect()
     }
 
-    pub(crate) fn look_up(&mut self, object: &DataObject, key: &str) -> DeclaredValue {
+    pub fn look_up(&mut self, object: &DataObject, key: &str) -> DeclaredValue {
         let name = object.name.clone();
         let origin = match object.kind {
             DataKind::Secret => ValueOrigin::Secret(SecretKey {

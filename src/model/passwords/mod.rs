@@ -230,12 +230,36 @@ pub struct CheckedCredential {
     pub members: BTreeMap<Ordinal, MemberLogin>,
 }
 
+/// The login of a backup schedule, from a Secret that the pods of the cluster do not use.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ScheduleLogin {
+    pub schedule: String,
+    pub cluster: String,
+    pub user: String,
+    pub secret: SecretKey,
+    pub password: Fact<SecretText>,
+    pub outcome: Fact<LoginOutcome>,
+}
+
+impl ScheduleLogin {
+    #[must_use]
+    pub fn refusal(&self) -> Option<LoginOutcome> {
+        let accepted = [LoginOutcome::Accepted, LoginOutcome::AcceptedForSomeHosts];
+        self.outcome
+            .known()
+            .copied()
+            .filter(|outcome| !accepted.contains(outcome))
+    }
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CheckedCredentials {
     /// Ordered by role, with root first.
     pub credentials: Vec<CheckedCredential>,
     /// The objects that could not be read, such as `secret/db`. They may name more credentials.
     pub unread: Vec<(String, Why)>,
+    /// Empty unless they were asked for.
+    pub schedules: Vec<ScheduleLogin>,
 }
 
 impl CheckedCredential {

@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
+use crate::kubernetes::secret_key::SecretKey;
+
 /// The label with the schedule's name, on the objects that `backup schedule` creates.
 pub const SCHEDULE_LABEL: &str = "kubectl-mariadb/backup-schedule";
 /// The label with the cluster's name, on the objects that `backup schedule` creates.
@@ -64,6 +66,8 @@ pub struct InstalledSchedule {
     pub pod_metadata: serde_json::Value,
     /// The environment variables that have literal values.
     pub variables: BTreeMap<String, String>,
+    /// The user of its Jobs and the Secret with the password, if the CronJob names both.
+    pub login: Option<(String, SecretKey)>,
 }
 
 /// Whether more than two intervals of the `cron` schedule lie between `since` and `now`.

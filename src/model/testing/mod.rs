@@ -370,6 +370,7 @@ pub fn snapshot_from_servers(servers: impl IntoIterator<Item = Server>) -> Snaps
         members,
         last_start_outcomes: BTreeMap::new(),
         certificate_errors: BTreeMap::new(),
+        pending_starts: BTreeMap::new(),
         failing_containers: Vec::new(),
         testimonies: BTreeMap::new(),
         clients: std::sync::Arc::default(),
@@ -579,6 +580,7 @@ pub fn running_server_disk(galera: Option<&GaleraState>) -> DataDirState {
         gvwstate: gvwstate.map_or(StateFile::Absent, StateFile::Parsed),
         sst_marker_files: Vec::new(),
         sst_process: None,
+        last_written_at: None,
         upgrade_info_file_text: Some("10.11.19-MariaDB".to_owned()),
         disk_space: DiskSpace {
             total_bytes: 10 << 30,

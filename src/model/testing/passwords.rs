@@ -34,6 +34,7 @@ pub fn probed(outcomes: &[(LoginOutcome, LoginOutcome)]) -> CheckedCredentials {
     });
     let members = (0..).map(Ordinal::new).zip(logins).collect();
     CheckedCredentials {
+        schedules: Vec::new(),
         credentials: vec![CheckedCredential {
             credential,
             members,

@@ -8,8 +8,11 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+/// The first two numbers of a version.
+pub type Series = (u32, u32);
+
 /// The long-term support series of MariaDB. Upgrades go from one of them to the next.
-const LTS_SERIES: [(u32, u32); 5] = [(10, 6), (10, 11), (11, 4), (11, 8), (12, 3)];
+const LTS_SERIES: [Series; 5] = [(10, 6), (10, 11), (11, 4), (11, 8), (12, 3)];
 
 /// A MariaDB server version. Only the numbers are compared, because packaging suffixes and `-log`
 /// differ between members of one version.
@@ -28,6 +31,22 @@ impl Version {
     #[must_use]
     pub fn series(&self) -> String {
         format!("{}.{}", self.major, self.minor)
+    }
+
+    #[must_use]
+    pub const fn series_numbers(&self) -> Series {
+        (self.major, self.minor)
+    }
+
+    /// The first version of a series.
+    #[must_use]
+    pub fn first_of((major, minor): Series) -> Self {
+        Self {
+            major,
+            minor,
+            patch: 0,
+            text: format!("{major}.{minor}.0"),
+        }
     }
 
     /// Whether this version's release series is newer than that of `other`.
@@ -160,7 +179,7 @@ pub fn version_from_image_tag(image: &str) -> Option<Version> {
 
 /// The first two numbers in the tag of an image.
 #[must_use]
-pub fn series_from_image_tag(image: &str) -> Option<(u32, u32)> {
+pub fn series_from_image_tag(image: &str) -> Option<Series> {
     let (_, tag) = image.split('@').next()?.rsplit_once(':')?;
     let mut parts = tag.split(['.', '-']);
     Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))

@@ -49,6 +49,9 @@ pub struct DataDirState {
     /// are installed.
     #[serde(rename = "upgradeInfo")]
     pub upgrade_info_file_text: Option<String>,
+    /// When a server has last written the files that every start writes. Only helper pods read this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_written_at: Option<Timestamp>,
     /// The last position of each binary log (from the `*.state` file beside it), by log name. A
     /// server writes that file at a graceful shutdown and deletes it at its start (observed on
     /// 11.8.6). Only set if no server runs.

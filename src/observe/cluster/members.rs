@@ -9,7 +9,7 @@ use api::exec::script::PLAIN_SHELL_ARGV;
 use api::exec::{ExecOutcome, exec_until_line};
 use api::objects::OwnedPod;
 use api::secret::read_password;
-use api::{Api, Password, PodRef};
+use api::{Api, Lateness, Password, PodRef};
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};
 use model::kubernetes::{Pod, PodLayout, Workload};
@@ -65,6 +65,12 @@ pub(crate) async fn observe_members(
                     .map_or_else(|| snapshot.pod_name(*ordinal), |pod| pod.name.clone()),
                 container: layout.server_container.clone(),
             };
+            let is_stopping =
+                (member.pod.as_ref()).is_some_and(|pod| pod.deletion_timestamp.is_some());
+            let observe_options = ObserveOptions {
+                is_hurried: observe_options.is_hurried || is_stopping,
+                ..observe_options
+            };
             async move {
                 // The semaphore is never closed.
                 let _permit = match permits {
@@ -97,7 +103,15 @@ pub async fn sample_member(
             api.db_user(),
             password,
         );
-        async move { Box::pin(sample_pod(api, pod, script.as_bytes(), observe_options)).await }
+        async move {
+            Box::pin(sample_patiently(
+                api,
+                pod,
+                script.as_bytes(),
+                observe_options,
+            ))
+            .await
+        }
     };
 
     let mut sample = sample_with(api.password_for(pod).as_deref()).await;
@@ -134,6 +148,46 @@ pub async fn sample_member(
     sample
 }
 
+/// Checks a pod, and once more with a longer time limit if its server is slow.
+async fn sample_patiently(
+    api: &Api,
+    pod: &PodRef,
+    script: &[u8],
+    options: ObserveOptions,
+) -> PodSample {
+    let sample = sample_pod(api, pod, script, options).await;
+    let (limit, lateness) = (api.slow_server_timeout(), api.lateness(pod));
+    if lateness.is_some() && sample.server.known().is_some() {
+        api.record_lateness(pod, Lateness::Slow);
+    }
+    if !sample.is_late()
+        || options.is_hurried
+        || limit <= options.pod_timeout
+        || lateness == Some(Lateness::Silent)
+    {
+        return sample;
+    }
+
+    if lateness.is_none() {
+        let (name, seconds) = (&pod.name, limit.as_secs());
+        api.log_notice(&format!(
+            "{name} responds slowly: waiting for it, at most {seconds} s"
+        ));
+    }
+    let options = ObserveOptions {
+        pod_timeout: limit,
+        ..options
+    };
+    let sample = sample_pod(api, pod, script, options).await;
+    let lateness = if sample.is_late() {
+        Lateness::Silent
+    } else {
+        Lateness::Slow
+    };
+    api.record_lateness(pod, lateness);
+    sample
+}
+
 pub async fn sample_pod(
     api: &Api,
     pod: &PodRef,
@@ -145,8 +199,14 @@ pub async fn sample_pod(
     let client_timeout =
         Duration::from_secs(observe_options.pod_timeout.as_secs().saturating_mul(5) / 6)
             .max(probe::MIN_CLIENT_TIMEOUT);
-    let setting =
-        format!("client_seconds={}\n", client_timeout.as_secs_f64()) + &api.known_login_line(pod);
+    let (seconds, wait_seconds) = (
+        client_timeout.as_secs_f64(),
+        client_timeout.as_secs() * 9 / 10,
+    );
+    let setting = format!(
+        "client_seconds={seconds} wait_seconds={}\n",
+        wait_seconds.max(2)
+    ) + &api.known_login_line(pod);
     match exec_until_line(
         api,
         pod,

@@ -2,6 +2,7 @@
 
 pub(crate) mod binary_logs;
 pub(crate) mod bootstrap_node;
+pub(crate) mod causal_read;
 pub(crate) mod datadirs;
 pub(crate) mod fleet;
 pub mod members;

@@ -59,6 +59,7 @@ pub(crate) fn initial_snapshot(set: Workload, pods: Vec<Pod>, taken_at: Timestam
         members,
         last_start_outcomes: BTreeMap::new(),
         certificate_errors: BTreeMap::new(),
+        pending_starts: BTreeMap::new(),
         failing_containers: Vec::new(),
         testimonies: BTreeMap::new(),
         clients: std::sync::Arc::default(),

@@ -13,6 +13,7 @@ use model::backup::{BackupCreationMethod, LastBackup};
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};
 use model::kubernetes::job::{JobOutcome, is_owned_by};
+use model::kubernetes::secret_key::SecretKey;
 use model::schedules::{
     BINLOG_COPY_JOB_ANNOTATION, BackupCronJob, CLUSTER_LABEL, InstalledSchedule, KIND_LABEL,
     SCHEDULE_LABEL, SCRIPT_DIGEST_ANNOTATION, STORAGE_ANNOTATION,
@@ -196,6 +197,38 @@ fn parse_cron_job(object: &Value, jobs: &[Value]) -> Option<BackupCronJob> {
     })
 }
 
+/// The login as `read_login` of `backup.sh` finds it.
+fn parse_login(container: &Value) -> Option<(String, SecretKey)> {
+    let find = |names: &[&str]| {
+        let variables = container["env"].as_array()?;
+        names
+            .iter()
+            .find_map(|name| variables.iter().rfind(|variable| variable["name"] == *name))
+    };
+    let (user, password) = if find(&["APPLICATION_ACCOUNT"]).is_some() {
+        (
+            Some(find(&["MARIADB_USER", "MYSQL_USER"])?),
+            find(&["MARIADB_PASSWORD", "MYSQL_PASSWORD"]),
+        )
+    } else {
+        (
+            find(&["MARIADB_ROOT_USER", "MARIADB_MASTER_ROOT_USER"]),
+            find(&[
+                "MARIADB_ROOT_PASSWORD",
+                "MYSQL_ROOT_PASSWORD",
+                "MARIADB_MASTER_ROOT_PASSWORD",
+            ]),
+        )
+    };
+    let user = user.map_or(Some("root"), |variable| variable["value"].as_str())?;
+    let reference = &password?["valueFrom"]["secretKeyRef"];
+    let secret = SecretKey {
+        name: reference["name"].as_str()?.to_owned(),
+        key: reference["key"].as_str()?.to_owned(),
+    };
+    Some((user.replace("$$", "$"), secret))
+}
+
 fn parse_installed_schedule(object: &Value) -> Option<InstalledSchedule> {
     let text = |value: &Value| value.as_str().map(str::to_owned);
     let metadata = &object["metadata"];
@@ -207,6 +240,7 @@ fn parse_installed_schedule(object: &Value) -> Option<InstalledSchedule> {
         image: text(&container["image"])?,
         pod_metadata: object["spec"]["jobTemplate"]["spec"]["template"]["metadata"].clone(),
         script_digest: text(&metadata["annotations"][SCRIPT_DIGEST_ANNOTATION]),
+        login: parse_login(container),
         variables: variables
             .filter_map(|it| text(&it["name"]).zip(text(&it["value"])))
             .collect(),

@@ -12,6 +12,7 @@ use api::{Api, PodRef};
 use diagnose::evidence::exit::{ServerAvailability, server_availability};
 use model::cluster::failing_container::FailingContainer;
 use model::cluster::galera::GaleraComponents;
+use model::cluster::pending_start::{LastLogLine, PendingStart};
 use model::cluster::snapshot::Snapshot;
 use model::fact::Fact;
 use model::galera::recovered::{LastStartOutcome, parse_last_start};
@@ -31,6 +32,8 @@ use crate::options::unknown_on_timeout;
 const LOG_LINES: i64 = 500;
 /// How long a container's failure is still reported after the container has restarted.
 const RECENT_FAILURE_SECONDS: i64 = 900;
+/// How often a watch reads the log of a pending start.
+const PENDING_LOG_SECONDS: i64 = 15;
 
 /// The log of the last failed run of a container.
 pub struct FailedRunLog {
@@ -56,7 +59,8 @@ pub struct FailedRun {
     ended_at: Option<Timestamp>,
 }
 
-/// The last failed run of each pod of a cluster. Empty if every pod is Ready.
+/// The last failed run of each pod of a cluster. Empty if every pod is Ready. A pending start counts
+/// as a new run now and then, because its log grows.
 pub(crate) fn last_failed_runs(snapshot: &Snapshot) -> Vec<FailedRun> {
     let run = |(_, pod, failed): (Ordinal, &Pod, FailedContainer<'_>)| FailedRun {
         pod: pod.name.clone(),
@@ -64,7 +68,20 @@ pub(crate) fn last_failed_runs(snapshot: &Snapshot) -> Vec<FailedRun> {
         container: failed.container.name.clone(),
         ended_at: failed.termination.finished_at,
     };
-    failed_containers(snapshot).map(run).collect()
+    let now = snapshot.taken_at.as_second();
+    let pending = snapshot.members.iter().filter_map(|(ordinal, member)| {
+        let (start, pod) = PendingStart::find(snapshot, *ordinal).zip(member.pod.as_ref())?;
+        Some(FailedRun {
+            pod: pod.name.clone(),
+            uid: pod.uid.clone(),
+            container: start.container,
+            ended_at: Timestamp::from_second(now - now % PENDING_LOG_SECONDS).ok(),
+        })
+    });
+    failed_containers(snapshot)
+        .map(run)
+        .chain(pending)
+        .collect()
 }
 
 fn failed_containers(
@@ -244,6 +261,23 @@ pub(crate) async fn add_failure_reasons(
         starts.push(start);
     }
     snapshot.failing_containers = starts;
+    snapshot.pending_starts = read_pending_starts(api, snapshot, limit, permits).await;
+}
+
+async fn read_pending_starts(
+    api: &Api,
+    snapshot: &Snapshot,
+    limit: Duration,
+    permits: Option<&Semaphore>,
+) -> BTreeMap<Ordinal, PendingStart> {
+    let reads = snapshot.members.keys().map(|member| async move {
+        let mut start = PendingStart::find(snapshot, *member)?;
+        let container = container_ref(snapshot, &snapshot.pod_name(*member), &start.container);
+        let log = read_log_with_timeout(api, &container, LogPart::Latest, limit, permits).await;
+        start.last_line = log.known().and_then(|log| LastLogLine::parse(log));
+        Some((*member, start))
+    });
+    join_all(reads).await.into_iter().flatten().collect()
 }
 
 /// A start script may wait for minutes for a server that has failed in the background.

@@ -1,5 +1,6 @@
 //! Reads the credentials that a cluster declares, and checks them on its servers.
 
+mod schedules;
 mod server;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +25,7 @@ use model::passwords::{
     MemberLogin, PasswordHash, SecretText,
 };
 
+pub use self::schedules::check_stored_logins;
 use self::server::{LoginPassword, LoginShell, ServerLogins};
 use crate::options::unknown_on_timeout;
 
@@ -321,6 +323,7 @@ impl<'a> CredentialReader<'a> {
         CheckedCredentials {
             credentials,
             unread,
+            schedules: Vec::new(),
         }
     }
 

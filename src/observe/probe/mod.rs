@@ -179,6 +179,24 @@ impl PodSample {
         )
     }
 
+    /// Whether more time might have brought a response. A joiner is not slow, but busy.
+    pub(crate) fn is_late(&self) -> bool {
+        let is_joining = self.files.known().is_some_and(|files| {
+            files.is_waiting_to_open_databases || !files.sst_marker_files.is_empty()
+        });
+        !is_joining
+            && matches!(
+                self.server,
+                Fact::Unknown(
+                    Why::TimedOut(_)
+                        | Why::SqlUnavailable {
+                            obstacle: SqlObstacle::Unresponsive | SqlObstacle::StatementHangs,
+                            ..
+                        }
+                )
+            )
+    }
+
     /// A sample in which everything is unknown, for one reason.
     #[must_use]
     pub fn unknown(why: &Why) -> Self {
@@ -232,6 +250,10 @@ pub fn parse_sample(output: &[u8], requested_at: Timestamp) -> PodSample {
             server.limited_account = sections
                 .contains("limited-account")
                 .then(|| sections.arguments("limited-account").to_owned());
+            let refusal = sections.arguments("refused").split_once(' ');
+            server.client_access.refusing_address = refusal
+                .filter(|(port, _)| port.parse().ok() == server.port)
+                .map(|(_, address)| address.to_owned());
             server.sessions = parse_server_sessions(&sections, &sets, &server).into();
             Ok(server)
         })
@@ -392,6 +414,9 @@ fn parse_disk(sections: &ProbeSections<'_>, requested_at: Timestamp) -> Result<D
                 .trim_matches(['\0', '\n', ' '])
                 .to_owned()
         }),
+        last_written_at: (sections.text("written").lines())
+            .filter_map(|seconds| Timestamp::from_second(seconds.parse().ok()?).ok())
+            .max(),
         binlog_states: parse_binlog_states(&sections.nonempty_lines("logged")),
         received_gtid_state: sections
             .nonempty_lines("received")

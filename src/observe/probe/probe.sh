@@ -98,7 +98,32 @@ look_at_process() {
     has_opened_nothing && echo unopened
   }
   # The fourth field is the state; 0A is LISTEN.
-  grep -hs ' 0A ' "/proc/$pid/net/tcp" "/proc/$pid/net/tcp6" | while read -r _ local _; do echo "listen ${local##*:}"; done
+  listeners=$(grep -hs ' 0A ' "/proc/$pid/net/tcp" "/proc/$pid/net/tcp6")
+  while read -r _ local _; do [ -z "$local" ] || echo "listen ${local##*:}"; done <<LISTENERS
+$listeners
+LISTENERS
+}
+
+# Connects to the pod's address, unless the server is seen to listen on it: each connection without a login is a line in its log.
+look_at_way_in() {
+  case $errors in *'exit 0') ;; *) return 0 ;; esac
+  address='' sql_port=3306 any=00000000
+  while read -r ip name _; do [ "${name%%.*}" = "$HOSTNAME" ] && address=${address:-$ip}; done </etc/hosts
+  while IFS= read -r o; do
+    case $o in --port=*) sql_port=${o#*=} ;; --bind[-_]address=*"$address"*) return 0 ;; esac
+  done <<OPTIONS
+$configured
+$options
+OPTIONS
+  case $address in '') return 0 ;; *:*) any=$any$any$any$any ;; esac
+  while read -r _ local _; do
+    [ "${local%:*}" = "$any" ] && [ "$((0x${local#*:}))" = "$sql_port" ] && return 0
+  done <<LISTENERS
+$listeners
+LISTENERS
+  case $($limit "$client" --no-defaults --protocol=tcp --host="$address" --port="$sql_port" --connect-timeout=1 2>&1 </dev/null) in
+    *'ERROR 200'[23]*) section "refused $sql_port $address" ;;
+  esac
 }
 
 # The mount path of the volume with the data directory, as in the pod template; / if it is on no volume. Symbolic links are resolved.
@@ -325,9 +350,9 @@ look_at_backup_programs() {
 
 # Writes the results to descriptor 3; prints the errors and the exit code of the client.
 run_client() { # run_client OPTIONS…
-  { printf '%s\n' "$no_sync_wait" "$session_setup;" "$sql" "$view" "$end_sql" "$sessions_sql" |
-    $limit $as "$client" $plain --user="$user" ${socket:+--socket="$socket"} $tcp --connect-timeout=2 --default-character-set=utf8mb4 \
-      --batch --unbuffered --no-auto-rehash "$@" 2>&1 >&3; echo "exit $?"; }
+  { printf '%s\n' "$no_sync_wait" "$session_setup;" "SET SESSION max_statement_time=${wait_seconds:-2};" "$sql" "$view" "$end_sql" "$sessions_sql" |
+    $limit $as "$client" $plain --user="$user" ${socket:+--socket="$socket"} $tcp --connect-timeout="${wait_seconds:-2}" \
+      --default-character-set=utf8mb4 --batch --unbuffered --no-auto-rehash "$@" 2>&1 >&3; echo "exit $?"; }
 }
 
 # Whether the files prove that the server is neither a replica nor a Galera member.
@@ -437,6 +462,7 @@ look() {
   look_at_backup_programs
   ask_server
   look_at_loaded_certificate
+  look_at_way_in
   look_at_program
   section size
   [ -z "$measures" ] || cat
@@ -468,6 +494,8 @@ MOUNTS
   look_at_files
   look_at_logs
   look_at_relay_logs
+  section written
+  (cd "$datadir" && stat -c %Y aria_log_control ib_logfile0 ibdata1 ibtmp1) 2>/dev/null
   section size
   measure
   section sql-end none

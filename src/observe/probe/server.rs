@@ -92,7 +92,7 @@ pub(crate) fn status_statements(mark: &str) -> String {
             .join(",")
     };
     format!(
-        "SET SESSION max_statement_time=2, lock_wait_timeout=1;\n\
+        "SET SESSION lock_wait_timeout=1;\n\
          SELECT 'variables' AS `{mark}`;\n\
          SELECT JSON_OBJECTAGG(LOWER(variable_name), variable_value) AS json FROM information_schema.global_variables \
          WHERE variable_name IN ({});\n\
@@ -229,6 +229,7 @@ fn parse_client_access_settings(
     let is_on = |name: &str| variables.optional_value(name).is_some_and(is_on);
     Ok(ClientAccessSettings {
         has_moved,
+        refusing_address: None,
         skip_networking: is_on("skip_networking"),
         require_secure_transport: is_on("require_secure_transport"),
         bind_address: variables

@@ -7,6 +7,7 @@ use tokio::task::JoinHandle;
 
 use api::watch::Watcher;
 use model::cluster::failing_container::FailingContainer;
+use model::cluster::pending_start::PendingStart;
 use model::cluster::snapshot::Snapshot;
 use model::names::{Ordinal, Target};
 
@@ -21,6 +22,7 @@ pub struct FailureReasonCache(BTreeMap<Target, LogReadTask>);
 struct FailureReasons {
     containers: Vec<FailingContainer>,
     certificate_errors: BTreeMap<Ordinal, String>,
+    pending_starts: BTreeMap<Ordinal, PendingStart>,
 }
 
 struct LogReadTask {
@@ -83,6 +85,9 @@ impl FailureReasonCache {
         snapshot
             .certificate_errors
             .clone_from(&failed_starts.certificate_errors);
+        let mut pending_starts = failed_starts.pending_starts.clone();
+        pending_starts.retain(|member, _| PendingStart::find(snapshot, *member).is_some());
+        snapshot.pending_starts = pending_starts;
         snapshot.failing_containers = failed_starts
             .containers
             .iter()
@@ -105,6 +110,7 @@ async fn read_failure_reasons(
     *failed_starts.lock().unwrap_or_else(PoisonError::into_inner) = FailureReasons {
         containers: snapshot.failing_containers,
         certificate_errors: snapshot.certificate_errors,
+        pending_starts: snapshot.pending_starts,
     };
     watcher.change_notifier.notify_one();
 }

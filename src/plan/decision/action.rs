@@ -323,6 +323,12 @@ pub enum Action {
         #[serde(rename = "label")]
         role_label: Option<RoleLabel>,
     },
+    /// Lets a Service select another Galera member for a while. Without the permission, it does nothing.
+    RouteClients {
+        service: String,
+        from: Ordinal,
+        to: Ordinal,
+    },
     /// Adds labels to a pod.
     #[serde(rename = "label")]
     AddPodLabels {
@@ -364,6 +370,8 @@ pub enum Action {
     /// Deletes the copy that [`Self::CopyFromDonor`] made.
     #[serde(rename = "discard")]
     DiscardDonorCopy { ordinal: Ordinal, datadir: String },
+    /// Deletes the databases and logs of a held Galera member, so that it starts as a new one.
+    EraseData { ordinal: Ordinal, datadir: String },
     /// Stops a pod's server, and keeps the Pod object in place with a finalizer so that the
     /// StatefulSet cannot create a replacement.
     #[serde(rename = "park")]

@@ -82,6 +82,7 @@ impl Action {
             | Self::InvalidateGaleraPosition { ordinal, .. }
             | Self::ReplaceDataWithCopy { ordinal, .. }
             | Self::RemoveBootstrapFile { ordinal, .. }
+            | Self::EraseData { ordinal, .. }
             | Self::DiscardDonorCopy { ordinal, .. } => vec![Mounts(*ordinal)],
             Self::WriteGvwstate { bootstrap_node, .. } => vec![Mounts(bootstrap_node.ordinal)],
             Self::Maintain { ordinal, work, .. } => maintenance_effects(snapshot, *ordinal, work),
@@ -116,6 +117,7 @@ impl Action {
             | Self::RecordOperatorPrimary { .. }
             | Self::RequestOperatorSwitchover { .. }
             | Self::RepointServices { .. }
+            | Self::RouteClients { .. }
             | Self::AddPodLabels { .. }
             | Self::ExpandPvc { .. }
             // Volumes that no server uses, and trials that may fail.

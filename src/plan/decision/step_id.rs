@@ -131,6 +131,7 @@ step_ids! {
     ReplaceDataOf(member: Ordinal) = "replace the data of {}",
     RepointReplicas(member: Ordinal) = "follow {}",
     RepointServices(member: Ordinal) = "lead clients to {}",
+    RouteClients(service: String, member: Ordinal) = "route {} to {}",
     RequestPrimary(member: Ordinal) = "make {} the primary",
     ResetBinlog(member: Ordinal) = "reset the binary log of {}",
     Restart(member: Ordinal) = "restart {}",

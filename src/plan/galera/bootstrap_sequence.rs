@@ -7,6 +7,7 @@
 //! [`super::recover`] elects it.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use diagnose::evidence::start_fault::{StartFault, logged_failure};
 use diagnose::finding::Verb;
@@ -18,7 +19,7 @@ use diagnose::refusal::Refusal;
 use diagnose::rules::galera::PRIMARY_UNCERTAIN;
 use diagnose::rules::operations as rules;
 use model::cluster::galera::{GaleraComponents, UnconfirmedMemberKind};
-use model::cluster::member_lookup::{galera_state_of, member_pod};
+use model::cluster::member_lookup::{galera_state_of, member_pod, responding_server};
 use model::cluster::snapshot::Snapshot;
 use model::kubernetes::ordinal_range::OrdinalRange;
 use model::kubernetes::{ContainerState, Pod};
@@ -31,6 +32,7 @@ use crate::decision::waiting::{
 
 pub(crate) use super::bootstrap_steps::bootstrap_sequence_steps;
 use super::bootstrap_steps::{steps_to_join_members, steps_to_start_remaining_ordinals};
+use super::client_route::keep_clients_connected;
 use super::progress::{BootstrapProgress, RecoveryProgress};
 use super::recover::before_election::steps_to_read_data_directories;
 use super::single_member::{self, is_single_member};
@@ -45,6 +47,9 @@ use crate::galera::init_containers::handle_blocking_init_container;
 use crate::procedure::OperationSummary;
 use diagnose::galera::stop_record::BootstrapNode;
 use diagnose::helper::bootstrap_pod::bootstrap_pod_name;
+
+/// How long after the start of its server the bootstrap pod is expected to be Ready.
+const READINESS_DELAY: Duration = Duration::from_secs(10);
 
 /// Finds the temporary pod that bootstraps the cluster from the data of member `ordinal`, if it
 /// exists.
@@ -79,10 +84,10 @@ pub(crate) fn decide_after_bootstrap(
     bootstrap_node: BootstrapNode,
     current_range: OrdinalRange,
 ) -> Option<Decision> {
-    Some(
-        decide_until_all_joined(snapshot, memo, progress, bootstrap_node, current_range)?
-            .with_steps_appended(cleanup_steps(snapshot, memo)),
-    )
+    let decision =
+        decide_until_all_joined(snapshot, memo, progress, bootstrap_node, current_range)?;
+    let decision = keep_clients_connected(snapshot, progress, bootstrap_node.ordinal, decision);
+    Some(decision.with_steps_appended(cleanup_steps(snapshot, memo)))
 }
 
 /// Decides the next step between the start of the bootstrap node and the moment when all members
@@ -489,7 +494,7 @@ fn decide_with_bootstrap_pod(
     {
         Err(why) => restart_disconnected_joiner(snapshot, progress, current_range)
             .unwrap_or_else(|| wait_decision(why, MEMBER_JOIN_TIMEOUT)),
-        Ok(()) => match missing_dns_name_reason(
+        Ok(()) => match reason_to_await_readiness(
             snapshot,
             &progress.recovery,
             bootstrap_node,
@@ -510,30 +515,28 @@ fn decide_with_bootstrap_pod(
     }
 }
 
-/// The reason why a joining member could not resolve the bootstrap node in DNS yet, if any. Without
-/// `publishNotReadyAddresses`, a pod is in DNS only while it is Ready. A joiner that finds no
-/// member exits, and loses the position in its `grastate.dat`.
-fn missing_dns_name_reason(
+/// Why the first joiner has to wait for the bootstrap pod to be Ready, if it has. Without
+/// `publishNotReadyAddresses`, a pod is in DNS only while it is Ready; a joiner that finds no member
+/// exits, and loses the position in its `grastate.dat`. And many probes fail on a donor.
+fn reason_to_await_readiness(
     snapshot: &Snapshot,
     recovery: &RecoveryProgress,
     bootstrap_node: BootstrapNode,
     current_range: OrdinalRange,
 ) -> Option<String> {
-    let services = snapshot.objects.services.known()?;
-    let governing_service = services.iter().find(|service| {
-        service.name == snapshot.workload_of(bootstrap_node.ordinal).service_name
-    })?;
-    let pod = find_bootstrap_pod(snapshot, bootstrap_node.ordinal)?;
+    let member = bootstrap_node.ordinal;
+    let pod = find_bootstrap_pod(snapshot, member)?;
+    if pod.is_ready || current_range.replicas > 0 || recovery.holds_traffic {
+        return None;
+    }
 
-    let first_joiner_needs_ready_pod = current_range.replicas == 0
-        && !governing_service.publishes_not_ready_addresses
-        && !recovery.holds_traffic;
-    (first_joiner_needs_ready_pod && !pod.is_ready).then(|| {
-        format!(
-            "{} is not Ready yet, and the next member finds it by its name only then",
-            pod.name
-        )
-    })
+    let needs_dns_name = snapshot.objects.services.known_items().any(|service| {
+        service.name == snapshot.workload_of(member).service_name
+            && !service.publishes_not_ready_addresses
+    });
+    let is_new =
+        responding_server(snapshot, member).is_some_and(|server| server.uptime < READINESS_DELAY);
+    (needs_dns_name || is_new).then(|| format!("{} is not Ready yet", pod.name))
 }
 
 /// Restarts, at most once, a joining member whose server has left the Galera group and will not

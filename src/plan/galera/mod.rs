@@ -5,6 +5,7 @@ mod arbitrator;
 pub(crate) mod bootstrap_sequence;
 mod bootstrap_steps;
 pub mod chosen_bootstrap_node;
+pub(crate) mod client_route;
 mod hold_traffic;
 pub(crate) mod init_containers;
 pub mod outside_members;

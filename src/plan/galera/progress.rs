@@ -65,6 +65,9 @@ pub struct BootstrapProgress {
     pub recovery: RecoveryProgress,
     #[serde(default, skip_serializing_if = "VolumePasswords::is_unused")]
     pub volume_passwords: VolumePasswords,
+    /// By the name of a Service, the pods from and to which it was moved, in that order.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub service_moves: BTreeMap<String, Vec<(Ordinal, Ordinal)>>,
 }
 
 impl BootstrapProgress {
@@ -93,6 +96,10 @@ impl BootstrapProgress {
             Action::CreateBootstrapPod { ordinal, .. } => {
                 self.stopped_grastates.remove(ordinal);
                 self.has_bootstrapped = true;
+            }
+            Action::RouteClients { service, from, to } => {
+                let moves = self.service_moves.entry(service.clone()).or_default();
+                moves.push((*from, *to));
             }
             _ => {}
         }

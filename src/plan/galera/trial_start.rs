@@ -80,7 +80,7 @@ fn startup_test_step(
     let description = (
         format!(
             "test in helper pods whether {} can be bootstrapped later",
-            snapshot.pod_name(ordinal)
+            set.name
         ),
         ": its start program must pass the bootstrap switch to the server",
     );

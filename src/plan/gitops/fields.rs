@@ -24,6 +24,7 @@ use crate::decision::volume_move::{MoveStep, VolumeMove, VolumeSwitch};
 
 const RETENTION: &str = "/spec/persistentVolumeClaimRetentionPolicy/whenScaled";
 const PARTITION: &str = "/spec/updateStrategy/rollingUpdate/partition";
+pub(super) const UPDATE_STRATEGY: &str = "/spec/updateStrategy/type";
 const REQUESTED_SIZE: &str = "resources/requests/storage";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -126,7 +127,7 @@ impl FieldCollector<'_> {
                     self.add_to_mariadb("/spec/image", Image);
                 }
                 if from.operator_update_strategy != to.operator_update_strategy {
-                    self.add_to_mariadb("/spec/updateStrategy/type", Setting);
+                    self.add_to_mariadb(UPDATE_STRATEGY, Setting);
                 }
                 self.add_to_mariadb(PARTITION, Partition);
             }

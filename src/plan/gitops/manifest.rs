@@ -8,7 +8,8 @@ use model::kubernetes::gitops::record::{AppliedKind, FieldRole};
 
 use super::commit::{CommitPart, chart_lines, manifest_lines, merge_parts};
 use super::fields::{
-    WrittenField, is_generated, last_applied_manifest, resolve_names, written_fields,
+    UPDATE_STRATEGY, WrittenField, is_generated, last_applied_manifest, resolve_names,
+    written_fields,
 };
 use crate::decision::action::Action;
 use crate::decision::maintenance::FieldChange;
@@ -33,9 +34,27 @@ impl CompletedChanges<'_> {
             FieldRole::Repair(_) | FieldRole::DataMount { .. } => {
                 self.value_before_repair(field).is_some()
             }
-            FieldRole::Partition | FieldRole::OperatorSuspension | FieldRole::Setting => false,
+            FieldRole::Partition => self.changes_held_rollout(),
+            FieldRole::Setting => field.path == UPDATE_STRATEGY && self.changes_held_rollout(),
+            FieldRole::OperatorSuspension => false,
         });
         fields
+    }
+
+    /// Whether the rollout is held at a partition now, or was before. A manifest with the new image
+    /// and without that partition would release the pods.
+    fn changes_held_rollout(&self) -> bool {
+        let rollouts = || {
+            self.actions
+                .iter()
+                .filter_map(|action| action.old_and_new_rollout())
+        };
+        rollouts()
+            .next()
+            .is_some_and(|(from, _)| from.partition > 0)
+            || rollouts()
+                .next_back()
+                .is_some_and(|(_, to)| to.partition > 0)
     }
 
     fn has_moved_services_back(&self) -> bool {
@@ -100,9 +119,10 @@ impl CompletedChanges<'_> {
 
     fn part(&self, field: &WrittenField, live: &Value) -> Option<CommitPart> {
         let pointer = resolve_names(&field.path, live).filter(|_| !is_generated(live))?;
-        let value = match (&field.role, live.pointer(&pointer)?) {
-            (FieldRole::Size(size), _) => json!(size),
-            (_, value) => value.clone(),
+        let value = match (&field.role, live.pointer(&pointer)) {
+            (FieldRole::Partition, None) => json!(0),
+            (FieldRole::Size(size), Some(_)) => json!(size),
+            (_, value) => value?.clone(),
         };
         let before = self.former_value(field);
         // mariadb-operator fills in these fields if the manifest omits them.

@@ -103,6 +103,10 @@ fn irreversible_refusal(snapshot: &Snapshot, operation: &Operation) -> Refusal {
             operation.goal.command_name()
         ),
     );
+    let refusal = match &operation.task {
+        Task::Upgrade(_) => refusal.suggest_plugin_command(&format!("upgrade {name} --undo")),
+        _ => refusal,
+    };
     refusal
         .with_evidence([format!("begun: {irreversible_step}")])
         .suggest(Verb::Resume, name)

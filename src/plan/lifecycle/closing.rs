@@ -10,6 +10,7 @@ use diagnose::refusal::Refusal;
 use diagnose::rules::primary::REPLICATION_BROKEN;
 
 use super::journal::Operation;
+use super::task::Task;
 use crate::decision::Step;
 use crate::decision::action::Action;
 use crate::operator_settings;
@@ -49,6 +50,7 @@ impl Operation {
     #[must_use]
     pub fn is_ended_by(&self, refusal: &Refusal) -> bool {
         self.has_changed_nothing()
+            || matches!(&self.task, Task::UndoUpgrade(undo) if undo.has_withdrawn())
             || (refusal.rule == &REPLICATION_BROKEN && self.task.primary_move().is_none())
     }
 

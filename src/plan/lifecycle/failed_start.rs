@@ -44,6 +44,10 @@ impl Operation {
                 .find_map(|container| self.container_fault(snapshot, pod, container))
                 .or_else(|| pod.mount_fault(events))
                 .or_else(|| {
+                    let stuck = snapshot.describe_start_loop(*ordinal);
+                    stuck.filter(|_| self.expects_plain_start())
+                })
+                .or_else(|| {
                     self.probe_fault(pod, events, responding_server(snapshot, *ordinal).is_some())
                 })?;
 

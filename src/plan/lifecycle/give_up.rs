@@ -32,6 +32,7 @@ use super::other_volume::PresentData;
 use super::task::Task;
 use crate::decision::action::Action;
 use crate::galera::bootstrap_sequence::ordinals_joining_bootstrap_pod;
+use crate::galera::client_route::commands_to_move_services_back;
 use crate::galera::init_containers::requires_template_change;
 use crate::galera::progress::RecoveryProgress;
 use crate::hold::{is_hold_requested, release_command};
@@ -551,7 +552,9 @@ impl ManualCommandList<'_> {
         let set = self.snapshot.target_workload();
         let name = snapshot.target.name.as_str();
 
-        if let Some((_, to)) = operation
+        if let Task::UndoUpgrade(undo) = &operation.task {
+            self.commands.extend(undo.manual_commands(snapshot));
+        } else if let Some((_, to)) = operation
             .started_steps
             .iter()
             .find_map(|step| step.action.old_and_new_rollout())
@@ -559,6 +562,10 @@ impl ManualCommandList<'_> {
             self.push_plugin_command(&["upgrade", name, "--image", &to.image]);
         }
 
+        if let Some(progress) = operation.task.bootstrap_progress() {
+            self.commands
+                .extend(commands_to_move_services_back(snapshot, progress));
+        }
         for hold in operation.task.server_holds() {
             self.commands.extend(hold.manual_release(snapshot));
         }

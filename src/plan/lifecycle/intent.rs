@@ -18,7 +18,7 @@ use diagnose::pvc::removed_replicas::replicas_without_own_data;
 use diagnose::volumes::data_location::DataLocation;
 
 use super::give_up::commands_to_complete;
-use super::journal::Operation;
+use super::journal::{Journal, Operation};
 use super::task::Task;
 use crate::checks::preflight::{self, PreflightRequest};
 use crate::decision::action::Action;
@@ -41,6 +41,7 @@ use crate::rolling::restart;
 use crate::stop_start::start::{StartServers, other_size_refusal};
 use crate::stop_start::stop::StopServers;
 use crate::upgrade;
+use crate::upgrade::undo::{begin_undo, is_undo_request};
 use crate::{operator_settings, rebuild, restore, scale};
 
 /// A command that begins an operation, with its arguments.
@@ -169,8 +170,8 @@ impl Intent {
     #[must_use]
     pub fn can_replace(&self, unfinished: &Operation) -> bool {
         let supersedes = match (self, &unfinished.task) {
-            (Self::Upgrade(request), _) => {
-                request.image.is_some() && unfinished.goal == Goal::Upgrade
+            (Self::Upgrade(request), Task::Upgrade(_)) => {
+                request.image.is_some() || request.is_undo
             }
             // It starts the servers itself, and takes over the stop record.
             (Self::PhysicalRestore(_), Task::StartServers(_)) => true,
@@ -192,11 +193,19 @@ impl Intent {
     /// This command, with what it has to know about the operation that it replaces. `unfinished`
     /// is that operation, with the name of the StatefulSet in whose journal it is.
     #[must_use]
-    pub fn replacing(&self, unfinished: Option<&(String, Operation)>, snapshot: &Snapshot) -> Self {
+    pub fn replacing(
+        &self,
+        unfinished: Option<&(String, Operation)>,
+        journal: &Journal,
+        snapshot: &Snapshot,
+    ) -> Self {
         let mut intent = self.clone();
         if let Self::Upgrade(request) = &mut intent {
             request.attempted_version =
                 unfinished.and_then(|(_, it)| it.as_upgrade()?.newest_version());
+            if journal.stateful_set_uid == snapshot.target_workload().uid {
+                request.last_change = journal.last_image_change();
+            }
         }
         if let Self::Failover(request) = &mut intent
             && let Some((set, operation)) = unfinished
@@ -361,6 +370,9 @@ impl Intent {
             Self::Upgrade(request) => {
                 match max_scale::upgrade_refusal(snapshot, request.image.as_deref()) {
                     Some(refusal) => BeginDecision::Refuse(refusal),
+                    None if is_undo_request(request, snapshot) => {
+                        begin_undo(request, snapshot)?.map(|undo| Task::UndoUpgrade(Box::new(undo)))
+                    }
                     None => upgrade::begin_upgrade(request, snapshot)?
                         .map(|upgrade| Task::Upgrade(Box::new(upgrade))),
                 }

@@ -27,7 +27,7 @@ use crate::galera::recover::RecoverProcedure;
 use crate::operator::failover::operator_remark;
 use crate::procedure::Procedure;
 use crate::rolling::termination;
-use crate::upgrade::Upgrade;
+use crate::upgrade::{ImageChange, Upgrade};
 
 /// The maximum number of finished operations in the history.
 pub(crate) const HISTORY_LIMIT: usize = 10;
@@ -126,11 +126,17 @@ impl Operation {
     }
 
     pub(super) fn as_upgrade(&self) -> Option<&Upgrade> {
-        if let Task::Upgrade(upgrade) = &self.task {
-            Some(upgrade)
-        } else {
-            None
+        match &self.task {
+            Task::Upgrade(upgrade) => Some(upgrade),
+            Task::UndoUpgrade(undo) => Some(&undo.rollout),
+            _ => None,
         }
+    }
+
+    fn image_change(&self) -> Option<ImageChange> {
+        let mut steps = self.started_steps.iter();
+        let has_begun = steps.any(|step| step.action.old_and_new_rollout().is_some());
+        (self.as_upgrade()?.image_change()).filter(|_| has_begun && !self.is_aborting)
     }
 
     /// Whether this is the procedure for a plain StatefulSet, which knows nothing of the suspended
@@ -402,6 +408,9 @@ pub struct FinishedOperation {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "noRollingUpdate")]
     pub lacked_rolling_update_field: bool,
+    /// For an upgrade that has set an image, and was not reverted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image_change: Option<ImageChange>,
 }
 
 impl FinishedOperation {
@@ -490,8 +499,8 @@ impl Journal {
                 .clone()
         });
 
-        if let (Task::Upgrade(upgrade), Some(strategy)) = (
-            task,
+        if let (Some(upgrade), Some(strategy)) = (
+            task.as_upgrade_mut(),
             replaced_upgrade_strategy.or(finished_upgrade_strategy),
         ) {
             if upgrade.to.partition == 0 {
@@ -499,6 +508,27 @@ impl Journal {
             }
             upgrade.original_operator_update_strategy = Some(strategy);
         }
+    }
+
+    /// The last change of the image. If it has followed upgrades that were not completed, it begins
+    /// where the first of them began.
+    #[must_use]
+    pub fn last_image_change(&self) -> Option<ImageChange> {
+        let current = self.current_operation.iter();
+        let current = current.filter_map(|operation| Some((operation.image_change()?, false)));
+        let past = self
+            .history
+            .iter()
+            .filter_map(|past| Some((past.image_change.clone()?, past.outcome == Outcome::Done)));
+        let mut changes = current.chain(past);
+        let (mut last, _) = changes.next()?;
+        for (earlier, was_completed) in changes {
+            if was_completed || earlier.is_undo || earlier.to != last.from {
+                break;
+            }
+            (last.from, last.from_series) = (earlier.from, earlier.from_series);
+        }
+        Some(last)
     }
 
     /// Whether an operation with `goal` may still begin, although it was planned when the journal
@@ -574,9 +604,11 @@ impl Journal {
         };
 
         let step_count = u32::try_from(operation.started_steps.len()).unwrap_or(u32::MAX);
-        let paused_upgrade = operation
-            .as_upgrade()
-            .filter(|upgrade| upgrade.to.partition > 0 || outcome == Outcome::Replaced);
+        let paused_upgrade = operation.as_upgrade().filter(|upgrade| {
+            upgrade.to.partition > 0
+                || outcome == Outcome::Replaced
+                || (upgrade.is_undo && outcome != Outcome::Done)
+        });
         let lacked_rolling_update_field =
             paused_upgrade.is_some() && operation.memo.original_spec_details.omits_rolling_update;
         let update_strategy_to_restore =
@@ -601,6 +633,7 @@ impl Journal {
             update_strategy_to_restore,
             was_given_up: false,
             lacked_rolling_update_field,
+            image_change: operation.image_change(),
         };
 
         self.history.insert(0, past);

@@ -13,6 +13,7 @@ use diagnose::operation::goal::Goal;
 
 use super::abort::{drop_unavailable_commands, plan_operation_abort};
 use super::journal::Operation;
+use super::task::Task;
 use crate::checks::gates::is_member_joining;
 use crate::decide_operation;
 use crate::decision::action::{Action, PrimaryMove, RequiredSnapshots};
@@ -39,11 +40,25 @@ pub fn check_interval_after(waited: Duration, shortest: Duration) -> Duration {
     (waited / WAIT_TO_INTERVAL_RATIO).clamp(shortest, shortest * MAX_INTERVAL_FACTOR)
 }
 
+/// Adds what the pod that a wait names has last printed, if its start takes long.
+fn with_last_log_line(snapshot: &Snapshot, why: String) -> String {
+    let mut starts = snapshot.pending_starts.iter();
+    let line = starts.find_map(|(member, start)| {
+        let is_named = why.starts_with(&snapshot.pod_name(*member));
+        start.last_line.as_ref().filter(|_| is_named)
+    });
+    match line {
+        Some(line) => format!("{why}; its log ends with: {}", line.text),
+        None => why,
+    }
+}
+
 impl Operation {
     /// Whether a changed plan is part of the operation's course, so that the user is asked at once.
     #[must_use]
     pub fn expects_further_plan(&self) -> bool {
         self.goal.plans_after_reading_volumes()
+            || matches!(self.task, Task::UndoUpgrade(_))
             || self
                 .task
                 .bootstrap_progress()
@@ -104,7 +119,7 @@ impl Operation {
                     Some(failure) => {
                         format!("{why}; the last attempt to create a pod failed: {failure}")
                     }
-                    None => why,
+                    None => with_last_log_line(snapshot, why),
                 },
                 limit,
             },

@@ -2,10 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use diagnose::age::seconds_since;
 use diagnose::finding::Verb;
 use diagnose::helper::rehearsal::{RehearsalOutcome, RehearsalRequest};
 use diagnose::manager::edit_options_command;
 use diagnose::manager::has_operator;
+use diagnose::operation::goal::Goal;
 use diagnose::refusal::Refusal;
 use diagnose::rules::operations as rules;
 use model::cluster::member_lookup::responding_server;
@@ -19,8 +21,12 @@ use crate::guards::{Objection, REHEARSAL, judge_pod_passwords};
 
 use super::preview::PreparedOperation;
 
+/// After this time, ConfigMaps and Secrets may have changed since the start of a canary.
+const CANARY_VALIDITY_SECONDS: i64 = 3600;
+
 /// The members whose start is rehearsed. Of the serving ones that the plan restarts, these are the
 /// first and the last of each StatefulSet, because start scripts choose the role by the ordinal.
+/// A canary that has just started on the same revision stands for all but the lowest ordinal.
 #[must_use]
 pub fn starts_to_rehearse(prepared: &PreparedOperation) -> Vec<RehearsalRequest<'_>> {
     if !REHEARSAL.applies_to(prepared.goal) {
@@ -40,9 +46,18 @@ pub fn starts_to_rehearse(prepared: &PreparedOperation) -> Vec<RehearsalRequest<
     };
 
     let first_and_last = snapshot.workloads().flat_map(|set| {
+        let has_canary = prepared.goal == Goal::Upgrade
+            && !prepared.has_unread_passwords
+            && new_image.is_none_or(|image| image == set.pod_layout.image)
+            && snapshot.member_pods().any(|pod| {
+                pod.is_ready
+                    && pod.revision.as_ref() == Some(&set.update_revision)
+                    && seconds_since(snapshot.taken_at, pod.created_at) < CANARY_VALIDITY_SECONDS
+            });
         let mut requests = ordinals
             .iter()
             .filter(|ordinal| snapshot.workload_of(**ordinal).name == set.name)
+            .filter(move |ordinal| !has_canary || **ordinal == set.first_ordinal())
             .filter_map(request);
         [requests.next(), requests.next_back()]
     });

@@ -17,7 +17,9 @@ use super::journal::{LockHolder, Operation};
 use super::task::Task;
 use crate::decision::memo::VolumeReadResults;
 use crate::decision::{Decision, Plan};
+use crate::galera::chosen_bootstrap_node::RecoveryRequest;
 use crate::galera::progress::BootstrapProgress;
+use crate::galera::recover::keep_one::new_state_uuid;
 use crate::rebuild::replica_checks::grown_loss_refusal;
 use crate::rolling::termination::acknowledge_killed_pods;
 
@@ -26,6 +28,31 @@ impl Operation {
     #[must_use]
     pub fn is_running(&self, now: Timestamp) -> bool {
         self.lock_holder.is_some() && is_heartbeat_recent(self.lock_renewed_at, now)
+    }
+
+    /// Turns a recovery that has no bootstrap node yet into the `galera bootstrap` of `request`.
+    /// Returns `false` if this is another operation, or one with other options.
+    pub fn adopt_bootstrap_choice(&mut self, request: &RecoveryRequest, now: Timestamp) -> bool {
+        let Task::Recover(procedure) = &mut self.task else {
+            return false;
+        };
+        let recovery = &mut procedure.progress.recovery;
+        let count = request.member_count_from_user;
+        if self.is_aborting
+            || procedure.progress.bootstrap_node.is_some()
+            || (request.holds_traffic && !recovery.holds_traffic)
+            || (count.is_some() && count != recovery.member_count_from_user)
+        {
+            return false;
+        }
+
+        self.goal = Goal::Bootstrap;
+        self.memo.new_state_uuid = new_state_uuid(request, &self.memo.update_revision, now);
+        recovery.may_replace_uuid = self.memo.new_state_uuid.is_some();
+        recovery
+            .bootstrap_choice
+            .clone_from(&request.bootstrap_choice);
+        true
     }
 
     /// Prepares the operation for `resume` or `abort`, and returns the remaining steps.
@@ -215,6 +242,8 @@ pub fn unfinished_operation_refusal(
     let refusal = refusal.suggest(Verb::Resume, name);
     let refusal = if operation.can_abort() {
         refusal.suggest(Verb::Abort, name)
+    } else if matches!(operation.task, Task::Upgrade(_)) {
+        refusal.suggest_plugin_command(&format!("upgrade {name} --undo"))
     } else {
         refusal
     };

@@ -33,6 +33,7 @@ use crate::scale::ScaleProcedure;
 use crate::stop_start::start::StartServers;
 use crate::stop_start::stop::StopServers;
 use crate::upgrade::Upgrade;
+use crate::upgrade::undo::UndoUpgrade;
 
 /// Defines [`Task`] from one row for each kind: its [`Procedure`], and its key in the journal.
 macro_rules! define_tasks {
@@ -84,6 +85,7 @@ define_tasks! {
     /// Gives a replica a new copy of the data.
     RebuildReplica(ReplicaRebuild) = "renewed",
     Upgrade(Box<Upgrade>) = "upgrade",
+    UndoUpgrade(Box<UndoUpgrade>) = "undoUpgrade",
     Restart(RestartProcedure) = "restart",
     Scale(Box<ScaleProcedure>) = "scale",
     /// A change of the number of replicas that mariadb-operator carries out.
@@ -117,6 +119,15 @@ trait AsProcedure: Procedure + Sized + 'static {
 impl<P: Procedure + 'static> AsProcedure for P {}
 
 impl Task {
+    #[must_use]
+    pub(super) fn as_upgrade_mut(&mut self) -> Option<&mut Upgrade> {
+        match self {
+            Self::Upgrade(upgrade) => Some(upgrade),
+            Self::UndoUpgrade(undo) => Some(&mut undo.rollout),
+            _ => None,
+        }
+    }
+
     #[must_use]
     pub(crate) fn server_holds(&self) -> Vec<&ServerHold> {
         match self {

@@ -8,7 +8,7 @@ use diagnose::galera::bootstrap_election::{
     elect_bootstrap_node,
 };
 use diagnose::manager::mariadb_object;
-use diagnose::recover::runs_with_zero_uuid;
+use model::cluster::galera::GaleraComponents;
 use model::cluster::snapshot::Snapshot;
 use model::galera::position::GaleraPosition;
 use model::names::Ordinal;
@@ -66,7 +66,9 @@ pub enum BootstrapRisk {
 pub(crate) fn ensure_operator_recovery_is_lossless(
     snapshot: &Snapshot,
 ) -> Result<(), UnsafeOperatorRecovery> {
-    if super::is_operator_recovering(snapshot) && runs_with_zero_uuid(snapshot) {
+    if super::is_operator_recovering(snapshot)
+        && GaleraComponents::from_snapshot(snapshot).has_primary_with_zero_uuid()
+    {
         return Err(UnsafeOperatorRecovery::ServesWithZeroUuid);
     }
     let election = elect_bootstrap_node(snapshot, &BTreeMap::new());

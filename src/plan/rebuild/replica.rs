@@ -180,18 +180,47 @@ fn prepare_replica_rebuild(
         .map_or(datadir, |disk| &disk.datadir)
         .to_owned();
     Ok(ReplicaRebuild {
-        ordinal,
-        primary,
-        datadir,
-        copy_id: snapshot.taken_at.to_string(),
         lost_pvc_uids,
-        has_complete_donor_copy: false,
-        is_data_replaced: false,
-        has_handled_start_hook: false,
         pod_labels_to_restore: PodLabelsToRestore::from_snapshot(snapshot),
         loss_check: Some(LossCheck::new(request, snapshot, primary)),
         needs_account,
+        ..ReplicaRebuild::new(snapshot, ordinal, primary, datadir)
     })
+}
+
+impl ReplicaRebuild {
+    pub(crate) fn new(
+        snapshot: &Snapshot,
+        ordinal: Ordinal,
+        primary: Ordinal,
+        datadir: String,
+    ) -> Self {
+        Self {
+            ordinal,
+            primary,
+            datadir,
+            copy_id: snapshot.taken_at.to_string(),
+            lost_pvc_uids: ClaimUids::new(),
+            has_complete_donor_copy: false,
+            is_data_replaced: false,
+            has_handled_start_hook: false,
+            pod_labels_to_restore: PodLabelsToRestore::default(),
+            loss_check: None,
+            needs_account: false,
+        }
+    }
+
+    /// The remaining steps that give a held replica the data of `donor`.
+    pub(crate) fn steps_to_replace_data(&self, snapshot: &Snapshot, donor: Ordinal) -> Vec<Step> {
+        let mut steps = Vec::new();
+        if !self.is_data_replaced {
+            if !self.has_complete_donor_copy {
+                steps.push(copy_data_step(snapshot, self, donor));
+            }
+            steps.push(replace_data_step(snapshot, self));
+        }
+        steps
+    }
 }
 
 /// Refuses if the servers' roles have changed since the rebuild began. Checked only until the
@@ -540,7 +569,7 @@ fn start_replica_step(
 
 /// Decides the next step after the rebuilt replica has started. The replica is always made
 /// read-only and pointed to the primary, regardless of its configuration and the copied data.
-fn decide_after_restart(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Decision {
+pub(crate) fn decide_after_restart(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Decision {
     let ordinal = rebuild.ordinal;
     let primary = rebuild.primary;
     let pod = snapshot.pod_name(ordinal);

@@ -13,6 +13,7 @@ mod request;
 pub mod stages;
 #[cfg(test)]
 mod tests;
+pub(crate) mod undo;
 mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +28,7 @@ use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 use model::names::Ordinal;
-use model::version::{Version, version_from_image_tag};
+use model::version::{Series, Version, version_from_image_tag};
 
 use diagnose::galera::stop_record::ClusterStopRecord;
 
@@ -54,7 +55,7 @@ use diagnose::manager::rollout::{RolloutSettings, ensure_partition_is_respected}
 use external_changes::halt_if_stateful_set_changed;
 use planner::UpgradePlanner;
 use pods::{has_newest_pod_template, outdated_pods, pods_failing_to_start, template_image};
-pub use request::UpgradeRequest;
+pub use request::{ImageChange, UpgradeRequest};
 
 /// The state of a rolling upgrade, as the journal stores it. Holds only what cannot be read from
 /// the cluster later.
@@ -111,9 +112,82 @@ pub struct Upgrade {
     #[serde(default, skip_serializing_if = "PodLabelsToRestore::is_empty")]
     #[serde(rename = "labels")]
     pub pod_labels_to_restore: PodLabelsToRestore,
+    /// The series of the new image, as far as it was known before the test.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expected_series: Option<Series>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_undo: bool,
 }
 
 impl Upgrade {
+    /// The upgrade from the present state of the cluster, before its first step.
+    fn new(
+        snapshot: &Snapshot,
+        (from, to): (RolloutSettings, RolloutSettings),
+        topology: ExpectedTopology,
+        original_versions: BTreeMap<Ordinal, Version>,
+    ) -> Self {
+        Self {
+            possibly_applied_rollout_settings: vec![from.clone()],
+            original_operator_update_strategy: from.operator_update_strategy.clone(),
+            pods_to_replace: outdated_pods(snapshot, &to).into_iter().collect(),
+            expected_series: versions::series_of_image(snapshot, &to.image),
+            from,
+            to,
+            topology,
+            allows_lts_skip: false,
+            original_versions,
+            image_test_result: None,
+            target_template_revision: None,
+            primary_move: None,
+            members_with_upgraded_tables: BTreeSet::new(),
+            writable_standalone_server: writable_standalone_ordinal(snapshot, topology),
+            writable_replicas: WritableReplicas::from_snapshot(snapshot, topology),
+            pod_labels_to_restore: PodLabelsToRestore::from_snapshot(snapshot),
+            is_undo: false,
+        }
+    }
+
+    /// `None` if it continues a rollout.
+    pub(crate) fn image_change(&self) -> Option<ImageChange> {
+        (self.from.image != self.to.image || self.is_undo).then(|| ImageChange {
+            from: self.from.image.clone(),
+            to: self.to.image.clone(),
+            from_series: self.oldest_version().map(Version::series_numbers),
+            to_series: self.target_series(),
+            is_undo: self.is_undo,
+        })
+    }
+
+    fn target_series(&self) -> Option<Series> {
+        let version = self.target_version();
+        (version.as_ref().map(Version::series_numbers)).or(self.expected_series)
+    }
+
+    /// Whether a server gets another series than it had, or may.
+    fn changes_series_of(&self, original: &Version) -> bool {
+        self.target_series() != Some(original.series_numbers())
+    }
+
+    fn changes_series(&self) -> bool {
+        let mut originals = self.original_versions.values();
+        self.target_series().is_none() || originals.any(|version| self.changes_series_of(version))
+    }
+
+    /// The step that tries the image, unless that is done or no pod gets it.
+    fn test_image_step(&self, snapshot: &Snapshot, outdated: &[Ordinal]) -> Option<Step> {
+        let description = (
+            format!("start {} in a pod without volumes", self.to.image),
+            ", to check that it can be pulled and to read its version",
+        );
+        let action = Action::TestImage {
+            image: self.to.image.clone(),
+            galera_library_path: pods::galera_provider_in_image(snapshot),
+        };
+        (self.image_test_result.is_none() && !outdated.is_empty())
+            .then(|| Step::new(StepId::TestImage, description, action))
+    }
+
     fn originally_writable_primary(&self, snapshot: &Snapshot) -> Option<RestartedPrimary> {
         RestartedPrimary::from_topology(snapshot, self.topology, self.writable_standalone_server)
     }
@@ -174,14 +248,7 @@ impl Upgrade {
     /// Whether upgraded pods must not be rolled back to the old image, for example because the
     /// release series changes (safety D4). Also true if the new version is unknown.
     fn is_irreversible(&self) -> bool {
-        let Some(version) = self.target_version() else {
-            return true;
-        };
-        self.from.image == self.to.image
-            || self
-                .original_versions
-                .values()
-                .any(|original| original.series() != version.series())
+        self.from.image == self.to.image || self.changes_series()
     }
 }
 
@@ -258,21 +325,8 @@ pub(crate) fn begin_upgrade(
         })
         .collect();
     let upgrade = Upgrade {
-        possibly_applied_rollout_settings: vec![from.clone()],
-        original_operator_update_strategy: from.operator_update_strategy.clone(),
-        from,
-        to,
-        topology,
         allows_lts_skip: request.allows_lts_skip,
-        pods_to_replace: outdated.into_iter().collect(),
-        original_versions,
-        image_test_result: None,
-        target_template_revision: None,
-        primary_move: None,
-        members_with_upgraded_tables: BTreeSet::new(),
-        writable_standalone_server: writable_standalone_ordinal(snapshot, topology),
-        writable_replicas: WritableReplicas::from_snapshot(snapshot, topology),
-        pod_labels_to_restore: PodLabelsToRestore::from_snapshot(snapshot),
+        ..Upgrade::new(snapshot, (from, to), topology, original_versions)
     };
 
     // The version in the tag suffices for a refusal. The server in the image is asked for its
@@ -360,19 +414,25 @@ impl Procedure for Upgrade {
         let completion = OperationSummary::new(upgrade_completion_message(snapshot, self));
         let set = snapshot.target_workload();
         match self.to.partition.checked_sub(1) {
+            None if self.is_undo => completion,
             None => match stages::next_stage_command(snapshot, self) {
                 Some(command) => completion.suggest_plugin_command(&command),
                 None => completion,
             },
             Some(below) => {
                 let next = UpgradeRequest {
-                    image: None,
                     partition: Some(set.start_ordinal + below),
                     allows_lts_skip: self.allows_lts_skip,
-                    attempted_version: None,
+                    ..UpgradeRequest::default()
                 };
                 let flags = next.command_line_flags();
-                completion.suggest_plugin_command(&format!("upgrade {}{flags}", set.name))
+                let way_back = format!(
+                    "To go back, run `kubectl mariadb upgrade {} --undo`.",
+                    set.name
+                );
+                completion
+                    .with_remarks(&[way_back])
+                    .suggest_plugin_command(&format!("upgrade {}{flags}", set.name))
             }
         }
     }
@@ -611,21 +671,7 @@ fn decide_upgrade(snapshot: &Snapshot, memo: &Memo, upgrade: &Upgrade) -> Result
     }
 
     let outdated = outdated_pods(snapshot, &upgrade.to);
-    let mut steps = Vec::new();
-    if upgrade.image_test_result.is_none() && !outdated.is_empty() {
-        let description = (
-            format!("start {} in a pod without volumes", upgrade.to.image),
-            ", to check that it can be pulled and to read its version",
-        );
-        steps.push(Step::new(
-            StepId::TestImage,
-            description,
-            Action::TestImage {
-                image: upgrade.to.image.clone(),
-                galera_library_path: pods::galera_provider_in_image(snapshot),
-            },
-        ));
-    }
+    let steps = Vec::from_iter(upgrade.test_image_step(snapshot, &outdated));
 
     let replaced_pods: BTreeSet<Ordinal> = upgrade
         .pods_to_replace

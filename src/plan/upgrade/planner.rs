@@ -11,9 +11,7 @@ use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 use model::version::Version;
 
-use crate::checks::expected_topology::{
-    ExpectedTopology, POD_STARTUP_TIMEOUT, permanent_start_failure,
-};
+use crate::checks::expected_topology::{ExpectedTopology, POD_STARTUP_TIMEOUT};
 use crate::decision::action::{Action, PrimaryMove};
 use crate::decision::waiting::{CONVERGENCE_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision};
 use crate::decision::{Decision, Step, StepId, StepText};
@@ -141,7 +139,7 @@ impl UpgradePlanner<'_> {
             "{pod} does not start, and a switchover from {primary} requires that all replicas replicate"
         );
         let refusal = Refusal::new(&rules::PRIMARY_NOT_LAST, summary)
-            .with_evidence(permanent_start_failure(snapshot, broken));
+            .with_evidence(pods::why_not_starting(snapshot, broken));
 
         if broken < from {
             return refusal.suggest_kubectl(&format!("describe pod {pod}"));
@@ -180,7 +178,19 @@ impl UpgradePlanner<'_> {
         }
     }
 
-    fn plan_pod_replacements(&self, mut steps: Vec<Step>) -> Decision {
+    fn plan_pod_replacements(&self, steps: Vec<Step>) -> Decision {
+        match RolloutSettings::from_snapshot(self.snapshot) {
+            Some(current) => self.plan_replacements_from(current, steps),
+            None => wait_decision("the update strategy was changed", CONVERGENCE_TIMEOUT),
+        }
+    }
+
+    /// Appends to `steps`, after which the rollout is at `current`, those that replace the pods.
+    pub(super) fn plan_replacements_from(
+        &self,
+        current: RolloutSettings,
+        mut steps: Vec<Step>,
+    ) -> Decision {
         let Self {
             snapshot,
             upgrade,
@@ -188,10 +198,6 @@ impl UpgradePlanner<'_> {
             ..
         } = *self;
         let set = snapshot.target_workload();
-        let Some(current) = RolloutSettings::from_snapshot(snapshot) else {
-            return wait_decision("the update strategy was changed", CONVERGENCE_TIMEOUT);
-        };
-
         let broken = pods_failing_to_start(snapshot, &self.outdated_pods);
         let mut partition = current.partition;
         let is_stalled = set.overlapping_strategy.is_some() && !self.outdated_pods.is_empty();
@@ -386,7 +392,7 @@ fn primary_before_replicas_refusal(
         .suggest_plugin_command(&command)
 }
 
-fn set_image_and_partition_step(
+pub(super) fn set_image_and_partition_step(
     id: StepId,
     description: impl Into<StepText>,
     from: RolloutSettings,
@@ -591,13 +597,7 @@ fn forecast_table_upgrade_step(
     upgrade: &Upgrade,
     ordinal: Ordinal,
 ) -> Option<Step> {
-    let original_version = upgrade.original_versions.get(&ordinal);
-    let new_version = upgrade.target_version();
-    let is_same_series =
-        original_version
-            .zip(new_version)
-            .is_some_and(|(original_version, new_version)| {
-                new_version.series() == original_version.series()
-            });
-    (!is_same_series).then(|| upgrade_system_tables_step(snapshot, ordinal))
+    let original = upgrade.original_versions.get(&ordinal);
+    (!upgrade.is_undo && original.is_none_or(|version| upgrade.changes_series_of(version)))
+        .then(|| upgrade_system_tables_step(snapshot, ordinal))
 }

@@ -21,7 +21,6 @@ use model::cluster::replication_source::external_replica_count;
 use model::cluster::snapshot::Snapshot;
 use model::kubernetes::Pod;
 use model::names::Ordinal;
-use model::version::Version;
 
 use diagnose::manager;
 
@@ -31,6 +30,11 @@ use crate::decision::action_results::ImageTestResult;
 
 /// How long a primary may keep listing a replica whose pod is gone.
 const STALE_REPLICA_TIME: Duration = Duration::from_secs(120);
+
+/// Why a pod's server does not start, if waiting will not help.
+pub(super) fn why_not_starting(snapshot: &Snapshot, ordinal: Ordinal) -> Option<String> {
+    permanent_start_failure(snapshot, ordinal).or_else(|| snapshot.describe_start_loop(ordinal))
+}
 
 /// Whether the pod of this ordinal was created from the newest template.
 pub(crate) fn has_newest_pod_template(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
@@ -103,7 +107,7 @@ pub(crate) fn pods_failing_to_start(
         .iter()
         .copied()
         .filter(|ordinal| {
-            has_newer_revision(ordinal) && permanent_start_failure(snapshot, *ordinal).is_some()
+            has_newer_revision(ordinal) && why_not_starting(snapshot, *ordinal).is_some()
                 || upgrade_to_rejoin(snapshot, *ordinal).is_some()
         })
         .collect()
@@ -283,7 +287,7 @@ pub(crate) fn unsafe_pod_replacement_refusal(
         let refusal = Refusal::new(&rules::DOES_NOT_COME_UP, summary).with_evidence(
             broken
                 .iter()
-                .filter_map(|ordinal| permanent_start_failure(snapshot, *ordinal)),
+                .filter_map(|ordinal| why_not_starting(snapshot, *ordinal)),
         );
         if let Some(upgrade) = broken
             .iter()
@@ -335,7 +339,6 @@ pub(crate) fn faulty_upgraded_pod_refusal(
 ) -> Option<Refusal> {
     let set = snapshot.target_workload();
     let name = &set.name;
-    let old_image = &upgrade.from.image;
     let replaced = || {
         set.desired_ordinals().filter(|ordinal| {
             has_newest_pod_template(snapshot, *ordinal) && set.pod_layout.image == upgrade.to.image
@@ -343,26 +346,28 @@ pub(crate) fn faulty_upgraded_pod_refusal(
     };
 
     if let Some((ordinal, why)) =
-        replaced().find_map(|ordinal| Some((ordinal, permanent_start_failure(snapshot, ordinal)?)))
+        replaced().find_map(|ordinal| Some((ordinal, why_not_starting(snapshot, ordinal)?)))
     {
         let pod = snapshot.pod_name(ordinal);
         let summary = format!(
             "{pod} does not start with {}; no other pod is replaced",
             upgrade.to.image
         );
-        let refusal = Refusal::new(&rules::DOES_NOT_COME_UP, summary)
-            .with_evidence([format!("{pod}: {why}")])
-            .suggest_kubectl(&format!("logs {pod} --previous"));
-        let can_abort = *old_image != upgrade.to.image && !upgrade.is_irreversible();
-        let refusal = if can_abort {
-            refusal.suggest(Verb::Abort, name)
+        let mut refusal = Refusal::new(&rules::DOES_NOT_COME_UP, summary)
+            .with_evidence([format!("{pod}: {why}")]);
+        if let Some(command) = upgrade_to_rejoin(snapshot, ordinal) {
+            refusal = refusal.with_command(command);
+        } else if upgrade.is_undo {
+            refusal = refusal.suggest(Verb::GiveUp, name);
         } else {
-            refusal
-        };
-        return Some(match upgrade_to_rejoin(snapshot, ordinal) {
-            Some(command) => refusal.with_command(command),
-            None => refusal.suggest_plugin_command(&format!("upgrade {name} --image ANOTHER")),
-        });
+            refusal = refusal.suggest_plugin_command(&format!("upgrade {name} --undo"));
+        }
+        return Some(
+            refusal.suggest_kubectl(&match snapshot.stuck_start(ordinal) {
+                Some(start) => format!("logs {pod} -c {} --tail=50", start.container),
+                None => format!("logs {pod} --previous"),
+            }),
+        );
     }
 
     let Some(ImageTestResult::ReportedVersion(version)) = &upgrade.image_test_result else {
@@ -412,21 +417,20 @@ pub(crate) fn upgrade_notes(
     notes.extend(versions::gtid_reset_note(snapshot, upgrade, outdated));
     let is_too_old = |ordinal: &Ordinal| upgrade_to_rejoin(snapshot, *ordinal).is_some();
     let has_no_way_back = upgrade.raises_galera_protocol() || outdated.iter().any(is_too_old);
-    if upgrade.is_irreversible() && upgrade.image_test_result.is_none() && !has_no_way_back {
-        notes.push(
-            "`operation abort` cannot revert these steps. Within a series, `upgrade --image` with the old image can; after a server of a \
-             newer series has opened the data, nothing can."
-                .to_owned(),
-        );
+    let crosses_series = upgrade.changes_series() && !upgrade.is_undo;
+    if crosses_series && upgrade.image_test_result.is_none() && !has_no_way_back {
+        let keeps_older_copy =
+            upgrade.to.partition > 0 || stages::later_stages_note(snapshot, upgrade).is_some();
+        let condition = match upgrade.target_series() {
+            Some(_) => "This is a new series.",
+            None => "This may be a new series.",
+        };
+        notes.push(if keeps_older_copy {
+            format!("{condition} `upgrade --undo` then copies the data again from a pod that was held back.")
+        } else {
+            format!("{condition} Once it has opened the data of the last pod, only a restore brings the old one back.")
+        });
     }
-
-    let series = |version: &Version| version.series();
-    let crosses_series = upgrade.target_version().is_none_or(|version| {
-        upgrade
-            .original_versions
-            .values()
-            .any(|before| series(before) != series(&version))
-    });
     if crosses_series && snapshot.desired_member_count() > 1 {
         notes.push(
             "While versions are mixed, do not change tables: a statement that only the newer servers know fails on the others, and no \

@@ -1,6 +1,8 @@
 //! The arguments of `upgrade`.
 
-use model::version::Version;
+use serde::{Deserialize, Serialize};
+
+use model::version::{Series, Version};
 
 /// What the user requests with `upgrade`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -13,10 +15,29 @@ pub struct UpgradeRequest {
     pub allows_lts_skip: bool,
     /// The newest version of an unfinished upgrade that this one replaces.
     pub attempted_version: Option<Version>,
+    /// Whether the previous image is to come back.
+    pub is_undo: bool,
+    /// What the journal knows about the last upgrade.
+    pub last_change: Option<ImageChange>,
+}
+
+/// The images of an upgrade, which the journal keeps so that it can be undone.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ImageChange {
+    pub from: String,
+    pub to: String,
+    pub from_series: Option<Series>,
+    pub to_series: Option<Series>,
+    /// Whether it has undone an earlier one.
+    pub is_undo: bool,
 }
 
 impl UpgradeRequest {
     pub(crate) fn command_line_flags(&self) -> String {
+        if self.is_undo {
+            return " --undo".to_owned();
+        }
         let image = self
             .image
             .as_ref()

@@ -32,6 +32,15 @@ pub fn plan_upgrade_stages(request: &UpgradeRequest, snapshot: &Snapshot) -> Vec
         },
     };
 
+    if request.is_undo
+        && let Some(first) = sets.first()
+    {
+        // Those that were upgraded have the image of the first one.
+        let upgraded = sets.iter().rev();
+        let upgraded = upgraded.filter(|set| set.pod_layout.image == first.pod_layout.image);
+        return upgraded.map(|set| stage(set, None, None)).collect();
+    }
+
     let mut pending = sets.iter().filter_map(|set| {
         let is_unfinished = has_unfinished_rollout(snapshot, set);
         let image = match &request.image {
@@ -108,7 +117,7 @@ fn peers_with_old_image<'a>(snapshot: &'a Snapshot, upgrade: &Upgrade) -> Vec<&'
 /// The note that this plan covers only one of the cluster's StatefulSets.
 pub(super) fn later_stages_note(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<String> {
     let peers = peers_with_old_image(snapshot, upgrade);
-    (!peers.is_empty()).then(|| {
+    (!peers.is_empty() && !upgrade.is_undo).then(|| {
         format!(
             "The upgrade of {} has a plan of its own. It can begin when every pod of {} is upgraded.",
             peers.join(" and "),
@@ -122,9 +131,8 @@ pub(super) fn next_stage_command(snapshot: &Snapshot, upgrade: &Upgrade) -> Opti
     let next = *peers_with_old_image(snapshot, upgrade).first()?;
     let request = UpgradeRequest {
         image: Some(upgrade.to.image.clone()),
-        partition: None,
         allows_lts_skip: upgrade.allows_lts_skip,
-        attempted_version: None,
+        ..UpgradeRequest::default()
     };
     Some(format!("upgrade {next}{}", request.command_line_flags()))
 }

@@ -56,6 +56,8 @@ fn upgrade_between(before: [&str; 3], to: &str) -> Upgrade {
         },
         original_operator_update_strategy: None,
         allows_lts_skip: false,
+        is_undo: false,
+        expected_series: None,
         pods_to_replace: BTreeSet::new(),
         original_versions,
         image_test_result: Some(ImageTestResult::ReportedVersion(parse_version(to))),

@@ -7,10 +7,22 @@ use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 use model::version::unsupported::UnsupportedServer;
-use model::version::{Version, image_repository};
+use model::version::{Series, Version, image_repository, series_from_image_tag};
 
 use super::Upgrade;
+use super::pods::runs_image;
 use crate::decision::action_results::ImageTestResult;
+
+/// The series of an image, as its tag or a server that runs it tells. MariaDB has had no series
+/// below 10 for long: such a tag counts something else.
+pub(super) fn series_of_image(snapshot: &Snapshot, image: &str) -> Option<Series> {
+    let mut servers = snapshot.servers_by_member();
+    let running = servers.find(|(member, _)| runs_image(snapshot, *member, image));
+    let tagged = series_from_image_tag(image).filter(|(major, _)| *major >= 10);
+    running
+        .map(|(_, server)| server.version.series_numbers())
+        .or(tagged)
+}
 
 /// Refuses the upgrade if the new image is known to be unsuitable for the existing data.
 pub(crate) fn unsuitable_image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<Refusal> {
@@ -44,7 +56,7 @@ pub(crate) fn unsuitable_image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -
         return Some(Refusal::new(&rules::NO_PROVIDER, summary).with_evidence(because));
     }
 
-    let version = upgrade.target_version()?;
+    let version = Version::first_of(upgrade.target_series()?);
     let is_upgraded = |ordinal: &Ordinal| {
         ordinal.number() >= snapshot.target_workload().start_ordinal + upgrade.to.partition
     };
@@ -64,6 +76,7 @@ pub(crate) fn unsuitable_image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -
     }
 
     if upgrade.is_galera()
+        && let Some(version) = upgrade.target_version()
         && upgrade
             .oldest_version()?
             .outdates_galera_protocol_of(&version)
@@ -106,7 +119,7 @@ pub(crate) fn unsuitable_image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -
         Refusal::new(&rules::VERSION_PATH, summary)
             .with_evidence([
                 format!("version of {pod}: {original}"),
-                format!("version of {image}: {version}"),
+                format!("series of {image}: {}", version.series()),
             ])
             .suggest_plugin_command(&format!(
                 "upgrade {name} --image {image}{partition} --allow-lts-skip"
@@ -197,7 +210,7 @@ fn downgrade_refusal(
     );
     let mut refusal = Refusal::new(&rules::DOWNGRADE, summary).with_evidence([
         format!("version of {pod}: {original}"),
-        format!("version of {image}: {version}"),
+        format!("series of {image}: {}", version.series()),
     ]);
 
     // Pods that have not been upgraded yet simply stay as they are.
@@ -208,11 +221,10 @@ fn downgrade_refusal(
         .map(|(ordinal, _)| snapshot.pod_name(*ordinal))
         .collect();
     if !not_upgraded.is_empty() {
-        refusal = refusal.with_evidence([format!(
-            "still {}: {}",
-            version.series(),
-            not_upgraded.join(", ")
-        )]);
+        let older = format!("still {}: {}", version.series(), not_upgraded.join(", "));
+        refusal = refusal
+            .with_evidence([older])
+            .suggest_plugin_command(&format!("upgrade {} --undo", snapshot.target.name));
     }
     refusal
 }

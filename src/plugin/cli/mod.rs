@@ -164,6 +164,8 @@ pub fn parse_command_line(
     });
 
     let mut line = CommandLine::from_arg_matches(&matches).map_err(EarlyExit)?;
+    line.global.is_pod_timeout_given =
+        matches.value_source("pod_timeout") == Some(ValueSource::CommandLine);
     line.global.connection.explicit_timeout =
         with_timeout.and_then(|it| it.try_get_one("timeout").ok()?.copied());
     Ok(line)

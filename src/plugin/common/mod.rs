@@ -7,3 +7,4 @@ pub mod context;
 pub mod helper_consent;
 pub mod missing_password;
 pub mod operation;
+pub mod stored_logins;

@@ -19,7 +19,7 @@ pub struct GlobalArgs {
     pub connection: ConnectionArgs,
     #[command(flatten)]
     pub output: OutputArgs,
-    /// Time limit for the response of each pod
+    /// Time limit for the response of each pod; by default, commands that need a slow server wait 30s more
     #[arg(
         long,
         global = true,
@@ -29,6 +29,8 @@ pub struct GlobalArgs {
         help_heading = "Connection"
     )]
     pub pod_timeout: Duration,
+    #[arg(skip)]
+    pub is_pod_timeout_given: bool,
     /// Secret with the password of root or of --db-user, as secret/NAME:KEY
     #[arg(
         long,
@@ -138,6 +140,9 @@ pub struct ConnectionArgs {
     /// The `--timeout` of the command, if the command line has one.
     #[arg(skip)]
     pub explicit_timeout: Option<Duration>,
+    /// How long the command waits for a server that has missed the default of `--pod-timeout`.
+    #[arg(skip)]
+    pub slow_server_timeout: Duration,
 }
 
 impl From<&ConnectionArgs> for ConnectionFlags {
@@ -167,6 +172,7 @@ impl From<&ConnectionArgs> for ConnectionFlags {
                 Some(Duration::ZERO) => Duration::MAX,
                 Some(limit) => limit.max(STALL_TIMEOUT),
             },
+            slow_server_timeout: args.slow_server_timeout,
             is_unattended: false,
             request_log: args.log,
         }

@@ -72,6 +72,7 @@ impl InheritedFlags {
             db_user,
             log: _,
             explicit_timeout: _,
+            slow_server_timeout: _,
         } = connection;
 
         let path = |path: &Option<std::path::PathBuf>| {

@@ -16,11 +16,14 @@ impl SharedStream {
     }
 
     /// Returns a logger that writes the verbose (`-v`) request log to this stream.
-    pub(super) fn request_logger(&self, level: u8) -> RequestLog {
+    pub(super) fn request_logger(&self, level: u8, may_have_spinner: bool) -> RequestLog {
         let stream = self.clone();
+        let erase = if may_have_spinner { "\r\x1b[2K" } else { "" };
         RequestLog::new(level, move |line| {
             // If stderr is closed, the failure cannot be reported.
-            let _ = stream.clone().write_all(format!("{line}\n").as_bytes());
+            let _ = stream
+                .clone()
+                .write_all(format!("{erase}{line}\n").as_bytes());
         })
     }
 }

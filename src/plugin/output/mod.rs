@@ -129,8 +129,9 @@ impl Printer {
 
     /// Returns a logger that writes the verbose (`-v`) request log to stderr.
     #[must_use]
-    pub fn request_logger(&self, level: u8) -> RequestLog {
-        self.stderr.request_logger(level)
+    pub fn request_logger(&self, level: u8, terminal: Terminal) -> RequestLog {
+        self.stderr
+            .request_logger(level, terminal.own && terminal.stderr_is)
     }
 
     /// Prints the result of a command, and returns its exit code. A closed pipe is not a failure,

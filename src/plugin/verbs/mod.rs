@@ -78,6 +78,21 @@ pub enum Verb {
 }
 
 impl Verb {
+    /// Whether the verb waits for a slow server. The others report that it does not respond.
+    pub const fn needs_server(&self) -> bool {
+        !matches!(
+            self,
+            Self::Status(_)
+                | Self::Wait(_)
+                | Self::CanStop(_)
+                | Self::Logs(_)
+                | Self::Report(_)
+                | Self::Version(_)
+                | Self::Failover(_)
+                | Self::Galera(_)
+        )
+    }
+
     pub fn run(&self, context: &mut CommandContext) -> Result<Exit, Failure> {
         match self {
             Self::Status(args) => status::run_status(args, context),

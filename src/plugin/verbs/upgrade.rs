@@ -16,13 +16,14 @@ use crate::flags::write::ClusterChangeArgs;
 ///
 /// First, a pod without volumes tries the image. Then image and partition are set in one request,
 /// and the partition is lowered by one ordinal at a time, down to --partition. The next pod is
-/// replaced only when two checks 8 seconds apart agree that every Galera member is Synced in one
-/// component, or that every replica has caught up and is read-only. For a newer series, the system
-/// tables of each server are upgraded.
+/// replaced only when every Galera member is Synced in one component, or every replica has caught
+/// up and is read-only. For a newer series, the system tables of each server are upgraded.
 ///
 /// The command ends at --partition. Run it again with a lower partition to continue; --image is
-/// optional then. Within a series, --image with the old image reverts the upgrade; so does
-/// `operation abort` while the command that set the image is unfinished.
+/// optional then.
+///
+/// --undo returns to the previous image, also while a pod is stuck. If a newer series has opened
+/// the data of a replica or a Galera member, it is copied again from a server that was held back.
 #[derive(Args, Clone, Debug)]
 pub struct UpgradeArgs {
     /// Image for the database container [default: the one in the pod template]
@@ -31,6 +32,9 @@ pub struct UpgradeArgs {
     /// Lowest ordinal that gets the image; the pods below keep theirs [default: all pods get it]
     #[arg(long, value_name = "ORDINAL", help_heading = "Changes")]
     pub partition: Option<u32>,
+    /// Return to the previous image
+    #[arg(long, conflicts_with_all = ["image", "partition", "follow", "allow_lts_skip"], help_heading = "Changes")]
+    pub undo: bool,
     /// Change only the partition, because Argo CD or Flux sets the image
     #[arg(long, conflicts_with_all = ["image", "gitops_paused"], help_heading = "Changes")]
     pub follow: bool,
@@ -61,7 +65,8 @@ pub fn run_upgrade(args: &UpgradeArgs, context: &mut CommandContext) -> Result<E
         image: args.image.clone(),
         partition: args.partition,
         allows_lts_skip: args.allow_lts_skip,
-        attempted_version: None,
+        is_undo: args.undo,
+        ..upgrading::UpgradeRequest::default()
     };
 
     let change = args.cluster_change.skipping_rehearsal(args.skip_rehearsal);

@@ -34,7 +34,7 @@ pub struct RolloutState {
     /// Only the type of the update strategy is set, so the API server adds no `rollingUpdate`.
     pub is_strategy_type_only: bool,
     /// The version of each member's system tables.
-    system_table_versions: BTreeMap<u32, String>,
+    pub(super) system_table_versions: BTreeMap<u32, String>,
     /// How often system tables were upgraded.
     pub table_upgrade_count: u32,
 }

@@ -150,6 +150,15 @@ impl SimCluster {
                 }
                 "kubectl-mariadb: finished\n"
             }
+            "erase" => {
+                assert!(
+                    !self.engine.is_running(ordinal),
+                    "a server runs on the data that is erased"
+                );
+                self.as_galera().wipe_volume(ordinal);
+                self.rollout.system_table_versions.remove(&ordinal);
+                "kubectl-mariadb: finished\n"
+            }
             _ => {
                 self.seeding.staged_copies.remove(&ordinal);
                 "kubectl-mariadb: finished\n"

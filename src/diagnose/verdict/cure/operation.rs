@@ -60,6 +60,9 @@ fn must_be_cured_first(context: &VerdictContext, findings: &[Finding]) -> bool {
             .first()
             .is_some_and(|it| it.is_plugin() && it.words()[0] == "repair"),
         Some(Goal::Start) if is_half_restored => true,
+        Some(Goal::Upgrade) => {
+            finding.rule == &kubernetes::START_STUCK && super::has_plugin_command(finding)
+        }
         Some(Goal::Start | Goal::Restart) => {
             [&kubernetes::PROBE_DENIED, &unreadable::WRONG_PASSWORD].contains(&finding.rule)
                 && !has_signs_of_galera(context.snapshot, None)

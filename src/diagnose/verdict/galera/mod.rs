@@ -245,9 +245,16 @@ fn split_brain_finding(context: &VerdictContext, primaries: &[&Component]) -> Fi
         .collect();
 
     let (rule, problem) = if state_uuids.len() > 1 {
-        (&rule::TWO_CLUSTERS, "two clusters with different histories")
+        let count = match primaries.len() {
+            2 => "two".to_owned(),
+            count => count.to_string(),
+        };
+        (
+            &rule::TWO_CLUSTERS,
+            format!("{count} clusters with different histories"),
+        )
     } else {
-        (&rule::SPLIT_BRAIN, "split brain")
+        (&rule::SPLIT_BRAIN, "split brain".to_owned())
     };
 
     let finding = Finding::new(

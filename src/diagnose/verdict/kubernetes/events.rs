@@ -12,6 +12,9 @@ use crate::verdict::context::VerdictContext;
 /// The maximum age, in seconds, of a Kubernetes event that is used as evidence.
 const MAX_EVENT_AGE_SECS: i64 = 900;
 
+/// The kubelet reports 25 events of a pod at once, and then one in five minutes.
+const MAX_REPORTED_FAILURES: u32 = 15;
+
 /// The recent events of an object (`KIND/NAME`), without those of earlier objects of that name.
 fn recent_events<'a>(
     context: &VerdictContext<'a>,
@@ -223,10 +226,9 @@ fn infer_probe_kill<'a>(
         });
     let (probe_kind, event) = failures.max_by_key(|(_, event)| event.last_seen_at)?;
 
-    let is_near_end = event
-        .last_seen_at
-        .zip(end.finished_at)
-        .is_some_and(|(last, at)| seconds_since(at, last) < MAX_EVENT_AGE_SECS);
+    let is_near_end = event.last_seen_at >= end.started_at
+        && (event.last_seen_at.zip(end.finished_at))
+            .is_some_and(|(last, at)| seconds_since(at, last) < MAX_EVENT_AGE_SECS);
     let has_enough_failures = if probe_kind == "liveness" {
         reached_liveness_threshold(context, pod)
     } else {
@@ -260,10 +262,7 @@ fn newest_probe_failure<'a>(
 /// Whether the liveness probe has failed `failureThreshold` times. A single failure is not enough,
 /// because the probe also fails once when something else kills the server.
 fn reached_liveness_threshold(context: &VerdictContext, pod: &Pod) -> bool {
-    let object = format!("Pod/{}", pod.name);
-    let failures =
-        recent_events(context, &object).filter(|event| is_probe_failure(event, "liveness"));
-    let count = failures.fold(0_u32, |count, event| count.saturating_add(event.count));
+    let count = count_probe_failures(context, pod, "liveness");
     context
         .snapshot
         .layout_of_pod(&pod.name)
@@ -271,7 +270,15 @@ fn reached_liveness_threshold(context: &VerdictContext, pod: &Pod) -> bool {
         .is_some_and(|probe| count >= probe.failure_threshold)
 }
 
-/// Whether the terminated container ran at least as long as its startup probe allows for a start.
+fn count_probe_failures(context: &VerdictContext, pod: &Pod, probe_kind: &str) -> u32 {
+    let object = format!("Pod/{}", pod.name);
+    let failures =
+        recent_events(context, &object).filter(|event| is_probe_failure(event, probe_kind));
+    failures.fold(0, |count, event| count.saturating_add(event.count))
+}
+
+/// Whether the terminated container ran as long as its startup probe allows for a start, and the
+/// probe kept failing. A few failures are part of every start.
 fn exceeded_startup_probe_deadline(
     context: &VerdictContext,
     pod: &Pod,
@@ -288,6 +295,8 @@ fn exceeded_startup_probe_deadline(
     probe.zip(run_secs).is_some_and(|(probe, run_secs)| {
         u64::try_from(run_secs)
             .is_ok_and(|run_secs| run_secs >= u64::from(probe.seconds_until_kill()))
+            && count_probe_failures(context, pod, "startup")
+                >= probe.failure_threshold.min(MAX_REPORTED_FAILURES)
     })
 }
 

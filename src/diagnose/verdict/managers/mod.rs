@@ -3,7 +3,7 @@
 mod backups;
 mod certificates;
 mod operator;
-mod primary;
+pub(super) mod primary;
 
 use model::cluster::manager::OperatorObjects;
 use model::operator::{Condition, MariaDbObject};

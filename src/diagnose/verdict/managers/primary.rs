@@ -1,13 +1,17 @@
 //! Whether the operator, the labels, the Services and the servers agree on which server is the
 //! primary.
 
+use serde_json::json;
+
 use model::cluster::topology::{ReplicationPrimary, Topology};
 use model::kubernetes::{LabelledRole, RoleLabel};
 use model::names::Ordinal;
 use model::operator::ClusterMode;
 
-use crate::finding::Finding;
+use crate::advice::SpecChange;
+use crate::finding::{Finding, NextCommand};
 use crate::rules::managers as rule;
+use crate::rules::replication::INDEPENDENT;
 use crate::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
 
 use super::OperatorContext;
@@ -91,10 +95,15 @@ fn check_switchover(context: &OperatorContext) -> Option<Finding> {
         .condition_age_secs(switched)
         .is_some_and(|age| age > SWITCHOVER_STUCK_SECS)
     {
-        Finding::new(
-            &rule::SWITCHOVER_HANGS,
-            format!("the operator's switchover hangs: {}", switched.message),
-        )
+        let summary = if are_all_read_only(context.cluster) {
+            "no server accepts writes: the operator's switchover hangs".to_owned()
+        } else {
+            format!("the operator's switchover hangs: {}", switched.message)
+        };
+        Finding {
+            next_commands: Vec::from_iter(cancel_switchover_command(context)),
+            ..Finding::new(&rule::SWITCHOVER_HANGS, summary)
+        }
     } else {
         Finding::new(
             &rule::SWITCHING,
@@ -118,6 +127,41 @@ fn check_switchover(context: &OperatorContext) -> Option<Finding> {
             )
             .suggest_kubectl(&context.kubectl_describe_arguments()),
     )
+}
+
+fn cancel_switchover_command(context: &OperatorContext) -> Option<NextCommand> {
+    let object = context.mariadb_object;
+    let current = object.status.current_primary_index?;
+    let change =
+        SpecChange::Merge(json!({"replication": {"primary": {"podIndex": current.number()}}}));
+    (object.spec.mode == ClusterMode::Replication && object.spec.primary_index != Some(current))
+        .then(|| change.of_mariadb(context.operator.api_group, &object.name))
+}
+
+fn are_all_read_only(context: &VerdictContext) -> bool {
+    let mut servers = context.responding_servers().peekable();
+    servers.peek().is_some() && servers.all(|(_, server)| server.read_only)
+}
+
+/// Whether the finding is about a switchover that has left no server writable.
+pub(in crate::verdict) fn is_switchover_blocking(
+    context: &VerdictContext,
+    finding: &Finding,
+) -> bool {
+    [&rule::SWITCHOVER_HANGS, &rule::SWITCHING].contains(&finding.rule)
+        && are_all_read_only(context)
+}
+
+/// Puts such a switchover first. Halfway through it, the servers only look independent.
+pub(in crate::verdict) fn lead_with_switchover(
+    context: &VerdictContext,
+    findings: &mut Vec<Finding>,
+) {
+    let is_blocking = |finding: &Finding| is_switchover_blocking(context, finding);
+    if let Some(position) = findings.iter().position(is_blocking) {
+        findings[..=position].rotate_right(1);
+        findings.retain(|finding| finding.rule != &INDEPENDENT);
+    }
 }
 
 fn check_pending_switchover(context: &OperatorContext) -> Option<Finding> {

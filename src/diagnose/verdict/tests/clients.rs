@@ -30,6 +30,18 @@ pub(super) fn client_cases() -> Vec<RuleCase> {
         },
         RuleCase {
             rule: &rule::ACCEPTS_NO_NETWORK,
+            base: single_server_snapshot,
+            trigger: |snapshot| {
+                let access = &mut server_report_mut(snapshot, 0).client_access;
+                access.bind_address = Some("::".to_owned());
+                access.refusing_address = Some("10.0.0.7".to_owned());
+            },
+            near_miss: |snapshot| {
+                server_report_mut(snapshot, 0).client_access.bind_address = Some("::".to_owned());
+            },
+        },
+        RuleCase {
+            rule: &rule::ACCEPTS_NO_NETWORK,
             base: healthy_replication,
             trigger: |snapshot| {
                 server_report_mut(snapshot, 1).client_access.bind_address =

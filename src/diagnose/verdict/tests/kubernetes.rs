@@ -1,6 +1,7 @@
 mod denied_probes;
 mod pod_states;
 
+use model::cluster::pending_start::{LastLogLine, PendingStart};
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, SqlObstacle, Why};
 use model::kubernetes::{
@@ -67,6 +68,40 @@ fn set_startup_probe(snapshot: &mut Snapshot, patience: u32) {
         handler: ProbeHandler::Exec("healthcheck.sh".into()),
     };
     snapshot.target_workload_mut().pod_layout.startup_probe = Some(probe);
+}
+
+fn fail_startup_probe(snapshot: &mut Snapshot, count: u32) {
+    add_event(
+        snapshot,
+        "Pod/db-2",
+        "Unhealthy",
+        "Startup probe failed",
+        40,
+    );
+    if let Fact::Known(events) = &mut snapshot.objects.events {
+        events.last_mut().unwrap().count = count;
+    }
+}
+
+#[test]
+fn the_few_failures_of_an_ordinary_start_do_not_explain_a_later_crash() {
+    let mut snapshot = healthy_galera();
+    crash_loop(&mut snapshot, 2, "Error", 137);
+    set_startup_probe(&mut snapshot, 20);
+    fail_startup_probe(&mut snapshot, 2);
+    assert!(!finding_codes(&snapshot).contains(rule::PROBE_KILLS.code));
+}
+
+fn loop_in_init_container(snapshot: &mut Snapshot, running_seconds: i64) {
+    let since = Some(time_at(-running_seconds));
+    set_init_container(snapshot, ContainerState::Running { since });
+    let start = PendingStart {
+        container: "prepare".to_owned(),
+        is_init_container: true,
+        running_seconds,
+        last_line: LastLogLine::parse(&"ERROR 2026: SSL is required\n".repeat(9)),
+    };
+    snapshot.pending_starts.insert(Ordinal::new(2), start);
 }
 
 #[test]
@@ -188,13 +223,7 @@ pub(super) fn kubernetes_cases() -> Vec<RuleCase> {
             trigger: |snapshot| {
                 crash_loop(snapshot, 2, "Error", 137);
                 set_startup_probe(snapshot, 20);
-                add_event(
-                    snapshot,
-                    "Pod/db-2",
-                    "Unhealthy",
-                    "Startup probe failed: HTTP probe failed with statuscode: 500",
-                    40,
-                );
+                fail_startup_probe(snapshot, 20);
             },
             near_miss: |snapshot| {
                 // Killed for another reason, long before the probe would have failed.
@@ -391,6 +420,12 @@ pub(super) fn kubernetes_cases() -> Vec<RuleCase> {
                 galera_state_mut(snapshot, 1).status.local_state =
                     model::galera::wsrep::LocalState::DonorDesynced;
             },
+        },
+        RuleCase {
+            rule: &rule::START_STUCK,
+            base: healthy_galera,
+            trigger: |snapshot| loop_in_init_container(snapshot, 70),
+            near_miss: |snapshot| loop_in_init_container(snapshot, 40),
         },
         RuleCase {
             rule: &rule::SLOW_START,

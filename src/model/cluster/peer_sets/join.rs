@@ -17,6 +17,7 @@ impl Snapshot {
     fn join_peer(&mut self, peer: Self) {
         self.members.extend(peer.members);
         self.certificate_errors.extend(peer.certificate_errors);
+        self.pending_starts.extend(peer.pending_starts);
         self.last_start_outcomes.extend(peer.last_start_outcomes);
         self.testimonies.extend(peer.testimonies);
         self.failing_containers.extend(peer.failing_containers);

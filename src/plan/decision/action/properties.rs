@@ -131,6 +131,7 @@ impl Action {
             | Self::CopyFromDonor { .. }
             | Self::ReplaceDataWithCopy { .. }
             | Self::DiscardDonorCopy { .. }
+            | Self::EraseData { .. }
             | Self::RequestOperatorSwitchover { .. } => VOLUME_WRITE_ACTION_PROPERTIES,
             Self::PhysicalRestoreStep {
                 action: PhysicalRestoreAction::EnableScheduledEvents { .. },
@@ -182,6 +183,10 @@ impl Action {
             | Self::SetReadOnly {
                 read_only: false, ..
             } => WRITE_OUTAGE_ACTION_PROPERTIES,
+            Self::RouteClients { .. } => ActionProperties {
+                required_snapshots: RequiredSnapshots::One,
+                ..WRITE_OUTAGE_ACTION_PROPERTIES
+            },
             Self::RepointServices { .. } | Self::AddPodLabels { .. } => ActionProperties {
                 supports_dry_run: true,
                 is_safe_to_retry: false,

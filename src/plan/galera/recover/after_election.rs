@@ -5,7 +5,7 @@ use diagnose::galera::bootstrap_election::{
 };
 use diagnose::galera::stop_record::BootstrapNode;
 use diagnose::manager::has_operator;
-use diagnose::recover::{plan_grastate_changes, possibly_diverged_members};
+use diagnose::recover::possibly_diverged_members;
 use diagnose::refusal::loss_token::DataLossToken;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
@@ -24,7 +24,7 @@ use crate::galera::trial_start;
 
 use super::compare_with_external_members;
 use super::refusals::election_impossible_refusal;
-use super::run_election;
+use super::{planned_grastate_changes, run_election};
 
 /// Plans all steps of a recovery in which the user has chosen the bootstrap node.
 pub(super) fn plan_bootstrap_of_chosen_member(
@@ -53,15 +53,17 @@ pub(super) fn plan_bootstrap_of_chosen_member(
         let mut candidates = election.candidates.values();
         candidates.any(|it| it.state_uuids.contains(&uuid))
     });
+    let loss_of_others = super::keep_one::accepted_loss_of_others(choice)
+        .filter(|loss| had_zero_uuid || *loss == super::keep_one::split_loss_token(choice.ordinal));
     if let Some(chosen) = election.candidates.get_mut(&choice.ordinal)
-        && had_zero_uuid
+        && let Some(loss) = loss_of_others
     {
         // The accepted loss includes later write sets, and those of a second cluster.
         chosen
             .data_lost_if_elected
             .retain(|it| matches!(it, BootstrapDataLoss::Unknown { .. }));
         let description = "lost: all that only the other members have".to_owned();
-        other_losses.push((super::zero_uuid::loss_token(choice.ordinal), description));
+        other_losses.push((loss, description));
     } else {
         other_losses.extend(losses_of_isolated_members(
             snapshot,
@@ -281,13 +283,8 @@ pub(super) fn steps_after_election(
             possibly_diverged_members(at, election, &memo.volume_read_results.data_directories)
         })
         .unwrap_or_default();
-    let mut grastate_changes: Vec<_> = plan_grastate_changes(
-        bootstrap_node.ordinal,
-        election,
-        &memo.volume_read_results.data_directories,
-    )
-    .into_iter()
-    .collect();
+    let mut grastate_changes =
+        Vec::from_iter(planned_grastate_changes(memo, bootstrap_node, election));
     // Only their own files show that members were isolated. So the members that may have been with
     // them are written first.
     grastate_changes.sort_by_key(|(ordinal, _)| isolated_members.contains(ordinal));
@@ -319,6 +316,11 @@ pub(super) fn steps_after_election(
             (
                 format!("write safe_to_bootstrap 0 into grastate.dat of {pod}"),
                 ", so that it joins with an SST",
+            )
+        } else if seqno.is_empty() && memo.new_state_uuid.is_some() {
+            (
+                format!("remove the position from grastate.dat of {pod}"),
+                ", so that it takes an SST",
             )
         } else if seqno.is_empty() && is_behind(ordinal) && !isolated_members.contains(&ordinal) {
             (

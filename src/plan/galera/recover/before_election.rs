@@ -15,7 +15,7 @@ use crate::procedure::stop_all::stop_servers_steps;
 use diagnose::finding::Verb;
 use diagnose::manager;
 use diagnose::operation::goal::Goal;
-use diagnose::recover::{RecoveryStrategy, choose_strategy_with, runs_with_zero_uuid};
+use diagnose::recover::{RecoveryStrategy, choose_strategy_with, may_have_diverged};
 use diagnose::rules::galera::PRIMARY_UNCERTAIN;
 use model::cluster::galera::GaleraComponents;
 use model::cluster::snapshot::Snapshot;
@@ -42,9 +42,10 @@ pub(super) fn decide_before_election(
     let may_stop_primary = replaces_uuid
         && if progress.recovery.bootstrap_choice.is_some() {
             // Of two clusters, the one with a state UUID may be the last to stop.
-            runs_with_zero_uuid(snapshot) || current_range.replicas == 0
+            may_have_diverged(snapshot) || current_range.replicas == 0
         } else {
-            runs_with_zero_uuid(snapshot) && components.split_brain_components().is_empty()
+            components.has_primary_with_zero_uuid()
+                && components.split_brain_components().is_empty()
         };
     if components.has_primary() && !may_stop_primary {
         return Ok(decide_after_primary_component_returned(
@@ -128,7 +129,7 @@ pub(super) fn decide_before_election(
     if !steps.is_empty() {
         let name = &snapshot.target.name;
         notes.push(match &progress.recovery.bootstrap_choice {
-            _ if replaces_uuid => super::zero_uuid::STOP_NOTE.to_owned(),
+            _ if replaces_uuid => super::keep_one::STOP_NOTE.to_owned(),
             None => format!(
                 "Then the command shows which member of {name} it would bootstrap, and asks again. Until then \
                  `kubectl mariadb operation abort {name}` restores the previous state."

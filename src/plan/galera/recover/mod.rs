@@ -7,11 +7,11 @@
 
 mod after_election;
 pub(crate) mod before_election;
+pub(crate) mod keep_one;
 mod refusals;
 pub mod stages;
 #[cfg(test)]
 mod tests;
-mod zero_uuid;
 
 use std::collections::BTreeMap;
 
@@ -20,10 +20,11 @@ use serde::{Deserialize, Serialize};
 
 use diagnose::galera::bootstrap_election::outside::{BootstrapNodeState, LastPrimaryComponent};
 use diagnose::galera::bootstrap_election::{Election, elect_from_files};
+use diagnose::helper::GrastateChange;
 use diagnose::manager::declared_member_count;
 use diagnose::recover::{
     RecoveryStrategy, are_all_members_synced, are_probes_denied, choose_recovery_strategy,
-    choose_strategy_with, is_about_diverged_members, plan_grastate_changes, runs_with_zero_uuid,
+    choose_strategy_with, is_about_diverged_members, plan_grastate_changes,
 };
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
@@ -86,7 +87,7 @@ pub(crate) fn begin_recovery(
         _ => begin_recovery_by_plugin(request, snapshot, stop_record)?,
     };
 
-    let new_state_uuid = zero_uuid::new_state_uuid(request, snapshot);
+    let new_state_uuid = keep_one::new_state_uuid(request, &snapshot.target, snapshot.taken_at);
     let decision = decision.map_memo(|memo| Memo {
         new_state_uuid,
         ..memo
@@ -116,12 +117,10 @@ fn begin_recovery_by_plugin(
     }
 
     let bootstrap_choice = request.bootstrap_choice.clone();
-    let replaces_uuid = zero_uuid::new_state_uuid(request, snapshot).is_some();
+    let replaces_uuid = keep_one::keeps_one_member(request);
     Ok(match choose_strategy_with(snapshot, replaces_uuid) {
-        RecoveryStrategy::Refused(finding)
-            if is_about_diverged_members(&finding) && runs_with_zero_uuid(snapshot) =>
-        {
-            BeginDecision::Refuse(zero_uuid::choice_required_refusal(
+        RecoveryStrategy::Refused(finding) if is_about_diverged_members(&finding) => {
+            BeginDecision::Refuse(keep_one::choice_required_refusal(
                 request, snapshot, &finding,
             ))
         }
@@ -280,7 +279,7 @@ pub(crate) fn decide_recovery(
 fn run_election(snapshot: &Snapshot, memo: &Memo) -> Election {
     let mut volumes = memo.volume_read_results.clone();
     if let Some(uuid) = memo.new_state_uuid {
-        zero_uuid::replace_zero_uuid(&mut volumes, uuid);
+        keep_one::replace_zero_uuid(&mut volumes, uuid);
     }
     elect_from_files(
         snapshot,
@@ -371,6 +370,19 @@ fn decide_after_election(
     Decision::take(read_step.into_iter().chain(remaining_steps).collect())
 }
 
+fn planned_grastate_changes(
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+    election: &Election,
+) -> BTreeMap<Ordinal, GrastateChange> {
+    let files = &memo.volume_read_results.data_directories;
+    let mut changes = plan_grastate_changes(bootstrap_node.ordinal, election, files);
+    if memo.new_state_uuid.is_some() {
+        keep_one::require_ssts(&mut changes, bootstrap_node, files);
+    }
+    changes
+}
+
 /// The `grastate.dat` contents with which each member will start, after the planned changes to
 /// those files.
 pub(crate) fn grastates_after_planned_changes(
@@ -379,8 +391,7 @@ pub(crate) fn grastates_after_planned_changes(
     bootstrap_node: BootstrapNode,
 ) -> BTreeMap<Ordinal, Grastate> {
     let files = &memo.volume_read_results.data_directories;
-    let mut changes =
-        plan_grastate_changes(bootstrap_node.ordinal, &run_election(snapshot, memo), files);
+    let mut changes = planned_grastate_changes(memo, bootstrap_node, &run_election(snapshot, memo));
     let planned_state = |(ordinal, disk): (&Ordinal, &DataDirState)| {
         let changed = changes.remove(ordinal).and_then(|change| change.after);
         Some((

@@ -58,7 +58,7 @@ pub(super) fn election_impossible_refusal(
             .collect::<Vec<_>>()
             .join(", ")
     };
-    let has_zero_uuid = !super::zero_uuid::choices_after_stop(election, None).is_empty();
+    let has_zero_uuid = !super::keep_one::choices_after_stop(election, None).is_empty();
     let evidence = reasons.iter().map(|reason| match reason {
         NoElectionReason::VolumesUnknown(why) => format!("PVCs: {why}"),
         NoElectionReason::UnresponsiveMembersMayBePrimary(unconfirmed) => {
@@ -116,7 +116,7 @@ pub(super) fn election_impossible_refusal(
             )
         }
         NoElectionReason::NoCompleteDirectory if has_zero_uuid => {
-            "all members have a zero UUID: abort, and choose one. \
+            "all members have a zero UUID: choose one. \
              `galera bootstrap` shows all positions before its last question"
                 .to_owned()
         }
@@ -144,7 +144,7 @@ pub(super) fn election_impossible_refusal(
         refusal =
             refusal.suggest_plugin_command(&format!("galera recover {name} --replicas {members}"));
     }
-    for command in super::zero_uuid::choices_after_stop(election, members) {
+    for command in super::keep_one::choices_after_stop(election, members) {
         refusal = refusal.suggest_plugin_command(&command);
     }
     if let [NoElectionReason::SeveralStateUuids(_)] = reasons {
@@ -155,12 +155,11 @@ pub(super) fn election_impossible_refusal(
         refusal.evidence.extend(member_bootstrapped_by_operator(snapshot).map(|it| format!("mariadb-operator has bootstrapped {}, which can give the same data a new state UUID", it.name())));
         refusal
             .evidence
-            .push("abort, then run one `galera bootstrap`: it keeps that member's data".to_owned());
+            .push("run one `galera bootstrap`: it keeps that member's data".to_owned());
         for command in commands_keeping_each_history(snapshot, members, election) {
             refusal = refusal.suggest_plugin_command(&command);
         }
     }
-    // To be run after the abort: it accepts the loss of the data that could not be read.
     if let Some(command) = command_accepting_unreadable_data_loss(snapshot, members, election) {
         refusal = refusal.suggest_plugin_command(&command);
     }

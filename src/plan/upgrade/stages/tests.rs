@@ -5,8 +5,7 @@ fn stages(snapshot: &Snapshot, image: Option<&str>, partition: Option<u32>) -> V
     let request = UpgradeRequest {
         image: image.map(str::to_owned),
         partition,
-        allows_lts_skip: false,
-        attempted_version: None,
+        ..UpgradeRequest::default()
     };
     let stages = plan_upgrade_stages(&request, snapshot).into_iter();
     stages

@@ -24,6 +24,7 @@ use model::cluster::snapshot::Snapshot;
 use model::failure::{Exit, Failure, FailureKind};
 use model::kubernetes::target_name::TargetName;
 use model::names::{Ordinal, Target};
+use model::passwords::CredentialRole;
 use observe::ObserveOptions;
 use plan::decision::Plan;
 use plan::decision::memo::PausedBy;
@@ -37,6 +38,7 @@ use super::gitops::GitOpsSteps;
 use crate::common::backup::errant::save_errant_to_file;
 use crate::common::cluster::select_target_to_change;
 use crate::common::context::CommandContext;
+use crate::common::stored_logins::StoredLogins;
 use crate::flags::global::OutputFormat;
 use crate::flags::write::ChangeFlags;
 use crate::output::command_line::InheritedFlags;
@@ -455,6 +457,16 @@ async fn run_steps(
             ))
             .await,
         );
+        if operation.goal.may_change_accounts() {
+            let mut logins = StoredLogins::check(api, snapshot).await;
+            // `restore` goes on to admit the application of mariadb-operator.
+            if snapshot.operator().is_some() && operation.goal.command_name() == "restore" {
+                let credentials = &mut logins.checked.credentials;
+                credentials
+                    .retain(|checked| checked.credential.role != CredentialRole::Application);
+            }
+            remarks.extend(Box::pin(logins.renew_and_describe(&context.flags)).await);
+        }
         remarks.extend(Box::pin(super::manifest::manifest_remarks(api, operation, snapshot)).await);
     }
     if let (OperationEnd::Done { snapshot, remarks }, Task::Switchover(switchover)) =

@@ -27,14 +27,13 @@ use plan::lifecycle::preview::OperationPreview;
 use plan::lifecycle::task::Task;
 use plan::lifecycle::wait_times::WaitTimes;
 
-use super::context::{
-    OperationContext, add_nothing_changed_note, confirm_plan, run_confirmed_operation,
-};
+use super::context::{OperationContext, add_nothing_changed_note, run_confirmed_operation};
 use super::gitops::GitOpsSteps;
-use super::rehearsal::{prepare_shutdown, read_restarted_servers, rehearse_starts};
+use super::rehearsal::{confirm_and_rehearse, prepare_shutdown, read_restarted_servers};
 use super::takeover::is_client_gone;
 use crate::flags::write::DryRun;
 use crate::output::operation::{OperationMessages, OperationOutput, ProgressEvent};
+use crate::output::progress::with_spinner;
 
 /// The maximum number of attempts to validate a plan whose Kubernetes objects keep changing. Right
 /// after an outage, mariadb-operator updates its `MariaDB` object several times a second (seen with
@@ -182,14 +181,8 @@ pub async fn begin_operation(
     if let Some(failure) = messages.first_rejection(&dry_run_results) {
         return messages.rejected_plan_output(failure, &prepared.plan, &dry_run_results);
     }
-    let question = messages.confirmation_question();
-    if let Some(output) = confirm_plan(context, &messages, &prepared.plan, &question).await? {
-        return Ok(output);
-    }
-    let rehearsal = Box::pin(rehearse_starts(
-        context, api, &messages, intent, &prepared, &servers,
-    ));
-    if let Some(output) = rehearsal.await.map_err(add_nothing_changed_note)? {
+    let confirming = confirm_and_rehearse(context, api, &messages, intent, &prepared, &servers);
+    if let Some(output) = Box::pin(confirming).await? {
         return Ok(output);
     }
 
@@ -263,7 +256,9 @@ async fn prepare_when_ready(
     let mut transient_refusal_since: Option<Instant> = None;
 
     loop {
-        let preview = preparation.prepare(set_json, handle).await?;
+        let checking = preparation.prepare(set_json, handle);
+        let preview =
+            with_spinner(context.process.terminal, "checking the cluster", checking).await?;
         let (why, limit, begins_after_timeout) = match preview {
             OperationPreview::Wait {
                 why,

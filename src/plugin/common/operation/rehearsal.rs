@@ -1,7 +1,7 @@
-//! The rehearsal between the confirmation of a plan and its first step. It changes nothing in the
-//! cluster, so it needs neither the lock nor the journal.
+//! The rehearsal before the first step of a plan. It changes nothing in the cluster, so it needs
+//! neither the confirmation, the lock nor the journal.
 
-use futures::future::join_all;
+use futures::future::{join_all, maybe_done};
 
 use api::process::run_until_interrupted;
 use api::{Api, PodRef};
@@ -15,7 +15,7 @@ use plan::lifecycle::preview::PreparedOperation;
 use plan::lifecycle::rehearsal::{restarted_servers, starts_to_rehearse};
 use plan::lifecycle::setting_changes::RestartedServers;
 
-use super::context::OperationContext;
+use super::context::{OperationContext, add_nothing_changed_note, confirm_plan};
 use crate::output::operation::{OperationMessages, OperationOutput, ProgressEvent};
 use crate::output::prompt::Confirmation;
 
@@ -34,9 +34,9 @@ pub(super) async fn read_restarted_servers(
     RestartedServers(join_all(reads).await.into_iter().collect())
 }
 
-/// Rehearses the starts that an operation depends on. Returns the output with which the command
-/// ends, or `None` if the operation may begin.
-pub(super) async fn rehearse_starts(
+/// Has the plan confirmed, and meanwhile rehearses the starts that it depends on. Returns the output
+/// with which the command ends, or `None` if the operation may begin.
+pub(super) async fn confirm_and_rehearse(
     context: &mut OperationContext<'_>,
     api: &Api,
     messages: &OperationMessages<'_>,
@@ -45,40 +45,48 @@ pub(super) async fn rehearse_starts(
     servers: &RestartedServers,
 ) -> Result<Option<OperationOutput>, Failure> {
     let (snapshot, process) = (&prepared.snapshot, context.process);
-    let requests = starts_to_rehearse(prepared);
-    if requests.is_empty() || context.change_flags.skips_rehearsal {
-        return Ok(None);
+    let mut requests = starts_to_rehearse(prepared);
+    if context.change_flags.skips_rehearsal {
+        requests.clear();
     }
-    let pods: Vec<&str> = requests
-        .iter()
-        .map(|request| request.pod.name.as_str())
-        .collect();
-    let activity = format!(
-        "rehearsing the start of {} on scratch volumes",
-        pods.join(", ")
-    );
-    report_progress(context, &activity);
-
     let runner = HelperRunner::new(
         api,
         &snapshot.target.namespace,
         process.clock,
         process.pace.check,
     );
-    let run_id = &context.own_lock_identity.session_id;
-    let rehearsals = join_all(
-        requests
-            .iter()
-            .map(|request| runner.rehearse_start(snapshot, request, run_id)),
+    let run_id = context.own_lock_identity.session_id.clone();
+    let rehearse = |request| runner.rehearse_start(snapshot, request, &run_id);
+    let mut rehearsals = Box::pin(maybe_done(join_all(requests.iter().map(rehearse))));
+
+    let question = messages.confirmation_question();
+    let while_user_reads = async {
+        rehearsals.as_mut().await;
+        std::future::pending().await
+    };
+    let declined = tokio::select! {
+        biased;
+        declined = confirm_plan(context, messages, &prepared.plan, &question) => declined,
+        never = while_user_reads, if process.terminal.own => never,
+    };
+    if requests.is_empty() || !matches!(declined, Ok(None)) {
+        runner.remove_all_jobs().await;
+        return declined;
+    }
+
+    let pods: Vec<&str> = (requests.iter().map(|request| request.pod.name.as_str())).collect();
+    let activity = format!(
+        "rehearsing the start of {} on scratch volumes",
+        pods.join(", ")
     );
+    report_progress(context, &activity);
     let limit = context.deadline.remaining();
-    let reports = run_until_interrupted(process.signals, async {
-        Ok(tokio::time::timeout(limit, rehearsals).await)
-    })
-    .await;
+    let waiting = async { Ok(tokio::time::timeout(limit, rehearsals.as_mut()).await) };
+    let waited = run_until_interrupted(process.signals, waiting).await;
     // Under a quota, a remaining pod could take the place of the next one.
     runner.remove_all_jobs().await;
-    let Ok(reports) = reports? else {
+    waited.map_err(add_nothing_changed_note)?.ok();
+    let Some(reports) = rehearsals.as_mut().take_output() else {
         return Ok(Some(messages.wait_timed_out_output(&activity, limit)));
     };
 
@@ -107,7 +115,8 @@ pub(super) async fn rehearse_starts(
             .confirm("Continue anyway?", context.printer)
             .await)
     };
-    let answer = run_until_interrupted(process.signals, asking).await?;
+    let answer =
+        (run_until_interrupted(process.signals, asking).await).map_err(add_nothing_changed_note)?;
     Ok((answer != Confirmation::Yes).then(|| messages.declined_output()))
 }
 

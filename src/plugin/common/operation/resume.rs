@@ -13,6 +13,7 @@ use execute::operation::take_snapshot_for_goal;
 use execute::restore::physical::sub_path::read_sub_path_digest;
 use model::failure::Failure;
 use model::names::Target;
+use plan::galera::chosen_bootstrap_node::RecoveryRequest;
 use plan::lifecycle::events::JournalWriteError;
 use plan::lifecycle::journal::{Operation, Outcome};
 use plan::lifecycle::resumption::{lock_held_refusal, unfinished_operation_refusal};
@@ -31,18 +32,21 @@ use crate::output::operation::{OperationMessages, OperationOutput};
 
 /// How an unfinished operation is to be continued. The default resumes it.
 #[derive(Clone, Copy, Default)]
-pub struct Resumption {
+pub struct Resumption<'a> {
     pub should_abort: bool,
     /// Whether the user says that the repository has the lines to commit.
     pub is_committed: bool,
     pub confirms_same_data: bool,
+    /// The `galera bootstrap` with which a recovery continues.
+    pub bootstrap: Option<&'a RecoveryRequest>,
 }
 
-impl Resumption {
+impl Resumption<'_> {
     pub const ABORT: Self = Self {
         should_abort: true,
         is_committed: false,
         confirms_same_data: false,
+        bootstrap: None,
     };
 }
 
@@ -50,12 +54,13 @@ pub async fn resume_operation(
     context: &mut OperationContext<'_>,
     api: &Api,
     target: &Target,
-    request: Resumption,
+    request: Resumption<'_>,
 ) -> Result<OperationOutput, Failure> {
     let Resumption {
         should_abort,
         is_committed,
         confirms_same_data,
+        bootstrap,
     } = request;
     let clock = context.process.clock;
     let pace = context.process.pace;
@@ -68,7 +73,7 @@ pub async fn resume_operation(
         pace.patience,
     )
     .await?;
-    let Some(current) = handle.journal.current_operation.clone() else {
+    let Some(mut current) = handle.journal.current_operation.clone() else {
         let is_same_set = handle.journal.stateful_set_uid
             == set_json["metadata"]["uid"].as_str().unwrap_or_default();
         if !should_abort
@@ -103,6 +108,10 @@ pub async fn resume_operation(
         return Ok(OperationMessages::nothing_to_resume_output(target));
     };
 
+    let adopt_request = |operation: &mut Operation| {
+        bootstrap.is_none_or(|request| operation.adopt_bootstrap_choice(request, clock.now()))
+    };
+    adopt_request(&mut current);
     let messages = OperationMessages::from_operation(target, &current, context.flags.clone());
     if let Some(output) = refuse_if_running_elsewhere(context, &messages, &mut handle).await? {
         return Ok(output);
@@ -124,6 +133,7 @@ pub async fn resume_operation(
     };
     if (operation.started_at, operation.goal.is_preemptible())
         != (current.started_at, current.goal.is_preemptible())
+        || !adopt_request(&mut operation)
     {
         return Ok(messages.refusal_output(
             &unfinished_operation_refusal(target, &operation, clock.now()),

@@ -34,6 +34,7 @@ pub async fn upgrade_cluster(
         None => vec![(target.clone(), request.clone())],
     };
 
+    let is_undo = request.is_undo;
     let mut has_changed = false;
     loop {
         let (set, request) = stages.remove(0);
@@ -51,7 +52,7 @@ pub async fn upgrade_cluster(
         }
         has_changed |= !output.had_nothing_to_do() && context.change_flags.dry_run == DryRun::None;
 
-        if stages.is_empty() && output.had_nothing_to_do() {
+        if stages.is_empty() && output.had_nothing_to_do() && !is_undo {
             // Another client may have changed the image.
             let cluster = observe::observe_cluster(api, target, context.observe_options).await?;
             if cluster

@@ -77,6 +77,7 @@ impl CopyArgs {
                 verbosity: connection.verbosity,
                 log: connection.log,
                 explicit_timeout: connection.explicit_timeout,
+                slow_server_timeout: connection.slow_server_timeout,
                 ..ConnectionArgs::default()
             };
         }

@@ -36,8 +36,9 @@ pub enum GaleraVerb {
     /// transactions that it lacks, these are listed and require --accept-data-loss: those members
     /// take an SST.
     ///
-    /// It refuses if a server is or may be Primary, or if the data directory of the pod is
-    /// incomplete.
+    /// It continues a recovery that has stopped before its election. It refuses if the data
+    /// directory of the pod is incomplete, or if a server is or may be Primary; for members that
+    /// have formed separate clusters, it prints the line that keeps the pod's data.
     Bootstrap(BootstrapArgs),
 }
 

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use api::Api;
 use api::process::{run_until_interrupted, with_time_limit};
 use diagnose::rules::galera::ZERO_UUID;
-use diagnose::rules::operations::MEMBERS_ELSEWHERE;
+use diagnose::rules::operations::{MEMBERS_ELSEWHERE, UNFINISHED};
+use execute::operation::journal::JournalHandle;
 use execute::operation::peer_sets::start_stateful_set;
 use model::failure::{Exit, Failure, FailureKind};
 use model::names::Target;
@@ -21,7 +22,6 @@ use plan::lifecycle::intent::Intent;
 
 use super::args::{BootstrapArgs, BootstrapFlags, RecoverArgs};
 use crate::common::context::CommandContext;
-use crate::common::operation::begin::begin_cluster_operation;
 use crate::common::operation::context::{OperationContext, run_with_context};
 use crate::common::operation::new_operation::begin_operation;
 use crate::common::operation::resume::{Resumption, resume_operation};
@@ -55,8 +55,36 @@ pub fn run_galera_bootstrap(
         ordinal,
         accepted_loss: parse_accepted_loss(&args.pod_change.accept_data_loss),
     };
-    let intent = Intent::Recover(recovery_request(args.flags, Some(choice)));
-    begin_cluster_operation(&intent, &change, context)
+    let request = recovery_request(args.flags, Some(choice));
+    let intent = Intent::Recover(request.clone());
+    let flags = (change.target.as_ref(), change.write);
+    run_with_context(flags, context, async |context, api, target| {
+        let output = begin_operation(context, api, target, &intent, change.gitops_paused).await?;
+        // A refusal of a recovery prints this command, and leaves the servers stopped.
+        if matches!(&output, OperationOutput::Refused(refusal) if refusal.code == UNFINISHED.code)
+            && can_continue_recovery(context, api, target, &request).await?
+        {
+            let resumption = Resumption {
+                bootstrap: Some(&request),
+                ..Resumption::default()
+            };
+            return Box::pin(resume_operation(context, api, target, resumption)).await;
+        }
+        Ok(output)
+    })
+}
+
+async fn can_continue_recovery(
+    context: &OperationContext<'_>,
+    api: &Api,
+    target: &Target,
+    request: &RecoveryRequest,
+) -> Result<bool, Failure> {
+    let (clock, identity) = (context.process.clock, context.own_lock_identity.clone());
+    let reading = JournalHandle::read(api, target, identity, clock, context.process.pace.patience);
+    let mut operation = reading.await?.journal.current_operation.take();
+    Ok((operation.as_mut())
+        .is_some_and(|operation| operation.adopt_bootstrap_choice(request, clock.now())))
 }
 
 const fn recovery_request(

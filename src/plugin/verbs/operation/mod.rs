@@ -45,7 +45,7 @@ pub fn run_operation(args: &OperationArgs, context: &mut CommandContext) -> Resu
 
 fn run_resume_or_abort(
     args: &ResumeArgs,
-    mut request: Resumption,
+    mut request: Resumption<'_>,
     context: &mut CommandContext,
 ) -> Result<Exit, Failure> {
     request.confirms_same_data = args.same_data;

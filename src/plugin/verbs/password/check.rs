@@ -10,7 +10,7 @@ use model::failure::{Exit, Failure};
 use model::names::Target;
 use model::passwords::CheckedCredentials;
 use observe::ObserveOptions;
-use observe::passwords::check_credentials;
+use observe::passwords::check_stored_logins;
 
 use super::args::PasswordCheckArgs;
 use super::screen::PasswordCheckReport;
@@ -53,7 +53,7 @@ async fn check_cluster(
 ) -> Result<(Snapshot, CheckedCredentials), Failure> {
     let snapshot = observe::observe_cluster(api, target, options.with_exec(false)).await?;
     ensure_is_supported(&snapshot)?;
-    let checked = check_credentials(api, &snapshot, options.pod_timeout).await;
+    let checked = check_stored_logins(api, &snapshot, options.pod_timeout).await;
 
     let mut logins = checked
         .credentials
@@ -62,7 +62,7 @@ async fn check_cluster(
     if logins.any(|it| it.accounts.as_result().is_ok()) {
         let whole = observe::observe_cluster(api, target, options).await?;
         if whole.members.len() > snapshot.members.len() {
-            let checked = check_credentials(api, &whole, options.pod_timeout).await;
+            let checked = check_stored_logins(api, &whole, options.pod_timeout).await;
             return Ok((whole, checked));
         }
     }

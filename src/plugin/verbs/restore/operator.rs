@@ -1,5 +1,7 @@
 //! Restores a backup through mariadb-operator (`restore --method operator`).
 
+use std::collections::BTreeSet;
+
 use api::PodRef;
 use api::process::{Process, run_async, run_until_interrupted, with_time_limit};
 use api::writes::{ResourceKind, read_object};
@@ -14,6 +16,7 @@ use diagnose::version::unsupported::ensure_is_supported;
 use execute::backup::job::{JobClient, JobError};
 use execute::backup::reader::read_sql_file;
 use execute::backup::storage::Storage;
+use execute::restore::kept_accounts::KeptAccounts;
 use execute::restore::operator::OperatorRestore;
 use model::backup::place::{BackupLocation, OperatorBackupName};
 use model::cluster::snapshot::Snapshot;
@@ -29,10 +32,12 @@ use crate::common::backup::storages::StorageAccess;
 use crate::common::cluster::select_target_to_change;
 use crate::common::confirm::ensure_confirmed;
 use crate::common::context::CommandContext;
+use crate::common::stored_logins::StoredLogins;
 use crate::flags::backup::HelperPodArgs;
 use crate::flags::global::GlobalArgs;
 use crate::flags::write::DryRun;
 use crate::output::Printer;
+use crate::output::command_line::InheritedFlags;
 use crate::output::prompt::Prompter;
 
 /// Runs `restore --method operator`.
@@ -128,13 +133,38 @@ async fn run_restore(
     }
 
     // Reading the dump and the confirmation may have taken long.
-    let (primary, runs) = check_cluster(&cluster.observe(global.pod_timeout).await?).await?;
+    let snapshot = cluster.observe(global.pod_timeout).await?;
+    let (primary, runs) = check_cluster(&snapshot).await?;
+    let accounts = match dumped_tables.has_system_tables {
+        true => Some(
+            KeptAccounts::read(api, &primary)
+                .await
+                .map_err(JobError::from)?,
+        ),
+        false => None,
+    };
+    // Galera does not replicate changes of these tables.
+    let galera_members = (snapshot.servers_by_member())
+        .filter(|(_, server)| server.galera.is_some())
+        .map(|(member, _)| PodRef::for_member(&snapshot, member));
+    let servers = BTreeSet::from_iter(galera_members.chain([primary.clone()]));
     restore.primary = primary;
     let superseded = restore_runs_to_replace(&runs)?;
 
+    let accounts_hint = format!(
+        "the accounts may have the passwords of the backup: before a pod restarts, run `password check {}`",
+        target.name
+    );
     let running = async {
         let created = restore.run(&object, &superseded, |text| printer.print_progress(text));
-        Ok(dumped_tables.ensure_all_tables_loaded(&created.await?)?)
+        let created = created.await;
+        if let Some(accounts) = &accounts {
+            for server in &servers {
+                let written = accounts.write(api, server).await.map_err(JobError::from);
+                written.map_err(|error| Failure::from(error).with_hint(accounts_hint.clone()))?;
+            }
+        }
+        Ok(dumped_tables.ensure_all_tables_loaded(&created?)?)
     };
     let running = with_time_limit(
         write_args.timeout,
@@ -145,10 +175,18 @@ async fn run_restore(
     result.map_err(|failure| match failure.kind {
         FailureKind::Interrupted | FailureKind::TimedOut => failure
             .with_detail(&format!("{} continues", report.restore_object_name))
-            .with_hint(format!("`backup show {}` shows its end", target.name)),
+            .with_hint(match accounts {
+                Some(_) => format!(
+                    "`backup show {}` shows its end. Then {accounts_hint}",
+                    target.name
+                ),
+                None => format!("`backup show {}` shows its end", target.name),
+            }),
         _ => failure.with_detail("the databases may be restored in part"),
     })?;
     report.is_dry_run = false;
+    let logins = StoredLogins::check(api, &snapshot).await;
+    report.remarks = Box::pin(logins.renew_and_describe(&InheritedFlags::of(global, false))).await;
 
     if let Err(failure) = Box::pin(delete_decompressed_copy(&cluster, &file)).await {
         printer.print_progress(&format!(

@@ -32,6 +32,9 @@ pub struct OperatorRestoreReport {
     /// Whether this is a dry run, in which nothing was changed.
     #[serde(rename = "dryRun")]
     pub is_dry_run: bool,
+    /// What has become of the stored logins, if anything.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub remarks: Vec<String>,
 }
 
 impl OperatorRestoreReport {
@@ -58,6 +61,7 @@ impl OperatorRestoreReport {
             table_count: dumped.database_and_table_names.len(),
             replaces_system_tables: dumped.has_system_tables,
             is_dry_run: true,
+            remarks: Vec::new(),
         }
     }
 
@@ -90,7 +94,7 @@ impl OperatorRestoreReport {
         out.push_wrapped(Vec::new(), TextStyle::Plain, &plan);
 
         if self.replaces_system_tables {
-            let text = "It also replaces the accounts and grants that the backup contains.";
+            let text = "The accounts and grants of the backup are added. Those that exist now keep their passwords.";
             out.push_wrapped(Vec::new(), TextStyle::Warning, text);
         }
 
@@ -119,6 +123,9 @@ impl CommandOutput for OperatorRestoreReport {
             self.describe_tables()
         );
         out.push_wrapped(Vec::new(), TextStyle::Good, &text);
+        for remark in &self.remarks {
+            out.push_wrapped(Vec::new(), TextStyle::Plain, remark);
+        }
     }
 
     fn name_lines(&self) -> Vec<String> {

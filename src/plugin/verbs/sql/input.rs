@@ -215,6 +215,28 @@ impl ValidatedSqlInput {
         }
     }
 
+    /// A large input is not read again for this.
+    pub fn may_change_accounts(&self) -> bool {
+        const SIGNS: [&str; 6] = [
+            "IDENTIFIED",
+            "SET PASSWORD",
+            "ALTER USER",
+            "DROP USER",
+            "RENAME USER",
+            "GLOBAL_PRIV",
+        ];
+
+        let has_sign = |statement: InputStatement| {
+            let words = statement.display_form.text.to_uppercase();
+            let words = words.split_whitespace().collect::<Vec<_>>().join(" ");
+            SIGNS.iter().any(|sign| words.contains(sign))
+        };
+        self.allow_write
+            && (self.is_large()
+                || (self.input.statement_stream(self.quoting, true))
+                    .is_ok_and(|statements| statements.map_while(Result::ok).any(has_sign)))
+    }
+
     /// Returns the statements of the input, split according to the server's quoting rules.
     ///
     /// # Errors

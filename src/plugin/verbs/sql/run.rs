@@ -20,8 +20,10 @@ use super::input::{InputStatement, InputStatements, ValidatedSqlInput};
 use super::screen::buffered::BufferedResults;
 use super::screen::{SqlOutputBuffer, SqlResultWriter};
 use crate::common::context::CommandContext;
+use crate::common::stored_logins::StoredLogins;
 use crate::flags::global::GlobalArgs;
 use crate::output::Printer;
+use crate::output::command_line::InheritedFlags;
 use crate::output::progress::with_spinner;
 
 /// How long to wait for another result row before the buffered rows are printed. Rows are buffered
@@ -78,6 +80,14 @@ pub fn run_on_one_server(
         let failure = result.as_ref().err();
         output.writer.finish(failure, &mut output.output_buffer);
         let flush_result = output.flush();
+        if input.may_change_accounts()
+            && failure.is_none_or(|failure| failure.kind != FailureKind::Interrupted)
+        {
+            let logins = StoredLogins::check(&context.api, &context.snapshot).await;
+            for warning in logins.describe_problems(&InheritedFlags::of(global, false)) {
+                task_printer.print_progress(&warning);
+            }
+        }
         Ok(match (failure, flush_result) {
             (Some(failure), _) => task_printer.print_failure_to_stderr_only(failure),
             (None, Err(error)) if error.kind() != io::ErrorKind::BrokenPipe => {

@@ -52,6 +52,13 @@ impl Backups {
     }
 
     pub fn at(&self, place: &str) -> Option<&Backup> {
+        // An object of mariadb-operator stands for its newest file.
+        if place.starts_with("backup/") {
+            return self
+                .present
+                .iter()
+                .rfind(|backup| backup.place.contains("/backup."));
+        }
         self.present.iter().find(|backup| backup.place == place)
     }
 

@@ -336,6 +336,10 @@ impl Author {
             format!("mariadb backup schedule DB --cron {RARELY} --to pvc/backups --size 1Gi");
         if self.is_operated() && self.rng.bool() {
             command += " --keep 7d";
+            if self.installation.is_single() && self.rng.bool() {
+                command += "; mariadb password rotate DB; follow result; \
+                    mariadb restore DB --method operator --from backup/db-backup";
+            }
         } else {
             command += &format!(" --by cronjob --keep {}", self.rng.u8(1..=2));
             if self.has_binary_log() {
@@ -493,7 +497,10 @@ impl Author {
                 "edit-secret writer + restart-app; mariadb password set DB --client deploy/web; follow result",
             ),
             (
-                only_if(can_reset && self.has_root_secret(), 2),
+                only_if(
+                    can_reset && (self.has_root_secret() || !self.installation.stock.rolling),
+                    2,
+                ),
                 "edit-secret root",
             ),
             (only_if(can_reset, 3), "lose-root-password"),
@@ -522,6 +529,10 @@ impl Author {
                 "edit-secret root + reinstall",
             ),
             (2, "edit-config max_conections=50 + delete-pod"),
+            (
+                only_if(self.installation.is_single(), 1),
+                "edit-config bind_address=:: + delete-pod",
+            ),
         ];
         let first = pick(&mut self.rng, &faults);
         let second = pick(&mut self.rng, &faults);
@@ -560,6 +571,10 @@ impl Author {
             (
                 only_if(self.installation.workload != Workload::Bitnami, 1),
                 "mariadb upgrade DB --image {patch-image} --partition 2; mariadb upgrade DB --partition 0",
+            ),
+            (
+                only_if(self.installation.workload != Workload::Bitnami, 1),
+                "mariadb upgrade DB --image {patch-image} --partition 2; mariadb upgrade DB --undo",
             ),
             (
                 only_if(!is_galera, 2),

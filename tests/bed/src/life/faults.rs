@@ -11,7 +11,7 @@ use clap::Parser;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use super::installation::{APPLICATION, Probes, Workload, append_settings};
+use super::installation::{APPLICATION, Probes, RootPassword, Workload, append_settings};
 use super::site::{START_TIMEOUT, Site};
 use super::{items, name_of, text};
 
@@ -36,7 +36,7 @@ pub enum Fault {
     LoseVolume,
     /// Deletes the workloads, and creates them again on the same volumes.
     Reinstall,
-    /// Gives a key of the Secret a new value.
+    /// Gives a key of the Secret a new value, and a literal password of root, too.
     EditSecret {
         #[arg(value_parser = ["root", WRITER_USER])]
         key: String,
@@ -108,6 +108,12 @@ impl Fault {
                         json!(site.installation.database_url(&new_password));
                 }
                 kubectl(&["patch", "secret", PASSWORD_SECRET, "-p", &patch.to_string()])?;
+                if key == "root" && site.installation.stock.root == RootPassword::Literal {
+                    let variable = format!("MYSQL_ROOT_PASSWORD={new_password}");
+                    let pod = site.primary()?;
+                    kubectl(&["set", "env", &site.cluster.shape.target(), &variable])?;
+                    wait_until_gone(site, "pod", &pod)?;
+                }
                 refresh_mounts(site)
             }
             Self::EditConfig { line } => edit_config(site, line),

@@ -223,8 +223,7 @@ impl Site {
     fn initial_root_password(&self, pod: &Value) -> Result<String> {
         match self.installation.stock.root {
             RootPassword::Empty => Ok(String::new()),
-            RootPassword::Literal => Ok(self.cluster.secrets.root.clone()),
-            RootPassword::Secret | RootPassword::File => {
+            RootPassword::Secret | RootPassword::File | RootPassword::Literal => {
                 let template = "go-template={{.data.root | base64decode}}";
                 self.cluster
                     .kubectl(&["get", "secret", PASSWORD_SECRET, "-o", template])

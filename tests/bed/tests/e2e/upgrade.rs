@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use bed::images::{self, ServerImage, UpgradePair};
 use bed::testing::audit::AuditLogCursor;
+use bed::testing::faults::ActiveFault;
 use bed::testing::oracle;
 use bed::testing::reliability::TrialRecord;
 use bed::testing::run::wait_until;
@@ -562,6 +563,9 @@ pub fn next_series(stage: &TestStage) -> Result<()> {
                     "{}",
                     describe_output(&back)
                 );
+                run_expecting_exit(stage, &["upgrade", "db", "--undo", "--yes"], 0)?;
+                ensure_member_images(stage, [newest; 3])?;
+                run_expecting_exit(stage, &args, 0)?;
             }
         }
         Ok(())
@@ -583,7 +587,7 @@ pub fn next_series(stage: &TestStage) -> Result<()> {
     stage.record_result(TrialRecord {
         fault: "none: an upgrade from 10.11 to 11.8 by partition 2, 1, 0, while writers write".to_owned(),
         plugin_actions: format!(
-            "{}warned of tables changed meanwhile; converted the tables of each server; refused the way back; longest gap between writes {}",
+            "{}warned of tables changed meanwhile; converted the tables of each server; `--undo` copied the data of the canary again; longest gap between writes {}",
             if is_galera { "refused without --allow-lts-skip; " } else { "" },
             gap(&written)
         ),
@@ -641,6 +645,27 @@ pub fn restart(stage: &TestStage) -> Result<()> {
         duration: Some(Duration::from_secs_f32(took)),
         acknowledged_rows: Some(written.acknowledged.row_count()),
     })
+}
+
+/// For six seconds after a cut, all members still say Primary. A stop of db-2 in that time would
+/// cost db-1 its quorum.
+pub fn restart_in_partition(stage: &TestStage) -> Result<()> {
+    let pods = stage.cluster.pods()?;
+    let cut = stage.faults.partition(&[&pods[0]], &[&pods[1], &pods[2]])?;
+    let args = ["restart", "--pod", "db-2", "--yes", "--skip-rehearsal"];
+    let refused = run_expecting_exit(stage, &args, 5);
+    cut.into_iter().try_for_each(ActiveFault::heal)?;
+    let refused = refused?;
+    ensure!(
+        stage.cluster.pod(2)?.uid == pods[2].uid,
+        "{}",
+        describe_output(&refused)
+    );
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
+    stage.record_message(
+        "a member is cut off just before `restart` of another",
+        "refused, and stopped no pod",
+    )
 }
 
 /// For comparison: `kubectl set image`, where Kubernetes waits only for Ready.

@@ -362,3 +362,26 @@ fn a_certificate_in_a_container_is_reported_by_its_own_validity() {
     assert_eq!(codes_for(-3600, 20 * 3600), Vec::<&str>::new());
     assert_eq!(codes_for(-20 * 3600, 4 * 3600), ["MDB541"]);
 }
+
+#[test]
+fn a_switchover_that_blocks_all_writes_leads_with_its_cancellation() {
+    let mut snapshot = managed_replication();
+    switch_primary(&mut snapshot, 90);
+    operator_view_mut(&mut snapshot).spec.primary_index = Some(Ordinal::new(1));
+    for ordinal in 0..3 {
+        let server = server_report_mut(&mut snapshot, ordinal);
+        server.read_only = true;
+        server.channels.clear();
+    }
+
+    let verdict = compute_verdict(&snapshot);
+    assert!(
+        verdict
+            .headline
+            .starts_with("Critical: no server accepts writes"),
+        "{verdict:#?}"
+    );
+    let command = verdict.findings[0].next_commands[0].words().join(" ");
+    assert!(command.contains(r#""podIndex":0"#), "{command}");
+    assert!(!finding_codes(&snapshot).contains("MDB304"));
+}

@@ -363,6 +363,9 @@ impl OperationMessages<'_> {
             Some(("pvc", verb)) => format!("{verb} the PVCs of"),
             Some(("password", verb)) => format!("{verb} the password of"),
             Some(("galera", verb)) => verb.to_owned(),
+            _ if matches!(self.task, Some(Task::UndoUpgrade(_))) => {
+                "undo the upgrade of".to_owned()
+            }
             _ => command.to_owned(),
         };
 

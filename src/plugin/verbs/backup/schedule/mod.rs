@@ -27,7 +27,7 @@ use execute::client_site::{ClientTarget, NoClientSite};
 use execute::operation::prepare::read_workload_json;
 use execute::schedules::ScheduleObjects;
 use execute::schedules::account::{
-    create_account, drop_account, read_server_access, read_undeclared_account,
+    create_account, drop_account, read_server_access, read_undeclared_account, renew_login,
 };
 use model::backup::encryption::KeySource;
 use model::cluster::snapshot::Snapshot;
@@ -43,6 +43,7 @@ use self::screen::{ScheduleChange, format_manifests};
 use crate::common::cluster::select_target_to_change;
 use crate::common::confirm::ensure_confirmed;
 use crate::common::context::CommandContext;
+use crate::common::stored_logins::StoredLogins;
 use crate::flags::global::GlobalArgs;
 use crate::flags::write::DryRun;
 use crate::output::Printer;
@@ -122,6 +123,15 @@ async fn change_schedule(
     if args.write.dry_run == DryRun::Server {
         objects.apply(&plan.changes, true).await?;
     }
+    let logins = match args.refresh {
+        true => Some(StoredLogins::check(&api, &snapshot).await),
+        false => None,
+    };
+    let renewal = (logins.iter().flat_map(StoredLogins::renewals))
+        .find(|(login, _)| login.schedule == name.as_str());
+    if let Some((login, renewal)) = &renewal {
+        printer.print_progress(&renewal.describe(login));
+    }
     let mut report = ScheduleChange::from_plan(target, &name, &plan);
     if args.write.dry_run != DryRun::None {
         return Ok(
@@ -167,6 +177,12 @@ async fn change_schedule(
         })?;
     }
     objects.apply(&plan.changes, false).await?;
+    if let Some((login, renewal)) = &renewal {
+        let renewed = renew_login(&api, &snapshot, login, renewal).await;
+        renewed.map_err(|cause| {
+            Failure::from(JobError::from(cause)).with_detail("its login was not renewed")
+        })?;
+    }
     if let Some(user) = &plan.obsolete_account {
         drop_account(&api, &snapshot, user).await.map_err(|cause| {
             Failure::from(JobError::from(cause))

@@ -13,6 +13,7 @@ use diagnose::galera::bootstrap_election::{
 use diagnose::galera::grastate_report::{GrastateReport, HelperSkipReason};
 use diagnose::helper::HelperKind;
 use diagnose::rules;
+use model::cluster::galera::GaleraComponents;
 use model::failure::Exit;
 use model::names::Ordinal;
 use model::volumes::disk::{DataDirState, ServerProcess};
@@ -35,10 +36,19 @@ fn singular_or_plural<'a>(ordinals: &BTreeSet<Ordinal>, one: &'a str, several: &
     if ordinals.len() == 1 { one } else { several }
 }
 
+pub(super) fn is_split(report: &GrastateReport) -> bool {
+    let components = GaleraComponents::from_snapshot(&report.snapshot);
+    !components.split_brain_components().is_empty()
+}
+
 /// One sentence that says which member, if any, was elected for the bootstrap.
 pub(super) fn election_headline(report: &GrastateReport) -> String {
     let election = &report.election;
     match &election.outcome {
+        ElectionOutcome::NotNeeded { primary_members } if is_split(report) => format!(
+            "{} are in separate primary components: their rows may differ, and the data of only one can be kept",
+            join_pod_names(report, primary_members)
+        ),
         ElectionOutcome::NotNeeded { primary_members } => {
             let forms = singular_or_plural(primary_members, "forms", "form");
             format!(
@@ -343,6 +353,7 @@ pub(super) fn next_commands(report: &GrastateReport) -> Vec<NextCommand> {
     }
 
     let reasons = match &report.election.outcome {
+        ElectionOutcome::NotNeeded { .. } if is_split(report) => return vec![recover()],
         ElectionOutcome::NotNeeded { .. } => return vec![plugin_command(&["status", name])],
         ElectionOutcome::Elected { .. } if report.can_start() => {
             return vec![plugin_command(&["start", name])];

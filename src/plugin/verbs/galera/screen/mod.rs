@@ -230,6 +230,7 @@ fn grastate_exit_status(report: &GrastateReport) -> Exit {
         {
             Exit::Forbidden
         }
+        _ if messages::is_split(report) => Exit::Refused,
         _ => bootstrap_election::election_exit_code(&report.election.outcome),
     }
 }
@@ -261,6 +262,9 @@ impl ElectionStatus {
         };
 
         match &report.election.outcome {
+            ElectionOutcome::NotNeeded { primary_members } if messages::is_split(report) => {
+                status.primary_component_members = pod_names(primary_members);
+            }
             ElectionOutcome::NotNeeded { primary_members } => {
                 "notNeeded".clone_into(&mut status.result);
                 status.primary_component_members = pod_names(primary_members);

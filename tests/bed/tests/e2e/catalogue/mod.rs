@@ -468,6 +468,11 @@ fn upgrade_groups(older: MariadbSeries) -> Vec<TestGroup> {
             galera,
             &[
                 (
+                    "upgrade::restart_in_partition",
+                    KEEPS,
+                    upgrade::restart_in_partition,
+                ),
+                (
                     "upgrade::does_not_come_up",
                     KEEPS,
                     upgrade::does_not_come_up,

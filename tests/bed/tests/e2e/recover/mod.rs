@@ -278,7 +278,6 @@ pub fn chosen_behind(stage: &TestStage) -> Result<()> {
         "a refusal that names {what} was expected:\n{}",
         refused.describe_run()
     );
-    run_recovery_command(stage, &["operation", "abort", "-y"])?.ensure_outcome(0, "aborted")?;
     let accepted = run_recovery_command(
         stage,
         &[

@@ -66,3 +66,33 @@ fn one_of_two_clusters_can_be_kept_if_one_has_a_zero_uuid() {
         ));
     }
 }
+
+#[test]
+fn one_member_of_each_separate_cluster_is_offered() {
+    let snapshot = split_brain_galera();
+    let BeginDecision::Refuse(refusal) =
+        begin_recovery(&RecoveryRequest::default(), &snapshot, None).unwrap()
+    else {
+        panic!("a side was chosen without the user")
+    };
+    let offers = |ordinal: &Ordinal| {
+        let line = bootstrap_command_line(&ordinal.name(), None, &split_loss_token(*ordinal).0);
+        refusal
+            .suggested_commands
+            .contains(&NextCommand::plugin(&line))
+    };
+    let offered: Vec<Ordinal> = snapshot.desired_ordinals().filter(offers).collect();
+    assert_eq!(offered.len(), 2, "{refusal:?}");
+
+    let request = RecoveryRequest {
+        bootstrap_choice: Some(BootstrapChoice {
+            ordinal: offered[0],
+            accepted_loss: Some(split_loss_token(offered[0])),
+        }),
+        ..RecoveryRequest::default()
+    };
+    assert!(matches!(
+        begin_recovery(&request, &snapshot, None),
+        Ok(BeginDecision::Begin(..))
+    ));
+}
