@@ -13,12 +13,13 @@ const NAMESPACE: &str = "speed-backup";
 const TARGET_NAMESPACE: &str = "speed-copy";
 /// The size of a dump, unless `SPEED_BACKUP_MB` gives another.
 const MEGABYTES: u64 = 1000;
+const PLAIN_MEGABYTES: u64 = 140;
 const ROWS_PER_MEGABYTE: u64 = 4000;
 const LARGE_TABLES: u64 = 16;
 const SMALL_TABLE_COUNTS: [u64; 2] = [500, 2000];
 const ROWS_PER_SMALL_TABLE: u64 = 20;
 /// Unless `SPEED_TURNS` gives another number.
-const TURNS: u64 = 3;
+pub const TURNS: u64 = 3;
 
 /// Functions for all scripts. `$1`: the namespace; `$2`: the plugin. The shell becomes the plugin,
 /// so that its memory is measured. mydumper and myloader get as many threads as `restore` has
@@ -129,7 +130,7 @@ struct Bench<'a> {
     folder: TempDir,
 }
 
-fn setting(variable: &str, default: u64) -> Result<u64> {
+pub fn setting(variable: &str, default: u64) -> Result<u64> {
     std::env::var(variable).map_or(Ok(default), |it| {
         it.parse()
             .with_context(|| format!("{variable} is no number"))
@@ -187,6 +188,23 @@ pub fn measure_large_tables(report: &mut Report, program: &Program, place: &Plac
             ),
             ("myloader, direct", "direct myloader -d folder", None),
         ],
+    )
+}
+
+/// A small database to a file without compression, where fixed costs count.
+pub fn measure_plain_dump(report: &mut Report, program: &Program, place: &Place) -> Result<()> {
+    let bench = Bench::start(program, place)?;
+    bench.create_shop(
+        LARGE_TABLES,
+        PLAIN_MEGABYTES * ROWS_PER_MEGABYTE / LARGE_TABLES,
+    )?;
+    let pipe = "inside 'mariadb-dump -uroot --single-transaction --routines --events -B shop' >out";
+    bench.compare(
+        report,
+        &format!("plain backup of {PLAIN_MEGABYTES} MB"),
+        "",
+        "plugin backup create db --to out.sql",
+        &[("the pipe", pipe, Some(1.1))],
     )
 }
 

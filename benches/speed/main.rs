@@ -25,6 +25,7 @@ mod measure;
 mod network;
 mod place;
 mod report;
+mod rollout;
 mod shell_loop;
 #[allow(dead_code, unused_imports)]
 #[path = "../../tests/support/mod.rs"]
@@ -108,6 +109,14 @@ fn all(words: &[String]) -> Result<()> {
         if wanted("backup") {
             report.section("Backup and restore of large tables");
             backup::measure_large_tables(&mut report, &program, place)?;
+        }
+        if wanted("plain") {
+            report.section("A small backup to plain SQL");
+            backup::measure_plain_dump(&mut report, &program, place)?;
+        }
+        if wanted("rollout") {
+            report.section("Restart and upgrade of three Galera members");
+            rollout::measure(&mut report, &program, place)?;
         }
         if wanted("moves") {
             report.section("Copies, moves and encryption");

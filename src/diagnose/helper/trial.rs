@@ -119,7 +119,7 @@ impl HelperBuilder<'_> {
         }
         (spec["containers"], spec["initContainers"]) = (json!([database]), json!(init_containers));
 
-        self.isolate_from_cluster(&mut spec, &member_pod_name);
+        self.isolate_from_cluster(&mut spec, &member_pod_name, &[]);
 
         let mut helper =
             self.helper_from_spec(ordinal, HelperKind::TestBootstrapOption, &image, &spec);
@@ -138,14 +138,26 @@ impl HelperBuilder<'_> {
         Ok(helper)
     }
 
-    /// Gives a pod the host name of a member, but no DNS to find other members or Services.
-    pub(super) fn isolate_from_cluster(&self, spec: &mut Value, member_pod_name: &str) {
+    /// Gives a pod the host name of a member, but no DNS to find other members or Services. Its own
+    /// names, and those of the pods `absent`, lead to the pod itself.
+    pub(super) fn isolate_from_cluster(
+        &self,
+        spec: &mut Value,
+        member_pod_name: &str,
+        absent: &[String],
+    ) {
         let service = &self.set.service_name;
         (spec["hostname"], spec["subdomain"]) = (json!(member_pod_name), json!(service));
         (spec["dnsPolicy"], spec["dnsConfig"]) =
             (json!("None"), json!({"nameservers": ["127.0.0.1"]}));
-        let names = [service.clone(), format!("{member_pod_name}.{service}")];
-        let names = names.iter().flat_map(|name| {
+        let absent = absent.iter().filter(|pod| *pod != member_pod_name);
+        let pods = [member_pod_name]
+            .into_iter()
+            .chain(absent.map(String::as_str));
+        let names = [service.clone()]
+            .into_iter()
+            .chain(pods.map(|pod| format!("{pod}.{service}")));
+        let names = names.flat_map(|name| {
             let namespace = &self.set.namespace;
             [
                 name.clone(),

@@ -239,7 +239,7 @@ impl Goal {
         match self.effect() {
             GoalEffect::StopsCluster => Topology::from_snapshot(snapshot) == Topology::Galera,
             GoalEffect::StopsOrStartsPods if self.replaces_pods_in_turn() => {
-                Topology::from_snapshot(snapshot) != Topology::SingleServer
+                Topology::from_snapshot(snapshot) == Topology::Galera
             }
             GoalEffect::StopsOrStartsPods => !self.is_maintenance(),
             GoalEffect::MovesPrimary | GoalEffect::ReplacesDatabases => {

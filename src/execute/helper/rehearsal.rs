@@ -337,13 +337,14 @@ impl HelperRunner<'_> {
         })
     }
 
-    /// Describes an init container that keeps trying the same, and so would not end.
+    /// Describes an init container that keeps trying the same or needs a server, and so would not end.
     async fn find_loop(&self, pod: &Pod) -> Option<String> {
         let init = pod.blocking_init_container(HELPER_CONTAINER_NAME)?;
         let log = self.read_container_log(pod, &init.name).await.ok()?;
-        let line = LastLogLine::parse(&log).filter(|line| line.is_repeated)?;
+        let line = LastLogLine::parse(&log)
+            .filter(|line| line.is_repeated || line.text.contains("Can't connect to"))?;
         Some(format!(
-            "its container {} keeps printing: {}",
+            "its container {} waits for something outside the pod: {}",
             init.name, line.text
         ))
     }

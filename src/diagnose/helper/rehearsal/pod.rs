@@ -139,7 +139,9 @@ impl HelperBuilder<'_> {
         spec["containers"] = json!([result_container(template, original, image), server]);
         spec["volumes"] = volumes;
         spec["terminationGracePeriodSeconds"] = json!(1);
-        self.isolate_from_cluster(&mut spec, &request.pod.name);
+        // A client retries a name that has no address for 30 s, but ends at a refused connection.
+        let members = Vec::from_iter(self.set.desired_ordinals().map(|it| it.name()));
+        self.isolate_from_cluster(&mut spec, &request.pod.name, &members);
         if let Some(node) = &request.pod.node {
             // A tag may name another image on each node. But this node may be full or cordoned.
             let term = json!({"matchFields": [{"key": "metadata.name", "operator": "In", "values": [node]}]});

@@ -46,7 +46,7 @@ pub(super) fn election_headline(report: &GrastateReport) -> String {
     let election = &report.election;
     match &election.outcome {
         ElectionOutcome::NotNeeded { primary_members } if is_split(report) => format!(
-            "{} are in separate primary components: their rows may differ, and the data of only one can be kept",
+            "the members {} are in separate primary components: their rows may differ, and the data of only one can be kept",
             join_pod_names(report, primary_members)
         ),
         ElectionOutcome::NotNeeded { primary_members } => {
