@@ -11,6 +11,8 @@ use model::operator::OperatorApiGroup;
 
 use crate::finding::NextCommand;
 
+pub const ADMINISTRATOR_HINT: &str = "name the root password with --password-from secret/NAME:KEY; `kubectl mariadb explain MDB910` shows a way without it";
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ManualChange {

@@ -25,6 +25,7 @@ pub mod progress;
 pub mod redaction;
 pub mod replication;
 pub mod schedules;
+pub mod secret_key;
 pub mod start_failure;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

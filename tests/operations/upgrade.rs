@@ -443,7 +443,7 @@ async fn a_newer_series_is_undone_only_while_a_member_was_held_back() {
     let world = World::with_clusters([cluster]);
     let server = serve(&world, &Fates::default()).await;
 
-    played(&server, &to(NEWER, &["--partition", "1"]), 0).await;
+    played(&server, &to(NEWER, &["--partition", "2"]), 0).await;
     let undo = played(&server, UNDO, 0).await;
     assert_eq!(
         (rollout(&world), standing(&world)),
@@ -452,7 +452,7 @@ async fn a_newer_series_is_undone_only_while_a_member_was_held_back() {
         undo.stderr
     );
     let copies = [0, 1, 2].map(|ordinal| world.lock().cluster("db").as_galera().sst_count(ordinal));
-    assert_eq!(copies, [0, 1, 1]);
+    assert_eq!(copies, [0, 0, 1]);
 
     played(&server, UPGRADE, 0).await;
     let refused = played(&server, UNDO, 5).await;

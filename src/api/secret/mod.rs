@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 use model::fact::Why;
 use model::failure::{Failure, FailureKind};
-use model::kubernetes::secret_key::SecretKey;
+use model::secret_key::SecretKey;
 
 use crate::{Api, ApiRequest, Password, PodRef};
 

@@ -9,8 +9,8 @@ use model::client_access::settings::{ClientSetting, SettingField};
 use model::client_access::{ClientInstance, ClientKind};
 use model::fact::Why;
 use model::json::items;
-use model::kubernetes::secret_key::SecretKey;
 use model::passwords::ValueOrigin;
+use model::secret_key::SecretKey;
 
 use super::services::is_headless;
 use super::{ClientContext, Remedy, StepResult, combine_results};

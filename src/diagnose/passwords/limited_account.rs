@@ -2,14 +2,12 @@
 
 use model::cluster::snapshot::Snapshot;
 
-use crate::advice::SpecChange;
+use crate::advice::{ADMINISTRATOR_HINT, SpecChange};
 use crate::evidence::start_fault::system_tables_version;
 use crate::finding::Finding;
 use crate::finding::{NextCommand, Verb};
 use crate::refusal::Refusal;
 use crate::rules::unreadable::LIMITED_ACCOUNT;
-
-pub const ADMINISTRATOR_HINT: &str = "name the root password with --password-from secret/NAME:KEY; `kubectl mariadb explain MDB910` shows a way without it";
 
 /// The user that the plugin logs in as, if that is not an administrator.
 #[must_use]

@@ -20,9 +20,9 @@ use super::refresh::{refresh_cron_job, script_config_map};
 use super::request::{
     BinlogCopyObstacle, BinlogCopySchedule, ScheduleError, ScheduleRequest, ScheduleStorage,
 };
+use crate::advice::ADMINISTRATOR_HINT;
 use crate::helper::variables::array_items;
 use crate::helper::{BACKUPS_MOUNT_PATH, HelperBuilder, metadata_without_sidecars};
-use crate::passwords::limited_account::ADMINISTRATOR_HINT;
 use crate::volumes::data_volume::data_volume_name;
 
 const SCRIPT_FOLDER: &str = "/kubectl-mariadb/script";

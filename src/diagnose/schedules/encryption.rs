@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use model::backup::encryption::KEEP_KEY_NOTE;
-use model::kubernetes::secret_key::SecretKey;
+use model::secret_key::SecretKey;
 
 use super::bucket::{add_rclone, extend_pod};
 use super::login::{job_variable, literal_env_variable};

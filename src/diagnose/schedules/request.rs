@@ -5,10 +5,10 @@ use std::fmt;
 use std::str::FromStr;
 
 use model::failure::{Failure, FailureKind};
-use model::kubernetes::secret_key::SecretKey;
 use model::operator::BackupKind;
 use model::schedules::cron::Cron;
 use model::schedules::retention::Retention;
+use model::secret_key::SecretKey;
 use model::volumes::quantity::Quantity;
 
 /// The maximum length of a schedule's name. A CronJob's name may have 52 characters, and the

@@ -8,8 +8,8 @@ use serde_json::Value;
 use model::backup::StoredBackupFile;
 use model::backup::earlier_data::EarlierData;
 use model::backup::place::{BackupLocation, BucketSettings, BucketSettingsSource};
-use model::kubernetes::secret_key::SecretKey;
 use model::schedules::STORAGE_ANNOTATION;
+use model::secret_key::SecretKey;
 
 use super::bucket::{CA_VOLUME, ENDPOINT_VARIABLE, KEY_VARIABLES, REGION_VARIABLE};
 use super::login::job_variable;

@@ -9,10 +9,10 @@ use crate::fact::Fact;
 use crate::kubernetes::Node;
 use crate::kubernetes::disruption::DisruptionBudget;
 use crate::kubernetes::other_controllers::OtherControllers;
-use crate::kubernetes::secret_key::SecretKey;
 use crate::names::Ordinal;
 use crate::passwords::CheckedCredentials;
 use crate::schedules::BackupCronJob;
+use crate::secret_key::SecretKey;
 
 /// The configuration of one cluster, as far as a snapshot does not contain it.
 #[derive(Clone, Debug, PartialEq)]

@@ -8,7 +8,6 @@ pub mod other_controllers;
 mod pod;
 mod pod_fault;
 mod pod_layout;
-pub mod secret_key;
 pub mod set_role;
 pub mod target_name;
 mod workload;

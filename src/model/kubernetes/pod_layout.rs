@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::secret_key::SecretKey;
 use crate::galera::bootstrap_switch::StartScripts;
 use crate::image_profile::ImageProfile;
+use crate::secret_key::SecretKey;
 
 /// How a pod template runs MariaDB, whether it was written by hand or by a chart.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

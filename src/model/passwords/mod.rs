@@ -18,8 +18,8 @@ use sha1::{Digest as _, Sha1};
 use self::account::{AuthMethod, LoginOutcome, ServerAccount};
 use crate::fact::{Fact, Why};
 pub use crate::image_profile::CredentialRole;
-use crate::kubernetes::secret_key::SecretKey;
 use crate::names::Ordinal;
+use crate::secret_key::SecretKey;
 use sql::quote::to_hex;
 
 /// A text that may be a password. It cannot be displayed or serialized.

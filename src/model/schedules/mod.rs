@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
-use crate::kubernetes::secret_key::SecretKey;
+use crate::secret_key::SecretKey;
 
 /// The label with the schedule's name, on the objects that `backup schedule` creates.
 pub const SCHEDULE_LABEL: &str = "kubectl-mariadb/backup-schedule";

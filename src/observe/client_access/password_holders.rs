@@ -26,10 +26,10 @@ use model::fact::Fact;
 use model::fact::Why;
 use model::failure::FailureKind;
 use model::json::items;
-use model::kubernetes::secret_key::SecretKey;
 use model::passwords::ValueOrigin;
 use model::passwords::denied_login::LOCAL_HOSTS;
 use model::passwords::environment::ReferencedData;
+use model::secret_key::SecretKey;
 
 use super::application::oldest_pods_of;
 use super::application::{ClientReader, list_in, read_failure, read_workload};

@@ -513,7 +513,7 @@ impl Journal {
     /// The last change of the image. If it has followed upgrades that were not completed, it begins
     /// where the first of them began.
     #[must_use]
-    pub fn last_image_change(&self) -> Option<ImageChange> {
+    pub(crate) fn last_image_change(&self) -> Option<ImageChange> {
         let current = self.current_operation.iter();
         let current = current.filter_map(|operation| Some((operation.image_change()?, false)));
         let past = self

@@ -11,9 +11,9 @@ use diagnose::refusal::Refusal;
 use model::applications::passwords::PasswordHolder;
 use model::cluster::member_lookup::responding_server;
 use model::fact::{Fact, Why};
-use model::kubernetes::secret_key::SecretKey;
 use model::passwords::account::LoginOutcome;
 use model::passwords::{CheckedCredential, CredentialRole, MemberLogin, ValueOrigin};
+use model::secret_key::SecretKey;
 use serde_json::Value;
 use std::collections::BTreeSet;
 

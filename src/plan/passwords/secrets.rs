@@ -10,9 +10,9 @@ use diagnose::helper::variables::array_items;
 use model::applications::passwords::NamedText;
 use model::cluster::snapshot::Snapshot;
 use model::kubernetes::gitops::GitOpsOwner;
-use model::kubernetes::secret_key::SecretKey;
 use model::passwords::SecretText;
 use model::passwords::ValueOrigin;
+use model::secret_key::SecretKey;
 
 /// With this label, mariadb-operator gives an account the password of a changed Secret at once.
 pub const WATCH_LABEL: &str = "k8s.mariadb.com/watch";

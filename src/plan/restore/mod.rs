@@ -9,8 +9,8 @@ pub mod staged;
 #[cfg(test)]
 mod tests;
 
+use diagnose::advice::ADMINISTRATOR_HINT;
 use diagnose::advice::SpecChange;
-use diagnose::passwords::limited_account::ADMINISTRATOR_HINT;
 use diagnose::refusal::Refusal;
 use diagnose::rules::restore as rules;
 use diagnose::server_choice::{ServerSelector, SqlEffect, choose_server};

@@ -9,7 +9,7 @@ use api::connection::flags::ConnectionFlags;
 use api::connection::log::RequestLog;
 use diagnose::progress::STALL_TIMEOUT;
 use model::backup::encryption::KeySource;
-use model::kubernetes::secret_key::SecretKey;
+use model::secret_key::SecretKey;
 
 use super::duration;
 
@@ -19,7 +19,9 @@ pub struct GlobalArgs {
     pub connection: ConnectionArgs,
     #[command(flatten)]
     pub output: OutputArgs,
-    /// Time limit for the response of each pod; by default, commands that need a slow server wait 30s more
+    /// Time limit for the response of each pod
+    ///
+    /// Without this flag, a command that needs a slow server waits for it up to 30s more.
     #[arg(
         long,
         global = true,

@@ -5,7 +5,7 @@ mod grammar;
 mod tests;
 
 use diagnose::finding::NextCommand;
-use model::kubernetes::secret_key::SecretKey;
+use model::secret_key::SecretKey;
 use sql::quote::{shell_join, shell_quote_if_needed};
 
 use crate::flags::global::{ConnectionArgs, GlobalArgs};

@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use model::kubernetes::secret_key::SecretKey;
+use model::secret_key::SecretKey;
 
 use super::TemplateContainer;
 

@@ -12,9 +12,9 @@ mod stored;
 use std::io;
 
 use api::permission::MayBeForbidden;
+use diagnose::advice::ADMINISTRATOR_HINT;
 use diagnose::backup::logs::BinlogReplayError;
 use diagnose::backup::logs::history::UnusableBackupError;
-use diagnose::passwords::limited_account::ADMINISTRATOR_HINT;
 use model::failure::{Failure, FailureKind};
 
 use super::storage::StorageError;

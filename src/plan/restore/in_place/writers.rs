@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use diagnose::passwords::limited_account::ADMINISTRATOR_HINT;
+use diagnose::advice::ADMINISTRATOR_HINT;
 use diagnose::refusal::Refusal;
 use diagnose::rules::restore::NO_TARGET;
 use diagnose::volumes::pod_loss::may_have_writing_probe;

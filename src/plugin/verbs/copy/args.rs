@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueHint};
 
-use model::kubernetes::secret_key::SecretKey;
 use model::kubernetes::target_name::TargetName;
+use model::secret_key::SecretKey;
 
 use crate::flags::global::{ConnectionArgs, GlobalArgs};
 use crate::flags::manual::{BACKUP_COMMAND_EXITS, ManualPage};

@@ -6,13 +6,14 @@ use std::time::{Duration, Instant};
 
 use api::permission::MayBeForbidden as _;
 use api::process::{Process, run_async, run_until_interrupted, with_time_limit};
+use diagnose::advice::ADMINISTRATOR_HINT;
 use diagnose::backup::databases::select_databases;
 use diagnose::backup::request::{BackupRequest, choose_backup_location};
 use diagnose::backup::saved_accounts::AccountScope;
 use diagnose::backup::source::{catch_up_target, choose_backup_source};
 use diagnose::backup::undeclared_accounts::operator_omits_accounts;
 use diagnose::operation::goal::Goal;
-use diagnose::passwords::limited_account::{ADMINISTRATOR_HINT, limited_account};
+use diagnose::passwords::limited_account::limited_account;
 use diagnose::version::unsupported::ensure_is_supported;
 use execute::backup::operator_backup::OperatorBackupRequest;
 use execute::backup::storage::snapshot::PendingVolumeSnapshot;

@@ -4,10 +4,10 @@ use clap::{Args, ValueEnum};
 
 use diagnose::schedules::{BinlogCopySchedule, ScheduleName, StorageAddress};
 use model::backup::encryption::KeySource;
-use model::kubernetes::secret_key::SecretKey;
 use model::kubernetes::target_name::TargetName;
 use model::schedules::cron::Cron;
 use model::schedules::retention::Retention;
+use model::secret_key::SecretKey;
 use model::volumes::quantity::Quantity;
 
 use crate::flags::manual::{ManualPage, WRITE_COMMAND_EXITS};
