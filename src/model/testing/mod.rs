@@ -52,6 +52,14 @@ macro_rules! fixture {
 }
 pub use fixture;
 
+/// Recorded on three members of 10.11. They lie here because the crate's package must compile alone.
+pub const HEALTHY_STATUSES: [&str; 3] = [
+    include_str!("healthy-galera/n1-status.tsv"),
+    include_str!("healthy-galera/n2-status.tsv"),
+    include_str!("healthy-galera/n3-status.tsv"),
+];
+pub(crate) const HEALTHY_VARIABLES: &str = include_str!("healthy-galera/n1-variables.tsv");
+
 /// The path and bytes of every recorded output whose name has this ending.
 pub fn fixtures_ending_with(ending: &str) -> Vec<(String, Vec<u8>)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/fixtures");
@@ -94,11 +102,7 @@ pub fn noon() -> Timestamp {
 
 /// Three Primary, Synced members, each of which has all others in its view.
 pub fn healthy_galera() -> Snapshot {
-    galera_from_statuses(&[
-        fixture!("galera-10.11/healthy-n1-status.tsv"),
-        fixture!("galera-10.11/healthy-n2-status.tsv"),
-        fixture!("galera-10.11/healthy-n3-status.tsv"),
-    ])
+    galera_from_statuses(&HEALTHY_STATUSES)
 }
 
 /// One member per status recorded on n1, n2, n3 (`127.0.0.11` …), all in one view.
@@ -450,7 +454,7 @@ pub fn galera_server(
     status: WsrepStatus,
     last_primary_view_members: Vec<ViewMember>,
 ) -> Server {
-    let recorded = parse_tsv_variables(fixture!("galera-10.11/healthy-n1-variables.tsv"));
+    let recorded = parse_tsv_variables(HEALTHY_VARIABLES);
     Server {
         galera: Some(GaleraState {
             status,

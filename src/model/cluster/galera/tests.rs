@@ -369,10 +369,9 @@ fn the_votes_of_arbitrators_and_joiners_count() {
 #[test]
 fn an_incremental_transfer_needs_the_next_write_set_in_the_donors_cache() {
     let state_uuid = uuid!("2ec812f1-e4f6-11f1-ad8a-7a5c33de3170");
-    let mut donor = WsrepStatus::from_variables(&parse_tsv_variables(fixture!(
-        "galera-10.11/healthy-n1-status.tsv"
-    )))
-    .unwrap();
+    let mut donor =
+        WsrepStatus::from_variables(&parse_tsv_variables(crate::testing::HEALTHY_STATUSES[0]))
+            .unwrap();
     donor.cached_downto = Some(268);
     donor.last_committed = Some(400);
 

@@ -10,7 +10,7 @@ fn parse_status(fixture: &str) -> WsrepStatus {
 #[test]
 fn a_healthy_member_reads_completely() {
     assert_eq!(
-        parse_status(fixture!("galera-10.11/healthy-n1-status.tsv")),
+        parse_status(crate::testing::HEALTHY_STATUSES[0]),
         WsrepStatus {
             cluster_status: ClusterStatus::Primary,
             local_state: LocalState::Synced,
@@ -138,7 +138,7 @@ fn an_empty_uuid_is_nil_and_a_server_without_a_group_has_no_gcomm_uuid() {
 
 #[test]
 fn a_missing_or_invalid_variable_is_named_in_the_error() {
-    let mut all = parse_tsv_variables(fixture!("galera-10.11/healthy-n1-status.tsv"));
+    let mut all = parse_tsv_variables(crate::testing::HEALTHY_STATUSES[0]);
     all.insert("wsrep_cluster_conf_id".to_owned(), "-1".to_owned());
     all.insert(
         "wsrep_incoming_addresses".to_owned(),
@@ -197,7 +197,7 @@ fn a_missing_or_invalid_variable_is_named_in_the_error() {
 #[test]
 fn provider_options_are_read_with_empty_values() {
     let options = parse_provider_options(
-        &parse_tsv_variables(fixture!("galera-10.11/healthy-n1-variables.tsv"))["wsrep_provider_options"],
+        &parse_tsv_variables(crate::testing::HEALTHY_VARIABLES)["wsrep_provider_options"],
     );
     assert_eq!(options["pc.weight"], "1");
     assert_eq!(options["gcache.size"], "32M");

@@ -4,7 +4,7 @@ use diagnose::refusal::Refusal;
 use model::cluster::folders::FolderContents;
 use model::fact::Fact;
 use model::testing::{
-    fixture, galera_from_statuses, healthy_galera, healthy_replication, make_unresponsive, noon,
+    galera_from_statuses, healthy_galera, healthy_replication, make_unresponsive, noon,
     operator_managed_replication, operator_view_mut, physical_backup_of_db_1, server_report_mut,
     single_server_snapshot,
 };
@@ -75,7 +75,7 @@ fn the_backup_is_proven_before_the_stop_and_the_old_data_is_archived_before_it_i
 
 #[test]
 fn without_a_server_the_confirmed_plan_covers_the_kind_that_the_files_show() {
-    let lone_galera = galera_from_statuses(&[fixture!("galera-10.11/healthy-n1-status.tsv")]);
+    let lone_galera = galera_from_statuses(&[model::testing::HEALTHY_STATUSES[0]]);
     for (mut snapshot, is_galera) in [
         (healthy_galera(), true),
         (lone_galera, true),
