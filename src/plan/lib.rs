@@ -10,13 +10,14 @@
 //! ([`checks::gates::check_external_changes`]). A step has the same `id` in every plan, and the
 //! irreversible one is marked with [`decision::Step::into_irreversible`].
 //!
-//! [`decision`], [`procedure`], [`checks`], [`guards`] and [`lifecycle`] are the engine. The other
-//! folders are one feature each; `docs/architecture.md` says how to add an operation.
+//! [`decision`], [`procedure`], [`checks`], [`guards`], [`lifecycle`] and [`briefing`] are the engine.
+//! The other folders are one feature each; `docs/architecture.md` says how to add an operation.
 //!
 //! This crate is pure: it uses no file, network, clock or terminal. Of the plugin, it may use `sql`,
 //! `model` and `diagnose`.
 
 pub mod binlog;
+pub mod briefing;
 pub mod can_stop;
 pub mod checks;
 pub mod decision;

@@ -63,7 +63,7 @@ fn run_on_this_thread(mut process: Process) -> Exit {
         };
 
     let mut printer = Printer::new(&mut process, global.output);
-    global.connection.log = printer.request_logger(global.connection.verbosity, process.terminal);
+    global.connection.log = printer.request_logger(global.connection.verbosity);
     if verb.needs_server() && !global.is_pod_timeout_given {
         global.connection.slow_server_timeout = process.pace.patience / 4;
     }

@@ -54,7 +54,12 @@ async fn a_schedule_is_created_changed_shown_and_removed() {
         assert!(shown.contains("ago: cronjob/db-backup"), "{shown}");
     }
 
-    let plan = run(&server, "upgrade db --image mariadb:12.3 --dry-run", 0).await;
+    let plan = run(
+        &server,
+        "upgrade db --image mariadb:12.3 --dry-run -o json",
+        0,
+    )
+    .await;
     let plan = plan.stdout + &plan.stderr;
     assert!(plan.contains("ago: cronjob/db-backup"), "{plan}");
 

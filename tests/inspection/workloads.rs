@@ -239,7 +239,7 @@ async fn a_stateful_set_keeps_a_name_that_a_deployment_also_has() {
         json!({"db": ["db-0"], "db-deployment": [POD]})
     );
 
-    assert_says(&server, "restart deploy/db --dry-run", 0, POD).await;
+    assert_says(&server, "restart deploy/db --dry-run -o wide", 0, POD).await;
 }
 
 #[tokio::test]
@@ -255,7 +255,7 @@ async fn an_evicted_pod_is_no_member() {
     for target in ["db", "-A"] {
         assert_eq!(members(&server, target).await, json!({"db": [POD]}));
     }
-    assert_says(&server, "restart db --dry-run", 0, POD).await;
+    assert_says(&server, "restart db --dry-run -o wide", 0, POD).await;
 }
 
 #[tokio::test]
@@ -322,7 +322,7 @@ async fn stateful_sets_require_no_permission_for_deployments() {
 
 #[tokio::test]
 async fn without_a_terminal_the_only_stateful_set_is_the_default() {
-    let command = "restart --dry-run";
+    let command = "restart --dry-run -o wide";
     let mixed = serve([deployment("db"), stateful_set("ledger")]).await;
     assert_says(&mixed, command, 0, "ledger-0").await;
 

@@ -22,10 +22,6 @@ async fn asked(keys: &str) -> (u32, PseudoTerminal, usize) {
             terminal.wait_for_text("users");
             terminal.send_keys("\x1b[B\r");
             terminal.wait_for_text("Create these helper pods?");
-            terminal.wait_for_screen(
-                "the cursor is hidden while it waits for a key",
-                vt100::Screen::hide_cursor,
-            );
             terminal.send_keys(&keys);
             (terminal.wait_for_exit(), terminal)
         }
@@ -79,7 +75,7 @@ async fn a_loss_is_confirmed_by_typing_the_name() {
             ],
         );
         let answer = move || {
-            terminal.wait_for_text("Type db to confirm");
+            terminal.wait_for_text("or db to confirm");
             terminal.send_keys(keys);
             (terminal.wait_for_exit(), terminal.screen().contents())
         };

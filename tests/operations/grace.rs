@@ -116,7 +116,7 @@ async fn a_plan_says_the_grace_period_and_the_end_what_was_measured() {
     let world = slow(true, &[]);
     let server = serve(&world).await;
     for args in [UPGRADE, RESTART] {
-        let planned = played(&server, &[args, &["--dry-run"]].concat(), 0).await;
+        let planned = played(&server, &[args, &["--dry-run", "-o", "wide"]].concat(), 0).await;
         let said = one_line(&planned.stdout);
         let note = "A server may take 30 s to stop (terminationGracePeriodSeconds), then it is killed; how long it takes is \
                     measured at the first pod.";

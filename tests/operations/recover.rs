@@ -283,7 +283,7 @@ async fn a_choice_that_loses_something_names_it_and_is_made_only_with_its_own_wo
     let accepted = [BOOTSTRAP, &[words.as_str()]].concat();
     let run = played(&server, &accepted, 0).await;
     assert!(
-        run.stderr.contains("lost: db-0,db-1:8-10"),
+        run.stderr.contains("LOST: db-0,db-1:8-10"),
         "{}",
         run.stderr
     );
@@ -297,8 +297,7 @@ async fn a_choice_that_loses_nothing_is_a_recovery() {
     let server = serve(&world, &Fates::default()).await;
     let run = played(&server, &["galera", "bootstrap", "db-1", "-y"], 0).await;
     assert!(
-        run.stderr
-            .contains("use db-1 as the bootstrap node: you chose it"),
+        run.stderr.contains("Bootstrap db from db-1, as you chose"),
         "{}",
         run.stderr
     );

@@ -104,7 +104,7 @@ async fn a_replica_that_does_not_reconnect_does_not_keep_the_primary_read_only()
     let restart = ["restart", "--pod", "db-0", "-y"];
     let run = run_until_timeout(&server, &restart).await;
     assert!(
-        run.stderr.contains("[2/2] make db-0 writable"),
+        run.stderr.contains("[step 2/2] make db-0 writable"),
         "{}",
         run.stderr
     );

@@ -180,7 +180,9 @@ async fn a_replacement_that_was_given_up_is_completed_by_another_rebuild() {
         let server = serve(&world, &Fates::new(Of::Changes, Some((number, Fate::Dies)))).await;
         let first = run_quickly(&server, REBUILD).await;
         drop(server);
-        if !unfinished(&world) || !first.stderr.contains("[3/4]") || first.stderr.contains("[4/4]")
+        if !unfinished(&world)
+            || !first.stderr.contains("[step 3/4]")
+            || first.stderr.contains("[step 4/4]")
         {
             continue;
         }
@@ -221,7 +223,7 @@ async fn cut(of: Of, number: usize, fate: Fate, way: &'static [&'static str]) {
         let run = run_quickly(&server, way).await;
         said = format!("{said}\n--- {way:?}\n{}{}", run.stdout, run.stderr);
         // Once the old data is deleted, the operation can only be resumed.
-        let is_late = way == ABORT && run.stdout.contains("MDB718") && said.contains("[3/4]");
+        let is_late = way == ABORT && run.stdout.contains("MDB718") && said.contains("[step 3/4]");
         let run = if is_late {
             run_quickly(&server, RESUME).await
         } else {

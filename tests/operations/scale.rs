@@ -254,7 +254,7 @@ async fn what_a_volume_holds_more_is_not_erased() {
         .unwrap()
         .to_owned();
     let run = played(&server, &[PRUNE, &[&words]].concat(), 0).await;
-    assert!(run.stderr.contains("lost: db-4:"), "{}", run.stderr);
+    assert!(run.stderr.contains("LOST: db-4:"), "{}", run.stderr);
     assert_eq!(
         (standing(&world), copies(&world)),
         (of(5, false), vec![0, 0, 0, 1, 1])

@@ -1,6 +1,8 @@
 //! Messages of stop, start and the `operation` commands.
 
 use super::*;
+use crate::support::program::start_with_prompts;
+use crate::support::world::tables::render_dump;
 
 #[tokio::test]
 async fn messages_of_stop_and_start() {
@@ -50,5 +52,148 @@ async fn messages_of_stop_and_start() {
     insta::assert_snapshot!(
         "list",
         played(&server, &["operation", "list"], 0).await.stdout
+    );
+}
+
+const MAX_PLAN_LINES: usize = 22;
+const MAX_RESULT_LINES: usize = 10;
+
+/// Each plan in `stderr`, from its title to the line before its question.
+fn plans_in(stderr: &str) -> Vec<Vec<&str>> {
+    let lines: Vec<&str> = stderr.lines().collect();
+    let is_progress = |line: &str| {
+        ["[step ", "rehearsing ", "waiting: "].map(|it| line.trim().starts_with(it)) != [false; 3]
+    };
+    let answers = (0..lines.len()).filter(|at| lines[*at].starts_with("  clients  "));
+    let plan_at = |at: usize| {
+        let rest = lines[at - 2..].iter().copied();
+        rest.take_while(|line| !is_progress(line)).collect()
+    };
+    answers.map(plan_at).collect()
+}
+
+/// Runs the commands in turn, and returns their plans and results. `kill N` ends a server.
+async fn screens_of(cluster: SimCluster, commands: &[&str]) -> String {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path().to_str().unwrap();
+    std::fs::write(format!("{folder}/dump"), render_dump("shop", "rows")).unwrap();
+    let world = World::with_clusters([cluster]);
+    let server = world.serve().await;
+
+    let mut screens = String::new();
+    for command in commands {
+        if let Some(ordinals) = command.strip_prefix("kill ") {
+            let mut world = world.lock();
+            let ordinals = Vec::from_iter(ordinals.split(' ').map(|it| it.parse().unwrap()));
+            if ordinals.len() > 1 {
+                world.cluster("db").as_galera().kill(&ordinals);
+            }
+            for ordinal in ordinals {
+                world.cluster("db").crash_loop(ordinal);
+            }
+            continue;
+        }
+
+        let line = format!("{} -y --timeout 40s", command.replace("DIR", folder));
+        let run = played(&server, &Vec::from_iter(line.split(' ')), 0).await;
+        let plans = plans_in(&run.stderr);
+        let result = run.stdout.lines().filter(|line| !line.starts_with("    "));
+        assert!(
+            !plans.is_empty()
+                && plans.iter().all(|plan| plan.len() < MAX_PLAN_LINES)
+                && result.count() <= MAX_RESULT_LINES,
+            "{command}\n{}{}",
+            run.stderr,
+            run.stdout
+        );
+        if !command.contains("DIR") {
+            screens += &format!(
+                "$ {command}\n{}\n{}\n",
+                plans.concat().join("\n"),
+                run.stdout
+            );
+        }
+    }
+    screens
+}
+
+const BASICS: [&str; 5] = [
+    "restore db --from DIR/dump --save-to DIR/saved",
+    "restart db",
+    "upgrade db --image mariadb:11.8.9",
+    "stop db",
+    "start db",
+];
+
+#[tokio::test]
+async fn the_screens_of_a_single_server_fit() {
+    let single = SimCluster::replication("shop", "db", 1).with_controller(true);
+    insta::assert_snapshot!("single", screens_of(single, &BASICS).await);
+    screens_of(SimCluster::deployment("shop", "db"), &BASICS[..2]).await;
+}
+
+#[tokio::test]
+async fn the_screens_of_galera_fit() {
+    let commands = [
+        "upgrade db --image mariadb:12.3.3 --partition 2",
+        "upgrade db --undo",
+        "scale db --replicas 7",
+        "scale db --replicas 3",
+        "rebuild db-2",
+        "kill 0 1 2",
+        "galera recover db",
+    ];
+    let commands = [&BASICS[1..], &commands].concat();
+    insta::assert_snapshot!("galera", screens_of(cluster(true), &commands).await);
+}
+
+#[tokio::test]
+async fn the_screens_of_replication_fit() {
+    let commands = [
+        "scale db --replicas 4",
+        "scale db --replicas 3",
+        "rebuild db-2",
+        "switchover db --to db-1",
+        "kill 1",
+        "failover db",
+    ];
+    let cluster = SimCluster::replication("shop", "db", 3).with_controller(true);
+    let commands = [&BASICS[..], &commands].concat();
+    insta::assert_snapshot!("replication", screens_of(cluster, &commands).await);
+}
+
+#[tokio::test]
+async fn the_screens_of_the_operator_fit() {
+    let commands = [
+        "suspend db",
+        "unsuspend db",
+        "scale db --replicas 5",
+        "restart db",
+        "stop db",
+        "start db",
+    ];
+    let galera = cluster(false).with_active_operator();
+    let galera = screens_of(galera, &commands).await;
+
+    let replication = SimCluster::replication("shop", "db", 3).with_controller(false);
+    let commands = ["scale db --replicas 4", "scale db --replicas 3"];
+    let replication = screens_of(replication.with_seeding_operator(), &commands).await;
+    insta::assert_snapshot!("operator", galera + &replication);
+}
+
+#[tokio::test]
+async fn the_details_of_a_plan_are_one_key_away() {
+    let server = World::with_clusters([cluster(true)]).serve().await;
+    let asking = start_with_prompts(&server, &["stop", "db"]);
+    b"d\nn\n".iter().for_each(|key| asking.press_key(*key));
+    let run = asking.wait_for_exit().await;
+
+    let parts: Vec<&str> = run.stderr.split("[y/N, d for details]").collect();
+    let has_steps = parts
+        .iter()
+        .map(|part| part.contains("read the state files"));
+    assert_eq!(
+        (run.exit_code, Vec::from_iter(has_steps)),
+        (7, vec![false, true, false])
     );
 }

@@ -447,8 +447,12 @@ async fn without_the_privilege_it_is_unknown_whether_a_backup_runs() {
     world
         .lock()
         .set_reply("BACKUP STAGE START", SqlReply::error(1227, "Access denied"));
-    let plan = played(&world.serve().await, &["switchover", "db", "--dry-run"], 0)
-        .await
-        .stdout;
+    let plan = played(
+        &world.serve().await,
+        &["switchover", "db", "--dry-run", "-owide"],
+        0,
+    )
+    .await
+    .stdout;
     assert!(plan.contains("unknown: 1227"), "{plan}");
 }

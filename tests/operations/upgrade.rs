@@ -259,7 +259,7 @@ async fn a_newer_series_converts_the_tables_of_every_server() {
     assert!(
         planned
             .stdout
-            .contains("irreversible: cannot be undone after this step"),
+            .contains("replace db-2 (no abort from here on)"),
         "{}",
         planned.stdout
     );

@@ -344,7 +344,11 @@ impl RunOutput {
     /// error of the client.
     pub fn assert_progress_is_readable(&self) {
         let number_and_total = |line: &str| {
-            let (number, total) = line.strip_prefix('[')?.split_once(']')?.0.split_once('/')?;
+            let (number, total) = line
+                .strip_prefix("[step ")?
+                .split_once(']')?
+                .0
+                .split_once('/')?;
             number.parse::<u32>().ok().zip(total.parse::<u32>().ok())
         };
 

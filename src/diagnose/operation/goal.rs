@@ -126,6 +126,19 @@ impl Goal {
         self.command_and_effect().0
     }
 
+    /// The command as an order, such as `Expand the PVCs of db`.
+    #[must_use]
+    pub fn describe_on(self, subject: &str) -> String {
+        let command = self.command_name();
+        let order = match command.split_once(' ') {
+            Some(("pvc", verb)) => format!("{verb} the PVCs of {subject}"),
+            Some(("password", verb)) => format!("{verb} the password of {subject}"),
+            Some((_, verb)) => format!("{verb} {subject}"),
+            None => format!("{command} {subject}"),
+        };
+        order[..1].to_uppercase() + &order[1..]
+    }
+
     /// The advice for a user who tries to abort the operation after it has become irreversible.
     #[must_use]
     pub const fn advice_instead_of_abort(self) -> &'static str {

@@ -202,7 +202,7 @@ uncordon NODE`.";
 unresponsive node, a finalizer, a volume that cannot be unmounted, or a hung container runtime.
 
 `kubectl describe pod POD` shows which. The finalizer `kubectl-mariadb/parked` belongs to an \
-unfinished `rebuild`, `repair` or `password reset`: resume or abort that. \
+unfinished `rebuild`, `repair`, `password reset` or `upgrade --undo`: resume or abort that. \
 Do not force-delete the pod unless a Ready node \
 reports its container as terminated: the server may still write to the volume.
 
@@ -328,8 +328,8 @@ max_connections = N` raises the limit until the next start; each connection need
 
     ACCEPTS_NO_NETWORK = "MDB141", Error, "A server accepts connections from its own pod only",
     "The server runs and responds on its socket, but listens on no address that other pods can \
-reach: `skip_networking` is on, or `bind_address` is a loopback address. Every client gets \
-`Connection refused`. A readiness probe that uses the socket does not notice.
+reach: `skip_networking` is on, or `bind_address` is a loopback address or of another IP \
+version than the pod's, such as `::` for IPv4. Every client gets `Connection refused`. A readiness probe that uses the socket does not notice.
 
 Usually the setting is left from an initialisation, or from a configuration for a single machine. \
 Remove it from the configuration (ConfigMap, arguments) or set `bind_address=0.0.0.0`, and restart \

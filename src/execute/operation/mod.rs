@@ -372,7 +372,8 @@ impl OperationRunner<'_> {
                 Duration::ZERO,
             ) {
                 self.restore_writes(handle).await?;
-                return Err(release_lock(handle, OperationEnd::PlanChanged(plan.clone())).await);
+                let end = OperationEnd::PlanChanged(plan.clone(), Box::new(snapshot.clone()));
+                return Err(release_lock(handle, end).await);
             }
             return Ok(());
         }

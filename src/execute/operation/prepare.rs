@@ -27,10 +27,10 @@ use observe::client_access::activity::{read_activity, read_replicated_events};
 use observe::objects::restores::list_restores;
 use observe::passwords::check_pod_credentials;
 use observe::{ObserveOptions, add_backups, add_binlog_starts, is_view_intact, unknown_on_timeout};
-use plan::decision::Plan;
 use plan::decision::action::Action;
 use plan::decision::begin_decision::BeginDecision;
 use plan::decision::memo::PausedBy;
+use plan::decision::{Note, Plan};
 use plan::guards::{OPERATOR_RESTORE, judge_pod_passwords, needs_pod_passwords};
 use plan::lifecycle::events::JournalWriteError;
 use plan::lifecycle::intent::Intent;
@@ -267,8 +267,9 @@ impl OperationPreparer<'_> {
             PreflightQuery::ReplicatedEvents { from, to } => {
                 let pod = PodRef::for_member(snapshot, to);
                 let events = Box::pin(read_replicated_events(self.api, &pod, limit)).await;
-                plan.notes
-                    .extend(scheduled_events_note(snapshot, (from, to), &events));
+                plan.notes.extend(
+                    scheduled_events_note(snapshot, (from, to), &events).map(Note::warning),
+                );
                 None
             }
             PreflightQuery::DisruptionBudgets => {
@@ -278,7 +279,7 @@ impl OperationPreparer<'_> {
                 );
                 let budgets = Box::pin(unknown_on_timeout(limit, budgets)).await;
                 plan.notes
-                    .extend(concurrent_eviction_note(&budgets, snapshot));
+                    .extend(concurrent_eviction_note(&budgets, snapshot).map(Note::detail));
                 budgets.known().and_then(|budgets| {
                     ready.adapt_to_budgets(budgets);
                     refuse_overlapping_budgets(&ready.snapshot, &ready.plan, budgets)

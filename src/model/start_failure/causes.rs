@@ -368,7 +368,7 @@ causes! {
     PeersNotResolved {
         patterns: &["No address to connect"],
         explanation: "no host name in wsrep_cluster_address is in DNS",
-        advice: "Set publishNotReadyAddresses: true on the headless Service and check the names",
+        advice: "If that lasts, check the names, and that the headless Service has publishNotReadyAddresses: true",
         code: "MDB180", recurrence: Possible, cure: Cure::Manual,
     }
     // Only the donor's log shows this.

@@ -14,7 +14,7 @@ use model::kubernetes::{Claim, NodeReady, OUT_OF_SERVICE_TAINT};
 use model::names::Ordinal;
 
 use crate::decision::action::Action;
-use crate::decision::{Step, StepId};
+use crate::decision::{Note, Step, StepId};
 
 /// The uids of PVCs, by name.
 pub type ClaimUids = BTreeMap<String, String>;
@@ -273,7 +273,7 @@ pub(crate) fn ensure_claims_replaced(
     }
 }
 
-pub(crate) fn reclaim_policy_note(snapshot: &Snapshot, lost_claims: &ClaimUids) -> Option<String> {
+pub(crate) fn reclaim_policy_note(snapshot: &Snapshot, lost_claims: &ClaimUids) -> Option<Note> {
     let claims = snapshot.objects.claims.known()?;
     let old_volumes: Vec<&str> = claims
         .iter()
@@ -282,10 +282,10 @@ pub(crate) fn reclaim_policy_note(snapshot: &Snapshot, lost_claims: &ClaimUids) 
         .collect();
 
     (!old_volumes.is_empty()).then(|| {
-        format!(
+        Note::detail(format!(
             "The reclaim policy of the old volume {} decides what becomes of it: with Retain it stays, and can be read if the node comes \
              back.",
             old_volumes.join(", ")
-        )
+        ))
     })
 }

@@ -7,6 +7,7 @@ pub mod begin_decision;
 pub mod effect;
 pub mod maintenance;
 pub mod memo;
+mod note;
 pub mod passwords;
 pub mod physical_restore;
 pub(crate) mod pod_termination;
@@ -28,6 +29,7 @@ use crate::decision::staged_restore::RestoreStep;
 
 use action::Action;
 use maintenance::{Maintenance, Remedy};
+pub use note::{Note, Weight};
 use physical_restore::PhysicalRestoreAction;
 pub use step_id::StepId;
 
@@ -53,7 +55,7 @@ impl Decision {
     }
 
     #[must_use]
-    pub(crate) fn take_with_notes(steps: Vec<Step>, notes: Vec<String>) -> Self {
+    pub(crate) fn take_with_notes(steps: Vec<Step>, notes: Vec<Note>) -> Self {
         Self::Proceed(Plan {
             steps,
             notes,
@@ -92,7 +94,7 @@ pub struct Plan {
     pub possible_data_losses: Vec<DataLossToken>,
     /// Additional information that is shown to the user before they confirm the plan.
     #[serde(default)]
-    pub notes: Vec<String>,
+    pub notes: Vec<Note>,
     /// A summary of each server's state before a switchover or failover. It is shown when the user
     /// confirms the plan, and is not stored.
     #[serde(skip)]
@@ -158,7 +160,7 @@ matches!(&step.action, Action::Maintain { work, .. } if matches!(**work, Mainten
 }
 
 /// The description of a step: one text, or a pair of what it does and the rest of the sentence,
-/// which says why or how. Progress leaves out that rest if the user has read it in the plan.
+/// which says why or how. Phases and the checklist leave out that rest.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct StepText {

@@ -24,7 +24,7 @@ use diagnose::manager;
 use crate::decision::action::Action;
 use crate::decision::memo::Memo;
 use crate::decision::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
-use crate::decision::{Decision, Step, StepId};
+use crate::decision::{Decision, Note, Step, StepId};
 
 /// Collects the Galera members that do not belong to this StatefulSet, from the last primary view
 /// that the responding servers report.
@@ -288,18 +288,18 @@ impl<'a> ExternalMembersComparison<'a> {
     }
 
     /// Notes for the user about the members outside the StatefulSet, shown before the bootstrap.
-    pub fn notes(&self) -> Vec<String> {
+    pub fn notes(&self) -> Vec<Note> {
         let mut notes = Vec::new();
         if let Some(caveat) = self.assessment.unread_members_warning() {
-            notes.push(caveat + ".");
+            notes.push(Note::warning(caveat + "."));
         }
 
         for conflict in &self.assessment.conflicts {
-            notes.push(format!(
+            notes.push(Note::warning(format!(
                 "Delete the data of {} before it starts again. Otherwise it may join by IST and \
                  keep rows that no other member has.",
                 conflict.member
-            ));
+            )));
         }
 
         for set in &self
@@ -315,11 +315,11 @@ impl<'a> ExternalMembersComparison<'a> {
                     .contains_key(&member)
             });
             if is_behind {
-                notes.push(format!(
+                notes.push(Note::warning(format!(
                     "StatefulSet {} was read, and has no later data. It stays stopped: its members \
                      join when it is scaled up afterwards.",
                     set.snapshot.target.name
-                ));
+                )));
             }
         }
         notes

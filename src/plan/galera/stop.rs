@@ -381,13 +381,8 @@ fn plan_remaining_steps(
         ));
     }
 
-    let notes = vec![format!(
-        "The database is down until you run `kubectl mariadb start {}`. No row is lost.",
-        snapshot.target.name
-    )];
     Plan {
         steps,
-        notes,
         ..Plan::default()
     }
 }

@@ -45,7 +45,7 @@ impl<'a> Impact<'a> {
     }
 
     /// The members whose present pod ends, in order.
-    pub(super) fn stopped(&self) -> Vec<Ordinal> {
+    pub(crate) fn stopped(&self) -> Vec<Ordinal> {
         let mut members = Vec::new();
         for effect in &self.effects {
             if let Effect::Replaces(it) | Effect::Holds(it) | Effect::Removes(it) = *effect
@@ -80,7 +80,7 @@ impl<'a> Impact<'a> {
         })
     }
 
-    pub(super) fn may_serve(&self, member: Ordinal) -> bool {
+    pub(crate) fn may_serve(&self, member: Ordinal) -> bool {
         let snapshot = self.snapshot;
         match server_availability(snapshot, member) {
             ServerAvailability::Responding => galera_state_of(snapshot, member)

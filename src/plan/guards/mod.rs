@@ -9,6 +9,7 @@ mod servers;
 mod tests;
 mod volumes;
 
+use crate::decision::Note;
 use diagnose::operation::goal::Goal::{
     self, Bootstrap, Failover, PhysicalRestore, Rebuild, Recover, Repair, ResetPassword, Scale,
     Start, Stop,
@@ -49,7 +50,7 @@ pub enum Objection {
     /// The obstacle passes by itself.
     Wait(String),
     /// A note for the plan (safety H1).
-    Warning(String),
+    Warning(Note),
 }
 
 const CLUSTER_IS_DOWN: (&[Goal], &str) = (

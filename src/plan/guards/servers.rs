@@ -25,7 +25,9 @@ use sql::quote::shell_join;
 use crate::can_stop::{MemberShutdownMode, PodStopRequest, ToleratedLoad};
 use crate::checks::gates::{reasons_against_removal, reasons_against_stop};
 use crate::checks::writable_replicas::starts_writable;
+use crate::decision::Note;
 use crate::decision::effect::Effect;
+use crate::hold::is_held;
 
 use super::{Impact, Objection, POD_PASSWORDS};
 
@@ -109,7 +111,16 @@ pub(super) fn wait_until_dispensable(impact: &Impact<'_>) -> Result<Option<Objec
         _ => return Ok(None),
     };
 
-    let request = PodStopRequest::of_members([member], ToleratedLoad::FullLoad, shutdown_mode);
+    // Members that are held with it do not return first, so all of them are judged as one stop.
+    let mut members = vec![member];
+    if impact.has(Effect::Holds(member)) {
+        members.extend(
+            snapshot
+                .desired_ordinals()
+                .filter(|other| is_held(snapshot, *other)),
+        );
+    }
+    let request = PodStopRequest::of_members(members, ToleratedLoad::FullLoad, shutdown_mode);
     let reasons =
         reasons_against_stop(snapshot, &request).unwrap_or_else(|why| vec![why.to_string()]);
     Ok(reasons
@@ -195,11 +206,11 @@ pub(super) fn keep_writers_off_replicas(impact: &Impact<'_>) -> Result<Option<Ob
 
     let pods = Vec::from_iter(replicas.iter().map(|it| snapshot.pod_name(*it))).join(", ");
     let Some(service) = shared else {
-        return Ok(Some(Objection::Warning(format!(
+        return Ok(Some(Objection::Warning(Note::warning(format!(
             "Where the configuration of {pods} does not set read_only, the plugin sets it after the start. \
              Until then, clients must write to {} only.",
             snapshot.pod_name(primary)
-        ))));
+        )))));
     };
     let summary = format!(
         "{pods} may start writable, and get the writers of Service {}",
@@ -218,7 +229,11 @@ pub(super) fn warn_of_kill(impact: &Impact<'_>) -> Result<Option<Objection>, Why
         Effect::BlocksWrites(_) => Some("a server can stay read-only"),
         _ => None,
     });
-    Ok(risk.map(|it| Objection::Warning(format!("After kill -9, {it} until `operation resume`."))))
+    Ok(risk.map(|it| {
+        Objection::Warning(Note::detail(format!(
+            "After kill -9, {it} until `operation resume`."
+        )))
+    }))
 }
 
 /// Whether the operation leads to new containers, which get the declared passwords.
@@ -251,10 +266,10 @@ pub fn judge_pod_passwords(impact: &Impact<'_>, checked: &CheckedCredentials) ->
             ("root", why_root_is_unchecked(checked)?.clone())
         };
         return interrupts.then(|| {
-            Objection::Warning(format!(
+            Objection::Warning(Note::warning(format!(
                 "It is unknown whether the password of {whose} has changed since the pods were \
                  started: {why}."
-            ))
+            )))
         });
     };
     if interrupts {
@@ -263,8 +278,8 @@ pub fn judge_pod_passwords(impact: &Impact<'_>, checked: &CheckedCredentials) ->
     let cure = shell_join(&Vec::from_iter(
         finding.next_commands.iter().flat_map(|it| it.words()),
     ));
-    Some(Objection::Warning(format!(
-        "Warning: {}. Run `kubectl mariadb {cure}` first.",
+    Some(Objection::Warning(Note::warning(format!(
+        "{}. Run `kubectl mariadb {cure}` first.",
         finding.summary
-    )))
+    ))))
 }

@@ -43,7 +43,8 @@ fn objection(snapshot: &Snapshot, effects: &[Effect]) -> Option<String> {
     let objections = find_objections(Goal::Restart, &impact(snapshot, effects), Scope::NextStep);
     objections.unwrap().into_iter().next().map(|it| match it {
         Objection::Refusal(refusal) => refusal.rule.code.to_owned(),
-        Objection::Wait(text) | Objection::Warning(text) => text,
+        Objection::Wait(text) => text,
+        Objection::Warning(note) => note.to_string(),
     })
 }
 

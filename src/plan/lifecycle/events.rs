@@ -51,7 +51,7 @@ pub enum OperationEnd {
     },
     Refused(Refusal),
     /// The operation stopped because its remaining steps differ from those that the user confirmed.
-    PlanChanged(Plan),
+    PlanChanged(Plan, Box<Snapshot>),
     TimedOut {
         waiting_for: String,
     },

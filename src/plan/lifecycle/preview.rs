@@ -20,7 +20,7 @@ use crate::decide_operation;
 use crate::decision::action::Action;
 use crate::decision::begin_decision::BeginDecision;
 use crate::decision::memo::Memo;
-use crate::decision::{Decision, Plan};
+use crate::decision::{Decision, Note, Plan};
 use crate::guards::{Impact, Objection, Scope, find_objections};
 
 /// What a new operation would do, before the user is asked and anything is changed.
@@ -113,7 +113,8 @@ impl OperationPreview {
             }
             Decision::Proceed(mut plan) => {
                 if goal.effect() != GoalEffect::ChangesPvcs {
-                    plan.notes.extend(other_controller_notes(controllers));
+                    let notes = other_controller_notes(controllers).into_iter();
+                    plan.notes.extend(notes.map(Note::detail));
                 }
                 let mut prepared = Box::new(PreparedOperation {
                     goal,

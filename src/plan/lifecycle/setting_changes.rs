@@ -14,13 +14,14 @@ use model::version::series_from_image_tag;
 
 use super::preview::PreparedOperation;
 use super::rehearsal::new_image;
+use crate::decision::Note;
 
 /// The settings of the servers that an operation restarts.
 pub struct RestartedServers(pub BTreeMap<Ordinal, Fact<ServerSettings>>);
 
 impl RestartedServers {
     #[must_use]
-    pub fn plan_notes(&self, prepared: &PreparedOperation) -> Vec<String> {
+    pub fn plan_notes(&self, prepared: &PreparedOperation) -> Vec<Note> {
         let snapshot = &prepared.snapshot;
         let mut notes = Vec::new();
         let mut members_by_changes: BTreeMap<_, Vec<Ordinal>> = BTreeMap::new();
@@ -30,7 +31,7 @@ impl RestartedServers {
                     for note in settings
                         .unread_config_maps
                         .iter()
-                        .map(|it| format!("{it}."))
+                        .map(|it| Note::warning(format!("{it}.")))
                     {
                         if !notes.contains(&note) {
                             notes.push(note);
@@ -40,14 +41,18 @@ impl RestartedServers {
                         members_by_changes.entry(changes).or_default().push(*member);
                     }
                 }
-                Fact::Unknown(why) => notes.push(format!(
+                Fact::Unknown(why) => notes.push(Note::warning(format!(
                     "It is unknown which settings of {} change: {why}.",
                     snapshot.pod_name(*member)
-                )),
+                ))),
             }
         }
         for ((cause, changes), members) in members_by_changes {
-            notes.extend(describe_changes(prepared, cause, &members, &changes));
+            if let Some(details) = describe_changes(prepared, cause, &members, &changes) {
+                let names = Vec::from_iter(changes.iter().map(|change| change.name.as_str()));
+                let summary = format!("{cause}: {}.", names.join(", "));
+                notes.extend([Note::warning(summary), Note::detail(details)]);
+            }
         }
         notes
     }

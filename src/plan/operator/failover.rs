@@ -30,7 +30,7 @@ use crate::decision::action::Action;
 use crate::decision::begin_decision::BeginDecision;
 use crate::decision::memo::Memo;
 use crate::decision::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
-use crate::decision::{Decision, Step, StepId};
+use crate::decision::{Decision, Note, Step, StepId};
 use crate::operator_settings;
 use crate::procedure::Procedure;
 use crate::replication::primary_move::routing::ensure_endpoints_updated;
@@ -236,8 +236,10 @@ fn decide_until_promoted(
     }
     plan.steps
         .extend(hand_back_steps(snapshot, memo, failover.to));
-    plan.notes.extend(binary_log_note(snapshot, failover));
-    plan.notes.push(late_return_note(snapshot, failover));
+    plan.notes
+        .extend(binary_log_note(snapshot, failover).map(Note::detail));
+    plan.notes
+        .push(Note::warning(late_return_note(snapshot, failover)));
     Ok(Decision::Proceed(plan))
 }
 

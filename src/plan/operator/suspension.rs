@@ -21,10 +21,10 @@ use model::operator::{ClusterMode, MariaDbObject, OperatorControls};
 
 use diagnose::manager::mariadb_object;
 
-use crate::decision::Decision;
 use crate::decision::begin_decision::BeginDecision;
 use crate::decision::memo::Memo;
 use crate::decision::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
+use crate::decision::{Decision, Note};
 use crate::operator::failover::record_primary_step;
 use crate::operator_settings::{
     OPERATOR_SUSPEND_TIMEOUT, ensure_operator_suspended, operator_considers_cluster_lost,
@@ -196,17 +196,17 @@ fn source_of_named_primary(snapshot: &Snapshot, view: &MariaDbObject) -> Option<
         .filter(|it| *it != named && find_replication_primary(snapshot) == Some(*it))
 }
 
-fn suspension_notes(snapshot: &Snapshot) -> Vec<String> {
+fn suspension_notes(snapshot: &Snapshot) -> Vec<Note> {
     let name = &snapshot.target.name;
-    vec![format!(
+    vec![Note::warning(format!(
         "While mariadb-operator is suspended, it does no failover, recovery or physical backup for {name}, and does not update the status \
-         of its object. `kubectl mariadb unsuspend {name}` resumes it."
-    )]
+         of its object."
+    ))]
 }
 
 /// Notes on changes that were requested during the suspension, and that the operator applies as
 /// soon as it is resumed.
-fn pending_change_notes(snapshot: &Snapshot, view: &MariaDbObject) -> Vec<String> {
+fn pending_change_notes(snapshot: &Snapshot, view: &MariaDbObject) -> Vec<Note> {
     let mut notes = Vec::new();
 
     let desired = view.spec.primary_index;
@@ -215,11 +215,11 @@ fn pending_change_notes(snapshot: &Snapshot, view: &MariaDbObject) -> Vec<String
         && desired != current
         && source_of_named_primary(snapshot, view).is_none()
     {
-        notes.push(format!(
+        notes.push(Note::clients(format!(
             "It then moves the primary from {} to {}.",
             snapshot.pod_name(current),
             snapshot.pod_name(desired)
-        ));
+        )));
     }
 
     if let Some(mode) = view
@@ -227,7 +227,7 @@ fn pending_change_notes(snapshot: &Snapshot, view: &MariaDbObject) -> Vec<String
         .maintenance
         .filter(|mode| mode.restricts_clients())
     {
-        notes.push(format!("It then enforces its maintenance mode ({mode}): clients cannot work as usual until that is ended."));
+        notes.push(Note::clients(format!("It then enforces its maintenance mode ({mode}): clients cannot work as usual until that is ended.")));
     }
 
     notes

@@ -16,7 +16,7 @@ use crate::decision::action::Action;
 use crate::decision::begin_decision::BeginDecision;
 use crate::decision::memo::Memo;
 use crate::decision::waiting::{CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, wait_decision};
-use crate::decision::{Decision, StartedStep, Step, StepId};
+use crate::decision::{Decision, Note, StartedStep, Step, StepId};
 use diagnose::evidence::start_fault::describe_rejected_option;
 use diagnose::evidence::wait_reason::WaitReason;
 use diagnose::galera::component::verify_component_allowing_arbitrator;
@@ -126,7 +126,7 @@ pub(crate) fn suspend_operator_first(
         plan.notes.extend(
             ensure_operator_recovery_is_lossless(snapshot)
                 .err()
-                .map(|risk| risk.to_string()),
+                .map(|risk| Note::warning(risk.to_string())),
         );
         plan.steps.insert(0, suspend_operator_step(view));
     } else if let Err(why) = ensure_operator_suspended(view) {
@@ -332,7 +332,8 @@ pub(crate) fn resume_operator_last(
                 memo.original_ordinal_range,
             ));
             if original.is_suspended {
-                plan.notes.push(stays_suspended_note(&snapshot.target.name));
+                plan.notes
+                    .push(Note::warning(stays_suspended_note(&snapshot.target.name)));
             }
             Decision::Proceed(plan)
         }

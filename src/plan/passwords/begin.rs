@@ -25,6 +25,7 @@ use model::start_failure::Cure;
 use super::PasswordChange;
 use super::clients::{DependentClient, restart_commands};
 use super::secrets::SecretReader;
+use crate::decision::Note;
 use crate::decision::begin_decision::BeginDecision;
 use crate::decision::passwords::AccountChange;
 use crate::hold::ServerHold;
@@ -393,8 +394,10 @@ impl PasswordFacts<'_> {
         }
         change
             .notes
-            .extend(root.map(|_| "If no root account has a password yet, root also gets the login from the network that the image would have created.".to_owned()));
-        change.notes.extend(outage_note(snapshot, &locked_out));
+            .extend(root.map(|_| Note::detail("If no root account has a password yet, root also gets the login from the network that the image would have created.")));
+        change
+            .notes
+            .extend(outage_note(snapshot, &locked_out).map(Note::warning));
         // The others get the change from the primary, and may then need no restart.
         let is_replica = |it: &Ordinal| {
             member_datadir_state(snapshot, *it).is_some_and(|it| it.has_replication_source)
@@ -411,7 +414,7 @@ impl PasswordFacts<'_> {
         if change.accounts.users_keeping_old != change.accounts.users {
             change
                 .notes
-                .push("Clients that have another password cannot connect afterwards. If a Secret was changed by mistake, put its old value back instead.".to_owned());
+                .push(Note::warning("Clients that have another password cannot connect afterwards. If a Secret was changed by mistake, put its old value back instead."));
         }
         Ok(Some(change))
     }
@@ -484,27 +487,26 @@ impl PasswordFacts<'_> {
         };
 
         let mut notes = Vec::from_iter(credentials.iter().map(|it| {
-            format!(
+            Note::detail(format!(
                 "{} ({}): {}",
                 user_of(it).unwrap_or_default(),
                 it.credential.role.name(),
                 it.credential.origin
-            )
+            ))
         }));
-        notes.extend(
-            self.readers
-                .as_result()
-                .err()
-                .map(|why| format!("It is unknown which other workloads use the Secret: {why}.")),
-        );
+        notes.extend(self.readers.as_result().err().map(|why| {
+            Note::warning(format!(
+                "It is unknown which other workloads use the Secret: {why}."
+            ))
+        }));
         let clients = Vec::from_iter(
             credentials
                 .iter()
                 .flat_map(|it| self.dependent_clients(it, rewritten)),
         );
-        notes.extend(BTreeSet::from_iter(
-            clients.iter().map(|it| format!("{}.", it.describe())),
-        ));
+        let dependents =
+            BTreeSet::from_iter(clients.iter().map(|it| format!("{}.", it.describe())));
+        notes.extend(dependents.into_iter().map(Note::warning));
         let readers = credentials
             .iter()
             .flat_map(|it| self.readers_of(it))
@@ -527,10 +529,10 @@ impl PasswordFacts<'_> {
             .filter(|it| pause_patch(it).is_some());
         let paused_objects = BTreeSet::from_iter(objects.map(|it| name_of(it).to_owned()));
         notes.extend(paused_objects.iter().map(|it| {
-            format!(
+            Note::warning(format!(
                 "Until --finish, the User {it} names no password, because mariadb-operator would \
                  end the old one. Do not apply its manifest meanwhile."
-            )
+            ))
         }));
         next_commands.extend(
             keeping
@@ -539,9 +541,9 @@ impl PasswordFacts<'_> {
                 .then(|| NextCommand::plugin(&format!("restart {name}"))),
         );
         if !keeping.is_empty() {
-            notes.push(old_password_note(
+            notes.push(Note::warning(old_password_note(
                 keeping.iter().find_map(|it| self.pause_obstacle(it)),
-            ));
+            )));
             next_commands.push(NextCommand::plugin(&format!(
                 "password rotate {name} --finish"
             )));

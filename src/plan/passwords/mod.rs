@@ -31,7 +31,7 @@ use crate::decision::maintenance::Maintenance;
 use crate::decision::memo::Memo;
 use crate::decision::passwords::{AccountChange, PasswordWork, Rotation};
 use crate::decision::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
-use crate::decision::{Decision, StartedStep, Step, StepId};
+use crate::decision::{Decision, Note, StartedStep, Step, StepId};
 use crate::hold::{ServerHold, lacks_primary_component};
 use crate::procedure::{OperationSummary, Procedure};
 use crate::repair::is_login_denied;
@@ -55,7 +55,7 @@ pub struct PasswordChange {
     restarted: Vec<ServerHold>,
     /// The members that were not seen to accept the passwords, each with the reason.
     unconfirmed: BTreeMap<Ordinal, String>,
-    notes: Vec<String>,
+    notes: Vec<Note>,
     remarks: Vec<String>,
     next_commands: Vec<NextCommand>,
 }
@@ -177,10 +177,10 @@ impl Procedure for PasswordChange {
             });
             Decision::Done.with_steps_appended(rotate.into_iter().chain([self.update_step()]))
         } else if let Some(hold) = self.next_to_stop(snapshot) {
-            notes.push(format!(
+            notes.push(Note::warning(format!(
                 "No administrator can log in to {}, so it has to restart. It serves no client meanwhile.",
                 hold.server_name(snapshot)
-            ));
+            )));
             let description = format!(
                 "set the password of {} in a helper pod without network",
                 self.user_names()

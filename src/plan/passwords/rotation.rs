@@ -4,6 +4,7 @@ use super::PasswordChange;
 use super::begin::{PasswordFacts, PasswordMode, edit_commands, is_rejected, refuse, user_of};
 use super::secrets::{WATCH_LABEL, WATCH_PAUSED_ANNOTATION, rewrite_connection_strings};
 use super::secrets::{helm_release, source_of_secret};
+use crate::decision::Note;
 use crate::decision::passwords::Rotation;
 use crate::repair::running::can_administer;
 use diagnose::manager;
@@ -164,11 +165,11 @@ impl PasswordFacts<'_> {
         }));
         let rewritten = [&copies[..], &[ValueOrigin::Secret(key.clone())]].concat();
         let mut change = self.new_change(sharing, &rewritten, |_| true);
-        change.notes.extend(
-            copies
-                .iter()
-                .map(|it| format!("The connection string in {it} gets the new password, too.")),
-        );
+        change.notes.extend(copies.iter().map(|it| {
+            Note::warning(format!(
+                "The connection string in {it} gets the new password, too."
+            ))
+        }));
         change.rotation = Some(Rotation {
             secret: name.clone(),
             key: key.key.clone(),
@@ -195,10 +196,10 @@ impl PasswordFacts<'_> {
             ));
         }
         if manager::has_operator(snapshot) && metadata["labels"][WATCH_LABEL].is_string() {
-            change.notes.push(format!(
+            change.notes.push(Note::detail(format!(
                 "Until --finish, the Secret {name} loses the label {WATCH_LABEL}, with which \
                  mariadb-operator would end the old password at once."
-            ));
+            )));
         }
         change
     }
@@ -249,9 +250,9 @@ impl PasswordFacts<'_> {
             )?;
         }
         let mut change = self.new_change(&unfinished, &[], |_| false);
-        change
-            .notes
-            .push("Clients that still have the old password cannot connect afterwards.".to_owned());
+        change.notes.push(Note::clients(
+            "Clients that still have the old password cannot connect afterwards.",
+        ));
         if unfinished
             .iter()
             .all(|it| self.dependent_clients(it, &[]).is_empty())
@@ -261,7 +262,7 @@ impl PasswordFacts<'_> {
             change.accounts.lifts_error_limit = true;
             change
                 .notes
-                .push("If max_password_errors is set, it is turned off until the next restart: the retries of these clients would block the account for all.".to_owned());
+                .push(Note::warning("If max_password_errors is set, it is turned off until the next restart: the retries of these clients would block the account for all."));
         }
         Ok((!unfinished.is_empty()).then_some(change))
     }

@@ -32,7 +32,7 @@ use crate::decision::action::Action;
 use crate::decision::action_results::ActionResults;
 use crate::decision::begin_decision::BeginDecision;
 use crate::decision::memo::Memo;
-use crate::decision::{Decision, Plan, StartedStep, Step, StepId};
+use crate::decision::{Decision, Note, Plan, StartedStep, Step, StepId};
 use crate::procedure::{OperationSummary, Procedure};
 use diagnose::galera::stop_record::ClusterStopRecord;
 use diagnose::manager::rollout::is_rolling_out;
@@ -349,6 +349,7 @@ impl Procedure for ExpandProcedure {
         let notes = self
             .smaller_template_note(&snapshot.target.name)
             .into_iter()
+            .map(Note::detail)
             .collect();
         let decision = Decision::Proceed(Plan {
             notes,

@@ -35,7 +35,7 @@ use crate::decision::action_results::ActionResults;
 use crate::decision::begin_decision::BeginDecision;
 use crate::decision::memo::Memo;
 use crate::decision::waiting::wait_decision;
-use crate::decision::{Decision, Plan, StartedStep, Step, StepId};
+use crate::decision::{Decision, Note, Plan, StartedStep, Step, StepId};
 use crate::procedure::{OperationSummary, Procedure};
 
 /// How long a PVC may take to disappear. One that no pod mounts is gone within a second.
@@ -381,7 +381,13 @@ impl PruneProcedure {
         let kept = self
             .pvcs_in_state(ClaimChangeState::Kept)
             .map(|item| format!("{} is kept: {}.", item.name, item.reason));
-        let notes = redundant.chain(kept).chain(self.notes.clone()).collect();
+        let remarks = kept.chain(self.notes.clone()).map(Note::warning);
+        let mut notes = Vec::from_iter(redundant.map(Note::detail).chain(remarks));
+        if possible_data_losses.is_empty() {
+            notes.push(Note::data(
+                "Only PVCs whose data the members have are deleted.",
+            ));
+        }
 
         Plan {
             steps: read_step.into_iter().chain(deletions).collect(),

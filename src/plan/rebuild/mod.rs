@@ -48,7 +48,7 @@ use crate::decision::action_results::ActionResults;
 use crate::decision::begin_decision::BeginDecision;
 use crate::decision::memo::Memo;
 use crate::decision::waiting::{CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, wait_decision};
-use crate::decision::{Decision, Plan, Step};
+use crate::decision::{Decision, Note, Plan, Step};
 use crate::procedure::{OperationSummary, PreflightQuery, Procedure};
 
 pub use donor::{donors_using_sst_account, sst_login_refusal};
@@ -544,18 +544,18 @@ fn galera_rebuild_notes(
     memo: &Memo,
     rebuild: &GaleraRebuild,
     source: &DonorComponent,
-) -> Vec<String> {
+) -> Vec<Note> {
     let name = snapshot.pod_name(rebuild.ordinal);
-    let mut notes = vec![source.describe_sst(snapshot, &name)];
+    let mut notes = vec![Note::warning(source.describe_sst(snapshot, &name))];
     if member_pod(snapshot, rebuild.ordinal).is_some() {
         // For three members, a budget usually allows one disruption. A broken member is one
         // already, so the budget would prevent its repair.
-        notes.push(format!(
+        notes.push(Note::detail(format!(
             "The pod {name} is deleted, not evicted, so no PodDisruptionBudget applies. This command checks that the others can continue \
              without it."
-        ));
+        )));
     }
-    notes.extend(loss::rebuild_loss_note(snapshot, memo, rebuild));
+    notes.extend(loss::rebuild_loss_note(snapshot, memo, rebuild).map(Note::warning));
     notes.extend(member_volume::reclaim_policy_note(
         snapshot,
         &rebuild.lost_pvc_uids_by_name,

@@ -30,7 +30,7 @@ use crate::decision::action_results::ActionResults;
 use crate::decision::begin_decision::BeginDecision;
 use crate::decision::memo::Memo;
 use crate::decision::waiting::{PlanningBlocker, wait_decision};
-use crate::decision::{Decision, Plan, StartedStep, Step, StepId};
+use crate::decision::{Decision, Note, Plan, StartedStep, Step, StepId};
 use crate::hold::{hold_step, is_held, is_hold_requested, release_step};
 use crate::procedure::{OperationSummary, Procedure};
 use crate::rebuild::replica_checks::{
@@ -347,10 +347,9 @@ fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Resu
         Ok(steps) => steps,
         Err(halt) => return halt.into_decision(),
     };
-    let mut notes: Vec<String> =
-        member_volume::reclaim_policy_note(snapshot, &rebuild.lost_pvc_uids)
-            .into_iter()
-            .collect();
+    let mut notes: Vec<Note> = member_volume::reclaim_policy_note(snapshot, &rebuild.lost_pvc_uids)
+        .into_iter()
+        .collect();
     let mut possible_data_losses = Vec::new();
 
     if !rebuild.is_data_replaced {

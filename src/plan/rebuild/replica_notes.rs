@@ -9,13 +9,14 @@ use model::names::Ordinal;
 
 use super::replica::ReplicaRebuild;
 use crate::checks::donor::bytes_needed_for_copy;
+use crate::decision::Note;
 use crate::replication::primary_move::why_data_may_differ;
 
 pub(crate) fn replica_rebuild_notes(
     snapshot: &Snapshot,
     rebuild: &ReplicaRebuild,
     donor: Ordinal,
-) -> Vec<String> {
+) -> Vec<Note> {
     let pod = snapshot.pod_name(rebuild.ordinal);
     let source = snapshot.pod_name(donor);
     let needed_bytes = bytes_needed_for_copy(snapshot, donor);
@@ -27,7 +28,7 @@ pub(crate) fn replica_rebuild_notes(
         MemberTrafficEncryption::from_snapshot(snapshot).copy_warning()
     );
     if !rebuild.lost_pvc_uids.is_empty() {
-        return vec![source_note];
+        return vec![Note::detail(source_note)];
     }
 
     let is_space_known =
@@ -50,23 +51,27 @@ pub(crate) fn replica_rebuild_notes(
         )
     });
 
-    let mut all_notes = vec![format!(
+    let mut all_notes = vec![Note::detail(format!(
         "{source_note} {pod} stops when the copy is complete."
-    )];
+    ))];
     if !is_space_known {
-        all_notes.push(space_note);
+        all_notes.push(Note::warning(space_note));
     }
     if lacks_binary_log(snapshot, rebuild.primary) {
-        all_notes.push(format!(
+        all_notes.push(Note::warning(format!(
             "{source} has no binary log, so {pod} only starts on the copy and does not replicate. \
              It needs another rebuild when {source} has one."
-        ));
+        )));
     }
     if lacks_binary_log(snapshot, rebuild.ordinal) {
-        all_notes.push(format!("{pod} has no binary log, so it is unknown whether clients have written to it. To keep \
-             such rows, first run `kubectl mariadb backup create {} -n {} --from {pod} --to {pod}.sql`.", snapshot.target.name, snapshot.target.namespace));
+        all_notes.push(Note::warning(format!("{pod} has no binary log, so it is unknown whether clients have written to it. To keep \
+             such rows, first run `kubectl mariadb backup create {} -n {} --from {pod} --to {pod}.sql`.", snapshot.target.name, snapshot.target.namespace)));
     }
-    all_notes.extend(setup_note);
-    all_notes.extend(archive_note);
+    all_notes.extend(
+        [setup_note, archive_note]
+            .into_iter()
+            .flatten()
+            .map(Note::warning),
+    );
     all_notes
 }

@@ -31,7 +31,7 @@ use crate::decision::action_results::ActionResults;
 use crate::decision::maintenance::{Diagnosis, Maintenance, Remedy, Treatment};
 use crate::decision::memo::Memo;
 use crate::decision::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
-use crate::decision::{Decision, StartedStep, Step, StepId};
+use crate::decision::{Decision, Note, StartedStep, Step, StepId};
 use crate::hold::{ServerHold, lacks_primary_component};
 use crate::procedure::{OperationSummary, Procedure};
 use crate::upgrade::planner::upgrade_system_tables_step;
@@ -308,17 +308,20 @@ impl Procedure for StartRepair {
             .hold
             .decide_around(snapshot, removals.chain(work).collect());
         if let Decision::Proceed(plan) = &mut decision {
-            plan.notes.push(format!(
+            plan.notes.push(Note::warning(format!(
                 "{} does not start: {}.",
                 self.hold.server_name(snapshot),
                 self.cause
-            ));
+            )));
             plan.notes
-                .extend(remedy.and_then(Remedy::cost).map(str::to_owned));
+                .extend(remedy.and_then(Remedy::cost).map(Note::warning));
             if snapshot.desired_member_count() > 1 && matches!(remedy, Some(Remedy::Edit(_))) {
-                plan.notes.push("The change applies to all members. If it is in the pod template, they are restarted one at a time afterwards.".to_owned());
+                plan.notes.push(Note::warning("The change applies to all members. If it is in the pod template, they are restarted one at a time afterwards."));
             }
-            plan.notes.push("No data file is deleted. If the test finds another fault, you get a new plan to confirm.".to_owned());
+            plan.notes.extend([
+                Note::data("No data file is deleted."),
+                Note::detail("If the test finds another fault, you get a new plan to confirm."),
+            ]);
         }
         Ok(decision)
     }

@@ -20,7 +20,7 @@ use crate::decision::action::Action;
 use crate::decision::action_results::ActionResults;
 use crate::decision::begin_decision::BeginDecision;
 use crate::decision::memo::Memo;
-use crate::decision::{Decision, Step, StepId};
+use crate::decision::{Decision, Note, Step, StepId};
 use crate::procedure::{OperationSummary, Procedure};
 use crate::upgrade::planner::upgrade_system_tables_step;
 
@@ -150,7 +150,7 @@ impl Procedure for TableRepair {
                 .iter()
                 .any(|it| matches!(it.action, Action::RepairTable { .. }))
         {
-            plan.notes.push("Clients wait for a table while it is repaired. Aria and MyISAM drop the rows that they cannot read. Other members are not changed.".to_owned());
+            plan.notes.extend([Note::clients("They wait for a table while it is repaired."), Note::data("Aria and MyISAM drop the rows that they cannot read. Other members are not changed.")]);
         }
         Ok(decision)
     }

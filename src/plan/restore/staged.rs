@@ -13,7 +13,7 @@ use crate::decision::action_results::ActionResults;
 use crate::decision::memo::Memo;
 use crate::decision::staged_restore::{RestoreStep, RestoreStepResult};
 use crate::decision::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
-use crate::decision::{Decision, StartedStep, Step, StepId, StepText};
+use crate::decision::{Decision, Note, StartedStep, Step, StepId, StepText};
 use crate::procedure::{OperationSummary, Procedure};
 use crate::restore::logical::job::{RestoreInputs, RestoreJob};
 use crate::restore::logical::swap_script::hiding::HIDING_NOTE;
@@ -32,7 +32,7 @@ pub struct StagedRestore {
     /// The notes to show with the plan. They are not serialized here, because the journal stores
     /// them as part of the plan.
     #[serde(skip)]
-    plan_notes: Vec<String>,
+    plan_notes: Vec<Note>,
     #[serde(rename = "replaces")]
     replaces_data: bool,
     #[serde(rename = "appends")]
@@ -80,11 +80,12 @@ impl StagedRestore {
                 "A session that is proven to block the swap for 5 s is ended."
             };
             plan_notes.extend([
-                "Clients can write meanwhile. What they write to replaced tables before the swap is only in the saved file.".to_owned(),
-                format!("{} {blockers}", situation.swap_pause_note(is_galera)),
+                Note::data("What clients write to replaced tables before the swap is only in the saved file."),
+                Note::clients(format!("They keep working. {}", situation.swap_pause_note(is_galera))),
+Note::warning(blockers),
             ]);
         }
-        plan_notes.extend(is_galera.then(|| HIDING_NOTE.to_owned()));
+        plan_notes.extend(is_galera.then(|| Note::warning(HIDING_NOTE)));
 
         Self {
             backup_display_name: describe_backup(&request.backup_source_name, &request.backup_time),
@@ -196,7 +197,7 @@ impl StagedRestore {
         &self,
         snapshot: &Snapshot,
         steps: Vec<RestoreStep>,
-        notes: Vec<String>,
+        notes: Vec<Note>,
     ) -> Decision {
         if steps.is_empty() {
             return Decision::Done;

@@ -35,7 +35,7 @@ use crate::decision::action_results::ActionResults;
 use crate::decision::begin_decision::BeginDecision;
 use crate::decision::memo::Memo;
 use crate::decision::waiting::wait_decision;
-use crate::decision::{Decision, Plan, StartedStep, Step, StepId};
+use crate::decision::{Decision, Note, Plan, StartedStep, Step, StepId};
 use crate::operator_settings::wait_for_operator_object;
 use crate::procedure::{OperationSummary, PreflightQuery, Procedure};
 use crate::rolling::recreate::{decide_around_recreation, strategy_clause};
@@ -501,6 +501,7 @@ fn decide_restart(
                 .writable_replicas
                 .plan_notes(snapshot, restart.topology),
         )
+        .map(Note::warning)
         .collect();
     Ok(refuse_if_pod_was_killed(
         snapshot,

@@ -33,7 +33,7 @@ use model::volumes::disk::DataDirState;
 use crate::decision::action::Action;
 use crate::decision::memo::Memo;
 use crate::decision::waiting::{CONVERGENCE_TIMEOUT, PlanningBlocker};
-use crate::decision::{Step, StepId};
+use crate::decision::{Note, Step, StepId};
 
 use super::memo::{ExistingVolumePolicy, ScaleProcedure, ScaleRequest};
 pub(super) use refusals::accept_loss_arguments;
@@ -44,7 +44,7 @@ use refusals::{diverged_volume_refusal, volume_ahead_refusal, volume_loss_token}
 pub struct StaleVolumePlan {
     pub steps: Vec<Step>,
     pub losses: Vec<DataLossToken>,
-    pub notes: Vec<String>,
+    pub notes: Vec<Note>,
 }
 
 /// How the data on an existing volume compares with the data of the running cluster.
@@ -415,7 +415,7 @@ pub(crate) fn plan_stale_volumes(
         return Ok(StaleVolumePlan {
             steps,
             losses,
-            notes: vec![volume_inspection_note(snapshot, scale, &claims)],
+            notes: vec![Note::data(volume_inspection_note(snapshot, scale, &claims))],
         });
     }
 
@@ -467,6 +467,7 @@ pub(crate) fn plan_stale_volumes(
                 scale.existing_volume_policy,
             )
         })
+        .map(Note::data)
         .collect();
     Ok(StaleVolumePlan {
         steps,

@@ -23,7 +23,7 @@ use model::volumes::disk::DataDirState;
 use crate::decision::action::Action;
 use crate::decision::memo::Memo;
 use crate::decision::waiting::{CONVERGENCE_TIMEOUT, PlanningBlocker};
-use crate::decision::{Step, StepId};
+use crate::decision::{Note, Step, StepId};
 
 use super::galera_volumes;
 use super::memo::{ExistingVolumePolicy, ScaleProcedure, ScaleRequest};
@@ -35,7 +35,7 @@ pub struct ReplicaVolumePlan {
     /// Replicas that continue with the data on their old volume.
     pub reused_ordinals: BTreeSet<Ordinal>,
     pub losses: Vec<DataLossToken>,
-    pub notes: Vec<String>,
+    pub notes: Vec<Note>,
 }
 
 /// Why a volume must not be reused or deleted.
@@ -223,9 +223,9 @@ pub(crate) fn plan_replica_volumes(
             .accepted_losses()
             .map(|accepted_loss| DataLossToken(accepted_loss.to_owned()))
             .collect();
-        volume_plan.notes.push(format!(
+        volume_plan.notes.push(Note::warning(format!(
             "The operation ends there if the volumes of {pods} may have transactions that a server lacks, and their loss was not accepted."
-        ));
+        )));
     }
 
     if scale.existing_volume_policy == ExistingVolumePolicy::Prune {
@@ -236,10 +236,10 @@ pub(crate) fn plan_replica_volumes(
                 .map(|claim| abortable_delete_pvc_step(claim)),
         );
     } else {
-        volume_plan.notes.push(format!(
+        volume_plan.notes.push(Note::detail(format!(
             "On its old volume, a replica fetches what was written since it stopped ({pods}). If the primary has purged these binary logs \
              (error 1236), the operation ends, and `operation abort` removes the replica again."
-        ));
+        )));
         volume_plan.reused_ordinals.extend(unchecked_ordinals);
     }
 

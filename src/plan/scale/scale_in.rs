@@ -18,7 +18,7 @@ use crate::can_stop::ToleratedLoad;
 use crate::checks::gates::reasons_against_removal;
 use crate::decision::memo::Memo;
 use crate::decision::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
-use crate::decision::{Decision, Step, StepId};
+use crate::decision::{Decision, Note, Step, StepId};
 
 use super::health::{ensure_members_healthy, member_count_with_replicas, members_with_range};
 use super::memo::ScaleProcedure;
@@ -155,7 +155,7 @@ fn scale_in_notes(
     memo: &Memo,
     scale: &ScaleProcedure,
     current: OrdinalRange,
-) -> Vec<String> {
+) -> Vec<Note> {
     let name = &snapshot.target.name;
     let removed: BTreeSet<Ordinal> = members_to_remove(scale, current).collect();
     let remaining_count = member_count_with_replicas(snapshot, scale.desired_replicas);
@@ -176,32 +176,38 @@ fn scale_in_notes(
         notes.extend(
             quorum
                 .filter(|_| remaining_count == 1)
-                .and_then(|quorum| graceful_shutdown_warning(snapshot, current, &quorum)),
+                .and_then(|quorum| graceful_shutdown_warning(snapshot, current, &quorum))
+                .map(Note::warning),
         );
     } else if remaining_count == 1 {
-        notes.push("The remaining server is then the only copy, and a new replica has no other replica to copy from.".to_owned());
+        notes.push(Note::warning("The remaining server is then the only copy, and a new replica has no other replica to copy from."));
     }
 
     let pods = snapshot.pod_list(removed.iter().copied());
     let is_recorded = removed.is_subset(&memo.replicas_without_own_data);
-    notes.push(match why_volumes_cannot_be_compared(snapshot, scale).filter(|_| !is_recorded) {
-        Some(why) => incomparable_volumes_note(snapshot, current, &removed, &why),
-        None if scale.state_uuid.is_some() => {
-            format!("The volumes of {pods} stay. `kubectl mariadb pvc prune {name}` deletes those that are no longer needed.")
+    notes.push(Note::data(format!(
+        "No row is lost. The volumes of {pods} stay."
+    )));
+    match why_volumes_cannot_be_compared(snapshot, scale).filter(|_| !is_recorded) {
+        Some(why) => notes.push(Note::undo(incomparable_volumes_note(
+            snapshot, current, &removed, &why,
+        ))),
+        None => {
+            let condition = match scale.state_uuid {
+                Some(_) => "",
+                None => ", as long as the primary has all binary logs since then",
+            };
+            let replicas = current.replicas;
+            notes.push(Note::undo(format!(
+                "`kubectl mariadb scale {name} --replicas {replicas} --reuse-pvcs`{condition}"
+            )));
         }
-        None => format!(
-            "The volumes of {pods} stay. `kubectl mariadb scale {name} --replicas {replicas} --reuse-pvcs` adds these replicas again, as \
-             long as the primary has all binary logs since then. `kubectl mariadb pvc prune {name}` deletes volumes that are no longer \
-             needed.",
-            replicas = current.replicas
-        ),
-    });
+    }
 
     if memo.was_pvc_retention_delete {
         notes.push(
-            "whenScaled is Delete. During this operation and its abort it is Retain, so that the volumes stay. Then it is Delete again: \
-             Kubernetes will delete the volumes of pods that are removed later."
-                .to_owned(),
+            Note::detail("whenScaled is Delete. During this operation and its abort it is Retain, so that the volumes stay. Then it is Delete again: \
+             Kubernetes will delete the volumes of pods that are removed later."),
         );
     }
 
@@ -236,7 +242,6 @@ fn incomparable_volumes_note(
         .iter()
         .flat_map(|ordinal| set.claim_names(*ordinal))
         .collect();
-    let pods = snapshot.pod_list(removed.iter().copied());
     let claims = claims.join(" ");
     let delete_hint = if claims.is_empty() {
         String::new()
@@ -245,7 +250,7 @@ fn incomparable_volumes_note(
     };
 
     let fact = format!(
-        "The volumes of {pods} stay. Their contents cannot be checked afterwards ({why}), so this plugin will neither start replicas on \
+        "The volumes cannot be checked afterwards ({why}), so this plugin will neither start replicas on \
          them nor delete them."
     );
     if mariadb_object(snapshot).is_some() {

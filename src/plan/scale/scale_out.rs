@@ -12,7 +12,7 @@ use model::names::Ordinal;
 use crate::checks::gates::why_pod_would_not_be_recreated;
 use crate::decision::memo::Memo;
 use crate::decision::waiting::{CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, wait_decision};
-use crate::decision::{Decision, Plan, Step, StepId};
+use crate::decision::{Decision, Note, Plan, Step, StepId};
 
 use super::galera_volumes::{self, StaleVolumePlan};
 use super::health::{ensure_members_healthy, member_count_with_replicas, members_with_range};
@@ -163,9 +163,9 @@ fn scale_out_notes(
     memo: &Memo,
     scale: &ScaleProcedure,
     current: OrdinalRange,
-) -> Vec<String> {
-    let mut notes: Vec<String> = sst_note(snapshot, scale, current).into_iter().collect();
-    notes.extend(probes::probe_timeout_warning(snapshot));
+) -> Vec<Note> {
+    let mut notes: Vec<Note> = sst_note(snapshot, scale, current).into_iter().collect();
+    notes.extend(probes::probe_timeout_warning(snapshot).map(Note::warning));
 
     let groups = GaleraComponents::from_snapshot(snapshot);
     let quorum = groups
@@ -183,17 +183,19 @@ fn scale_out_notes(
         quorum_after.as_ref(),
     ));
 
-    notes.push("If a new pod cannot be scheduled in time, replicas is set back.".to_owned());
+    notes.push(Note::detail(
+        "If a new pod cannot be scheduled in time, replicas is set back.",
+    ));
     if memo.was_pvc_retention_delete {
         notes.push(
-            "whenScaled is Delete. During this operation it is Retain, so that `operation abort` deletes no volume.".to_owned(),
+            Note::detail("whenScaled is Delete. During this operation it is Retain, so that `operation abort` deletes no volume."),
         );
     }
     notes
 }
 
 /// A note on the new members that need an SST, and on what that means for the donor.
-fn sst_note(snapshot: &Snapshot, scale: &ScaleProcedure, current: OrdinalRange) -> Option<String> {
+fn sst_note(snapshot: &Snapshot, scale: &ScaleProcedure, current: OrdinalRange) -> Option<Note> {
     let first = members_with_range(snapshot, current).next()?;
     let method =
         galera_state_of(snapshot, first).map_or("rsync", |galera| galera.sst_method.as_str());
@@ -220,10 +222,10 @@ fn sst_note(snapshot: &Snapshot, scale: &ScaleProcedure, current: OrdinalRange) 
         .collect();
 
     (!without_volume.is_empty()).then(|| {
-        format!(
+        Note::warning_if(!donor_impact.is_empty(), format!(
             "{} {} an SST ({method}{size}).{donor_impact} Until a new member is Synced, it has a vote but no data.",
             snapshot.pod_list( without_volume.iter().copied()),
             if without_volume.len() == 1 { "receives" } else { "receive" },
-        )
+        ))
     })
 }

@@ -24,7 +24,7 @@ use crate::checks::expected_topology::{
 use crate::checks::writable_replicas::demotion_step;
 use crate::decision::action::Action;
 use crate::decision::memo::Memo;
-use crate::decision::{Decision, Plan, Step, StepId};
+use crate::decision::{Decision, Note, Plan, Step, StepId};
 
 use super::memo::{ExistingVolumePolicy, ReplicaSeeding, ScaleProcedure, ScaleRequest};
 use super::replica_volumes::{self, ReplicaVolumePlan};
@@ -358,19 +358,19 @@ fn seeding_notes(
     memo: &Memo,
     seeding: &ReplicaSeeding,
     used_donor: Option<Ordinal>,
-) -> Vec<String> {
+) -> Vec<Note> {
     let mut notes = Vec::new();
     if let Some(donor) = used_donor {
         let data_bytes = member_datadir_state(snapshot, donor).and_then(|disk| disk.data_bytes);
         let size = data_bytes.map_or_else(String::new, |data_bytes| {
             format!(", up to {} MiB", data_bytes >> 20)
         });
-        notes.push(format!(
+        notes.push(Note::detail(format!(
             "The data is copied from {}{size}. That server stays in service.{} The password of the \
              replication account goes through the API server.",
             snapshot.pod_name(donor),
             MemberTrafficEncryption::from_snapshot(snapshot).copy_warning()
-        ));
+        )));
     }
 
     if seeding
@@ -379,11 +379,11 @@ fn seeding_notes(
         .and_then(|primary| responding_server(snapshot, primary))
         .is_some_and(|primary| primary.read_only)
     {
-        notes.push("The primary is read-only, and stays so.".to_owned());
+        notes.push(Note::detail("The primary is read-only, and stays so."));
     }
     if memo.was_pvc_retention_delete {
         notes.push(
-            "whenScaled is Delete. During this operation it is Retain, so that `operation abort` deletes no volume.".to_owned(),
+            Note::detail("whenScaled is Delete. During this operation it is Retain, so that `operation abort` deletes no volume."),
         );
     }
 

@@ -10,7 +10,7 @@ use model::names::Ordinal;
 
 use crate::decision::action::Action;
 use crate::decision::memo::Memo;
-use crate::decision::{Step, StepId};
+use crate::decision::{Note, Step, StepId};
 
 pub(crate) fn unhealthy_cluster_refusal(
     snapshot: &Snapshot,
@@ -77,7 +77,7 @@ pub(crate) fn retain_volumes_step() -> Step {
 
 /// Returns a note on how many members can fail at once without loss of quorum. The note also says
 /// if an odd number of members would tolerate as many failures.
-pub(crate) fn fault_tolerance_note(replicas: u32, quorum: Option<&Quorum>) -> Option<String> {
+pub(crate) fn fault_tolerance_note(replicas: u32, quorum: Option<&Quorum>) -> Option<Note> {
     let tolerated_failures = quorum?.tolerated_failures();
     let usual_tolerance = (replicas as usize).saturating_sub(1) / 2;
     let note = match replicas {
@@ -94,9 +94,9 @@ pub(crate) fn fault_tolerance_note(replicas: u32, quorum: Option<&Quorum>) -> Op
                 replicas - 1
             )
         }
-        _ => format!("Writes continue with any {tolerated_failures} of {replicas} members down."),
+        _ => return Some(Note::detail(format!("Writes continue with any {tolerated_failures} of {replicas} members down."))),
     };
-    Some(note)
+    Some(Note::warning(note))
 }
 
 pub(crate) fn format_member_count(count: u32) -> String {

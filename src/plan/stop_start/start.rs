@@ -31,7 +31,7 @@ use crate::checks::gates::{check_external_changes, wait_for_controller};
 use crate::decision::action::Action;
 use crate::decision::begin_decision::BeginDecision;
 use crate::decision::memo::Memo;
-use crate::decision::{Decision, StartedStep, Step, StepId};
+use crate::decision::{Decision, Note, StartedStep, Step, StepId};
 use crate::galera::start::{changed_image_refusal, missing_stop_record_refusal};
 use crate::operator_settings::revert_operator_settings_steps;
 use crate::procedure::stop_all::wait_until_stopped;
@@ -144,24 +144,26 @@ impl StartServers {
         })
     }
 
-    fn plan_notes(&self, snapshot: &Snapshot) -> Vec<String> {
+    fn plan_notes(&self, snapshot: &Snapshot) -> Vec<Note> {
         let mut notes = Vec::new();
         if self.is_size_inferred {
-            notes.push("The stop was not recorded, so one server starts for each PVC. --replicas sets another number.".to_owned());
+            notes.push(Note::warning("The stop was not recorded, so one server starts for each PVC. --replicas sets another number."));
         }
         if self.servers.members().count() > 1 {
             notes.push(match self.servers.roles.primary {
-                Some(primary) => {
-                    format!("{} will be the primary again.", snapshot.pod_name(primary))
-                }
-                None => "The server that the others replicate from will be the only writable one."
-                    .to_owned(),
+                Some(primary) => Note::detail(format!(
+                    "{} will be the primary again.",
+                    snapshot.pod_name(primary)
+                )),
+                None => Note::detail(
+                    "The server that the others replicate from will be the only writable one.",
+                ),
             });
         }
         if self.servers.members().count() > 1
             && !manager::operator_manages_replication_roles(snapshot)
         {
-            notes.push("Keep clients away from the replicas until the end: one that is configured as writable accepts writes at first, and no other server gets them.".to_owned());
+            notes.push(Note::warning("Keep clients away from the replicas until the end: one that is configured as writable accepts writes at first, and no other server gets them."));
         }
         notes
     }

@@ -25,7 +25,7 @@ use crate::decision::action_results::ActionResults;
 use crate::decision::begin_decision::BeginDecision;
 use crate::decision::memo::Memo;
 use crate::decision::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
-use crate::decision::{Decision, StartedStep, Step, StepId};
+use crate::decision::{Decision, Note, StartedStep, Step, StepId};
 use crate::operator_settings::{revert_operator_settings_steps, wait_for_operator_object};
 use crate::procedure::{OperationSummary, PreflightQuery, Procedure};
 use crate::replication::primary_move::broken_replica::start_hook_warning;
@@ -180,10 +180,7 @@ impl StopServers {
     }
 
     fn plan_notes(&self, snapshot: &Snapshot) -> Vec<String> {
-        let name = &snapshot.target.name;
-        let mut notes = vec![format!(
-            "The database is down until you run `kubectl mariadb start {name}`. Its volumes are kept."
-        )];
+        let mut notes = Vec::new();
         match self.servers.roles.primary {
             Some(primary) => notes.extend(start_hook_warning(snapshot, primary)),
             None if snapshot.desired_member_count() > 1 => notes.push(
@@ -233,7 +230,11 @@ impl Procedure for StopServers {
         let mut decision = decide_stopping(snapshot, &sets).with_steps_appended(record);
         if let Decision::Proceed(plan) = &mut decision {
             plan.steps.splice(0..0, self.block_writes_step(snapshot));
-            plan.notes = self.plan_notes(snapshot);
+            plan.notes = self
+                .plan_notes(snapshot)
+                .into_iter()
+                .map(Note::warning)
+                .collect();
         }
         Ok(decision)
     }

@@ -120,6 +120,19 @@ pub struct Upgrade {
 }
 
 impl Upgrade {
+    /// Which pods get which image, and how many keep theirs.
+    pub(crate) fn title(&self, snapshot: &Snapshot) -> String {
+        let (name, image) = (&snapshot.target.name, &self.to.image);
+        let from = (self.oldest_version()).map_or_else(String::new, |it| format!(" from {it}"));
+        let range = snapshot.target_workload().ordinal_range();
+        let held = snapshot.pod_list(range.ordinals().take(self.to.partition as usize));
+        if held.is_empty() || self.pods_to_replace.is_empty() {
+            return format!("Upgrade {name}{from} to {image}");
+        }
+        let pods = snapshot.pod_list(&self.pods_to_replace);
+        format!("Upgrade {pods}{from} to {image}, and hold back {held}")
+    }
+
     /// The upgrade from the present state of the cluster, before its first step.
     fn new(
         snapshot: &Snapshot,

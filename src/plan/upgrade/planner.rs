@@ -171,7 +171,8 @@ impl UpgradePlanner<'_> {
 
         match planner.plan_pod_replacements(steps) {
             Decision::Proceed(mut plan) => {
-                plan.notes.push(primary_move.switchover_note(self.snapshot));
+                plan.notes
+                    .extend(primary_move.switchover_notes(self.snapshot));
                 Decision::Proceed(plan)
             }
             other => other,

@@ -26,6 +26,7 @@ use diagnose::manager;
 
 use super::{Upgrade, stages, versions};
 use crate::checks::expected_topology::permanent_start_failure;
+use crate::decision::Note;
 use crate::decision::action_results::ImageTestResult;
 
 /// How long a primary may keep listing a replica whose pod is gone.
@@ -398,69 +399,59 @@ pub(crate) fn upgrade_notes(
     snapshot: &Snapshot,
     upgrade: &Upgrade,
     outdated: &[Ordinal],
-) -> Vec<String> {
+) -> Vec<Note> {
     let set = snapshot.target_workload();
     let mut notes = Vec::new();
     if outdated.is_empty() {
         return notes;
     }
 
-    if upgrade.to.partition > 0 {
-        let lowest = snapshot.pod_name(set.ordinal_range().nth(upgrade.to.partition));
-        notes.push(format!(
-            "The operation ends with {lowest}. Pods below it stay as they are until you run the command again with a lower --partition."
-        ));
-    }
-    notes.extend(stages::later_stages_note(snapshot, upgrade));
-    notes.extend(versions::other_containers_note(snapshot, upgrade));
-    notes.extend(versions::galera_protocol_note(upgrade));
-    notes.extend(versions::gtid_reset_note(snapshot, upgrade, outdated));
     let is_too_old = |ordinal: &Ordinal| upgrade_to_rejoin(snapshot, *ordinal).is_some();
-    let has_no_way_back = upgrade.raises_galera_protocol() || outdated.iter().any(is_too_old);
     let crosses_series = upgrade.changes_series() && !upgrade.is_undo;
-    if crosses_series && upgrade.image_test_result.is_none() && !has_no_way_back {
-        let keeps_older_copy =
-            upgrade.to.partition > 0 || stages::later_stages_note(snapshot, upgrade).is_some();
+    let later_stages = stages::later_stages_note(snapshot, upgrade);
+    if upgrade.raises_galera_protocol() || outdated.iter().any(is_too_old) {
+        notes.push(Note::undo(
+            "Only by a restore, once the old version cannot join any more.",
+        ));
+    } else if crosses_series {
         let condition = match upgrade.target_series() {
             Some(_) => "This is a new series.",
             None => "This may be a new series.",
         };
-        notes.push(if keeps_older_copy {
+        notes.push(Note::undo(if upgrade.to.partition > 0 || later_stages.is_some() {
             format!("{condition} `upgrade --undo` then copies the data again from a pod that was held back.")
         } else {
             format!("{condition} Once it has opened the data of the last pod, only a restore brings the old one back.")
-        });
+        }));
     }
+    if crosses_series {
+        let backup = manager::rollout::backup_status_note(snapshot);
+        notes.push(Note::data(format!("No row is lost. {backup}")));
+    }
+
+    let mut warnings = Vec::from_iter(versions::other_containers_note(snapshot, upgrade));
+    warnings.extend(versions::galera_protocol_note(upgrade));
+    warnings.extend(versions::gtid_reset_note(snapshot, upgrade, outdated));
     if crosses_series && snapshot.desired_member_count() > 1 {
-        notes.push(
-            "While versions are mixed, do not change tables: a statement that only the newer servers know fails on the others, and no \
-             client gets an error."
+        warnings.push(
+            "While versions are mixed, do not change tables: a statement that only the newer servers know fails unseen on the others."
                 .to_owned(),
         );
     }
-    if crosses_series {
-        notes.push(manager::rollout::backup_status_note(snapshot));
-    }
+    warnings.extend((upgrade.topology).operator_switchover_warning(snapshot, outdated));
+    warnings.extend(external_replicas_note(snapshot, upgrade, outdated));
+    warnings.extend((upgrade.writable_replicas).plan_notes(snapshot, upgrade.topology));
+    notes.extend(warnings.into_iter().map(Note::warning));
 
-    notes.extend(
-        upgrade
-            .topology
-            .operator_switchover_warning(snapshot, outdated),
-    );
-    notes.extend(external_replicas_note(snapshot, upgrade, outdated));
-    notes.extend(
-        upgrade
-            .writable_replicas
-            .plan_notes(snapshot, upgrade.topology),
-    );
+    notes.extend(later_stages.map(Note::detail));
     notes.extend(ist_or_sst_note(snapshot, outdated, crosses_series));
     if let Some(probe) = &set.pod_layout.liveness_probe
         && set.pod_layout.startup_probe.is_none()
     {
-        notes.push(format!(
+        notes.push(Note::detail(format!(
             "The liveness probe ends a start after {} s: an SST that takes longer never completes.",
             probe.seconds_until_kill()
-        ));
+        )));
     }
 
     notes
@@ -501,7 +492,7 @@ fn ist_or_sst_note(
     snapshot: &Snapshot,
     outdated: &[Ordinal],
     crosses_series: bool,
-) -> Option<String> {
+) -> Option<Note> {
     let groups = GaleraComponents::from_snapshot(snapshot);
     let component = groups.primary_components().next()?;
     let status = |ordinal: &Ordinal| {
@@ -533,14 +524,17 @@ fn ist_or_sst_note(
         } else {
             ""
         };
-        format!(
-            "No donor has cached write sets, so each pod may need an SST after its restart{series_clause}."
+        Note::warning_if(
+            crosses_series,
+            format!(
+                "No donor has cached write sets, so each pod may need an SST after its restart{series_clause}."
+            ),
         )
     } else {
-        format!(
+        Note::detail(format!(
             "Each pod rejoins by IST, not SST, if the writes during its restart fit into a \
              donor's gcache. That has about {fewest_cached} write sets now, and room for more \
              unless it has reached gcache.size."
-        )
+        ))
     })
 }

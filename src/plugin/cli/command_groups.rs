@@ -48,18 +48,24 @@ pub const COMMAND_GROUPS: [(&str, &[&str]); 4] = [
     ("Data Commands", &["sql", "backup", "restore", "copy"]),
 ];
 
+/// Each heading with the names of its commands.
+pub(super) fn groups_with_commands(root: &Command) -> Vec<(&'static str, Vec<&str>)> {
+    let is_ungrouped = |name: &&str| COMMAND_GROUPS.iter().all(|(_, it)| !it.contains(name));
+    let others = root
+        .get_subcommands()
+        .map(Command::get_name)
+        .filter(is_ungrouped);
+    let mut groups = Vec::from(COMMAND_GROUPS.map(|(heading, names)| (heading, names.to_vec())));
+    groups.push(("Other Commands", others.collect()));
+    groups
+}
+
 /// Makes the help of `root`, which is wrapped at `width`, list its commands in groups.
 pub(super) fn group_commands_in_help(root: Command, width: usize) -> Command {
-    let is_ungrouped = |name: &&str| COMMAND_GROUPS.iter().all(|(_, it)| !it.contains(name));
-    let others: Vec<&str> = (root.get_subcommands().map(Command::get_name))
-        .filter(is_ungrouped)
-        .collect();
-
     let mut template = StyledStr::from("{about}\n\n{usage-heading} {usage}\n\n");
-    for (heading, names) in COMMAND_GROUPS {
-        template.push_str(&render_group(&root, heading, names, width));
+    for (heading, names) in groups_with_commands(&root) {
+        template.push_str(&render_group(&root, heading, &names, width));
     }
-    template.push_str(&render_group(&root, "Other Commands", &others, width));
     let header = root.get_styles().get_header();
     template.push_str(&format!(
         "{header}Options:{header:#}\n{{options}}{{after-help}}"

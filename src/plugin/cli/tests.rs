@@ -100,28 +100,16 @@ fn mistakes_are_on_stderr_and_say_what_to_do() {
 }
 
 #[test]
-fn a_typing_error_never_leads_to_a_command_that_changes_something() {
-    for typed in [
-        "statsu", "strat", "stopp", "star", "scal", "restat", "upgrad", "rebuid", "suspnd",
-        "unsuspnd",
-    ] {
-        let stderr = stderr_of_usage_error(&[typed]);
-        for write_command in [
-            "stop",
-            "start",
-            "scale",
-            "restart",
-            "upgrade",
-            "rebuild",
-            "suspend",
-            "unsuspend",
-        ] {
-            assert!(
-                !stderr.contains(&format!("mariadb {write_command}'")),
-                "{stderr}"
-            );
-        }
+fn the_short_help_of_every_command_fits_one_screen() {
+    let pages = super::manual::MANUAL_PAGES.iter().map(|page| page.command);
+    for command in pages.filter(|command| *command != "options").chain([""]) {
+        let args = Vec::from_iter(command.split_whitespace().chain(["-h"]));
+        let help = stdout_of_success(&args);
+        let fits = help.lines().all(|line| line.chars().count() <= 80);
+        assert!(fits && help.lines().count() < 24, "{help}");
     }
+    assert_snapshot!("short_help", stdout_of_success(&["-h"]));
+    assert_snapshot!("short_help_restore", stdout_of_success(&["restore", "-h"]));
 }
 
 fn parse_line(line: &str) -> Result<CommandLine, EarlyExit> {

@@ -6,38 +6,45 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use api::connection::log::RequestLog;
 
+use super::progress::above_live_lines;
+
 /// A stream that several parts of the program write whole lines to.
 #[derive(Clone)]
-pub(super) struct SharedStream(Arc<Mutex<Box<dyn Write + Send>>>);
+pub(super) struct SharedStream {
+    stream: Arc<Mutex<Box<dyn Write + Send>>>,
+    may_have_live_lines: bool,
+}
 
 impl SharedStream {
-    pub(super) fn new(stream: Box<dyn Write + Send>) -> Self {
-        Self(Arc::new(Mutex::new(stream)))
+    pub(super) fn new(stream: Box<dyn Write + Send>, may_have_live_lines: bool) -> Self {
+        Self {
+            stream: Arc::new(Mutex::new(stream)),
+            may_have_live_lines,
+        }
     }
 
     /// Returns a logger that writes the verbose (`-v`) request log to this stream.
-    pub(super) fn request_logger(&self, level: u8, may_have_spinner: bool) -> RequestLog {
+    pub(super) fn request_logger(&self, level: u8) -> RequestLog {
         let stream = self.clone();
-        let erase = if may_have_spinner { "\r\x1b[2K" } else { "" };
         RequestLog::new(level, move |line| {
             // If stderr is closed, the failure cannot be reported.
-            let _ = stream
-                .clone()
-                .write_all(format!("{erase}{line}\n").as_bytes());
+            let _ = stream.clone().write_all(format!("{line}\n").as_bytes());
         })
     }
 }
 
 impl Write for SharedStream {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .write(bytes)
+        let mut stream = self.stream.lock().unwrap_or_else(PoisonError::into_inner);
+        if self.may_have_live_lines {
+            above_live_lines(|| stream.write(bytes))
+        } else {
+            stream.write(bytes)
+        }
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.0
+        self.stream
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
             .flush()

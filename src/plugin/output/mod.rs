@@ -1,6 +1,7 @@
 //! The only place that writes to the terminal, and the screens that several verbs share.
 
 pub mod age;
+mod checklist;
 pub mod command_line;
 pub mod crash;
 pub mod errant;
@@ -28,6 +29,7 @@ use api::connection::log::RequestLog;
 use api::process::{Clock, Process, Terminal};
 use model::failure::{Exit, Failure};
 
+use self::checklist::{Checklist, Symbols};
 use self::command_line::InheritedFlags;
 use self::live::LiveScreen;
 use self::log::SharedStream;
@@ -85,6 +87,8 @@ pub struct Printer {
     has_stdout_colour: bool,
     has_stderr_colour: bool,
     live_screen: LiveScreen,
+    checklist: Option<Checklist>,
+    symbols: &'static Symbols,
     clock: Clock,
     connection_flags: InheritedFlags,
 }
@@ -102,8 +106,18 @@ impl Printer {
     pub fn new(process: &mut Process, options: OutputArgs) -> Self {
         let uses_colour =
             |is_terminal| style::should_use_colour(options.color, &process.env, is_terminal);
+        let locale = ["LC_ALL", "LC_CTYPE", "LANG"]
+            .iter()
+            .find_map(|name| process.env.get(*name).filter(|value| !value.is_empty()));
+        let has_unicode = locale.is_some_and(|locale| locale.to_lowercase().contains("utf"));
         Self {
             options,
+            checklist: None,
+            symbols: if has_unicode {
+                &checklist::UNICODE
+            } else {
+                &checklist::ASCII
+            },
             terminal: process.terminal,
             can_move_cursor: process.env.get("TERM").is_none_or(|term| term != "dumb"),
             live_screen: LiveScreen::default(),
@@ -112,7 +126,10 @@ impl Printer {
             has_stdout_colour: uses_colour(process.terminal.stdout_is),
             has_stderr_colour: uses_colour(process.terminal.stderr_is),
             stdout: std::mem::replace(&mut process.stdout, Box::new(io::sink())),
-            stderr: SharedStream::new(std::mem::replace(&mut process.stderr, Box::new(io::sink()))),
+            stderr: SharedStream::new(
+                std::mem::replace(&mut process.stderr, Box::new(io::sink())),
+                process.terminal.own && process.terminal.stderr_is,
+            ),
         }
     }
 
@@ -129,9 +146,8 @@ impl Printer {
 
     /// Returns a logger that writes the verbose (`-v`) request log to stderr.
     #[must_use]
-    pub fn request_logger(&self, level: u8, terminal: Terminal) -> RequestLog {
-        self.stderr
-            .request_logger(level, terminal.own && terminal.stderr_is)
+    pub fn request_logger(&self, level: u8) -> RequestLog {
+        self.stderr.request_logger(level)
     }
 
     /// Prints the result of a command, and returns its exit code. A closed pipe is not a failure,
@@ -271,12 +287,45 @@ impl Printer {
     /// Prints a progress event of an operation on stderr. If stderr is a file or a pipe, the event
     /// is kept to a single line. With `-o jsonl`, the event is also written to stdout.
     pub fn print_operation_progress(&mut self, event: &operation::ProgressEvent) {
-        if self.is_stderr_redirected() {
+        if let Some(checklist) = self.checklist.as_mut().filter(|_| !event.is_lasting()) {
+            if let Some(line) = checklist.update(event) {
+                self.print_part_to_stderr(&line);
+            }
+        } else if self.is_stderr_redirected() {
             self.print_progress(&event.log_line());
         } else {
             self.print_to_stderr(|out| event.render_for_terminal(out));
         }
         self.print_if_jsonl(event);
+    }
+
+    /// Shows the further progress as a checklist, if the terminal and the output format allow it.
+    pub fn begin_checklist(&mut self, phases: &[operation::PlannedPhase]) {
+        let is_live = self.terminal.own && self.terminal.stderr_is && self.can_move_cursor;
+        if is_live
+            && !matches!(
+                self.options.format,
+                OutputFormat::Wide | OutputFormat::Jsonl
+            )
+        {
+            self.checklist = Some(Checklist::new(phases, self.symbols, self.has_stderr_colour));
+        }
+    }
+
+    #[must_use]
+    pub const fn has_checklist(&self) -> bool {
+        self.checklist.is_some()
+    }
+
+    /// Takes the checklist off the screen until the next event.
+    fn hide_checklist(&mut self) {
+        self.checklist.iter_mut().for_each(Checklist::hide);
+    }
+
+    pub fn end_checklist(&mut self, is_done: bool) {
+        if let Some(line) = self.checklist.take().and_then(|it| it.end(is_done)) {
+            self.print_part_to_stderr(&(line + "\n"));
+        }
     }
 
     /// Whether stderr is redirected to a file or a pipe. Progress lines then get a timestamp,
@@ -377,6 +426,7 @@ impl Printer {
     }
 
     fn write_final_output(&mut self, text: &str, exit: Exit) -> Exit {
+        self.end_checklist(exit == Exit::Ok);
         self.end_live_screen();
 
         match self
@@ -396,6 +446,7 @@ impl Printer {
     }
 
     fn write_failure_to_stderr(&mut self, failure: &Failure) {
+        self.end_checklist(false);
         self.end_live_screen();
 
         let word = |label: TextStyle, word| label.paint(word, self.has_stderr_colour);

@@ -1,9 +1,10 @@
 //! A line that shows what the command waits for, on stderr and only on a terminal.
 
 use std::cell::{Cell, RefCell};
+use std::sync::LazyLock;
 use std::time::Duration;
 
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 
 use api::process::Terminal;
 
@@ -28,7 +29,7 @@ pub struct WaitIndicator {
     terminal: Terminal,
     message: &'static str,
     is_hidden: Cell<bool>,
-    spinner: RefCell<Option<SpinnerLine>>,
+    spinner: RefCell<Option<LiveLines>>,
 }
 
 impl WaitIndicator {
@@ -51,7 +52,9 @@ impl WaitIndicator {
             loop {
                 tokio::time::sleep(SPINNER_DELAY).await;
                 if !self.is_hidden.get() && self.spinner.borrow().is_none() {
-                    *self.spinner.borrow_mut() = Some(SpinnerLine::start(self.message));
+                    let template = format!("{{spinner}} {} ({{elapsed}})", self.message);
+                    let style = ProgressStyle::with_template(&template).ok();
+                    *self.spinner.borrow_mut() = Some(LiveLines::start(style));
                 }
             }
         };
@@ -77,23 +80,29 @@ impl WaitIndicator {
     }
 }
 
-/// A spinner with the elapsed time; removed when it is dropped.
-struct SpinnerLine(ProgressBar);
+/// All lines that are redrawn in place. They stay at the bottom of stderr.
+static LIVE_AREA: LazyLock<MultiProgress> = LazyLock::new(MultiProgress::new);
 
-impl SpinnerLine {
-    fn start(message: &'static str) -> Self {
-        // Draws to stderr.
-        let bar = ProgressBar::new_spinner().with_message(message);
-        if let Ok(style) = ProgressStyle::with_template("{spinner} {msg} ({elapsed})") {
-            bar.set_style(style);
-        }
+/// Runs `write` while the live lines are off the screen.
+pub(super) fn above_live_lines<T>(write: impl FnOnce() -> T) -> T {
+    LIVE_AREA.suspend(write)
+}
+
+/// Lines that are redrawn until this is dropped.
+pub(super) struct LiveLines(ProgressBar);
+
+impl LiveLines {
+    pub fn start(style: Option<ProgressStyle>) -> Self {
+        let style = style.unwrap_or_else(ProgressStyle::default_spinner);
+        let bar = LIVE_AREA.add(ProgressBar::new_spinner().with_style(style));
         bar.enable_steady_tick(Duration::from_millis(100));
         Self(bar)
     }
 }
 
-impl Drop for SpinnerLine {
+impl Drop for LiveLines {
     fn drop(&mut self) {
         self.0.finish_and_clear();
+        LIVE_AREA.remove(&self.0);
     }
 }

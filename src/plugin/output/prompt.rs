@@ -3,16 +3,18 @@
 #[cfg(test)]
 mod tests;
 
-use std::io;
 use std::io::{BufRead as _, BufReader, Read};
+use std::{fmt, io};
 
 use dialoguer::console::Term;
-use dialoguer::{Confirm, Input, Select};
+use dialoguer::theme::Theme;
+use dialoguer::{Input, Select};
 use tokio::sync::oneshot;
 
 use api::process::{Process, Terminal, keys};
 
 use super::Printer;
+use super::operation::PlanOutput;
 
 /// Asks for a password without echoing it. Uses the terminal directly, not the streams of the
 /// process.
@@ -87,32 +89,8 @@ impl Prompter {
 
     /// Asks a yes/no question. The default is no.
     pub async fn confirm(&mut self, question: &str, printer: &mut Printer) -> Confirmation {
-        let is_yes = match self.0 {
-            AnswerSource::NoTerminal => return Confirmation::NoTerminal,
-            AnswerSource::InputStream(_) => {
-                printer.print_part_to_stderr(&format!("{question} [y/N] "));
-                self.read_answer()
-                    .await
-                    .map(|line| ["y", "yes"].contains(&line.trim().to_ascii_lowercase().as_str()))
-            }
-            AnswerSource::Terminal => {
-                let question = question.to_owned();
-                let confirm_prompt = |question| {
-                    Confirm::new()
-                        .with_prompt(question)
-                        .default(false)
-                        .wait_for_newline(true)
-                };
-                run_terminal_prompt(move || confirm_prompt(question).interact_on(&Term::stderr()))
-                    .await
-            }
-        };
-
-        if is_yes == Some(true) {
-            Confirmation::Yes
-        } else {
-            Confirmation::No
-        }
+        let answer = self.ask(&format!("{question} [y/N]"), printer).await;
+        judge_answer(answer, None)
     }
 
     /// Asks the user to confirm that data will be lost or replaced. The user must type `name`, so
@@ -123,29 +101,57 @@ impl Prompter {
         name: &str,
         printer: &mut Printer,
     ) -> Confirmation {
-        let question = format!("{question} Type {name} to confirm");
-        let typed = match self.0 {
-            AnswerSource::NoTerminal => return Confirmation::NoTerminal,
+        let answer = self
+            .ask(&format!("{question} Type {name} to confirm:"), printer)
+            .await;
+        judge_answer(answer, Some(name))
+    }
+
+    /// Asks about a plan that is on screen, and shows all of it on request. `name` is as in
+    /// [`Self::confirm_loss`].
+    pub async fn confirm_plan(
+        &mut self,
+        (plan, first_number): (&PlanOutput, usize),
+        (question, name): (&str, Option<&str>),
+        printer: &mut Printer,
+    ) -> Confirmation {
+        let prompt = match name {
+            Some(name) => format!("{question} Type d for details, or {name} to confirm:"),
+            None => format!("{question} [y/N, d for details]"),
+        };
+        loop {
+            let answer = self.ask(&prompt, printer).await;
+            if name == Some("d") || !matches!(answer.as_deref(), Some("d" | "D" | "?")) {
+                return judge_answer(answer, name);
+            }
+            printer.print_to_stderr(|out| {
+                out.end_line();
+                plan.render_in_full(first_number, out);
+            });
+        }
+    }
+
+    /// The answer, which is empty at the end of the input. `None` without a terminal.
+    async fn ask(&mut self, prompt: &str, printer: &mut Printer) -> Option<String> {
+        printer.hide_checklist();
+        let answer = match self.0 {
+            AnswerSource::NoTerminal => return None,
             AnswerSource::InputStream(_) => {
-                printer.print_part_to_stderr(&format!("{question}: "));
+                printer.print_part_to_stderr(&format!("{prompt} "));
                 self.read_answer().await
             }
             AnswerSource::Terminal => {
+                let prompt = prompt.to_owned();
                 run_terminal_prompt(move || {
-                    Input::<String>::new()
-                        .with_prompt(question)
+                    Input::<String>::with_theme(&PlainPrompt)
+                        .with_prompt(prompt)
                         .allow_empty(true)
                         .interact_on(&Term::stderr())
                 })
                 .await
             }
         };
-
-        if typed.is_some_and(|typed| typed.trim() == name) {
-            Confirmation::Yes
-        } else {
-            Confirmation::No
-        }
+        Some(answer.unwrap_or_default().trim().to_owned())
     }
 
     /// Reads a line in a separate thread, so that Ctrl-C still works.
@@ -169,6 +175,41 @@ impl Prompter {
         let (line, stdin) = receiver.await.ok()?;
         self.0 = AnswerSource::InputStream(stdin);
         line.ok()
+    }
+}
+
+fn judge_answer(answer: Option<String>, name: Option<&str>) -> Confirmation {
+    let is_yes = |answer: &str| match name {
+        Some(name) => answer == name,
+        None => ["y", "yes"].contains(&answer.to_ascii_lowercase().as_str()),
+    };
+    match answer {
+        None => Confirmation::NoTerminal,
+        Some(answer) if is_yes(&answer) => Confirmation::Yes,
+        Some(_) => Confirmation::No,
+    }
+}
+
+/// Adds no colon to a prompt.
+struct PlainPrompt;
+
+impl Theme for PlainPrompt {
+    fn format_input_prompt(
+        &self,
+        out: &mut dyn fmt::Write,
+        prompt: &str,
+        _: Option<&str>,
+    ) -> fmt::Result {
+        write!(out, "{prompt} ")
+    }
+
+    fn format_input_prompt_selection(
+        &self,
+        out: &mut dyn fmt::Write,
+        prompt: &str,
+        answer: &str,
+    ) -> fmt::Result {
+        write!(out, "{prompt} {answer}")
     }
 }
 

@@ -43,12 +43,14 @@ use crate::flags::manual::ManualPage;
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum Verb {
+    #[command(alias = "health")]
     Status(status::args::StatusArgs),
     Doctor(doctor::args::DoctorArgs),
     Wait(wait::args::WaitArgs),
     CanStop(can_stop::args::CanStopArgs),
     Top(top::args::TopArgs),
     Kill(kill::args::KillArgs),
+    #[command(alias = "log")]
     Logs(logs::args::LogsArgs),
     Sql(sql::args::SqlArgs),
     Galera(galera::args::GaleraArgs),
@@ -63,13 +65,16 @@ pub enum Verb {
     Scale(scale::ScaleArgs),
     Rebuild(rebuild::RebuildArgs),
     Repair(repair::args::RepairArgs),
+    #[command(alias = "backups")]
     Backup(backup::args::BackupArgs),
     Restore(restore::args::RestoreArgs),
     Copy(copy::args::CopyArgs),
     VerifyData(verify_data::args::VerifyDataArgs),
     Password(password::args::PasswordArgs),
+    #[command(alias = "pvcs")]
     Pvc(pvc::args::PvcArgs),
     Binlog(binlog::args::BinlogArgs),
+    #[command(alias = "operations")]
     Operation(operation::args::OperationArgs),
     Report(report::args::ReportArgs),
     Explain(explain::args::ExplainArgs),

@@ -13,7 +13,7 @@ use model::cluster::member_lookup::creator_of_pods;
 use model::kubernetes::{Pod, PodManagement, UpdateStrategy, Workload};
 use model::names::Ordinal;
 
-use crate::finding::Finding;
+use crate::finding::{Finding, NextCommand};
 use crate::rules::kubernetes as rule;
 
 use crate::evidence::exit::ServerAvailability;
@@ -300,6 +300,9 @@ fn check_rollout_state(context: &VerdictContext, set: &Workload) -> Option<Findi
 
     let mut finding =
         Finding::new(rule, summary).with_evidence("status.updateRevision", &set.update_revision);
+    let has_older_image = outdated.iter().any(|(_, pod)| {
+        (pod.containers.iter()).all(|container| container.image != set.pod_layout.image)
+    });
     for (_, pod) in outdated {
         finding = finding.with_evidence(
             format!("revision of pod/{}", pod.name),
@@ -308,6 +311,8 @@ fn check_rollout_state(context: &VerdictContext, set: &Workload) -> Option<Findi
     }
 
     let finding = if rule == &rule::PARTITION_PAUSED {
+        let undo = NextCommand::plugin(&format!("upgrade {} --undo", set.name));
+        finding.alternatives.extend(has_older_image.then_some(undo));
         finding.suggest_plugin_command(&format!("upgrade {}", set.name))
     } else {
         finding

@@ -15,7 +15,7 @@ use model::names::Ordinal;
 
 use crate::decision::action::Action;
 use crate::decision::memo::Memo;
-use crate::decision::{Decision, Plan, Step, StepId};
+use crate::decision::{Decision, Note, Plan, Step, StepId};
 use crate::galera::bootstrap_sequence::{bootstrap_sequence_steps, cleanup_steps};
 use crate::galera::chosen_bootstrap_node::{data_loss_refusal, validate_bootstrap_choice};
 use crate::galera::outside_members::ExternalMembersComparison;
@@ -79,16 +79,10 @@ pub(super) fn plan_bootstrap_of_chosen_member(
             Err(refusal) => return Decision::Refuse(refusal),
         };
 
-    let description = (
-        format!(
-            "use {} as the bootstrap node",
-            snapshot.pod_name(choice.ordinal)
-        ),
-        format!(
-            ": you chose it, and {}",
-            describe_positions(snapshot, choice.ordinal, &election)
-        ),
-    );
+    let positions = describe_positions(snapshot, choice.ordinal, &election);
+    let mut notes = vec![Note::data(format!("{positions}."))];
+    notes.extend(outside.iter().flat_map(ExternalMembersComparison::notes));
+    let description = format!("use {} as the bootstrap node", choice.ordinal.name());
     let mut steps = vec![record_election_step(bootstrap_node, description)];
     steps.extend(steps_after_election(
         snapshot,
@@ -101,10 +95,7 @@ pub(super) fn plan_bootstrap_of_chosen_member(
     Decision::Proceed(Plan {
         steps,
         possible_data_losses: loss.into_iter().collect(),
-        notes: outside
-            .as_ref()
-            .map(ExternalMembersComparison::notes)
-            .unwrap_or_default(),
+        notes,
         ..Plan::default()
     })
 }
@@ -158,7 +149,7 @@ pub(super) fn plan_bootstrap_of_elected_member(
 
     // The evidence is shown before anything is started (safety A10).
     let summary = format!("use {} as the bootstrap node", snapshot.pod_name(ordinal));
-    let mut evidence = format!(": {}", describe_positions(snapshot, ordinal, &election));
+    let mut evidence = describe_positions(snapshot, ordinal, &election);
     for (member, seqno) in &outside.assessment.seqnos_of_members_behind {
         evidence += &format!("; {member} is at {seqno}");
     }
@@ -170,7 +161,7 @@ pub(super) fn plan_bootstrap_of_elected_member(
         ordinal,
         state_uuid: position.uuid,
     };
-    let mut steps = vec![record_election_step(bootstrap_node, (summary, evidence))];
+    let mut steps = vec![record_election_step(bootstrap_node, summary)];
     steps.extend(steps_after_election(
         snapshot,
         memo,
@@ -181,11 +172,11 @@ pub(super) fn plan_bootstrap_of_elected_member(
     ));
 
     let mut notes = outside.notes();
-    notes.push(
+    notes.push(Note::data(evidence + "."));
+    notes.push(Note::warning(
         "If innodb_flush_log_at_trx_commit was not 1, a server that was killed may lack up to one \
-         second of the transactions that it acknowledged. No file shows that."
-            .to_owned(),
-    );
+         second of the transactions that it acknowledged. No file shows that.",
+    ));
     Ok(Decision::take_with_notes(steps, notes))
 }
 
@@ -214,7 +205,7 @@ fn losses_of_isolated_members(
     isolated.filter_map(loss_of).collect()
 }
 
-fn record_election_step(bootstrap_node: BootstrapNode, description: (String, String)) -> Step {
+fn record_election_step(bootstrap_node: BootstrapNode, description: String) -> Step {
     let id = StepId::Elect(bootstrap_node.ordinal);
     Step::new(
         id,
@@ -419,7 +410,8 @@ fn describe_positions(snapshot: &Snapshot, bootstrap_node: Ordinal, election: &E
     };
 
     format!(
-        "it is {} of {state_uuid}{others}",
+        "{} is {} of {state_uuid}{others}",
+        bootstrap_node.name(),
         describe_position(elected)
     )
 }

@@ -5,7 +5,7 @@ use crate::checks::gates::should_delete_pod;
 use crate::decision::action::Action;
 use crate::decision::memo::{Memo, VolumeReadResults};
 use crate::decision::waiting::{wait_decision, wait_for_shutdown};
-use crate::decision::{Decision, Step, StepId};
+use crate::decision::{Decision, Note, Step, StepId};
 use crate::galera::chosen_bootstrap_node::accepts_loss_of_unreadable_data;
 use crate::galera::progress::{BootstrapProgress, RecoveryProgress};
 use crate::galera::recovery_obstacles::refuse_unsafe_recovery;
@@ -64,19 +64,21 @@ pub(super) fn decide_before_election(
     }
 
     let mut notes = Vec::from_iter(progress.volume_passwords.are_needed.then(|| {
-        "Before the bootstrap, the data gets the passwords that the pods declare.".to_owned()
+        Note::warning("Before the bootstrap, the data gets the passwords that the pods declare.")
     }));
     if current_range.replicas > 0 {
         match choose_strategy_with(snapshot, replaces_uuid) {
             RecoveryStrategy::Bootstrap { running_members } => {
-                notes.extend(note_on_stopping_running_members(snapshot, &running_members));
+                let note = note_on_stopping_running_members(snapshot, &running_members);
+                notes.extend(note.map(Note::warning));
             }
             RecoveryStrategy::Wait {
                 bootstrap_after_timeout: Some(running_members),
                 timeout,
                 ..
             } if has_waited_for_quorum(snapshot, &progress.recovery, timeout) => {
-                notes.extend(note_on_stopping_running_members(snapshot, &running_members));
+                let note = note_on_stopping_running_members(snapshot, &running_members);
+                notes.extend(note.map(Note::warning));
             }
             // Allow twice the time that the members get to find each other, so that the recovery
             // continues after that time instead of timing out.
@@ -127,19 +129,11 @@ pub(super) fn decide_before_election(
         &progress.recovery,
     ));
     if !steps.is_empty() {
-        let name = &snapshot.target.name;
-        notes.push(match &progress.recovery.bootstrap_choice {
-            _ if replaces_uuid => super::keep_one::STOP_NOTE.to_owned(),
-            None => format!(
-                "Then the command shows which member of {name} it would bootstrap, and asks again. Until then \
-                 `kubectl mariadb operation abort {name}` restores the previous state."
-            ),
-            Some(choice) => format!(
-                "Then the command shows what is lost if {} is bootstrapped, and asks again. Until then \
-                 `kubectl mariadb operation abort {name}` restores the previous state.",
-                snapshot.pod_name(choice.ordinal)
-            ),
-        });
+        if replaces_uuid {
+            notes.push(Note::undo(
+                "Once the members have stopped, an abort may leave them down.",
+            ));
+        }
         return Ok(Decision::take_with_notes(steps, notes));
     }
 

@@ -35,10 +35,6 @@ use crate::galera::chosen_bootstrap_node::{RecoveryRequest, bootstrap_command_li
 use crate::galera::progress::BootstrapChoice;
 use crate::operator_settings::is_operator_recovering;
 
-pub(super) const STOP_NOTE: &str = "Clients that can write now are interrupted until one member is \
-    bootstrapped; the others then take an SST from it. The command asks again before that. Once the \
-    members have stopped, an abort may leave them down.";
-
 /// The loss of all that only other members than `kept` have, in a cluster with a zero UUID.
 fn loss_token(kept: Ordinal) -> DataLossToken {
     DataLossToken(format!("all-but-{}:zero-uuid", kept.name()))

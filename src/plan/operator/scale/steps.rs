@@ -11,7 +11,7 @@ use model::operator::MariaDbObject;
 
 use super::{OperatorScale, checks};
 use crate::decision::action::Action;
-use crate::decision::{Decision, Step, StepId, StepText};
+use crate::decision::{Decision, Note, Step, StepId, StepText};
 
 pub(super) fn plan_operator_scale_out(
     snapshot: &Snapshot,
@@ -132,7 +132,7 @@ pub(super) fn operator_scale_out_notes(
     view: &MariaDbObject,
     scale: &OperatorScale,
     current: OrdinalRange,
-) -> Vec<String> {
+) -> Vec<Note> {
     let name = &snapshot.target.name;
     let temporary = scale_out_backup_name(view);
     let new_pods = snapshot.pod_list(
@@ -148,15 +148,15 @@ pub(super) fn operator_scale_out_notes(
         .unwrap_or_default();
 
     vec![
-        format!(
+        Note::detail(format!(
             "For each new replica, mariadb-operator takes a physical backup of a replica (PhysicalBackup {temporary}, template {template}) \
              and restores it into the new volume. The PVC {temporary} that it leaves is deleted: it could keep the next backup from \
              being scheduled."
-        ),
-        format!(
+        )),
+        Note::detail(format!(
             "`operation abort` cancels what is not complete, and removes {new_pods} again. The volumes stay, and mariadb-operator adds no \
              replica there until you delete them (`kubectl mariadb pvc prune {name}`)."
-        ),
+        )),
     ]
 }
 
@@ -164,23 +164,24 @@ pub(super) fn operator_scale_in_notes(
     snapshot: &Snapshot,
     scale: &OperatorScale,
     current: OrdinalRange,
-) -> Vec<String> {
+) -> Vec<Note> {
     let name = &snapshot.target.name;
     let removed = snapshot.pod_list(current.ordinals().skip(scale.desired_replicas as usize));
     let volumes = if snapshot.target_workload().deletes_claims_when_scaled {
-        format!(
+        Note::data(format!(
             "whenScaled is Delete: Kubernetes deletes the volumes of {removed} with their pods."
-        )
+        ))
     } else {
-        format!(
+        Note::data(format!(
             "The volumes of {removed} stay, and mariadb-operator adds no replica there until you delete them (`kubectl mariadb pvc prune \
              {name}`)."
-        )
+        ))
     };
 
     vec![
         volumes,
-        "`operation abort` does not bring back a removed replica: it returns only as a new one."
-            .to_owned(),
+        Note::undo(
+            "`operation abort` does not bring back a removed replica: it returns only as a new one.",
+        ),
     ]
 }

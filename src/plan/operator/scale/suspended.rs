@@ -25,7 +25,7 @@ use crate::decision::action::Action;
 use crate::decision::begin_decision::BeginDecision;
 use crate::decision::memo::Memo;
 use crate::decision::waiting::{CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, wait_decision};
-use crate::decision::{Decision, Plan, Step, StepId};
+use crate::decision::{Decision, Note, Plan, Step, StepId};
 use crate::operator_settings::{self, OPERATOR_SUSPEND_TIMEOUT};
 use crate::procedure::Procedure;
 use crate::scale::{ExistingVolumePolicy, ScaleProcedure, ScaleRequest, begin_scale};
@@ -234,12 +234,12 @@ fn restarts_clause(snapshot: &Snapshot, view: &MariaDbObject, replicas: u32) -> 
     })
 }
 
-fn operator_notes(snapshot: &Snapshot, view: &MariaDbObject, replicas: u32) -> Vec<String> {
+fn operator_notes(snapshot: &Snapshot, view: &MariaDbObject, replicas: u32) -> Vec<Note> {
     let name = &snapshot.target.name;
-    let mut notes = vec![format!(
+    let mut notes = vec![Note::detail(format!(
         "While mariadb-operator is suspended, it does no failover, recovery or physical backup. If \
          MariaDB {name} comes from Git or Helm, set spec.replicas to {replicas} there as well."
-    )];
+    ))];
 
     if restarts_members(view) {
         let until = if view.spec.auto_failover == Some(false) {
@@ -247,16 +247,15 @@ fn operator_notes(snapshot: &Snapshot, view: &MariaDbObject, replicas: u32) -> V
         } else {
             "the operator has chosen another member, which takes a few seconds"
         };
-        notes.push(format!(
+        notes.push(Note::clients(format!(
             "Each restart closes the connections to that member. When the operator restarts its \
              primary, writes through Service {name}-primary fail until {until}."
-        ));
+        )));
     } else if view.spec.mode == ClusterMode::Galera {
-        notes.push(
+        notes.push(Note::detail(
             "With this update strategy, the operator does not restart all members. Each gets the \
-             new list of members with its next pod."
-                .to_owned(),
-        );
+             new list of members with its next pod.",
+        ));
     }
     notes
 }

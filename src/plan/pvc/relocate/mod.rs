@@ -33,7 +33,7 @@ use crate::decision::volume_move::{
 };
 use crate::decision::waiting::MEMBER_JOIN_TIMEOUT;
 use crate::decision::waiting::wait_decision;
-use crate::decision::{Decision, StartedStep, Step, StepId};
+use crate::decision::{Decision, Note, StartedStep, Step, StepId};
 use crate::procedure::stop_all::wait_until_stopped;
 use crate::procedure::{OperationSummary, Procedure};
 use crate::repair::is_login_denied;
@@ -252,14 +252,20 @@ impl MoveProcedure {
             "The server is down during the copy."
         };
         let mut notes = vec![
-            format!("{} is on: {}.", self.plan.datadir, self.source),
-            pause.to_owned(),
+            Note::detail(format!("{} is on: {}.", self.plan.datadir, self.source)),
+            Note::clients(pause),
         ];
-        notes.extend(
-            self.plan
-                .replaces_files
-                .then(|| format!("The outdated files on {} are deleted.", self.plan.claim)),
-        );
+        if matches!(self.plan.switch, VolumeSwitch::Rebind { .. }) {
+            notes.push(Note::undo(
+                "The old volume stays, and `pvc move` can move back to it.",
+            ));
+        }
+        notes.extend(self.plan.replaces_files.then(|| {
+            Note::warning(format!(
+                "The outdated files on {} are deleted.",
+                self.plan.claim
+            ))
+        }));
         Decision::take_with_notes(steps, notes)
     }
 
@@ -583,8 +589,8 @@ impl Procedure for MoveProcedure {
                 });
             }
             _ => remarks.push(format!(
-                "The old manifest would start {} without its current data, on: {}.",
-                set.name, self.source
+                "Change your manifest: the old one would start {} without its current data.",
+                set.name
             )),
         }
         let left_claim = self

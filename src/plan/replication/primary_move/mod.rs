@@ -37,7 +37,7 @@ use model::replication::replica::{IoThreadState, ReplicationChannel};
 
 use crate::checks::writable_replicas::is_competing_writer;
 use crate::decision::action::{Action, PrimaryMove, SemiSyncWaitSettings};
-use crate::decision::{Step, StepId};
+use crate::decision::{Note, Step, StepId};
 
 pub use obstacle::{
     PrimaryMoveError, PromotionObstacle, needs_binlog_start_position, replication_source_host_name,
@@ -483,21 +483,27 @@ impl PrimaryMove {
     /// Returns the note for the plan that explains how the switchover affects clients and scheduled
     /// events.
     #[must_use]
-    pub(crate) fn switchover_note(&self, snapshot: &Snapshot) -> String {
+    pub(crate) fn switchover_notes(&self, snapshot: &Snapshot) -> Vec<Note> {
         let old = snapshot.pod_name(self.from);
         let new = snapshot.pod_name(self.to);
         let runs_events =
             |ordinal| responding_server(snapshot, ordinal).map(|it| it.is_event_scheduler_on);
         let events = if (runs_events(self.from), runs_events(self.to)) == (Some(true), Some(false))
         {
-            format!("then stop, because event_scheduler is off on {new}: turn it on there")
+            Note::warning(format!(
+                "Scheduled events (`CREATE EVENT`) then stop, because event_scheduler is off on {new}: turn it on there."
+            ))
         } else {
-            format!("then run on {new}, and are disabled on {old}")
+            Note::detail(format!(
+                "Scheduled events (`CREATE EVENT`) then run on {new}, and are disabled on {old}."
+            ))
         };
-        format!(
-            "{} Scheduled events (`CREATE EVENT`) {events}. Client connections to {old} are closed. Accounts that may write on a read-only server must not write meanwhile.",
-            self.client_routing_note(snapshot)
-        )
+        let mut notes = self.client_routing_notes(snapshot);
+        notes.extend([
+            events,
+            Note::detail("Accounts that may write on a read-only server must not write meanwhile."),
+        ]);
+        notes
     }
 }
 

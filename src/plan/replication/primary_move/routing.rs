@@ -10,7 +10,7 @@ use model::kubernetes::{LabelledRole, RoleLabel, Service};
 use model::names::Ordinal;
 
 use crate::decision::action::{Action, PrimaryMove};
-use crate::decision::{Step, StepId};
+use crate::decision::{Note, Step, StepId};
 use crate::replication::primary_move::PrimaryMoveWaitReason;
 
 /// A change of a pod's role label.
@@ -182,19 +182,19 @@ impl PrimaryMove {
 
     /// A note on how clients reach the new primary, and what the user has to change for that.
     #[must_use]
-    pub(crate) fn client_routing_note(&self, snapshot: &Snapshot) -> String {
+    pub(crate) fn client_routing_notes(&self, snapshot: &Snapshot) -> Vec<Note> {
         let old = snapshot.pod_name(self.from);
         let new = snapshot.pod_name(self.to);
         if self.primary_service_names.is_empty() {
-            return format!(
+            return vec![Note::warning(format!(
                 "No Service is changed: point your clients from {old} to {new} yourself."
-            );
+            ))];
         }
 
-        let mut sentences = vec![format!(
+        let mut sentences = vec![Note::detail(format!(
             "Clients reach {new} instead of {old} through Service {}.",
             self.primary_service_names.join(" and ")
-        )];
+        ))];
         let (moved, others): (Vec<&Service>, _) = services_in_snapshot(snapshot)
             .partition(|service| self.primary_service_names.contains(&service.name));
         if moved
@@ -202,14 +202,13 @@ impl PrimaryMove {
             .any(|service| ordinal_selected_by_service(snapshot, service).is_some())
         {
             sentences.push(
-                "If that comes from Git or Helm, change its selector there as well: the next sync would point it back."
-                    .to_owned(),
+                Note::detail("If that comes from Git or Helm, change its selector there as well: the next sync would point it back."),
             );
         }
         if let Some(RoleLabel { key, value, .. }) = &self.role_label {
-            sentences.push(format!(
+            sentences.push(Note::warning(format!(
                 "{new} loses the label {key}={value} when anything but this plugin replaces its pod."
-            ));
+            )));
         }
 
         let stays_with_old_primary = |service: &&Service| match &service.external_name {
@@ -221,10 +220,13 @@ impl PrimaryMove {
                 .into_iter()
                 .filter(stays_with_old_primary)
                 .map(|service| {
-                    format!("Service {} still leads to {old} afterwards.", service.name)
+                    Note::warning(format!(
+                        "Service {} still leads to {old} afterwards.",
+                        service.name
+                    ))
                 }),
         );
 
-        sentences.join(" ")
+        sentences
     }
 }

@@ -16,7 +16,7 @@ use model::names::Ordinal;
 use super::{Switchover, SwitchoverMethod};
 use crate::decision::action::Action;
 use crate::decision::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
-use crate::decision::{Decision, Step, StepId};
+use crate::decision::{Decision, Note, Step, StepId};
 use crate::replication::primary_move::routing;
 
 /// Finds the Galera member that receives client writes through a Service.
@@ -157,7 +157,7 @@ fn decide_repointing_services(
     let note = format!(
         "New connections through Service {service_names} reach {new}.{open_connections_note}"
     );
-    Decision::take_with_notes(vec![step], vec![note])
+    Decision::take_with_notes(vec![step], vec![Note::clients(note)])
 }
 
 /// Appends the step that closes the client connections to the old Galera member, if `--drain`

@@ -51,7 +51,7 @@ use crate::decision::action::{Action, PrimaryMove};
 use crate::decision::action_results::ActionResults;
 use crate::decision::memo::Memo;
 use crate::decision::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
-use crate::decision::{Decision, StartedStep, Step};
+use crate::decision::{Decision, Note, StartedStep, Step};
 use crate::procedure::{OperationSummary, PreflightQuery, Procedure};
 pub(crate) use begin::begin_switchover;
 use begin::resolve_requested_pod;
@@ -604,17 +604,14 @@ fn decide_switchover(snapshot: &Snapshot, switchover: &Switchover) -> Result<Dec
         Err(why) => return Ok(wait_decision(why, WRITE_OUTAGE_TIMEOUT)),
     }
 
-    let mut notes = vec![primary_move.switchover_note(snapshot)];
-    notes.extend(down_replicas_note(
-        snapshot,
-        from,
-        to,
-        &primary_move.down_replicas,
-    ));
-    notes.extend(failover::missing_binary_log_note(snapshot, to));
-    notes.extend(change_to_gtid_note(snapshot, &primary_move));
-    notes.extend(declared_source_note(snapshot, to));
-    notes.extend(restart_forecast_notes(snapshot, to));
+    let mut notes = primary_move.switchover_notes(snapshot);
+    let warnings = (down_replicas_note(snapshot, from, to, &primary_move.down_replicas)
+        .into_iter())
+    .chain(failover::missing_binary_log_note(snapshot, to))
+    .chain(restart_forecast_notes(snapshot, to));
+    notes.extend(warnings.map(Note::warning));
+    notes.extend(change_to_gtid_note(snapshot, &primary_move).map(Note::warning));
+    notes.extend(declared_source_note(snapshot, to).map(Note::detail));
     Ok(Decision::take_with_notes(steps, notes))
 }
 

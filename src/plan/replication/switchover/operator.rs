@@ -18,7 +18,7 @@ use model::operator::ClusterMode;
 
 use crate::decision::action::Action;
 use crate::decision::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
-use crate::decision::{Decision, Step, StepId};
+use crate::decision::{Decision, Note, Step, StepId};
 use crate::replication::switchover::refusals::primary_changed_by_other_client_refusal;
 use crate::replication::switchover::{Switchover, topology_with_primary};
 
@@ -190,18 +190,17 @@ pub(crate) fn cancel_operator_switchover_step(
     })
 }
 
-fn operator_switchover_notes(snapshot: &Snapshot, switchover: &Switchover) -> Vec<String> {
+fn operator_switchover_notes(snapshot: &Snapshot, switchover: &Switchover) -> Vec<Note> {
     let current_formation = topology_with_primary(snapshot, switchover.from, true).ok();
     let warning = current_formation
         .and_then(|formation| formation.operator_switchover_warning(snapshot, &[switchover.from]));
 
-    let mut all_notes = Vec::from_iter(warning);
+    let mut all_notes = Vec::from_iter(warning.map(Note::warning));
     if resets_binary_logs(snapshot) != Some(false)
         && point_in_time_recovery_name(snapshot).is_none()
     {
         all_notes.push(
-        "Before version 26.10, mariadb-operator deletes binary logs in a switchover. Save what you need of them first, with backup logs or backup errant."
-            .to_owned(),
+        Note::warning("Before version 26.10, mariadb-operator deletes binary logs in a switchover. Save what you need of them first, with backup logs or backup errant."),
     );
     }
 

@@ -22,7 +22,7 @@ use model::names::Ordinal;
 use crate::decision::action::{Action, PrimaryMove};
 use crate::decision::begin_decision::BeginDecision;
 use crate::decision::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
-use crate::decision::{Decision, Step, StepId};
+use crate::decision::{Decision, Note, Step, StepId};
 use crate::replication::primary_move::broken_replica::describe_broken_replica;
 use crate::replication::primary_move::routing::ensure_endpoints_updated;
 use crate::replication::primary_move::{
@@ -140,7 +140,7 @@ pub(crate) fn decide_restoring_roles(snapshot: &Snapshot, switchover: &Switchove
             format!("{other} does not respond, and may have transactions that {pod} lacks.")
         }));
     }
-    Decision::take_with_notes(steps, notes)
+    Decision::take_with_notes(steps, notes.into_iter().map(Note::warning).collect())
 }
 
 /// The steps that are still needed, in this order: the other servers become read-only, the primary

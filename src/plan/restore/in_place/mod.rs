@@ -16,6 +16,7 @@ use model::backup::{BackupFileInfo, join_database_names};
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 
+use crate::decision::Note;
 use crate::decision::action_results::PreRestoreDump;
 use crate::decision::staged_restore::Reach;
 use crate::restore::logical::affected_tables::AffectedTables;
@@ -50,7 +51,7 @@ pub struct InPlaceRestore {
     /// The notes to show with the plan. They are not serialized here, because the journal stores
     /// them as part of the plan.
     #[serde(skip)]
-    plan_notes: Vec<String>,
+    plan_notes: Vec<Note>,
     #[serde(default)]
     #[serde(rename = "remarks")]
     closing_remarks: Vec<String>,
@@ -155,14 +156,14 @@ impl InPlaceRestore {
             } else {
                 "The load therefore stops if another session writes to the server"
             };
-            plan_notes.push(format!(
+            plan_notes.push(Note::warning(format!(
                 "The file may change or delete rows of {}. {effect}.",
                 join_database_names(&Vec::from_iter(at_risk.iter().map(String::as_str)))
-            ));
+            )));
         }
         plan_notes.extend([
-            format!("It is loaded in place, because {reason}. Nothing is tried first, not even the foreign keys of tables that stay. If the server rejects a statement, the saved databases are loaded again, unless that would lose something."),
-            if stops_privileged_writers {
+            Note::warning(format!("It is loaded in place, because {reason}. Nothing is tried first, not even the foreign keys of tables that stay. If the server rejects a statement, the saved databases are loaded again, unless that would lose something.")),
+            Note::clients(if stops_privileged_writers {
                 "Stop your applications first, if you can: until the end they cannot write to any database. \
                  All sessions are ended before and after the load, and so is one that blocks it for 5 s."
             } else if can_block_writes {
@@ -174,8 +175,7 @@ impl InPlaceRestore {
                  Sessions of these databases that wait to write during the save are ended, and writes during the load can make it fail."
             } else {
                 "Stop your applications first: the account may not make the server read-only, and writes can make the load fail."
-            }
-            .to_owned(),
+            }),
         ]);
 
         Self {

@@ -12,6 +12,7 @@ use super::job::{RestoreInputs, RestoreJob};
 use super::rewrite::is_server_setting;
 use super::scope::RestoredDatabase;
 use super::survey::LiveDatabaseObjects;
+use crate::decision::Note;
 
 /// The maximum length of a list of names in the restore plan. It also limits how many databases the
 /// plan describes.
@@ -43,12 +44,12 @@ impl RestoreInputs {
     /// Returns the sentences that describe the restore to the user: one for each database, then
     /// those about accounts and settings.
     #[must_use]
-    pub fn plan_notes(&self, job: &RestoreJob) -> Vec<String> {
+    pub fn plan_notes(&self, job: &RestoreJob) -> Vec<Note> {
         let databases = &self.scope.databases;
-        let mut notes: Vec<String> = databases
+        let mut notes: Vec<Note> = databases
             .iter()
             .take(MAX_LISTED_NAMES)
-            .map(|it| self.describe_database(it))
+            .map(|it| Note::data(self.describe_database(it)))
             .collect();
         if let Some(more) = databases
             .get(MAX_LISTED_NAMES..)
@@ -58,46 +59,36 @@ impl RestoreInputs {
                 .iter()
                 .filter(|it| it.is_replaced_entirely && it.exists_on_cluster)
                 .count();
-            notes.push(format!(
+            notes.push(Note::data(format!(
                 "Of {} more databases, {replaced} are replaced as a whole.",
                 more.len()
-            ));
+            )));
         }
 
-        notes.extend(self.later_time_note.clone());
-        notes.extend(
-            self.scope
-                .databases
-                .iter()
-                .filter(|it| it.is_copy())
-                .flat_map(|it| self.copy_notes(it)),
-        );
-        notes.extend(self.inventory.first_uncommitted_change.iter().map(|at| {
+        let copies = databases.iter().filter(|it| it.is_copy());
+        let mut warnings = Vec::from_iter(self.later_time_note.clone());
+        warnings.extend(copies.flat_map(|it| self.copy_notes(it)));
+        warnings.extend(self.inventory.first_uncommitted_change.iter().map(|at| {
             format!(
                 "The file never commits its changes from {at} on, and may be cut short. The \
                  restore commits them; the mariadb client would roll them back."
             )
         }));
-        notes.extend(self.masked_emojis_note());
-        notes.extend(self.account_notes(job));
-        notes.extend(self.skipped_statements_note());
-        notes.extend(self.unselected_statements_note());
-        notes.extend(
-            self.inventory
-                .archive
-                .iter()
-                .flat_map(|it| it.notes.clone()),
-        );
-        notes.extend(self.inventory.skipped_notices.note());
+        warnings.extend(self.masked_emojis_note());
+        warnings.extend(self.account_notes(job));
+        warnings.extend(self.skipped_statements_note());
+        warnings.extend(self.unselected_statements_note());
+        warnings.extend((self.inventory.archive.iter()).flat_map(|it| it.notes.clone()));
+        warnings.extend(self.inventory.skipped_notices.note());
+        notes.extend(warnings.into_iter().map(Note::warning));
+
         let settings: BTreeSet<&str> = job
             .temporary_settings
             .iter()
             .map(|it| it.name.as_str())
             .collect();
-        notes.extend(format_sentence_with_list(
-            "Changed for the time of the restore",
-            settings,
-        ));
+        let changed = format_sentence_with_list("Changed for the time of the restore", settings);
+        notes.extend(changed.map(Note::detail));
         notes
     }
 

@@ -35,7 +35,7 @@ use crate::decision::action::Action;
 use crate::decision::action_results::ActionResults;
 use crate::decision::begin_decision::BeginDecision;
 use crate::decision::memo::Memo;
-use crate::decision::{Decision, StartedStep, Step, StepId};
+use crate::decision::{Decision, Note, StartedStep, Step, StepId};
 use crate::galera::abort::plan_bootstrap_abort;
 use crate::galera::bootstrap_sequence::check_changes_during_bootstrap;
 use crate::galera::progress::BootstrapProgress;
@@ -357,7 +357,8 @@ impl Procedure for PhysicalRestore {
             self.final_steps(snapshot, memo),
         ]
         .concat();
-        Ok(Decision::take_with_notes(steps, self.plan_notes(snapshot)))
+        let notes = self.plan_notes(snapshot).into_iter().map(Note::warning);
+        Ok(Decision::take_with_notes(steps, notes.collect()))
     }
 
     fn completion_summary(

@@ -16,9 +16,9 @@ use model::names::Ordinal;
 
 use diagnose::manager;
 
-use crate::decision::Decision;
 use crate::decision::action::Action;
 use crate::decision::memo::Memo;
+use crate::decision::{Decision, Note};
 
 use crate::decision::pod_termination::PodTermination;
 
@@ -152,7 +152,7 @@ fn grace_period_exceeded_refusal(
 
 /// A note for the plan about how long the remaining pods may take to stop, and how long the pods
 /// replaced so far took.
-fn grace_period_note(snapshot: &Snapshot, memo: &Memo, pending_pods: &[Ordinal]) -> Option<String> {
+fn grace_period_note(snapshot: &Snapshot, memo: &Memo, pending_pods: &[Ordinal]) -> Option<Note> {
     let pods = pending_pods
         .iter()
         .filter_map(|ordinal| snapshot.members.get(ordinal)?.pod.as_ref());
@@ -167,11 +167,11 @@ fn grace_period_note(snapshot: &Snapshot, memo: &Memo, pending_pods: &[Ordinal])
         .values()
         .find(|termination| termination.has_exceeded_grace_period())
     {
-        return Some(format!(
+        return Some(Note::warning(format!(
             "{} {}: another server that takes as long to stop is killed, too.",
             termination.pod,
             termination.describe_grace_period_overrun()
-        ));
+        )));
     }
 
     let allowed_time = if shortest == longest_grace {
@@ -191,9 +191,9 @@ fn grace_period_note(snapshot: &Snapshot, memo: &Memo, pending_pods: &[Ordinal])
         }
         None => String::new(),
     };
-    Some(format!(
+    Some(Note::detail(format!(
         "A server may take {allowed_time} to stop (terminationGracePeriodSeconds), then it is killed{measured}."
-    ))
+    )))
 }
 
 fn slowest_termination_and_seconds(memo: &Memo) -> Option<(&PodTermination, i64)> {

@@ -113,7 +113,7 @@ fn members_leave_from_the_top_and_their_volumes_stay() {
         "A single member has no redundancy",
         "db-1 must shut down gracefully",
         "The volumes of db-1, db-2 stay",
-        "pvc prune db",
+        "--reuse-pvcs",
     ] {
         assert!(notes.contains(expected), "{expected}: {notes}");
     }

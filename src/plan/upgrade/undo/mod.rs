@@ -247,6 +247,18 @@ impl Procedure for UndoUpgrade {
         summary.with_remarks(remark.as_slice())
     }
 
+    fn abort_summary(
+        &self,
+        snapshot: &Snapshot,
+        _: &Memo,
+        _: OperationSummary,
+    ) -> OperationSummary {
+        let (name, image) = (&snapshot.target.name, &self.rollout.from.image);
+        OperationSummary::new(format!(
+            "The undo was cancelled: the upgrade of {name} to {image} stands as before."
+        ))
+    }
+
     fn plan_abort(&self, snapshot: &Snapshot, memo: &Memo, started: &[StartedStep]) -> Decision {
         match self.steps_to_withdraw(snapshot) {
             steps if steps.is_empty() => self.rollout.plan_abort(snapshot, memo, started),

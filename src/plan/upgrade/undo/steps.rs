@@ -20,7 +20,7 @@ use crate::checks::gates::refuse_if_bootstrapped_alone;
 use crate::decision::action::Action;
 use crate::decision::memo::Memo;
 use crate::decision::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
-use crate::decision::{Decision, Step, StepId};
+use crate::decision::{Decision, Note, Step, StepId};
 use crate::hold::{hold_step, is_held, is_hold_requested, release_step};
 use crate::operator_settings::wait_for_operator_object;
 use crate::rebuild::replica::{ReplicaRebuild, decide_after_restart};
@@ -277,7 +277,7 @@ impl UndoUpgrade {
                 "If a newer series has opened the data of {pods}, the image stays: no server has an older copy."
             ),
         };
-        plan.notes.insert(0, note);
+        plan.notes.insert(0, Note::data(note));
         decision
     }
 

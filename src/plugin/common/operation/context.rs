@@ -41,12 +41,12 @@ use crate::common::context::CommandContext;
 use crate::common::stored_logins::StoredLogins;
 use crate::flags::global::OutputFormat;
 use crate::flags::write::ChangeFlags;
+use crate::output::Printer;
 use crate::output::command_line::InheritedFlags;
 use crate::output::gitops::GitOpsReport;
-use crate::output::operation::{OperationMessages, OperationOutput, ProgressEvent};
-use crate::output::progress::WaitIndicator;
-use crate::output::prompt::Prompter;
-use crate::output::{Printer, prompt};
+use crate::output::operation::{OperationMessages, OperationOutput, PlanOutput, ProgressEvent};
+use crate::output::progress::with_spinner;
+use crate::output::prompt::{Confirmation, Prompter};
 
 /// The environment and options of a command that changes a cluster.
 pub struct OperationContext<'a> {
@@ -220,32 +220,41 @@ pub async fn confirm_plan(
     {
         return Ok(None);
     }
-    let first_number = context.last_step_number + 1;
-    context
-        .printer
-        .print_to_stderr(|out| planned.render_steps(first_number, out));
+    let name = plan.discards_data().then(|| messages.pod_or_cluster_name());
+    Ok(
+        match present_plan(context, &planned, (question, name.as_deref())).await? {
+            Confirmation::Yes => None,
+            Confirmation::No => Some(messages.declined_output()),
+            Confirmation::NoTerminal => Some(messages.no_terminal_output()),
+        },
+    )
+}
 
-    if context.change_flags.yes {
-        return Ok(None);
-    }
-    if !context.prompter.can_ask() {
-        return Ok(Some(messages.no_terminal_output()));
+/// Shows a plan, asks the question unless `--yes` answers it, and begins the checklist.
+pub async fn present_plan(
+    context: &mut OperationContext<'_>,
+    plan: &PlanOutput,
+    question: (&str, Option<&str>),
+) -> Result<Confirmation, Failure> {
+    let (first_number, printer) = (context.last_step_number + 1, &mut *context.printer);
+    printer.end_checklist(true);
+    if printer.format() == OutputFormat::Wide {
+        printer.print_to_stderr(|out| plan.render_in_full(first_number, out));
+    } else {
+        printer.print_to_stderr(|out| plan.render_briefly(out));
     }
 
-    let asking = async {
-        if plan.discards_data() {
-            context
-                .prompter
-                .confirm_loss(question, &messages.pod_or_cluster_name(), context.printer)
-                .await
-        } else {
-            context.prompter.confirm(question, context.printer).await
-        }
-    };
-    let confirmation = run_until_interrupted(context.process.signals, async { Ok(asking.await) })
-        .await
-        .map_err(add_nothing_changed_note)?;
-    Ok((confirmation != prompt::Confirmation::Yes).then(|| messages.declined_output()))
+    let mut answer = Confirmation::Yes;
+    if !context.change_flags.yes {
+        let asking = (context.prompter).confirm_plan((plan, first_number), question, printer);
+        answer = run_until_interrupted(context.process.signals, async { Ok(asking.await) })
+            .await
+            .map_err(add_nothing_changed_note)?;
+    }
+    if answer == Confirmation::Yes {
+        printer.begin_checklist(&plan.phases);
+    }
+    Ok(answer)
 }
 
 /// Runs the journal's current operation, within the pause of Argo CD or Flux that it requires.
@@ -342,7 +351,6 @@ async fn run_steps(
         sleep_detector: SleepDetector::new(context.process.clock),
         saved_tables: Cell::default(),
     };
-    let wait_indicator = WaitIndicator::new(context.process.terminal, "running");
 
     let mut end = loop {
         runner
@@ -350,41 +358,33 @@ async fn run_steps(
             .set(StepCounter::after(context.last_step_number));
         let resume_step_count = usize::from(!handle.journal.gitops.pauses.is_empty());
         let printer = &mut *context.printer;
+        let has_checklist = printer.has_checklist();
         let mut report_progress = |event: &OperationEvent<'_>| {
-            wait_indicator.hide();
             let mut event = ProgressEvent::new(event);
             event.step_count = event
                 .step_count
                 .map(|it| (it + resume_step_count).max(context.enclosing_steps.len()));
             printer.print_operation_progress(&event);
-            wait_indicator.unhide();
         };
-        let end = wait_indicator
-            .show_during(runner.run_operation(handle, &mut report_progress))
-            .await;
+        let running = Box::pin(runner.run_operation(handle, &mut report_progress));
+        let end = if has_checklist {
+            running.await
+        } else {
+            with_spinner(context.process.terminal, "running", running).await
+        };
         context.last_step_number = runner.step_counter.get().last_number();
 
         match end {
             // The files that were read decide how the operation continues, so the new plan must be
             // confirmed as well.
-            OperationEnd::PlanChanged(plan)
-                if handle
-                    .current_or_last_operation()
-                    .is_some_and(Operation::expects_further_plan) =>
-            {
-                let messages = &mut messages.with_progress_from(handle.current_or_last_operation());
-                if handle
-                    .current_or_last_operation()
-                    .is_some_and(|it| it.memo.gitops.is_some())
-                {
-                    let snapshot = Box::pin(take_cluster_snapshot(
-                        messages.goal,
-                        api,
-                        messages.target,
-                        context.observe_options,
-                        None,
-                    ))
-                    .await?;
+            OperationEnd::PlanChanged(plan, snapshot) => {
+                let current = handle.current_or_last_operation();
+                let Some(operation) = current.filter(|it| it.expects_further_plan()) else {
+                    break OperationEnd::PlanChanged(plan, snapshot);
+                };
+                let messages = &mut messages.with_progress_from(Some(operation));
+                messages.briefing = operation.briefing(&snapshot, &plan);
+                if operation.memo.gitops.is_some() {
                     messages.pauses = GitOpsSteps::new(context, api, messages.target)
                         .plan_midway(&snapshot, &plan, &handle.journal)
                         .await?;

@@ -18,6 +18,7 @@ use model::failure::Failure;
 use model::names::Target;
 use observe::observe_cluster;
 use observe::progress::ProgressClock;
+use plan::decision::Note;
 use plan::decision::memo::PausedBy;
 use plan::decision::waiting::MEMBER_JOIN_TIMEOUT;
 use plan::lifecycle::events::{JournalWriteError, OperationEvent};
@@ -150,11 +151,12 @@ pub async fn begin_operation(
         &prepared.snapshot,
     ))
     .await;
-    prepared.plan.notes.extend(note);
+    prepared.plan.notes.extend(note.map(Note::detail));
     let servers = read_restarted_servers(context, api, &prepared).await;
     let notes = servers.plan_notes(&prepared);
     prepared.plan.notes.extend(notes);
     let mut messages = messages.with_task(&prepared.task);
+    messages.briefing = prepared.briefing();
     let mut gitops = GitOpsSteps::new(context, api, target);
     messages.pauses = gitops
         .plan(

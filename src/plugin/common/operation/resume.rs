@@ -198,6 +198,7 @@ pub async fn resume_operation(
     };
 
     let mut messages = messages.with_task(&operation.task);
+    messages.briefing = operation.briefing(&snapshot, &plan);
     messages.pauses = GitOpsSteps::new(context, api, target)
         .plan_midway(&snapshot, &plan, &handle.journal)
         .await?;

@@ -71,6 +71,7 @@ pub async fn upgrade_cluster(
 }
 
 pub fn show_stage_result(context: &mut OperationContext<'_>, output: &OperationOutput) {
+    context.printer.end_checklist(output.is_completed());
     context
         .printer
         .print_to_stderr(|out| output.render_as_stage(out));

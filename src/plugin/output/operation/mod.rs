@@ -1,6 +1,7 @@
 //! The output of operations: the plan, the result, a refusal and the journal.
 
 mod messages;
+mod plan_screen;
 mod refusal;
 #[cfg(test)]
 mod tests;
@@ -8,11 +9,8 @@ pub mod volume_change;
 
 use serde::Serialize;
 
-use diagnose::operation::goal::Goal;
 use model::failure::Exit;
 use model::names::Target;
-use plan::decision::{Plan, ServerScorecard, Step, StepId};
-use plan::gitops::pause::PausePlan;
 use plan::lifecycle::events::OperationEvent;
 
 use super::CommandOutput;
@@ -21,234 +19,8 @@ use super::style::TextStyle;
 use super::styled::{Span, StyledText};
 
 pub use self::messages::{NO_TERMINAL_MESSAGE, OperationMessages, OperationOutput};
+pub use self::plan_screen::{PlanOutput, PlannedPhase, PlannedStep};
 pub use self::refusal::RefusalOutput;
-
-/// The steps that a command would carry out, as shown by `--dry-run`.
-#[derive(Clone, Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-#[cfg_attr(test, schemars(rename = "Planned"))]
-pub struct PlanOutput {
-    pub namespace: String,
-    /// The name of the StatefulSet.
-    pub name: String,
-    /// The name of the planned command, for example `stop`.
-    #[serde(rename = "operation")]
-    pub command_name: String,
-    /// The pod, if the command is about one pod.
-    pub pod: Option<String>,
-    /// What the heading names in place of the pod or the cluster.
-    #[serde(skip)]
-    pub subject: Option<String>,
-    /// The results of the safety checks on each server. Only a switchover or a failover has them.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[serde(rename = "servers")]
-    pub checked_servers: Vec<CheckedServer>,
-    pub steps: Vec<PlannedStep>,
-    /// The data that could be lost. Empty if there is none.
-    #[serde(rename = "losses")]
-    pub possible_data_losses: Vec<String>,
-    pub notes: Vec<String>,
-    /// Whether the API server checked the plan.
-    #[serde(rename = "validated")]
-    pub is_validated_by_api_server: bool,
-    /// The exit code. Not 0 if the API server would reject a step.
-    #[serde(skip)]
-    pub exit: Exit,
-}
-
-#[derive(Clone, Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct PlannedStep {
-    pub id: String,
-    #[serde(rename = "does")]
-    pub description: String,
-    /// Whether the step is irreversible: after it, the operation cannot be aborted.
-    #[serde(rename = "noReturn")]
-    pub is_irreversible: bool,
-    /// The API server's response to this step with `--dry-run=server`: `accepted`, or why it would
-    /// reject the step. `null` if the step was not sent to the API server.
-    #[serde(rename = "server")]
-    pub api_server_response: Option<String>,
-}
-
-#[derive(Clone, Debug, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct CheckedServer {
-    pub pod: String,
-    /// The role of the server in the operation: `old primary`, `new primary` or `replica`.
-    pub role: &'static str,
-    pub checks: Vec<ServerCheck>,
-}
-
-#[derive(Clone, Debug, Serialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema))]
-pub struct ServerCheck {
-    pub name: &'static str,
-    /// The result of one safety check on a server, as text for display. Scripts should read the
-    /// values from the `status` command instead.
-    pub result: String,
-}
-
-impl From<&ServerScorecard> for CheckedServer {
-    fn from(card: &ServerScorecard) -> Self {
-        let checks = card
-            .check_names_and_results
-            .iter()
-            .map(|(name, result)| ServerCheck {
-                name,
-                result: result.clone(),
-            })
-            .collect();
-
-        Self {
-            pod: card.pod.clone(),
-            role: card.role,
-            checks,
-        }
-    }
-}
-
-impl PlanOutput {
-    /// Builds the output of a plan. `responses` has the API server's response to each step, if it
-    /// was queried.
-    #[must_use]
-    pub fn new(
-        target: &Target,
-        goal: Goal,
-        plan: &Plan,
-        responses: Option<&[Option<String>]>,
-    ) -> Self {
-        let step = |(number, step): (usize, &Step)| PlannedStep {
-            id: step.id.to_string(),
-            description: step.description.full.clone(),
-            is_irreversible: step.is_irreversible,
-            api_server_response: responses
-                .and_then(|responses| responses.get(number).cloned().flatten()),
-        };
-
-        Self {
-            namespace: target.namespace.clone(),
-            name: target.name.clone(),
-            command_name: goal.command_name().to_owned(),
-            pod: None,
-            checked_servers: plan
-                .server_scorecards
-                .iter()
-                .map(CheckedServer::from)
-                .collect(),
-            steps: plan.steps.iter().enumerate().map(step).collect(),
-            possible_data_losses: plan
-                .possible_data_losses
-                .iter()
-                .map(|loss| loss.0.clone())
-                .collect(),
-            notes: plan.notes.clone(),
-            subject: None,
-            is_validated_by_api_server: responses.is_some(),
-            exit: Exit::Ok,
-        }
-    }
-
-    /// Adds the steps that pause and resume Argo CD or Flux.
-    #[must_use]
-    pub fn with_pauses(mut self, pauses: &PausePlan) -> Self {
-        let step = |(id, description): (StepId, String)| PlannedStep {
-            id: id.to_string(),
-            description,
-            is_irreversible: false,
-            api_server_response: None,
-        };
-        self.steps
-            .splice(..0, pauses.first_steps().into_iter().map(step));
-        self.steps.extend(pauses.last_step().map(step));
-        self.notes.extend(pauses.all_notes());
-        self
-    }
-
-    /// Writes the plan's safety checks, steps, possible data losses and notes. This text is shown
-    /// in a dry run, and before the user is asked to confirm.
-    pub fn render_steps(&self, first_number: usize, out: &mut StyledText) {
-        for server in &self.checked_servers {
-            out.push_line(
-                TextStyle::Heading,
-                format!("{}, {}", server.pod, server.role),
-            );
-            for check in &server.checks {
-                out.push_wrapped(
-                    vec![Span::new(TextStyle::Faint, format!("  {:<14}", check.name))],
-                    TextStyle::Plain,
-                    &check.result,
-                );
-            }
-            out.push_line(TextStyle::Plain, "");
-        }
-
-        out.push_line(
-            TextStyle::Heading,
-            format!(
-                "{} {}",
-                self.command_name,
-                self.subject
-                    .as_ref()
-                    .or(self.pod.as_ref())
-                    .unwrap_or(&self.name)
-            ),
-        );
-
-        let width = (first_number - 1 + self.steps.len()).to_string().len();
-        for (number, step) in (first_number..).zip(&self.steps) {
-            let prefix = Span::plain(format!("  {number:>width$}  "));
-            out.push_wrapped(vec![prefix], TextStyle::Plain, &step.description);
-            let indent = " ".repeat(width + 4);
-            if step.is_irreversible {
-                out.push_wrapped(
-                    vec![Span::plain(indent.clone())],
-                    TextStyle::Warning,
-                    "irreversible: cannot be undone after this step",
-                );
-            }
-            if let Some(server) = &step.api_server_response {
-                out.push_wrapped(
-                    vec![Span::plain(indent)],
-                    TextStyle::Faint,
-                    &format!("API server: {server}"),
-                );
-            }
-        }
-
-        for loss in &self.possible_data_losses {
-            out.push_wrapped(
-                vec![Span::new(TextStyle::Error, "lost: ")],
-                TextStyle::Error,
-                loss,
-            );
-        }
-        if !self.notes.is_empty() {
-            out.end_line();
-            out.push_list(TextStyle::Plain, &self.notes);
-            out.end_line();
-        }
-    }
-}
-
-impl CommandOutput for PlanOutput {
-    const KIND: &'static str = "Plan";
-
-    fn render(&self, _wide: bool, out: &mut StyledText) {
-        self.render_steps(1, out);
-        out.push_line(TextStyle::Faint, "Nothing was changed.");
-    }
-
-    fn name_lines(&self) -> Vec<String> {
-        self.steps.iter().map(|step| step.id.clone()).collect()
-    }
-
-    fn exit_status(&self) -> Exit {
-        self.exit
-    }
-}
 
 /// The result of an operation.
 #[derive(Clone, Debug, Serialize)]
@@ -376,7 +148,7 @@ pub struct ProgressEvent {
     #[serde(rename = "total")]
     pub step_count: Option<usize>,
     pub message: String,
-    /// Replaces the message at a terminal and in a log, if the user has read it in the plan.
+    /// Replaces the message in the checklist, if the step belongs to the confirmed plan.
     #[serde(skip)]
     short_message: Option<String>,
 }
@@ -437,15 +209,26 @@ impl ProgressEvent {
         format!("{}{text}", prefix.text)
     }
 
+    #[must_use]
+    pub fn brief_message(&self) -> &str {
+        self.short_message.as_ref().unwrap_or(&self.message)
+    }
+
+    /// Whether the event has to stay on a screen that shows only the current state.
+    #[must_use]
+    pub fn is_lasting(&self) -> bool {
+        self.event_kind == "willStop" || self.message.starts_with("warning: ")
+    }
+
     fn prefix_style_and_message(&self) -> (Span, TextStyle, String) {
         let indent = Span::plain("      ");
-        let message = self.short_message.as_ref().unwrap_or(&self.message).clone();
+        let message = self.message.clone();
         match (
             self.step_number.zip(self.step_count),
             self.event_kind.as_str(),
         ) {
             (Some((number, total)), _) => (
-                Span::new(TextStyle::Heading, format!("[{number}/{total}] ")),
+                Span::new(TextStyle::Heading, format!("[step {number}/{total}] ")),
                 TextStyle::Plain,
                 message,
             ),

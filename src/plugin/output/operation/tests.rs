@@ -5,6 +5,7 @@ use diagnose::galera::stop_record::BootstrapNode;
 use model::names::Ordinal;
 use model::testing::healthy_galera;
 use plan::decision::action::Action;
+use plan::decision::{Plan, Step, StepId};
 use plan::galera::chosen_bootstrap_node::RecoveryRequest;
 use plan::lifecycle::intent::Intent;
 

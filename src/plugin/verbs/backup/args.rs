@@ -26,6 +26,7 @@ pub struct BackupArgs {
 pub enum BackupVerb {
     Create(BackupCreateArgs),
     Schedule(Box<ScheduleArgs>),
+    #[command(alias = "ls")]
     List(BackupListArgs),
     Logs(BackupLogsArgs),
     Prune(BackupPruneArgs),

@@ -23,6 +23,7 @@ use model::backup::{BackupDescription, Database};
 use model::cluster::snapshot::Snapshot;
 use model::failure::{Exit, Failure, FailureKind};
 use model::names::{Ordinal, Target};
+use plan::decision::Note;
 use plan::lifecycle::intent::Intent;
 
 use self::args::CopyArgs;
@@ -32,7 +33,7 @@ use crate::common::backup::cluster::ClusterHandle;
 use crate::common::confirm::ensure_confirmed;
 use crate::common::context::CommandContext;
 use crate::common::operation::context::{
-    OperationContext, add_nothing_changed_note, run_with_context,
+    OperationContext, add_nothing_changed_note, present_plan, run_with_context,
 };
 use crate::common::operation::new_operation::begin_operation;
 use crate::flags::global::GlobalArgs;
@@ -247,30 +248,17 @@ impl<'a> CopyRun<'a> {
                 .await?,
             )
         } else {
-            plan.notes.push(self.messages.stays_in_service());
+            plan.notes
+                .push(Note::warning(self.messages.stays_in_service()));
             None
         };
         if self.args.write.dry_run != DryRun::None {
             return Ok(OperationOutput::Planned(plan));
         }
 
-        context
-            .printer
-            .print_to_stderr(|out| plan.render_steps(1, out));
+        let question = self.messages.question(self.args.is_final);
+        ensure_confirmed(present_plan(context, &plan, (&question, None)).await?)?;
         let signals = context.process.signals;
-        if !self.args.write.yes {
-            let asking = async {
-                Ok(context
-                    .prompter
-                    .confirm(&self.messages.question(self.args.is_final), context.printer)
-                    .await)
-            };
-            ensure_confirmed(
-                run_until_interrupted(signals, asking)
-                    .await
-                    .map_err(add_nothing_changed_note)?,
-            )?;
-        }
         if signals {
             outlive_terminal();
         }

@@ -18,7 +18,7 @@ use model::names::Ordinal;
 use observe::client_access::application::redirect_client;
 use observe::copy::ComparedServer;
 use observe::next_start::read_server_settings;
-use plan::decision::StepId;
+use plan::decision::{Note, StepId};
 use plan::lifecycle::intent::Intent;
 use plan::restore::choose_restore_server;
 use sql::quote::{quote_string, shell_quote_if_needed};
@@ -81,7 +81,8 @@ impl<'a> Relocation<'a> {
         relocation.can_stop = stop_steps.is_ok();
         let clients = relocation.found.names();
         run.messages.add_move(plan, expected, &clients, stop_steps);
-        plan.notes.extend_from_slice(&relocation.notes);
+        plan.notes
+            .extend(relocation.notes.iter().map(Note::warning));
         Ok(relocation)
     }
 

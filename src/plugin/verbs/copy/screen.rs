@@ -16,7 +16,7 @@ use model::cluster::transfer::ByteSize;
 use model::fact::Fact;
 use model::failure::{Exit, Failure};
 use model::names::Target;
-use plan::decision::StepId;
+use plan::decision::{Note, StepId};
 use plan::restore::logical::job::RestoreInputs;
 use plan::restore::logical::swap_script::hiding::HIDING_NOTE;
 use sql::dump::meaning::ObjectKind;
@@ -25,7 +25,7 @@ use crate::flags::global::GlobalArgs;
 use crate::output::age::format_duration;
 use crate::output::command_line::InheritedFlags;
 use crate::output::gitops::GitOpsReport;
-use crate::output::operation::{OperationReport, PlanOutput, PlannedStep};
+use crate::output::operation::{OperationReport, PlanOutput, PlannedPhase, PlannedStep};
 
 const MAX_LISTED: usize = 8;
 
@@ -136,7 +136,12 @@ impl CopyMessages {
             ..
         } = self;
         "copy".clone_into(&mut plan.command_name);
-        plan.subject = Some(format!("FROM {source_name} TO {target_name}"));
+        plan.title = format!("Copy FROM {source_name} TO {target_name}");
+        let load = format!("load it into {target_name}");
+        plan.phases = vec![
+            phase(format!("dump {source_name}"), &[self.step(CopyStep::Dump)]),
+            phase(load, &plan.steps),
+        ];
         plan.steps.insert(0, self.step(CopyStep::Dump));
         let read = Vec::from_iter(
             dump.contents
@@ -159,7 +164,7 @@ impl CopyMessages {
                 ))
             })
         }));
-        let mut notes = vec![
+        let data = [
             format!(
                 "READ from {source_name}: {}; about {}.",
                 list(&read, ", "),
@@ -171,20 +176,22 @@ impl CopyMessages {
                 format!("REPLACED on {target_name}: {}.", list(&replaced, ", "))
             },
         ];
+        plan.data = data.join(" ");
+        let mut notes = Vec::from(data.map(Note::data));
         notes.extend((!dump.accounts.is_empty()).then(|| {
-            format!(
+            Note::detail(format!(
                 "Accounts, with their grants: {}. One that exists keeps its password.",
                 list(&dump.accounts, ", ")
-            )
+            ))
         }));
-        notes.extend(omissions(dump));
+        notes.extend(omissions(dump).map(Note::warning));
         // The other notes of a staged restore speak of a backup, and of the clients of a live server.
         if plan
             .steps
             .iter()
             .any(|it| it.id == StepId::StageBackup.to_string())
         {
-            plan.notes.retain(|it| it == HIDING_NOTE);
+            plan.notes.retain(|note| **note == *HIDING_NOTE);
         }
         notes.append(&mut plan.notes);
         PlanOutput { notes, ..plan }
@@ -207,27 +214,46 @@ impl CopyMessages {
         stop: Result<Vec<PlannedStep>, String>,
     ) {
         let source = &self.source_name;
-        plan.steps.insert(0, self.step(CopyStep::Pause));
-        plan.steps.push(self.step(CopyStep::Compare));
+        plan.title = format!("Move FROM {source} TO {}", self.target_name);
+        let [pause, compare] = [CopyStep::Pause, CopyStep::Compare].map(|step| [self.step(step)]);
+        plan.phases
+            .insert(0, phase(format!("stop all writes to {source}"), &pause));
+        plan.phases.push(phase(
+            "compare the copy, and check the clients".to_owned(),
+            &compare,
+        ));
+        plan.steps.splice(..0, pause);
+        plan.steps.extend(compare);
         plan.notes.retain(|it| !it.contains(PUBLIC_GRANTS));
+
         let [least, most] = estimate_pause(&dump.contents.databases).map(format_duration);
+        let found = match clients {
+            [] => "No client was found.".to_owned(),
+            _ => format!("Clients to switch: {}.", list(clients, ", ")),
+        };
+        plan.clients = format!(
+            "They cannot write for about {least} to {most}, and then until you switch them. {found}"
+        );
+        plan.undo = format!(
+            "{source} keeps its data. If this command fails before the copy is complete, it is writable again."
+        );
         plan.notes
-            .push(format!("Clients cannot write for about {least} to {most}, and then until you switch them. If this command fails or is killed before it says that the copy is complete, {source} is writable again."));
-        plan.notes.push(match stop {
+            .extend([Note::clients(&plan.clients), Note::undo(&plan.undo)]);
+        match stop {
             Ok(steps) => {
+                plan.phases.push(phase(
+                    format!("stop {source}, so that no client writes there"),
+                    &steps,
+                ));
                 plan.steps.extend(steps.into_iter().map(|it| PlannedStep {
                     description: format!("{source}: {}", it.description),
                     ..it
                 }));
-                format!("At the end, {source} is stopped, so that no client writes there. It keeps its data.")
             }
-            Err(why) => format!("{source} stays read-only until it restarts, and is not stopped: {why}."),
-        });
-        plan.notes.push(if clients.is_empty() {
-            "No client was found.".to_owned()
-        } else {
-            format!("Clients to switch: {}.", list(clients, ", "))
-        });
+            Err(why) => plan.notes.push(Note::warning(format!(
+                "{source} stays read-only until it restarts, and is not stopped: {why}."
+            ))),
+        }
     }
 
     #[must_use]
@@ -475,6 +501,14 @@ impl CopyMessages {
 
 /// A dump leaves these out, and a move adds them.
 const PUBLIC_GRANTS: &str = "the grants to PUBLIC";
+
+fn phase(title: String, steps: &[PlannedStep]) -> PlannedPhase {
+    PlannedPhase {
+        title,
+        steps: steps.iter().map(|step| step.id.clone()).collect(),
+        is_irreversible: false,
+    }
+}
 
 fn omissions(dump: &BackupDescription) -> impl Iterator<Item = String> {
     dump.omissions.iter().map(|it| format!("NOT copied: {it}."))

@@ -19,6 +19,7 @@ pub struct OperationArgs {
 #[derive(Subcommand, Clone, Debug)]
 pub enum OperationVerb {
     /// List the latest operation on each cluster of the namespace
+    #[command(alias = "ls")]
     List,
     /// Show the unfinished operation on a cluster, and earlier ones
     Show(TargetArgs),

@@ -65,6 +65,8 @@ pub struct UnfinishedOperationStatus {
     pub last_heartbeat_at: Timestamp,
     pub steps: Vec<StepStatus>,
     pub can_abort: bool,
+    /// The notes of the confirmed plan.
+    pub notes: Vec<String>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -210,6 +212,7 @@ impl JournalStatus {
                 &step.description,
             );
         }
+        out.push_list(TextStyle::Plain, &current.notes);
         if current.is_running {
             out.push_line(TextStyle::Plain, "If that command was killed:");
         }
@@ -264,6 +267,12 @@ fn unfinished_operation_status(
         last_heartbeat_at: operation.lock_renewed_at,
         steps: started_steps.chain(remaining_steps).collect(),
         can_abort: operation.can_abort(),
+        notes: (operation
+            .confirmed_plan
+            .notes
+            .iter()
+            .map(|note| note.to_string()))
+        .collect(),
     }
 }
 

@@ -19,6 +19,7 @@ pub struct PvcArgs {
 
 #[derive(Subcommand, Clone, Debug)]
 pub enum PvcVerb {
+    #[command(alias = "ls")]
     List(PvcListArgs),
     Usage(PvcUsageArgs),
     Prune(PvcPruneArgs),

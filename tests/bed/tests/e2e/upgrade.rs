@@ -233,6 +233,7 @@ pub fn primary_elsewhere(stage: &TestStage) -> Result<()> {
             "--image",
             &newest.image,
             "--dry-run",
+            "--output=wide",
             LONG_POD_TIMEOUT_FLAG,
         ],
         0,
@@ -545,7 +546,7 @@ pub fn next_series(stage: &TestStage) -> Result<()> {
                 "{}",
                 describe_output(&ended)
             );
-            if partition == "2" {
+            if partition == "1" {
                 let back = run_expecting_exit(
                     stage,
                     &[
@@ -559,7 +560,7 @@ pub fn next_series(stage: &TestStage) -> Result<()> {
                     5,
                 )?;
                 ensure!(
-                    stdout_contains(&back, "MDB741") && stdout_contains(&back, "db-2"),
+                    stdout_contains(&back, "MDB741") && stdout_contains(&back, "--undo"),
                     "{}",
                     describe_output(&back)
                 );

@@ -39,7 +39,7 @@ use crate::checks::expected_topology::permanent_start_failure;
 use crate::decision::action::{Action, PrimaryMove};
 use crate::decision::begin_decision::BeginDecision;
 use crate::decision::waiting::wait_decision;
-use crate::decision::{Decision, Plan, Step, StepId};
+use crate::decision::{Decision, Note, Plan, Step, StepId};
 use crate::replication::primary_move::{
     PrimaryMoveError, PrimaryMoveWaitReason, WRITE_OUTAGE_TIMEOUT,
 };
@@ -388,13 +388,17 @@ pub(crate) fn decide_failover(
     }
 
     let mut notes = failover_notes(snapshot, primary_move, &position);
+    notes.extend(snapshot.why_peers_unknown.as_ref().map(|why| {
+        Note::warning(format!(
+            "Replicas in other StatefulSets were not compared, because {why}."
+        ))
+    }));
     notes.extend(
-        snapshot
-            .why_peers_unknown
-            .as_ref()
-            .map(|why| format!("Replicas in other StatefulSets were not compared, because {why}.")),
+        failed_primary
+            .interrupted_operation_note
+            .clone()
+            .map(Note::warning),
     );
-    notes.extend(failed_primary.interrupted_operation_note.clone());
     Ok(if failed_primary.was_new_primary_reelected {
         decide_to_run_without_confirmation(Ok(steps))
     } else {

@@ -10,6 +10,7 @@ use model::replication::gtid::GtidList;
 use sql::quote::shell_join;
 
 use crate::checks::writable_replicas::starts_writable;
+use crate::decision::Note;
 use crate::decision::action::PrimaryMove;
 use crate::replication::primary_move::{own_errant_transactions, why_cannot_replicate_from};
 use crate::replication::switchover::{FailedPrimary, Switchover};
@@ -23,35 +24,42 @@ pub(crate) fn failover_notes(
     snapshot: &Snapshot,
     primary_move: &PrimaryMove,
     position: &GtidList,
-) -> Vec<String> {
+) -> Vec<Note> {
     let old = snapshot.pod_name(primary_move.from);
     let new = snapshot.pod_name(primary_move.to);
     let backlog = upstream_channel(snapshot, primary_move.to)
         .filter(|channel| channel.has_unknown_backlog())
         .map_or("", |_| ", and what is in its relay log");
-    let mut all_notes = vec![format!(
-        "{new} has everything up to {position}{backlog}. What {old} has committed after that is lost for clients; it can be saved to a file \
-             when {old} is back. If another replica receives more before {old} has stopped, that replica is promoted instead."
-    )];
+    let mut all_notes = vec![
+        Note::data(format!(
+            "{new} has everything up to {position}{backlog}. What {old} has committed after that is lost for clients; it can be saved to a file \
+             when {old} is back."
+        )),
+        Note::detail(format!(
+            "If another replica receives more before {old} has stopped, that replica is promoted instead."
+        )),
+    ];
     // mariadb-operator keeps the Services and the roles as its object says.
     if mariadb_object(snapshot).is_none() {
-        all_notes.push(primary_move.client_routing_note(snapshot));
+        all_notes.extend(primary_move.client_routing_notes(snapshot));
         all_notes.push(old_primary_return_note(snapshot, primary_move));
     }
-    all_notes.extend(writable_replicas_note(snapshot, primary_move.from));
-    all_notes.extend(read_only_at_restart_note(snapshot, primary_move.to));
-    all_notes.extend(semi_sync_note(snapshot, primary_move));
+    all_notes.extend(writable_replicas_note(snapshot, primary_move.from).map(Note::detail));
+
+    let mut warnings = Vec::from_iter(read_only_at_restart_note(snapshot, primary_move.to));
+    warnings.extend(semi_sync_note(snapshot, primary_move));
     match missing_binary_log_note(snapshot, primary_move.to) {
-        Some(note) => all_notes.push(note),
+        Some(note) => warnings.push(note),
         None => {
-            all_notes.extend(incomplete_binary_log_note(snapshot, primary_move.to));
-            all_notes.extend(detached_replica_notes(
+            warnings.extend(incomplete_binary_log_note(snapshot, primary_move.to));
+            warnings.extend(detached_replica_notes(
                 snapshot,
                 &primary_move.unattachable_replicas_with_reasons,
                 primary_move.to,
             ));
         }
     }
+    all_notes.extend(warnings.into_iter().map(Note::warning));
     all_notes
 }
 

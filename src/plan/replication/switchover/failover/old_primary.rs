@@ -9,6 +9,7 @@ use model::fact::Fact;
 use model::names::Ordinal;
 
 use crate::checks::writable_replicas::starts_writable;
+use crate::decision::Note;
 use crate::decision::action::PrimaryMove;
 
 const MAX_LISTED_EVENTS: usize = 5;
@@ -56,12 +57,14 @@ pub(super) fn mode_at_return(snapshot: &Snapshot, from: Ordinal) -> ModeAtReturn
 }
 
 /// Says whether the old primary will accept writes when it is back, and which clients reach it.
-pub(super) fn old_primary_return_note(snapshot: &Snapshot, primary_move: &PrimaryMove) -> String {
+pub(super) fn old_primary_return_note(snapshot: &Snapshot, primary_move: &PrimaryMove) -> Note {
     let name = &snapshot.target.name;
     let old = snapshot.pod_name(primary_move.from);
     let new = snapshot.pod_name(primary_move.to);
     let prediction = match mode_at_return(snapshot, primary_move.from) {
-        ModeAtReturn::ReadOnly => return format!("{old} will be read-only when it is back."),
+        ModeAtReturn::ReadOnly => {
+            return Note::detail(format!("{old} will be read-only when it is back."));
+        }
         ModeAtReturn::Writable(why) => format!("{old} will be writable when it is back: {why}."),
         ModeAtReturn::Unknown => format!(
             "{old} may be writable when it is back: that depends on its start script and options."
@@ -78,11 +81,11 @@ pub(super) fn old_primary_return_note(snapshot: &Snapshot, primary_move: &Primar
     let routes: Vec<String> = std::iter::once("the name of its pod".to_owned())
         .chain(services.map(|service| format!("Service {}", service.name)))
         .collect();
-    format!(
+    Note::warning(format!(
         "{prediction} What clients write there through {} does not reach {new}. \
          `kubectl mariadb switchover {name} --to {new}` then makes it read-only.",
         routes.join(" or ")
-    )
+    ))
 }
 
 /// Says what happens to the scheduled events in a failover. `events` is what the new primary `to`

@@ -129,7 +129,7 @@ impl OperationMessages<'_> {
             OperationEnd::Refused(refusal) => {
                 return self.refusal_output(&self.add_resume_command(refusal), true);
             }
-            OperationEnd::PlanChanged(plan) => {
+            OperationEnd::PlanChanged(plan, _) => {
                 let reasons = plan
                     .steps
                     .iter()

@@ -4,12 +4,14 @@ use diagnose::operation::goal::Goal;
 use model::cluster::journal_summary::journal_name;
 use model::failure::Exit;
 use model::names::Target;
+use plan::briefing::Briefing;
+use plan::gitops::pause::PausePlan;
 use plan::lifecycle::give_up::ManualCompletion;
 use plan::lifecycle::journal::{GIVEN_UP_OPERATION_KEY, Operation};
 
 use super::{OperationMessages, OperationOutput};
 use crate::output::command_line::InheritedFlags;
-use crate::output::operation::{OperationReport, PausePlan};
+use crate::output::operation::OperationReport;
 
 impl<'a> OperationMessages<'a> {
     /// Creates the message builder for `operation abort --give-up`. `operation` is `None` if the
@@ -31,6 +33,7 @@ impl<'a> OperationMessages<'a> {
                 flags,
                 task: None,
                 pauses: PausePlan::default(),
+                briefing: Briefing::default(),
             },
         }
     }

@@ -14,8 +14,9 @@ use diagnose::refusal::Refusal;
 use model::fact::Why;
 use model::failure::{Exit, Failure, FailureKind};
 use model::names::{Ordinal, Target};
-use plan::decision::Plan;
+use plan::briefing::Briefing;
 use plan::decision::action::Action;
+use plan::decision::{Note, Plan};
 use plan::gitops::pause::PausePlan;
 use plan::lifecycle::events::{JournalWriteError, OperationEnd};
 use plan::lifecycle::intent::Intent;
@@ -133,6 +134,8 @@ pub struct OperationMessages<'a> {
     /// The kind of operation with its saved progress. `None` if the operation has not started.
     task: Option<Task>,
     pub pauses: PausePlan,
+    /// Of the plan that is shown next.
+    pub briefing: Briefing,
 }
 
 impl<'a> OperationMessages<'a> {
@@ -149,6 +152,7 @@ impl<'a> OperationMessages<'a> {
             flags,
             task: None,
             pauses: PausePlan::default(),
+            briefing: Briefing::default(),
         }
     }
 
@@ -186,6 +190,7 @@ impl<'a> OperationMessages<'a> {
             flags,
             task: None,
             pauses: PausePlan::default(),
+            briefing: Briefing::default(),
         }
     }
 }
@@ -219,7 +224,8 @@ impl OperationMessages<'_> {
         let pod = self.ordinal.map(|ordinal| ordinal.name());
         PlanOutput {
             pod,
-            ..PlanOutput::new(self.target, self.goal, plan, responses).with_pauses(&self.pauses)
+            ..PlanOutput::new(self.target, self.goal, (plan, &self.briefing), responses)
+                .with_pauses(&self.pauses)
         }
     }
 
@@ -284,7 +290,7 @@ impl OperationMessages<'_> {
                     .as_ref()
                     .is_none_or(|server| server == "accepted")
             }) {
-                planned.notes.push(failure.message);
+                planned.notes.push(Note::warning(failure.message));
             }
         }
 
@@ -358,23 +364,12 @@ impl OperationMessages<'_> {
         let to = self
             .desired_replicas
             .map_or_else(String::new, |replicas| format!(" to {replicas}"));
-        let command = self.goal.command_name();
-        let verb = match command.split_once(' ') {
-            Some(("pvc", verb)) => format!("{verb} the PVCs of"),
-            Some(("password", verb)) => format!("{verb} the password of"),
-            Some(("galera", verb)) => verb.to_owned(),
-            _ if matches!(self.task, Some(Task::UndoUpgrade(_))) => {
-                "undo the upgrade of".to_owned()
-            }
-            _ => command.to_owned(),
+        let subject = self.pod_or_cluster_name();
+        let order = match self.task {
+            Some(Task::UndoUpgrade(_)) => format!("Undo the upgrade of {subject}"),
+            _ => self.goal.describe_on(&subject),
         };
-
-        format!(
-            "{} {}{to} in namespace {}?",
-            capitalize(&verb),
-            self.pod_or_cluster_name(),
-            self.target.namespace
-        )
+        format!("{order}{to} in namespace {}?", self.target.namespace)
     }
 
     /// The question about the plan that follows from reading the volumes.
@@ -617,11 +612,4 @@ impl OperationMessages<'_> {
                 .with_next_command(self.abort_command()),
         )
     }
-}
-
-fn capitalize(word: &str) -> String {
-    let mut letters = word.chars();
-    letters.next().map_or_else(String::new, |first| {
-        first.to_uppercase().collect::<String>() + letters.as_str()
-    })
 }

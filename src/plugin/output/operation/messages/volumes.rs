@@ -130,7 +130,7 @@ impl OperationMessages<'_> {
                 unfinished(PvcOperationOutcome::Failed, &failure.message)?
             }
             OperationEnd::Failed(_)
-            | OperationEnd::PlanChanged(_)
+            | OperationEnd::PlanChanged(..)
             | OperationEnd::Paused(_)
             | OperationEnd::PausedForDataCheck { .. } => {
                 return None;

@@ -96,7 +96,7 @@ impl Screencast {
                     has_new_output = false;
                     self.capture_frame();
                     let text = self.terminal.screen().contents();
-                    if text.trim_end().ends_with("[y/N]") {
+                    if text.trim_end().ends_with("d for details]") {
                         self.hold_frame();
                         keyboard.write_all(b"y\n")?;
                     }
