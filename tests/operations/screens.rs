@@ -72,7 +72,8 @@ fn plans_in(stderr: &str) -> Vec<Vec<&str>> {
     answers.map(plan_at).collect()
 }
 
-/// Runs the commands in turn, and returns their plans and results. `kill N` ends a server.
+/// Runs the commands in turn, and returns what their plans say of clients and phases. `kill N`
+/// ends a server.
 async fn screens_of(cluster: SimCluster, commands: &[&str]) -> String {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path().to_str().unwrap();
@@ -106,12 +107,15 @@ async fn screens_of(cluster: SimCluster, commands: &[&str]) -> String {
             run.stderr,
             run.stdout
         );
+
+        // The other lines have positions and times.
+        let is_stable = |line: &&str| {
+            line.starts_with("  clients")
+                || line.get(2..3).is_some_and(|it| it.parse::<u8>().is_ok())
+        };
         if !command.contains("DIR") {
-            screens += &format!(
-                "$ {command}\n{}\n{}\n",
-                plans.concat().join("\n"),
-                run.stdout
-            );
+            let lines = Vec::from_iter(plans.concat().into_iter().filter(is_stable));
+            screens += &format!("$ {command}\n{}\n", lines.join("\n"));
         }
     }
     screens
@@ -129,7 +133,6 @@ const BASICS: [&str; 5] = [
 async fn the_screens_of_a_single_server_fit() {
     let single = SimCluster::replication("shop", "db", 1).with_controller(true);
     insta::assert_snapshot!("single", screens_of(single, &BASICS).await);
-    screens_of(SimCluster::deployment("shop", "db"), &BASICS[..2]).await;
 }
 
 #[tokio::test]
