@@ -115,8 +115,10 @@ impl Counted {
         // The Job of a rehearsal precedes the operation, and ends by its own deadline.
         let is_rehearsal = request.path.contains("-rehearse")
             || String::from_utf8_lossy(&request.body).contains("-rehearse");
+        // The result is stored when the operation has ended.
+        let is_result = request.body.starts_with(br#"{"data":{"result."#);
         let counts = match self.of {
-            Of::Changes => change && !is_rehearsal,
+            Of::Changes => change && !is_rehearsal && !is_result,
             Of::Execs => request.path.ends_with("/exec"),
             Of::All => true,
         };

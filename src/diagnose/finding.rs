@@ -45,7 +45,7 @@ pub struct Rule {
     pub code: &'static str,
     pub severity: Severity,
     pub title: &'static str,
-    /// Several paragraphs that explain what the finding means, why it matters and what to do.
+    /// A paragraph on what the finding means and why it matters, and then those on what to do.
     pub explanation: &'static str,
 }
 
@@ -55,6 +55,13 @@ impl Rule {
     #[must_use]
     pub fn is_about_missing_fact(&self) -> bool {
         self.code.starts_with("MDB9")
+    }
+
+    /// What to do, or to decide, as one paragraph.
+    #[must_use]
+    pub fn remedy(&self) -> Option<String> {
+        let (_, paragraphs) = self.explanation.split_once("\n\n")?;
+        Some(paragraphs.replace("\n\n", " "))
     }
 }
 

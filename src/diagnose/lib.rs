@@ -9,6 +9,7 @@
 
 pub mod advice;
 pub mod age;
+pub mod arrows;
 pub mod backup;
 pub mod check;
 pub mod client_access;

@@ -72,6 +72,17 @@ async fn a_backup_is_a_whole_file_and_its_description() {
     );
     let list = with(&server, &["backup", "list"], folder.path()).await;
     insta::assert_snapshot!("list", shown(&list, &server, folder.path()));
+    for args in [&["backup", "list"][..], &["backup", "list", "db"]] {
+        let known = run_plugin(&server, args).await;
+        assert!(
+            known.exit_code == 0 && known.stdout.contains(file.to_str().unwrap()),
+            "{}{}",
+            known.stdout,
+            known.stderr
+        );
+    }
+    let wrong = run_plugin(&server, &["backup", "list", "bd"]).await;
+    assert!(wrong.stderr.contains("nor is it"), "{}", wrong.stderr);
     fs::write(&file, render_dump("shop", "all rowz")).unwrap();
     let damaged = with(&server, &["backup", "verify"], &file).await;
     assert!(

@@ -57,7 +57,7 @@ async fn logs_are_kept_for_a_replica_that_does_not_respond_until_the_printed_com
     );
 
     let mut commands = kept.stdout.lines().rev();
-    let printed = commands.find_map(|line| line.strip_prefix("  → kubectl mariadb binlog"));
+    let printed = commands.find_map(|line| Some(line.split_once(" → kubectl mariadb binlog")?.1));
     let line = format!("binlog{} -y", printed.unwrap());
     let purged = run_plugin(&server, &Vec::from_iter(line.split(' '))).await;
     assert_eq!(

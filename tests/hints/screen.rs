@@ -1,5 +1,7 @@
 //! What a user reads in the output of a command.
 
+use crate::support::program::after_arrow;
+
 /// A finding on the screen of `status`.
 pub struct PrintedFinding<'a> {
     pub code: &'a str,
@@ -44,7 +46,7 @@ fn parse_finding(text: &str) -> Option<PrintedFinding<'_>> {
 /// The commands after `→`.
 pub fn listed_commands(text: &str) -> Vec<String> {
     text.lines()
-        .filter_map(|line| line.trim_start().strip_prefix("→ "))
+        .filter_map(after_arrow)
         .map(str::to_owned)
         .collect()
 }
@@ -60,7 +62,7 @@ pub fn hinted_command(stderr: &str) -> Option<String> {
 pub fn quoted_commands(text: &str) -> impl Iterator<Item = &str> {
     text.match_indices("`kubectl ")
         .filter_map(|(start, _)| text[start + 1..].split('`').next())
-        .filter(|command| !["kubectl mariadb", "kubectl mariadb stop"].contains(command))
+        .filter(|command| command.split(' ').count() > 2 && *command != "kubectl mariadb stop")
 }
 
 /// What a command was waiting for when it was ended.

@@ -316,7 +316,7 @@ async fn without_the_permission_the_commands_for_both_directions_are_printed() {
         .collect();
     assert_eq!(
         impersonating,
-        ["  → kubectl mariadb stop db --gitops-paused --as eve"]
+        ["   then → kubectl mariadb stop db --gitops-paused --as eve"]
     );
     assert_eq!(standing(&site.world), runs(false));
 }

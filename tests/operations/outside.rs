@@ -33,7 +33,9 @@ fn unwrapped(text: &str) -> String {
 
 fn printed_commands(run: &RunOutput) -> Vec<&str> {
     let lines = run.stdout.lines();
-    lines.filter_map(|line| line.strip_prefix("  → ")).collect()
+    lines
+        .filter_map(crate::support::program::after_arrow)
+        .collect()
 }
 
 /// Runs a printed command of the plugin, and confirms it.

@@ -85,7 +85,9 @@ async fn a_galera_cluster_gets_the_files_and_a_new_state_uuid() {
     let uuid = || world.lock().cluster("db").as_galera().recovered_position(2)[..36].to_owned();
     let before = uuid();
     let server = serve(&world, &Fates::default()).await;
-    insta::assert_snapshot!("galera", played(&server, RESTORE, 0).await.stdout);
+    let run = played(&server, RESTORE, 0).await;
+    screens::assert_screens_fit(&run);
+    insta::assert_snapshot!("galera", run.stdout);
     assert!(is_replaced(&world));
     assert_ne!(uuid(), before);
 }

@@ -72,6 +72,21 @@ fn plans_in(stderr: &str) -> Vec<Vec<&str>> {
     answers.map(plan_at).collect()
 }
 
+/// Lines for a manifest do not count.
+pub fn assert_screens_fit(run: &RunOutput) {
+    let plans = plans_in(&run.stderr);
+    let result = run.stdout.lines();
+    let result = result.filter(|line| !line.starts_with("    ") || line.contains('→'));
+    assert!(
+        !plans.is_empty()
+            && plans.iter().all(|plan| plan.len() < MAX_PLAN_LINES)
+            && result.count() <= MAX_RESULT_LINES,
+        "{}{}",
+        run.stderr,
+        run.stdout
+    );
+}
+
 /// Runs the commands in turn, and returns what their plans say of clients and phases. `kill N`
 /// ends a server.
 async fn screens_of(cluster: SimCluster, commands: &[&str]) -> String {
@@ -97,16 +112,7 @@ async fn screens_of(cluster: SimCluster, commands: &[&str]) -> String {
 
         let line = format!("{} -y --timeout 40s", command.replace("DIR", folder));
         let run = played(&server, &Vec::from_iter(line.split(' ')), 0).await;
-        let plans = plans_in(&run.stderr);
-        let result = run.stdout.lines().filter(|line| !line.starts_with("    "));
-        assert!(
-            !plans.is_empty()
-                && plans.iter().all(|plan| plan.len() < MAX_PLAN_LINES)
-                && result.count() <= MAX_RESULT_LINES,
-            "{command}\n{}{}",
-            run.stderr,
-            run.stdout
-        );
+        assert_screens_fit(&run);
 
         // The other lines have positions and times.
         let is_stable = |line: &&str| {
@@ -114,7 +120,8 @@ async fn screens_of(cluster: SimCluster, commands: &[&str]) -> String {
                 || line.get(2..3).is_some_and(|it| it.parse::<u8>().is_ok())
         };
         if !command.contains("DIR") {
-            let lines = Vec::from_iter(plans.concat().into_iter().filter(is_stable));
+            let lines =
+                Vec::from_iter(plans_in(&run.stderr).concat().into_iter().filter(is_stable));
             screens += &format!("$ {command}\n{}\n", lines.join("\n"));
         }
     }
@@ -136,6 +143,27 @@ async fn the_screens_of_a_single_server_fit() {
 }
 
 #[tokio::test]
+async fn what_an_operation_leaves_outlives_its_screen() {
+    let single = SimCluster::replication("shop", "db", 1).with_controller(true);
+    let server = World::with_clusters([single]).serve().await;
+    let upgrade = ["upgrade", "db", "--image", "mariadb:11.8.9", "-y"];
+    let upgraded = played(&server, &upgrade, 0).await.stdout;
+    assert!(upgraded.contains("image: mariadb:11.8.9"), "{upgraded}");
+    let shown = played(&server, &["operation", "show", "db"], 0)
+        .await
+        .stdout;
+    assert!(shown.ends_with(&upgraded), "{shown}");
+
+    played(&server, &["stop", "db", "-y", "--as", "eve"], 0).await;
+    let show = ["operation", "show", "db", "--as", "ann", "-o", "wide"];
+    let shown = played(&server, &show, 0).await.stdout;
+    assert!(
+        shown.contains(&upgraded) && shown.contains("→ kubectl mariadb start db --as ann\n"),
+        "{shown}"
+    );
+}
+
+#[tokio::test]
 async fn the_screens_of_galera_fit() {
     let commands = [
         "upgrade db --image mariadb:12.3.3 --partition 2",
@@ -143,8 +171,12 @@ async fn the_screens_of_galera_fit() {
         "scale db --replicas 7",
         "scale db --replicas 3",
         "rebuild db-2",
+        "pvc prune db",
+        "pvc expand db --size 3Gi",
         "kill 0 1 2",
         "galera recover db",
+        "kill 0 1 2",
+        "galera bootstrap db-0",
     ];
     let commands = [&BASICS[1..], &commands].concat();
     insta::assert_snapshot!("galera", screens_of(cluster(true), &commands).await);
@@ -174,6 +206,9 @@ async fn the_screens_of_the_operator_fit() {
         "restart db",
         "stop db",
         "start db",
+        "suspend db",
+        "kill 0 1 2 3 4",
+        "galera recover db",
     ];
     let galera = cluster(false).with_active_operator();
     let galera = screens_of(galera, &commands).await;

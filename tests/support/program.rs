@@ -369,3 +369,9 @@ impl RunOutput {
         assert!(!waits.any(quotes_error), "{}", self.stderr);
     }
 }
+
+/// The command of a line such as `  → COMMAND` or `   then → COMMAND`.
+pub fn after_arrow(line: &str) -> Option<&str> {
+    let (word, command) = line.split_once(" → ")?;
+    (word.starts_with(' ') && !word.trim().contains(' ')).then_some(command)
+}

@@ -254,13 +254,12 @@ Check packet loss and bandwidth between the nodes, and look for very large trans
 `kubectl mariadb top NAME`.";
 
     MIXED_VERSIONS = "MDB241", Warning, "The servers run different versions",
-    "The members run different server versions. This is normal during an upgrade; complete it with \
-`kubectl mariadb upgrade NAME`. If there is none, a floating image tag is the usual cause: use an \
-exact one.
+    "The members run different server versions. This is normal during an upgrade.
 
-Until then, change no tables: a statement that only the newer version knows fails on the older \
-members without an error for the client. An older member may also be unable to take an SST from a \
-newer one.";
+Complete it with `kubectl mariadb upgrade NAME`. If there is none, a floating image tag is the \
+usual cause: use an exact one. Until then, change no tables: a statement that only the newer \
+version knows fails on the older members without an error for the client. An older member may \
+also be unable to take an SST from a newer one.";
 
     BOOTSTRAP_SWITCH = "MDB243", Error, "A bootstrap switch is left on: the next restart bootstraps a second cluster",
     "The server is configured to bootstrap a cluster (`--wsrep-new-cluster`, \

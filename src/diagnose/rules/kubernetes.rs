@@ -3,7 +3,9 @@
 rules! {
     TABLES_NOT_UPGRADED = "MDB129", Warning, "mariadb-upgrade has not run after a change of the version",
     "The system tables still have the format of an earlier series. Routines, events, statistics \
-and dumps can fail on them. `kubectl mariadb repair NAME` runs `mariadb-upgrade`, without a restart.";
+and dumps can fail on them.
+
+`kubectl mariadb repair NAME` runs `mariadb-upgrade`, without a restart.";
 
     SCALED_TO_ZERO = "MDB101", Error, "The cluster is scaled to 0: no server runs",
     "`spec.replicas` is 0, so no pod runs. This may be a planned stop, or part of a recovery: ask \
@@ -85,15 +87,13 @@ afterwards.";
 
     CRASH_LOOP = "MDB111", Error, "A container is crash-looping",
     "The container ends soon after each start, and Kubernetes waits up to 5 minutes before the \
-next one. `status` shows the cause if it finds one in the log. Otherwise read `kubectl logs POD \
---previous`.
+next one. `status` shows the cause if it finds one in the log. Exit code 137 is a SIGKILL, for \
+example after a failed liveness probe; 134 and 139 are crashes of the server. `failed to reach \
+primary view` in the log means that a Galera member finds no cluster to join (MDB183).
 
-Exit code 137 is a SIGKILL, for example after a failed liveness probe; 134 and 139 are crashes of \
-the server. `failed to reach primary view` in the log means that a Galera member finds no cluster \
-to join (MDB183).
-
-Do not delete the pod or its PVC before you know the cause. With Galera, act soon: a member that \
-is ahead of the others loses its extra transactions at its second restart (MDB256).";
+Read the cause in the log, and correct it. Do not delete the pod or its PVC before that. With \
+Galera, act soon: a member that is ahead of the others loses its extra transactions at its second \
+restart (MDB256).";
 
     CONTAINER_ENDED = "MDB112", Error, "The server's container has ended",
     "The database container has ended, and Kubernetes is about to restart it. A Galera member that \
@@ -177,11 +177,11 @@ unless their volumes are local. If it had the primary, run `kubectl mariadb fail
 Never force-delete the pods while the machine may run: two servers could use one volume.";
 
     NODE_GONE = "MDB122", Error, "A pod is bound to a node that no longer exists",
-    "The pod's Node object was deleted. Kubernetes soon creates the pod on another node. If its \
-volume was on a local disk, the new pod stays Pending.
+    "The pod's Node object was deleted. Kubernetes soon creates the pod on another node.
 
-In that case, `kubectl mariadb rebuild POD --new-volume` gives it a new volume with a copy of \
-another server. If it was the primary, run `kubectl mariadb failover NAME` first.";
+If its volume was on a local disk, the new pod stays Pending: `kubectl mariadb rebuild POD \
+--new-volume` gives it a new volume with a copy of another server. If it was the primary, run \
+`kubectl mariadb failover NAME` first.";
 
     NODE_NOT_READY = "MDB123", Error, "A node of this cluster reports that it is not ready",
     "The kubelet reports a problem, such as a failed container runtime or network plugin. Running \
@@ -359,8 +359,8 @@ or raise the limit until the next start with `SET GLOBAL max_connections = N`.";
     "The server process has ended, but the container's main process, such as a script, still runs. \
 So Kubernetes restarts nothing.
 
-Read the reason in `kubectl mariadb logs NAME --pod POD`, then run the printed command, usually \
-`kubectl mariadb restart NAME --pod POD`. To let Kubernetes notice the next time, start the server \
+Read the reason in its log, then restart it; `kubectl mariadb status NAME -o wide` prints the \
+commands. To let Kubernetes notice the next time, start the server \
 with `exec`, or add a liveness probe.";
 
     GITOPS_PAUSED = "MDB197", Info, "The plugin keeps Argo CD or Flux paused",
@@ -390,14 +390,15 @@ If the cluster has failed and the operation cannot continue, `status` prints `op
 --give-up`. That removes the lock, and lists what is left undone.";
 
     NO_POD_READY = "MDB146", Error, "No pod is Ready, although the servers run",
-    "The readiness probe fails in every pod, so Services have no server for clients. The evidence \
-has the probe and its last output.
+    "The readiness probe fails in every pod, so Services have no server for clients.
 
-If the server denies the login of the probe, MDB150 has the repair.";
+The evidence has the probe and its last output: correct what that names. If the server denies the \
+login of the probe, MDB150 has the repair.";
 
     CLIENTS_DENIED = "MDB147", Error, "Clients are denied, and the declared password does not work",
     "The server has denied this user from other hosts in the last five minutes, and does not accept the \
-password that the pod declares for it. Usually a chart has generated a new one in the Secret. \
+password that the pod declares for it. Usually a chart has generated a new one in the Secret.
+
 `kubectl mariadb password reset` gives the server that password. It keeps the old one \
 for the clients that still use it.";
 

@@ -22,7 +22,9 @@ restarted. A mounted file follows its Secret within about a minute, unless it is
 The declared password works after a restart, so restart the pods.";
 
     SECOND_PASSWORD = "MDB557", Warning, "An old password is still valid",
-    "`password rotate` and `password reset` keep the old password beside the new one, so that running clients keep working. When all of \
+    "`password rotate` and `password reset` keep the old password beside the new one, so that running clients keep working.
+
+When all of \
 them have restarted, `kubectl mariadb password rotate NAME --finish` ends it.";
 
     ACCOUNT_UNUSABLE = "MDB560", Warning, "A declared account is missing, locked, expired or blocked",

@@ -2,15 +2,18 @@
 
 rules! {
     PASSWORD_UNCHANGEABLE = "MDB788", Error, "The password cannot be changed in this way",
-    "`password reset` needs a declared password that is not empty. `password rotate` needs one in a \
-Secret that no controller or repository sets back, and that every server accepts now. Otherwise \
-change the password at its source, and run `kubectl mariadb password reset NAME` before the pods \
+    "`password reset` needs a declared password that is not empty. `password rotate` needs one in \
+a Secret that no controller or repository sets back, and that every server accepts now.
+
+Change the password at its source, and run `kubectl mariadb password reset NAME` before the pods \
 restart.";
 
     NOT_REPAIRABLE = "MDB787", Error, "This fault needs another command, or a decision",
     "`repair` does not change files that a running member can replace, does not disable an option \
 that protects data or connections, and does not guess a missing Secret or image. The refusal names \
-the cause and the next command. `repair NAME --shell` holds the server, and gives you a pod with its \
+the cause.
+
+Correct that by hand. `kubectl mariadb repair NAME --shell` holds the server, and gives you a pod with its \
 volume.";
 
     UNFINISHED = "MDB701", Error, "Another operation on this cluster is running or unfinished",
@@ -29,24 +32,22 @@ With mariadb-operator, ask for the permission to get and patch the `MariaDB` obj
 other controller, make the change through the object that owns the StatefulSet.";
 
     GITOPS = "MDB703", Error, "Argo CD or Flux has to be paused by hand",
-    "The command changes a field that a repository sets, and a sync would revert it. The plugin \
-pauses the sync itself if it may get and patch the Application, Kustomization or HelmRelease, and \
-if that is in the same Kubernetes cluster.
+    "The command changes a field that a repository sets, and a sync would revert it.
 
-Otherwise pause it with the printed commands, and add `--gitops-paused`. First pause an \
-Application that applies this one. In an ApplicationSet, add `{name: APPLICATION, jsonPointers: \
-[/spec/syncPolicy/automated]}` to `spec.ignoreApplicationDifferences`. Commit lasting changes \
-before you resume.";
+The plugin pauses the sync itself if it may get and patch the Application, Kustomization or \
+HelmRelease, and if that is in the same Kubernetes cluster. Otherwise pause it with the printed \
+commands, and add `--gitops-paused`. First pause an Application that applies this one. In an \
+ApplicationSet, add `{name: APPLICATION, jsonPointers: [/spec/syncPolicy/automated]}` to \
+`spec.ignoreApplicationDifferences`. Commit lasting changes before you resume.";
 
     NOT_COMMITTED = "MDB789", Error, "A sync would undo the result of an operation",
-    "Argo CD or Flux would set the image, the number of members or the primary back. Commit the \
-lines that the refusal shows, and wait until the tool has fetched the commit. Then run `kubectl \
-mariadb operation resume NAME --committed`.
+    "Argo CD or Flux would set the image, the number of members or the primary back.
 
-The plugin does not read the repository. `--committed` is your word for it where the tool does not \
-show what it would apply. It does not override evidence of such an old value; if the \
-repository has had the new value all along, resume the tool by hand. A stopped \
-cluster requires `start`, which also ends the pause.";
+Commit the lines that the refusal shows, and wait until the tool has fetched the commit. Then run \
+`kubectl mariadb operation resume NAME --committed`. The plugin does not read the repository. \
+`--committed` is your word for it where the tool does not show what it would apply. It does not \
+override evidence of such an old value; if the repository has had the new value all along, resume \
+the tool by hand. A stopped cluster requires `start`, which also ends the pause.";
 
     AUTOSCALED = "MDB704", Error, "An autoscaler changes the number of members, or evicts them",
     "A HorizontalPodAutoscaler, KEDA or a VerticalPodAutoscaler targets this StatefulSet. It could \
@@ -78,12 +79,12 @@ pod template. To accept that, run the printed command. To keep the older image, 
 `kubectl set image`, but only if no server of a newer series has opened the data.";
 
     NO_CLAIM = "MDB708", Error, "The data is not on a PersistentVolumeClaim",
-    "Data on an `emptyDir` or on no volume is deleted with its pod, so no pod is stopped. The same \
-applies if the PVC is mounted at the wrong path. `kubectl mariadb pvc move NAME` puts the data \
-of a single server on a PVC.
+    "Data on an `emptyDir` or on no volume is deleted with its pod, so no pod is stopped. The \
+same applies if the PVC is mounted at the wrong path.
 
-With `hostPath`, only `restart` and `upgrade` work, and only for one pod that a `nodeSelector` \
-ties to its node. For anything else, move the data to local PersistentVolumes.";
+`kubectl mariadb pvc move NAME` puts the data of a single server on a PVC. With `hostPath`, only \
+`restart` and `upgrade` work, and only for one pod that a `nodeSelector` ties to its node. For \
+anything else, move the data to local PersistentVolumes.";
 
     UNFIT_WORKLOAD = "MDB769", Error, "This Deployment or pod does not allow the operation",
     "A Deployment runs one server: its pods have neither lasting names nor volumes of their own. While \
@@ -101,7 +102,10 @@ so abort an operation that needs one, and repeat it after the restart.";
 
     UNSUPPORTED_TOPOLOGY = "MDB710", Error, "The command does not support this kind of cluster",
     "The command does not apply to this cluster, and has changed nothing. The refusal says why, \
-and prints another command if there is one. Ordinals above 8 are not supported.";
+and prints another command if there is one. Ordinals above 8 are not supported.
+
+Check that this is the cluster that you meant. If it is, make the change through its manifest, \
+chart or operator.";
 
     UNHEALTHY_FOR_STOP = "MDB711", Error, "The cluster is not healthy, so it is not stopped",
     "`stop` requires that all members are Synced in one primary component. Otherwise the member \

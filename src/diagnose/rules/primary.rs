@@ -133,11 +133,11 @@ its role, or it has lost transactions (MDB356).
 The reason is listed, and `kubectl mariadb status NAME` prints the repair.";
 
     PRIMARY_NOT_PROVEN_DOWN = "MDB817", Error, "The primary cannot be queried, but may be alive",
-    "The plugin's own exec or login has failed, but the replicas do not confirm that the primary is \
-down. A failover would delete the pod of a server that may be serving clients. Check again with a \
-longer `--pod-timeout`, and use `switchover` to move a primary that responds then.
+    "The plugin's own exec or login has failed, but the replicas do not confirm that the primary \
+is down. A failover would delete the pod of a server that may be serving clients.
 
-While a replica receives transactions, no failover is done. If the primary only responds to \
+Check again with a longer `--pod-timeout`, and use `switchover` to move a primary that responds \
+then. While a replica receives transactions, no failover is done. If the primary only responds to \
 connections, it is idle or its commits hang. If clients cannot write, add the printed \
 `--accept-data-loss`.";
 }

@@ -18,7 +18,9 @@ adds the missing system tables.";
 
     CERTIFICATE_UNUSABLE = "MDB159", Error, "The server cannot use its TLS certificate",
     "A file that `ssl_cert`, `ssl_key` or `ssl_ca` names is missing or unreadable, or the key does \
-not belong to the certificate. Correct the Secret or its mount. The data has not been changed.";
+not belong to the certificate.
+
+Correct the Secret or its mount. The data has not been changed.";
 
     DATA_NOT_WRITABLE = "MDB165", Error, "The server has no permission to write its data directory",
     "The volume belongs to another user than the server, or the path is mounted read-only. The \
@@ -111,7 +113,9 @@ Change `port` (Galera also uses 4567, 4568 and 4444), or keep the pods on differ
 anti-affinity. The data has not been changed.";
 
     NO_MEMORY = "MDB174", Error, "Not enough memory for the InnoDB buffer pool",
-    "The server cannot allocate `innodb_buffer_pool_size`. Lower it, or raise \
+    "The server cannot allocate `innodb_buffer_pool_size`.
+
+Lower it, or raise \
 `resources.limits.memory`. The buffer pool should have at most about 70 % of the limit, because \
 connections and Galera's cache need memory too. The data has not been changed.";
 

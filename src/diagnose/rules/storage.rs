@@ -7,15 +7,15 @@ cluster.
 
 `kubectl mariadb pvc usage NAME` shows what uses the space. Delete old binary logs with `kubectl \
 mariadb binlog purge NAME --free SIZE`, or expand the volumes with `kubectl mariadb pvc expand \
-NAME --size SIZE`.";
+NAME --size SIZE`. If the volume of a single server cannot grow, use `pvc move` with `--size`.";
 
     VOLUME_FULL = "MDB402", Error, "A data volume is 95 % full or more",
     "The data volume is full, or nearly so. Then commits hang or fail, a replica stops, and a \
 Galera member leaves the cluster.
 
 Delete old binary logs with `kubectl mariadb binlog purge NAME --free SIZE`, or expand the volumes \
-with `kubectl mariadb pvc expand NAME --size SIZE`. `kubectl mariadb pvc usage NAME` shows what \
-uses the space.
+with `kubectl mariadb pvc expand NAME --size SIZE`. If the volume of a single server cannot grow, use \
+`pvc move` with `--size`. `kubectl mariadb pvc usage NAME` shows what uses the space.
 
 Do not restart the server: it may not start on a full volume. Do not delete `ib_logfile0`, \
 `ibdata1`, `undo*` or `aria_log*`: they are the database.";
@@ -81,6 +81,13 @@ To go back, remove `spec.claimRef.uid` from the volume that you want, as printed
 prints the rest, which deletes neither volume. A member's other new PVCs are replaced too, because they may be on another node. For a pod without a workload, finally delete the pod \
 and the PVC, and apply their manifest. To get the rows that were written in between, load the \
 backup with `restore --into`, and copy them over.";
+
+    MOVED_AWAY = "MDB424", Error, "The server runs although its data has moved to another cluster",
+    "`copy --final` has moved the data, and this server has only the old copy. Usually its manifest \
+was applied again. What a client writes here does not reach the new cluster.
+
+Stop it, and remove it from your manifests. If clients have written here since, back it up first. \
+If you have gone back to it on purpose, `kubectl mariadb start NAME` forgets the move.";
 
     FLUSH_NOT_ONE = "MDB431", Info, "Acknowledged rows can be lost in a power failure",
     "`innodb_flush_log_at_trx_commit` is not 1, so commits are acknowledged before they are on \

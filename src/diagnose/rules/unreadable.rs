@@ -26,7 +26,9 @@ the server's present password, add `--password-from secret/NAME:KEY`, which work
 
     NO_PASSWORD = "MDB904", Warning, "The container has no root password",
     "The plugin found no root password in the container, and the server accepts no login without \
-one. Name the Secret that has it: `--password-from secret/NAME:KEY`.
+one.
+
+Name the Secret that has it: `--password-from secret/NAME:KEY`.
 
 Or let the container's user log in by socket: `CREATE USER mysql@localhost IDENTIFIED VIA \
 unix_socket`. For `status`, grant it `REPLICA MONITOR ON *.*` and `SELECT ON mysql.*`; for \

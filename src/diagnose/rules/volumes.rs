@@ -69,11 +69,11 @@ If you need that data, take a snapshot of the volume, or dump a copy of it. Then
 command, whose `--accept-data-loss` accepts exactly this loss. `-y` never does.";
 
     CLASS_NOT_EXPANDABLE = "MDB758", Error, "The storage class does not allow volume expansion",
-    "The StorageClass does not have `allowVolumeExpansion: true`. If its driver supports \
-expansion, ask an administrator to set that; it also applies to existing PVCs.
+    "The StorageClass does not have `allowVolumeExpansion: true`.
 
-Otherwise `kubectl mariadb pvc move NAME --size SIZE` gives a single server a larger volume. Or make room with `kubectl mariadb \
-binlog purge NAME --free SIZE`.";
+If its driver supports expansion, ask an administrator to set that; it also applies to existing \
+PVCs. Otherwise `kubectl mariadb pvc move NAME --size SIZE` gives a single server a larger \
+volume. Or make room with `kubectl mariadb binlog purge NAME --free SIZE`.";
 
     NEVER_SHRINKS = "MDB759", Error, "A volume cannot shrink",
     "The size is less than a PVC already requests, and Kubernetes cannot shrink a volume.

@@ -14,7 +14,9 @@ use model::volumes::quantity::Quantity;
 use crate::evidence::start_fault::{StartFault, upgrade_to_rejoin};
 use crate::finding::{Finding, NextCommand, Rule, Severity, Verb};
 use crate::rules::{galera as cluster, kubernetes, managers, sessions, start, storage};
-use crate::volumes::data_volume::{data_claim_template, list_restore_pvcs_command};
+use crate::volumes::data_volume::{
+    data_claim_in_pod_template, data_claim_template, list_restore_pvcs_command,
+};
 
 use super::context::VerdictContext;
 use super::{galera, volume_usage};
@@ -241,15 +243,13 @@ fn kubectl_describe_command(context: &VerdictContext, finding: &Finding) -> Next
 }
 
 /// Suggests a new size for the data volumes of the finding's pods: 1.5 times the largest one,
-/// rounded up to whole GiB. `None` if the volumes do not come from a claim template.
+/// rounded up to whole GiB. `None` if the data is on no PVC.
 fn suggested_volume_size(context: &VerdictContext, finding: &Finding) -> Option<String> {
-    let template = data_claim_template(context.snapshot)?;
+    let template = data_claim_template(context.snapshot);
     let claims = context.snapshot.objects.claims.known()?;
     let is_data_claim = |name: &str| {
-        finding
-            .pods
-            .iter()
-            .any(|pod| name == format!("{template}-{pod}"))
+        let is_of = |pod| template.is_some_and(|template| name == format!("{template}-{pod}"));
+        finding.pods.iter().any(is_of) || data_claim_in_pod_template(context.snapshot) == Some(name)
     };
 
     let sizes = claims

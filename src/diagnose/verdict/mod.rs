@@ -12,6 +12,7 @@ mod galera;
 mod kubernetes;
 mod managers;
 mod missing_statefulset;
+mod moved;
 pub mod replaced_volumes;
 mod replication;
 mod retention;
@@ -89,6 +90,8 @@ pub fn compute_verdict(snapshot: &Snapshot) -> Verdict {
     verdict_with(snapshot, |context, findings| {
         let mut found = blocked_writes::blocked_write_findings(context, findings);
         found.extend(clients::way_in_findings(context, findings));
+        found
+            .extend(moved::check_move(context).filter(|it| it.rule == &rules::storage::MOVED_AWAY));
         found
     })
 }
@@ -271,6 +274,7 @@ const CRITICAL_RULES: &[&Rule] = &[
     &rules::sessions::SEMI_SYNC_WAIT,
     &rules::storage::CLAIM_DELETED,
     &rules::storage::CLAIMS_GO_WITH_SET,
+    &rules::storage::MOVED_AWAY,
     &rules::managers::MAINTENANCE_BLOCKS_CLIENTS,
 ];
 

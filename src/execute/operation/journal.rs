@@ -15,7 +15,7 @@ use api::process::Clock;
 use api::writes::{ChangeFailure, ResourceKind, apply_merge_patch, create_object, read_object};
 use model::backup::LastBackup;
 use model::cluster::journal_summary::JOURNAL_LABEL as LABEL;
-use model::cluster::journal_summary::journal_name;
+use model::cluster::journal_summary::{MoveRecord, OperationResult, journal_name};
 use model::failure::{Failure, FailureKind};
 use model::kubernetes::Workload;
 use model::names::{Target, in_journal_of};
@@ -33,6 +33,8 @@ const JOURNAL_DATA_KEYS: [&str; 3] = ["current", "stopped", "history"];
 /// A journal without the key `format` has format 1 or 2, which differ only in the kinds of
 /// operations.
 const FORMAT_VERSION: u32 = 2;
+/// What precedes the name of a command in the key of its last result.
+const RESULT_KEY_PREFIX: &str = "result.";
 const WRITE_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// A local copy of a cluster's journal, with the `resourceVersion` and other state needed to update
@@ -342,6 +344,9 @@ impl<'a> JournalHandle<'a> {
                     .map(|it| json!(it).to_string())
             );
         }
+        if journal.move_record.is_none() && self.journal.move_record.is_some() {
+            data["moved"] = Value::Null;
+        }
         if journal.gitops != self.journal.gitops {
             data["gitops"] = json!(json!(journal.gitops).to_string());
         }
@@ -373,18 +378,57 @@ impl<'a> JournalHandle<'a> {
     }
 }
 
-/// Stores the last backup of a cluster in its journal ConfigMap, where `status` reads it. The other
-/// keys of the journal are not needed or changed.
+/// Stores the last backup of a cluster in its journal, where `status` reads it.
 pub async fn record_backup(
     api: &Api,
     target: &Target,
     workload: &Workload,
     backup: &LastBackup,
 ) -> Result<(), ChangeFailure> {
+    let data = json!({"backup": json!(backup).to_string(), "backupOf": workload.recorded_kind()});
+    record(api, target, workload, data).await
+}
+
+/// Stores, or with `None` forgets, that the data of a cluster has moved.
+pub async fn record_move(
+    api: &Api,
+    target: &Target,
+    workload: &Workload,
+    moved: Option<&MoveRecord>,
+) -> Result<(), ChangeFailure> {
+    let data = json!({"moved": moved.map(|it| json!(it).to_string())});
+    record(api, target, workload, data).await
+}
+
+/// Stores the result of an operation for `operation show`, in place of the last one of its command.
+pub async fn record_result(
+    api: &Api,
+    target: &Target,
+    result: &OperationResult,
+) -> Result<(), ChangeFailure> {
+    let key = format!("{RESULT_KEY_PREFIX}{}", result.operation.replace(' ', "-"));
+    let patch = json!({"data": {key: json!(result).to_string()}});
     let name = journal_name(&target.name);
-    let text = json!(backup).to_string();
-    let kind = workload.recorded_kind();
-    let patch = json!({"data": {"backup": text, "backupOf": kind}});
+    apply_merge_patch(
+        api,
+        ResourceKind::ConfigMaps,
+        &target.namespace,
+        &name,
+        &patch,
+    )
+    .await
+    .map(drop)
+}
+
+/// Writes keys that are no part of the lock. The other keys are not needed or changed.
+async fn record(
+    api: &Api,
+    target: &Target,
+    workload: &Workload,
+    mut data: Value,
+) -> Result<(), ChangeFailure> {
+    let name = journal_name(&target.name);
+    let patch = json!({"data": data});
     let merged = apply_merge_patch(
         api,
         ResourceKind::ConfigMaps,
@@ -397,11 +441,11 @@ pub async fn record_backup(
         return merged.map(drop);
     }
 
-    let mut data =
-        json!({"format": FORMAT_VERSION.to_string(), "setUid": workload.uid, "backup": text});
-    if let Some(kind) = kind {
-        data["backupOf"] = json!(kind);
+    if let Some(data) = data.as_object_mut() {
+        data.retain(|_, value| !value.is_null());
     }
+    data["format"] = json!(FORMAT_VERSION.to_string());
+    data["setUid"] = json!(workload.uid);
     create_object(
         api,
         ResourceKind::ConfigMaps,
@@ -478,8 +522,17 @@ fn parse_journal_data(data: &Value) -> Result<Journal, JournalParseError> {
         });
     }
 
+    let keys = data.as_object().into_iter().flatten();
+    let mut results: Vec<OperationResult> = keys
+        .filter(|(key, _)| key.starts_with(RESULT_KEY_PREFIX))
+        .filter_map(|(_, text)| serde_json::from_str(text.as_str()?).ok())
+        .collect();
+    results.sort_by_key(|result| std::cmp::Reverse(result.ended));
+
     let [current, stopped, history] = JOURNAL_DATA_KEYS;
     Ok(Journal {
+        results,
+        move_record: parse_journal_key(data, "moved").unwrap_or_default(),
         stateful_set_uid: data["setUid"].as_str().unwrap_or_default().to_owned(),
         current_operation: parse_journal_key(data, current)?
             .map(parse_operation)

@@ -32,6 +32,36 @@ pub struct JournalSummary {
     pub is_swapping_tables: bool,
     #[serde(skip)]
     pub gitops_pauses: Vec<GitOpsPauseSummary>,
+    #[serde(skip)]
+    pub move_record: Option<MoveRecord>,
+}
+
+/// That `copy --final` has moved the data of a workload to another cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct MoveRecord {
+    /// A later workload of the same name has not moved.
+    pub workload_uid: String,
+    pub at: Timestamp,
+    pub namespace: String,
+    pub name: String,
+    /// The new cluster as its user knew it, such as `shop/db in context prod`.
+    pub description: String,
+    pub is_in_same_context: bool,
+}
+
+/// What a command has printed when its operation ended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "testing", derive(schemars::JsonSchema))]
+pub struct OperationResult {
+    /// The name of the command, such as `restore`.
+    pub operation: String,
+    #[cfg_attr(feature = "testing", schemars(with = "String"))]
+    pub ended: Timestamp,
+    pub message: String,
+    pub notes: Vec<String>,
+    /// The commands that it has suggested.
+    pub next: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,6 +82,7 @@ impl JournalSummary {
         Self {
             unfinished_operation: self.unfinished_operation.or(peer.unfinished_operation),
             stop_record: self.stop_record,
+            move_record: self.move_record.or(peer.move_record),
             is_overwriting_databases: self.is_overwriting_databases
                 || peer.is_overwriting_databases,
             is_swapping_tables: self.is_swapping_tables || peer.is_swapping_tables,

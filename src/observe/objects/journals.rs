@@ -17,7 +17,7 @@ use diagnose::operation::goal::Goal;
 use diagnose::volumes::data_location::DataLocation;
 use diagnose::volumes::data_volume::may_have_data_from;
 use model::cluster::journal_summary::{
-    GitOpsPauseSummary, JournalSummary, RecordedPeers, RestoreProgress,
+    GitOpsPauseSummary, JournalSummary, MoveRecord, RecordedPeers, RestoreProgress,
 };
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};
@@ -253,10 +253,13 @@ fn parse_summary(config_map: &Value, set: &Workload) -> Result<JournalSummary, W
             holds_pods: !record.rollout_holds.is_empty(),
         })
     }));
+    let move_record: Option<MoveRecord> = parse_journal_key(config_map, "moved")?;
+    let move_record = move_record.filter(|it| it.workload_uid == set.uid);
     if data["setUid"] != set.uid.as_str() {
         return Ok(JournalSummary {
             last_backup,
             gitops_pauses,
+            move_record,
             ..JournalSummary::default()
         });
     }
@@ -270,6 +273,7 @@ fn parse_summary(config_map: &Value, set: &Workload) -> Result<JournalSummary, W
         is_swapping_tables: current.is_swapping_tables(),
         last_backup,
         gitops_pauses,
+        move_record,
     })
 }
 

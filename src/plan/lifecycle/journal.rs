@@ -7,7 +7,7 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use model::cluster::journal_summary::RemovedReplicas;
+use model::cluster::journal_summary::{MoveRecord, OperationResult, RemovedReplicas};
 use model::cluster::snapshot::Snapshot;
 use model::kubernetes::gitops::record::GitOpsRecord;
 use model::kubernetes::{UpdateStrategy, Workload};
@@ -69,6 +69,11 @@ pub struct Journal {
     pub removed_replicas: Option<RemovedReplicas>,
     #[serde(skip)]
     pub gitops: GitOpsRecord,
+    #[serde(skip)]
+    pub move_record: Option<MoveRecord>,
+    /// The last result of each command, the latest first.
+    #[serde(skip)]
+    pub results: Vec<OperationResult>,
 }
 
 /// An operation that is not finished.
@@ -602,6 +607,18 @@ impl Journal {
         else {
             return;
         };
+
+        // The user has gone back to this cluster, or has given it other data.
+        if matches!(
+            (operation.goal, outcome),
+            (
+                Goal::Start | Goal::LogicalRestore | Goal::PhysicalRestore,
+                Outcome::Done
+            ) | (Goal::Stop, Outcome::Aborted)
+        ) && (operation.is_aborting || outcome == Outcome::Done)
+        {
+            self.move_record = None;
+        }
 
         let step_count = u32::try_from(operation.started_steps.len()).unwrap_or(u32::MAX);
         let paused_upgrade = operation.as_upgrade().filter(|upgrade| {

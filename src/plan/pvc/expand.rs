@@ -279,15 +279,13 @@ impl ExpandProcedure {
         }
 
         let fact = format!(
-            "The claim template of {name} still requests {template_size}, so a new member would get a \
-             volume of that size. Kubernetes does not allow a change of it."
+            "The claim template of {name} still requests {template_size} for a new member, and cannot be changed."
         );
 
         Some(if self.claim_template_to_enlarge.is_some() {
             format!(
-                "{fact} After the expansion, replace the StatefulSet by one with {size}; its pods \
-                 keep running. With Helm or GitOps, change the size there, and delete the \
-                 StatefulSet with --cascade=orphan before the change is applied."
+                "{fact} Replace the StatefulSet by one with {size}; its pods keep running. With Helm or \
+                 GitOps, change the size there, and delete it with --cascade=orphan first."
             )
         } else {
             format!(

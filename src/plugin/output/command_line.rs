@@ -12,10 +12,6 @@ use crate::flags::global::{ConnectionArgs, GlobalArgs};
 
 const PLUGIN_COMMAND_PREFIX: &str = "kubectl mariadb";
 
-/// The commands to which the user's connection flags are never added. Messages only mention these
-/// commands by name, and do not suggest running them.
-const COMMANDS_EXEMPT_FROM_FLAGS: &[&str] = &[PLUGIN_COMMAND_PREFIX, "kubectl mariadb stop"];
-
 /// The user's connection flags, such as `--context`, which are added to every suggested command.
 /// `--token` is never included.
 #[derive(Clone, Debug, Default)]
@@ -176,8 +172,19 @@ impl InheritedFlags {
         parts.concat()
     }
 
-    fn add_to_command(&self, command: &str) -> String {
-        if COMMANDS_EXEMPT_FROM_FLAGS.contains(&command) {
+    /// A formatted command without the flags that name the API server and the user.
+    #[must_use]
+    pub fn remove_from_command(&self, command: &str) -> String {
+        let groups = [&self.flags, &self.impersonation].into_iter();
+        (groups.filter(|flags| !flags.is_empty())).fold(command.to_owned(), |line, flags| {
+            line.replace(&format!(" {}", shell_join(flags)), "")
+        })
+    }
+
+    #[must_use]
+    pub fn add_to_command(&self, command: &str) -> String {
+        // `kubectl apply` and the like only name a command.
+        if command.split(' ').count() <= 2 || command == "kubectl mariadb stop" {
             return command.to_owned();
         }
 

@@ -71,9 +71,6 @@ impl GitOpsReport {
         if !report.commit.is_empty() && !report.next_commands.is_empty() {
             out.push_line(TextStyle::Plain, "When that is pushed:");
         }
-        for command in &report.next_commands {
-            out.push_plain("  → ")
-                .push_line(TextStyle::Command, command.as_str());
-        }
+        out.push_arrows(&report.next_commands);
     }
 }

@@ -5,6 +5,9 @@ mod tests;
 
 use comfy_table::{ContentArrangement, Table, presets};
 
+use diagnose::arrows::{link_commands, only_shows};
+use diagnose::finding::Rule;
+
 use super::command_line::{InheritedFlags, TextPart, split_at_commands};
 use super::style::TextStyle;
 
@@ -183,6 +186,15 @@ impl StyledText {
         }
     }
 
+    /// Appends suggested commands. Each of several says how it follows those above it.
+    pub fn push_arrows(&mut self, commands: &[String]) {
+        let width = if commands.len() > 1 { 7 } else { 1 };
+        for (link, command) in link_commands(commands).into_iter().zip(commands) {
+            self.push_plain(format!("{:>width$} → ", link.word()))
+                .push_line(TextStyle::Command, command);
+        }
+    }
+
     /// Appends a wrapped paragraph, and its lines for a file as they are.
     pub fn push_note(&mut self, prefix: Vec<Span>, style: TextStyle, note: &str) {
         let mut parts = note.split(diagnose::finding::NOTE_LINE_PREFIX);
@@ -286,6 +298,20 @@ impl StyledText {
             .map(|span| span.style.paint(&span.text, use_colour))
             .collect()
     }
+}
+
+/// What the user has to do about `rule` in the cluster `name`, if none of `commands` does anything.
+#[must_use]
+pub fn to_do(rule: &Rule, name: &str, commands: &[String]) -> Option<String> {
+    let remedy = rule.remedy()?;
+    let with_name = split_at_commands(&remedy).map(|part| match part {
+        TextPart::Command(line) if !line.contains(" pvc NAME") && !line.contains(" job NAME") => {
+            format!("`{}`", line.replacen(" NAME", &format!(" {name}"), 1))
+        }
+        TextPart::Command(line) => format!("`{line}`"),
+        TextPart::Prose(prose) => prose.to_owned(),
+    });
+    (commands.iter().all(|it| only_shows(it))).then(|| with_name.collect())
 }
 
 /// Lays out the `kept` columns of `rows` as aligned lines.

@@ -46,18 +46,16 @@ impl ConfigMapStore {
             return FakeResponse::error(404, format!("configmaps \"{name}\" not found"));
         };
 
-        // The record of the last backup depends on nothing else in the ConfigMap, so it needs no
-        // version.
-        let is_backup = patch["data"]
-            .as_object()
-            .unwrap()
-            .keys()
-            .eq(["backup", "backupOf"]);
+        // These records depend on nothing else in the ConfigMap, so they need no version.
+        let mut keys = patch["data"].as_object().unwrap().keys();
+        let is_record = keys.all(|key| {
+            ["backup", "backupOf", "moved"].contains(&key.as_str()) || key.starts_with("result.")
+        });
         assert!(
-            is_backup || patch["metadata"]["resourceVersion"].is_string(),
+            is_record || patch["metadata"]["resourceVersion"].is_string(),
             "every change names the version it is made for"
         );
-        if !is_backup && patch["metadata"]["resourceVersion"] != map["metadata"]["resourceVersion"]
+        if !is_record && patch["metadata"]["resourceVersion"] != map["metadata"]["resourceVersion"]
         {
             return FakeResponse::error(
                 409,

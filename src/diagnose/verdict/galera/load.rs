@@ -49,7 +49,7 @@ fn finding_for_members(
         .collect();
     let finding = Finding::new(rule, format!("{summary_prefix} {}", join_with_and(&names)));
     let finding = with_member_evidence(context, finding, source, |_, galera| value_of(galera))
-        .suggest_plugin_command(&context.status_command_arguments());
+        .suggest_plugin_command(&format!("top {}", context.snapshot.target.name));
     (!names.is_empty()).then(|| finding.with_pods(names))
 }
 
@@ -87,7 +87,8 @@ fn check_flow_control(context: &VerdictContext) -> Option<Finding> {
             })
         },
     );
-    is_active.then(|| finding.suggest_plugin_command(&context.status_command_arguments()))
+    is_active
+        .then(|| finding.suggest_plugin_command(&format!("top {}", context.snapshot.target.name)))
 }
 
 fn check_flow_control_pauses(context: &VerdictContext) -> Option<Finding> {

@@ -209,7 +209,8 @@ fn component_findings(context: &VerdictContext) -> Vec<Finding> {
                     format_view(galera)
                 ))
             });
-        findings.push(finding.suggest_plugin_command(&context.status_command_arguments()));
+        let status = context.status_command_arguments();
+        findings.push(finding.suggest_plugin_command(&format!("{status} --settled")));
     }
 
     findings

@@ -282,7 +282,7 @@ fn check_rollout_state(context: &VerdictContext, set: &Workload) -> Option<Findi
             } else if !outdated.is_empty() {
                 let pods = names_of(&outdated);
                 let summary = format!(
-                    "a rollout is held by partition {partition}: {} {} an older revision",
+                    "an upgrade is paused, held by partition {partition}: {} {} an older revision",
                     join_with_and(&pods),
                     singular_or_plural(&pods, "runs", "run")
                 );

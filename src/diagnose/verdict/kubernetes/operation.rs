@@ -9,6 +9,7 @@ use crate::manager::rollout::is_rolling_out;
 use crate::operation::goal::Goal;
 use crate::rules::kubernetes as rule;
 use crate::verdict::context::VerdictContext;
+use crate::verdict::moved::check_move;
 use crate::volumes::missing_claims::{
     commands_to_recreate_claim, describe_kept_data, find_kept_volume, missing_claims,
 };
@@ -86,6 +87,10 @@ pub(super) fn scaled_to_zero_finding(context: &VerdictContext) -> Finding {
             finding(&format!("; {}", describe_operation(context, operation))),
             operation,
         );
+    }
+
+    if let Some(finding) = check_move(context).filter(|it| it.rule == &rule::SCALED_TO_ZERO) {
+        return finding;
     }
 
     for claim in missing_claims(snapshot) {

@@ -1,5 +1,6 @@
 //! Storage, and what could not be read.
 
+use model::cluster::journal_summary::{JournalSummary, MoveRecord};
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, SqlObstacle, Why};
 use model::kubernetes::{Claim, ContainerState, VolumeSource};
@@ -19,6 +20,16 @@ use super::*;
 pub(super) fn storage_cases() -> Vec<RuleCase> {
     let base = healthy_galera;
     vec![
+        RuleCase {
+            rule: &rule::MOVED_AWAY,
+            base: single_server_snapshot,
+            trigger: record_move,
+            near_miss: |snapshot| {
+                record_move(snapshot);
+                snapshot.target_workload_mut().replicas = 0;
+                snapshot.members.clear();
+            },
+        },
         RuleCase {
             rule: &rule::VOLUME_FILLING,
             base,
@@ -465,4 +476,36 @@ fn a_second_pvc_goes_back_too_unless_it_has_outlived_the_first() {
             is_replaced
         );
     }
+}
+
+fn record_move(snapshot: &mut Snapshot) {
+    snapshot.objects.journal_summary = Fact::Known(JournalSummary {
+        move_record: Some(MoveRecord {
+            workload_uid: snapshot.target_workload().uid.clone(),
+            at: time_at(-600),
+            namespace: "shop".to_owned(),
+            name: "new".to_owned(),
+            description: "shop/new".to_owned(),
+            is_in_same_context: true,
+        }),
+        ..JournalSummary::default()
+    });
+}
+
+#[test]
+fn the_source_of_a_move_is_never_told_to_start() {
+    let first_command = |snapshot: &Snapshot| {
+        let focus = compute_verdict(snapshot).focus(None).unwrap();
+        focus.command_chain[0].words().join(" ")
+    };
+    let mut snapshot = single_server_snapshot();
+    record_move(&mut snapshot);
+    assert_eq!(first_command(&snapshot), "stop db");
+    // It must not keep `stop` from running.
+    let of_operations = crate::verdict::compute_verdict_ignoring_sessions(&snapshot);
+    assert_eq!(of_operations.state, crate::ClusterState::Healthy);
+
+    snapshot.target_workload_mut().replicas = 0;
+    snapshot.members.clear();
+    assert_eq!(first_command(&snapshot), "status new -n shop");
 }

@@ -286,7 +286,7 @@ impl<'a> ClusterHandle<'a> {
     }
 }
 
-pub(super) async fn connect_to_api(global: &GlobalArgs, process: &Process) -> Result<Api, Failure> {
+pub async fn connect_to_api(global: &GlobalArgs, process: &Process) -> Result<Api, Failure> {
     let flags = (&global.connection).into();
     connect(&flags, &process.env, process.home.as_deref()).await
 }

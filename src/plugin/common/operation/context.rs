@@ -148,6 +148,8 @@ pub fn run_with_context(
         )
         .await?;
         let mut output = Box::pin(work(&mut context, &api, &target)).await?;
+        let flags = InheritedFlags::of(global, false);
+        Box::pin(super::result::store_result(&context, &api, &flags, &output)).await;
         if global.output.format == OutputFormat::Name
             && let OperationOutput::Ended(report) = &mut output
             && let Ok(workload) = get_workload(&api, &report.namespace, &report.name).await

@@ -6,6 +6,7 @@ pub mod gitops;
 mod manifest;
 pub mod new_operation;
 mod rehearsal;
+mod result;
 pub mod resume;
 mod schedules;
 pub mod stages;

@@ -7,12 +7,14 @@ use serde_json::Value;
 use api::Api;
 use api::process::run_until_interrupted;
 use api::writes::ChangeFailure;
+use diagnose::operation::goal::Goal;
 use execute::operation::journal::JournalHandle;
 use execute::operation::peer_sets::{ReplaceableOperation, refuse_if_peer_is_locked};
 use execute::operation::prepare::{
     OperationPreparer, acquire_lock, read_workload_json, refuse_during_operator_restore,
 };
 use execute::passwords::read_settable_credentials;
+use model::cluster::journal_summary::MoveRecord;
 use model::cluster::snapshot::Snapshot;
 use model::failure::Failure;
 use model::names::Target;
@@ -90,31 +92,39 @@ pub async fn begin_operation(
                 intent,
             ))
             .await?;
-            let prepared =
-                match prepare_when_ready(context, &mut preparation, &set_json, &handle).await? {
-                    OperationPreview::Wait { why, limit, .. } if is_dry_run => {
-                        return Ok(Err(messages.dry_run_wait_output(&why, limit)));
+            let prepared = match prepare_when_ready(context, &mut preparation, &set_json, &handle)
+                .await?
+            {
+                OperationPreview::Wait { why, limit, .. } if is_dry_run => {
+                    return Ok(Err(messages.dry_run_wait_output(&why, limit)));
+                }
+                OperationPreview::Wait { why, .. } => {
+                    return Ok(Err(messages.wait_timed_out_output(&why, began.elapsed())));
+                }
+                OperationPreview::NothingToDo(_) | OperationPreview::GoalAlreadyReached { .. }
+                    if intent.goal() == Goal::Start
+                        && !is_dry_run
+                        && let Some(moved) = handle.journal.move_record.clone() =>
+                {
+                    return Ok(Err(forget_move(&messages, &mut handle, &moved).await?));
+                }
+                OperationPreview::NothingToDo(why) => {
+                    return Ok(Err(messages.nothing_to_do_output(why)));
+                }
+                OperationPreview::GoalAlreadyReached {
+                    task,
+                    ends_current_operation,
+                } => {
+                    if ends_current_operation && !is_dry_run {
+                        handle.abort_if_preemptible().await;
                     }
-                    OperationPreview::Wait { why, .. } => {
-                        return Ok(Err(messages.wait_timed_out_output(&why, began.elapsed())));
-                    }
-                    OperationPreview::NothingToDo(why) => {
-                        return Ok(Err(messages.nothing_to_do_output(why)));
-                    }
-                    OperationPreview::GoalAlreadyReached {
-                        task,
-                        ends_current_operation,
-                    } => {
-                        if ends_current_operation && !is_dry_run {
-                            handle.abort_if_preemptible().await;
-                        }
-                        return Ok(Err(messages.with_task(&task).goal_already_reached_output()));
-                    }
-                    OperationPreview::Refused(refusal) => {
-                        return Ok(Err(messages.refusal_output(&refusal, false)));
-                    }
-                    OperationPreview::ReadyToConfirm(prepared) => prepared,
-                };
+                    return Ok(Err(messages.with_task(&task).goal_already_reached_output()));
+                }
+                OperationPreview::Refused(refusal) => {
+                    return Ok(Err(messages.refusal_output(&refusal, false)));
+                }
+                OperationPreview::ReadyToConfirm(prepared) => prepared,
+            };
 
             let dry_run_results = match context.change_flags.dry_run {
                 DryRun::Client => Vec::new(),
@@ -152,6 +162,15 @@ pub async fn begin_operation(
     ))
     .await;
     prepared.plan.notes.extend(note.map(Note::detail));
+    let moved = held.journal.move_record.as_ref().filter(|it| {
+        prepared.goal == Goal::Start && it.workload_uid == prepared.snapshot.target_workload().uid
+    });
+    prepared.plan.notes.extend(moved.map(|it| {
+        let new = &it.description;
+        Note::data(format!(
+            "It has moved to {new}. This old copy lacks all that was written there."
+        ))
+    }));
     let servers = read_restarted_servers(context, api, &prepared).await;
     let notes = servers.plan_notes(&prepared);
     prepared.plan.notes.extend(notes);
@@ -223,6 +242,21 @@ pub async fn begin_operation(
         context, api, &messages, &set_json, &mut held,
     ))
     .await
+}
+
+/// `start` of a server that runs already: the user has gone back to the source of a move.
+async fn forget_move(
+    messages: &OperationMessages<'_>,
+    handle: &mut JournalHandle<'_>,
+    moved: &MoveRecord,
+) -> Result<OperationOutput, Failure> {
+    if let Err(why) = handle.write(|journal| journal.move_record = None).await {
+        return messages.lock_not_acquired_output(why);
+    }
+    Ok(messages.nothing_to_do_output(format!(
+        "{} runs already. Its move is forgotten; it lacks all that was written to {}.",
+        messages.target.name, moved.description
+    )))
 }
 
 /// Treats a restore as unheld if its heartbeat has stopped. This writes nothing: taking the lock

@@ -116,10 +116,7 @@ impl CommandOutput for OperationReport {
 
         out.push_wrapped(Vec::new(), label, &self.message);
         out.push_list(TextStyle::Warning, &self.notes);
-        for command in &self.next_commands {
-            out.push_plain("  → ")
-                .push_line(TextStyle::Command, command.as_str());
-        }
+        out.push_arrows(&self.next_commands);
         GitOpsReport::render(self.gitops.as_deref(), out);
     }
 

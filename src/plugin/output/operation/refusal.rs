@@ -12,7 +12,7 @@ use crate::output::CommandOutput;
 use crate::output::command_line::InheritedFlags;
 use crate::output::gitops::GitOpsReport;
 use crate::output::style::TextStyle;
-use crate::output::styled::{Span, StyledText};
+use crate::output::styled::{Span, StyledText, to_do};
 
 /// The output of a command that a safety check has refused to carry out.
 #[derive(Clone, Debug, Serialize)]
@@ -32,6 +32,9 @@ pub struct RefusalOutput {
     /// Commands to run first, or instead.
     #[serde(rename = "next")]
     pub next_commands: Vec<String>,
+    /// What to do by hand, or to decide, for display. Absent if a command in `next` does something.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub to_do: Option<String>,
     /// Whether some steps were already carried out when the command refused to continue. If so, the
     /// operation is unfinished.
     #[serde(rename = "unfinished")]
@@ -53,6 +56,9 @@ impl RefusalOutput {
         is_operation_unfinished: bool,
         flags: &InheritedFlags,
     ) -> Self {
+        let commands = refusal.next_commands(&target.name);
+        let format = |command| flags.format_command(command, &target.namespace);
+        let next_commands = Vec::from_iter(commands.iter().map(format));
         Self {
             namespace: target.namespace.clone(),
             name: target.name.clone(),
@@ -60,11 +66,8 @@ impl RefusalOutput {
             title: refusal.rule.title.to_owned(),
             message: refusal.summary.clone(),
             evidence: refusal.evidence.clone(),
-            next_commands: refusal
-                .next_commands(&target.name)
-                .iter()
-                .map(|command| flags.format_command(command, &target.namespace))
-                .collect(),
+            to_do: to_do(refusal.rule, &target.name, &next_commands),
+            next_commands,
             is_operation_unfinished,
             follows_other_stage: false,
             gitops: None,
@@ -85,10 +88,10 @@ impl CommandOutput for RefusalOutput {
         for evidence in &self.evidence {
             out.push_wrapped(vec![Span::plain("  ")], TextStyle::Faint, evidence);
         }
-        for command in &self.next_commands {
-            out.push_plain("  → ")
-                .push_line(TextStyle::Command, command.as_str());
+        if let Some(text) = &self.to_do {
+            out.push_wrapped(vec![Span::plain("  to do: ")], TextStyle::Plain, text);
         }
+        out.push_arrows(&self.next_commands);
         GitOpsReport::render(self.gitops.as_deref(), out);
 
         let state = if [RUN_BY_OTHER_CLIENT.code, TAKEN_OVER.code].contains(&self.code.as_str()) {

@@ -245,13 +245,15 @@ impl VolumeChange {
 impl CommandOutput for VolumeChange {
     const KIND: &'static str = "VolumeChange";
 
-    fn render(&self, _wide: bool, out: &mut StyledText) {
+    fn render(&self, wide: bool, out: &mut StyledText) {
         let is_message_enough = matches!(
             self.outcome.as_str(),
             "declined" | "notConfirmed" | "nothingToDo"
         );
         if !is_message_enough {
-            for volume in &self.volumes {
+            // The message counts them.
+            let is_told = |it: &&ChangedVolume| self.outcome == "done" && it.result == "expanded";
+            for volume in self.volumes.iter().filter(|it| wide || !is_told(it)) {
                 volume.render(out);
             }
         }
@@ -268,10 +270,7 @@ impl CommandOutput for VolumeChange {
         out.push_wrapped(code_prefix.into_iter().collect(), label, &self.message);
 
         out.push_list(TextStyle::Plain, &self.notes);
-        for command in &self.next_commands {
-            out.push_plain("  → ")
-                .push_line(TextStyle::Command, command.as_str());
-        }
+        out.push_arrows(&self.next_commands);
         GitOpsReport::render(self.gitops.as_deref(), out);
         if let Some(code) = &self.refusal_code {
             out.push_plain("Why: ").push_line(

@@ -18,6 +18,7 @@ use model::operator::BackupKind;
 use model::schedules::retention::Retention;
 use sql::quote::shell_quote_if_needed;
 
+use super::show::screen::BackupSummary;
 use crate::output::age::format_duration;
 use crate::output::style::TextStyle;
 use crate::output::styled::{Column, Span, StyledText};
@@ -281,6 +282,10 @@ pub struct BackupList {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "others")]
     pub other_files: Vec<UndescribedFile>,
+    /// What `backup show` knows of the cluster. Only if a cluster was named instead of a folder, or
+    /// if nothing was named and the namespace has one cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<BackupSummary>,
 }
 
 /// A backup in a listing.
@@ -385,6 +390,7 @@ impl BackupList {
             folder: folder.to_string(),
             backups,
             other_files,
+            cluster: None,
         }
     }
 }
@@ -409,7 +415,15 @@ impl ListedBackup {
 impl CommandOutput for BackupList {
     const KIND: &'static str = "BackupList";
 
-    fn render(&self, _wide: bool, out: &mut StyledText) {
+    fn render(&self, wide: bool, out: &mut StyledText) {
+        if let Some(cluster) = &self.cluster {
+            cluster.render(wide, out);
+            if self.backups.is_empty() && self.other_files.is_empty() {
+                return;
+            }
+            out.end_line();
+            out.push_line(TextStyle::Heading, "In the current folder:");
+        }
         if self.backups.is_empty() && self.other_files.is_empty() {
             let text = format!(
                 "No backups in {}: `kubectl mariadb backup create --to {}` makes one.",

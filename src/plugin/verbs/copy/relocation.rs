@@ -10,9 +10,11 @@ use diagnose::client_access::switch::{ClientSwitch, plan_switch};
 use diagnose::copy::contents::Differences;
 use diagnose::copy::servers_to_pause;
 use execute::lease::Lease;
+use execute::operation::journal::record_move;
 use execute::restore::other_members::describe_unshared_rows;
 use model::backup::BackupDescription;
 use model::backup::catalog::{Grantee, QualifiedName};
+use model::cluster::journal_summary::MoveRecord;
 use model::failure::{Exit, Failure, FailureKind};
 use model::names::Ordinal;
 use observe::client_access::application::redirect_client;
@@ -228,14 +230,33 @@ impl<'a> Relocation<'a> {
         };
         report.notes.extend(end_leases(of_target).await);
 
+        let record = MoveRecord {
+            workload_uid: source.cluster.stateful_set.uid.clone(),
+            at: context.process.clock.now(),
+            namespace: target.cluster.target.namespace.clone(),
+            name: target.cluster.target.name.clone(),
+            description: messages.target_name.clone(),
+            is_in_same_context: self.run.args.source_context.is_none(),
+        };
+        let store = async |record| {
+            let source = &source.cluster;
+            record_move(&source.api, &source.target, &source.stateful_set, record).await
+        };
+        if let Err(why) = store(Some(&record)).await {
+            let note = format!("`status` of the source will not know of the move: {why}.");
+            report.notes.push(note);
+        }
+
         let pods = Vec::from_iter(of_source.iter().map(|it| it.pod.name.clone()));
         let end = if self.can_stop {
             match self.stop_source(context).await {
                 Ok(end) => end,
                 Err(failure) => {
-                    return Err(failure
-                        .with_detail(&messages.not_moved(&end_leases(of_source).await))
-                        .into());
+                    let mut problems = end_leases(of_source).await;
+                    problems.extend(store(None).await.err().map(|why| {
+                        format!("the source still has the record of a move, which `start` removes: {why}")
+                    }));
+                    return Err(failure.with_detail(&messages.not_moved(&problems)).into());
                 }
             }
         } else {

@@ -272,11 +272,11 @@ impl CopyMessages {
         &self,
         source: &Fact<ServerSettings>,
         target: &Fact<ServerSettings>,
-    ) -> Option<String> {
+    ) -> Vec<String> {
         let (source, target) = match (source.as_result(), target.as_result()) {
             (Ok(source), Ok(target)) => (source, target),
             (Err(why), _) | (_, Err(why)) => {
-                return Some(format!("It is unknown whether the settings differ: {why}."));
+                return vec![format!("It is unknown whether the settings differ: {why}.")];
             }
         };
         let values = target
@@ -289,12 +289,7 @@ impl CopyMessages {
                 .iter()
                 .map(|it| format!("{} {}", it.name, it.description)),
         );
-        for name in [
-            "event_scheduler",
-            "time_zone",
-            "system_time_zone",
-            "max_allowed_packet",
-        ] {
+        for name in ["time_zone", "system_time_zone", "max_allowed_packet"] {
             if let Some((old, new)) = source.variables.get(name).zip(values.get(name))
                 && old.value != *new
                 && noticeable_variables().all(|it| it != name)
@@ -302,13 +297,26 @@ impl CopyMessages {
                 changes.push(format!("{name} from {} to {new}", old.value));
             }
         }
-        (!changes.is_empty()).then(|| {
-            format!(
-                "{} has other settings: {}.",
-                self.target_name,
-                changes.join("; ")
-            )
-        })
+        let runs_events = |settings: &ServerSettings| {
+            let scheduler = settings.variables.get("event_scheduler");
+            scheduler.is_some_and(|it| it.value == "ON")
+        };
+        let name = &self.target_name;
+        let events = match (runs_events(source), runs_events(target)) {
+            (true, false) => Some(format!(
+                "Scheduled events do NOT run on {name}: set event_scheduler=ON in its configuration."
+            )),
+            (false, true) => Some(format!(
+                "Scheduled events run on {name}, which they did not on the source."
+            )),
+            _ => None,
+        };
+        let others = format!("{name} has other settings: {}.", changes.join("; "));
+        Vec::from_iter(
+            events
+                .into_iter()
+                .chain((!changes.is_empty()).then_some(others)),
+        )
     }
 
     #[must_use]

@@ -239,6 +239,8 @@ impl CommandOutput for AuditReport {
                     out.push_plain("       ")
                         .push_line(TextStyle::Command, line);
                 }
+            } else {
+                finding.render_to_do(usize::MAX, out);
             }
             finding.render_commands(out);
         }

@@ -4,6 +4,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use diagnose::finding::NextCommand;
+use model::cluster::journal_summary::OperationResult;
 use model::names::Target;
 use plan::decision::StepId;
 use plan::lifecycle::journal;
@@ -35,6 +36,8 @@ pub struct JournalStatus {
     pub gitops_paused: Vec<String>,
     /// The last ten operations, the newest first.
     pub history: Vec<PastOperationStatus>,
+    /// The last result of each command, with what it has left behind or to do, the newest first.
+    pub results: Vec<OperationResult>,
     /// The commands that resume or abort the unfinished operation.
     #[serde(rename = "next")]
     pub next_commands: Vec<String>,
@@ -173,7 +176,33 @@ impl JournalStatus {
                 }),
             gitops_paused: journal.gitops.paused_owners(),
             history: journal.history.iter().map(past_operation_status).collect(),
+            results: Vec::from_iter(journal.results.iter().map(|result| OperationResult {
+                next: Vec::from_iter(result.next.iter().map(|it| flags.add_to_command(it))),
+                ..result.clone()
+            })),
             next_commands,
+        }
+    }
+
+    fn render_results(&self, wide: bool, out: &mut StyledText) {
+        let count = match &self.unfinished_operation {
+            _ if wide => self.results.len(),
+            Some(_) => 0,
+            None => self.results.len().min(1),
+        };
+        let (shown, others) = self.results.split_at(count);
+        for result in shown {
+            out.end_line();
+            let title = format!("`{}` ended {:.0} with:", result.operation, result.ended);
+            out.push_line(TextStyle::Heading, title);
+            out.push_wrapped(Vec::new(), TextStyle::Plain, &result.message);
+            out.push_list(TextStyle::Plain, &result.notes);
+            out.push_arrows(&result.next);
+        }
+        if !others.is_empty() {
+            let names = Vec::from_iter(others.iter().map(|it| it.operation.as_str()));
+            let text = format!("-o wide adds the last result of {}", names.join(", "));
+            out.push_wrapped(Vec::new(), TextStyle::Faint, &text);
         }
     }
 
@@ -216,10 +245,7 @@ impl JournalStatus {
         if current.is_running {
             out.push_line(TextStyle::Plain, "If that command was killed:");
         }
-        for command in &self.next_commands {
-            out.push_plain("  → ")
-                .push_line(TextStyle::Command, command.as_str());
-        }
+        out.push_arrows(&self.next_commands);
     }
 }
 
@@ -291,7 +317,7 @@ fn past_operation_status(past: &journal::FinishedOperation) -> PastOperationStat
 impl CommandOutput for JournalStatus {
     const KIND: &'static str = "Journal";
 
-    fn render(&self, _wide: bool, out: &mut StyledText) {
+    fn render(&self, wide: bool, out: &mut StyledText) {
         match &self.unfinished_operation {
             Some(current) => self.render_unfinished(current, out),
             None => out.push_line(
@@ -341,6 +367,7 @@ impl CommandOutput for JournalStatus {
             };
             out.push_table(&columns, &self.history.iter().map(row).collect::<Vec<_>>());
         }
+        self.render_results(wide, out);
     }
 
     fn name_lines(&self) -> Vec<String> {

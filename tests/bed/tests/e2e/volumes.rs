@@ -384,7 +384,9 @@ fn replace_stateful_set_as_printed(stage: &TestStage, printed: &str) -> Result<(
     let words = std::iter::once(kubectl.get_program()).chain(kubectl.get_args());
     let words: Vec<String> = words.map(|word| format!("'{}'", word.display())).collect();
     let mut script = vec![format!("kubectl() {{ {} \"$@\"; }}", words.join(" "))];
-    let lines = printed.lines().filter_map(|line| line.strip_prefix("  → "));
+    let lines = printed
+        .lines()
+        .filter_map(|line| Some(line.split_once(" → ")?.1));
     script.extend(lines.map(str::to_owned));
 
     let mut shell = Command::new("sh");

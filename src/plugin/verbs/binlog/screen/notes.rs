@@ -68,10 +68,7 @@ impl PurgeNote {
 
     pub(super) fn render(&self, out: &mut StyledText) {
         self.render_message(out);
-        for command in &self.next {
-            out.push_plain("  → ")
-                .push_line(TextStyle::Command, command);
-        }
+        out.push_arrows(&self.next);
     }
 }
 

@@ -22,10 +22,7 @@ pub(super) fn render_grastate(output: &GrastateOutput, wide: bool, out: &mut Sty
     );
     out.push_wrapped(Vec::new(), TextStyle::Faint, &line);
 
-    for command in &output.next_commands {
-        out.push_plain("  → ")
-            .push_line(TextStyle::Command, command);
-    }
+    out.push_arrows(&output.next_commands);
 
     if !output.members.is_empty() {
         out.end_line();

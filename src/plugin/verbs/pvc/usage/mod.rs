@@ -11,6 +11,7 @@ use self::screen::VolumeUsageReport;
 use super::args::PvcUsageArgs;
 use crate::common::cluster::connect_and_select;
 use crate::common::context::CommandContext;
+use crate::output::command_line::InheritedFlags;
 
 pub fn run_pvc_usage(args: &PvcUsageArgs, context: &mut CommandContext) -> Result<Exit, Failure> {
     let CommandContext {
@@ -24,7 +25,8 @@ pub fn run_pvc_usage(args: &PvcUsageArgs, context: &mut CommandContext) -> Resul
         let (api, name) = connect_and_select(global, args.target.as_ref(), process).await?;
         let snapshot = observe::observe_named_cluster(&api, &name, observe_options).await?;
         let listings = list_server_folders(&api, &snapshot).await;
-        Ok(VolumeUsageReport::new(&snapshot, listings))
+        let flags = InheritedFlags::of(global, false);
+        Ok(VolumeUsageReport::new(&snapshot, listings, &flags))
     };
 
     let report = run_async(process.signals, Box::pin(work))?;

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use diagnose::exit_code_of_unread;
+use diagnose::arrows::only_shows;
+use diagnose::finding::{NextCommand, Verb};
+use diagnose::rules::storage;
+use diagnose::{compute_verdict, exit_code_of_unread};
 use model::cluster::folders::StorageMedium;
 use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
@@ -17,6 +20,7 @@ use model::names::Ordinal;
 use model::volumes::file_system::FILLING_PERCENT;
 
 use crate::output::CommandOutput;
+use crate::output::command_line::InheritedFlags;
 use crate::output::style::TextStyle;
 use crate::output::styled::{Column, Span, StyledText};
 use crate::output::unknown::UnknownReason;
@@ -31,6 +35,9 @@ pub struct VolumeUsageReport {
     pub volumes: Vec<UsedVolume>,
     /// The pods whose volumes could not be read.
     pub unread: Vec<UnreadPod>,
+    /// The commands that make room, if a volume is filling up.
+    #[serde(rename = "next")]
+    pub next_commands: Vec<String>,
     #[serde(skip)]
     exit: Exit,
 }
@@ -94,8 +101,27 @@ impl VolumeUsageReport {
     pub fn new(
         snapshot: &Snapshot,
         listings: BTreeMap<Ordinal, Result<FolderListings, Why>>,
+        flags: &InheritedFlags,
     ) -> Self {
+        let rules = [
+            &storage::VOLUME_FULL,
+            &storage::VOLUME_FILLING,
+            &storage::OTHER_VOLUME_FULL,
+            &storage::OTHER_VOLUME_FILLING,
+            &storage::INODES_USED_UP,
+        ];
+        let mut findings = compute_verdict(snapshot).findings.into_iter();
+        let format = |it: &NextCommand| flags.format_command(it, &snapshot.target.namespace);
+        let next_commands = findings.find(|it| rules.contains(&it.rule)).map(|finding| {
+            let mut lines = Vec::from_iter(finding.next_commands.iter().map(format));
+            lines.retain(|line| !only_shows(line));
+            if lines.is_empty() {
+                lines.push(format(&Verb::Explain.command(finding.rule.code)));
+            }
+            lines
+        });
         let mut report = Self {
+            next_commands: next_commands.unwrap_or_default(),
             namespace: snapshot.target.namespace.clone(),
             name: snapshot.target.name.clone(),
             volumes: Vec::new(),
@@ -237,6 +263,7 @@ impl CommandOutput for VolumeUsageReport {
         for pod in &self.unread {
             pod.render(out);
         }
+        out.push_arrows(&self.next_commands);
     }
 
     fn name_lines(&self) -> Vec<String> {

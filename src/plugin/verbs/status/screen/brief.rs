@@ -2,6 +2,7 @@
 //! next command and the pods. `-o wide` shows what it leaves out.
 
 use diagnose::ClusterState;
+use diagnose::arrows::only_shows;
 use diagnose::finding::Severity;
 use diagnose::rules::kubernetes::GITOPS_PAUSED;
 use diagnose::rules::unreadable::EXTRAS_UNREADABLE;
@@ -41,6 +42,10 @@ impl Detail {
             item_lines,
             has_facts: true,
         }
+    }
+
+    const fn to_do_lines(self) -> usize {
+        self.list_items * 2
     }
 
     const fn without_facts(self) -> Self {
@@ -135,7 +140,13 @@ impl<'a> BriefScreen<'a> {
     /// The finding whose summary is the verdict, because the state of the topology says less.
     fn verdict_finding(&self) -> Option<&'a FindingStatus> {
         let status = self.status;
-        if status.state != ClusterState::Critical && status.brief.overview.is_some() {
+        let is_flawless = status.pods.iter().all(table::is_in_good_state);
+        let is_overview_reason = match status.state {
+            ClusterState::Healthy => true,
+            ClusterState::Degraded | ClusterState::Unknown => !is_flawless,
+            ClusterState::Critical => false,
+        };
+        if is_overview_reason && status.brief.overview.is_some() {
             return None;
         }
         let worst = status.findings.first();
@@ -189,9 +200,16 @@ impl<'a> BriefScreen<'a> {
         }
 
         let commands = &self.status.brief.command_chain;
+        if commands.iter().all(|command| only_shows(command))
+            && !cause.render_to_do(self.detail.to_do_lines(), out)
+        {
+            let code = (cause.start_failure.as_ref()).and_then(|it| it.code.as_ref());
+            let explain = format!("kubectl mariadb explain {}", code.unwrap_or(&cause.code));
+            out.push_plain("         in full: ")
+                .push_line(TextStyle::Command, explain);
+        }
         if !commands.is_empty() {
-            out.push_plain("  → ")
-                .push_line(TextStyle::Command, commands.join(" && "));
+            out.push_arrows(&[commands.join(" && ")]);
         }
         if *commands == cause.next_commands {
             cause.render_alternatives(out);
@@ -307,13 +325,8 @@ impl<'a> BriefScreen<'a> {
                 TextStyle::Plain,
                 &format!("{} ({})", pause.summary, pause.code),
             );
-            for command in pause
-                .next_commands
-                .iter()
-                .filter(|_| self.cause().is_none())
-            {
-                out.push_plain("  → ")
-                    .push_line(TextStyle::Command, command);
+            if self.cause().is_none() {
+                out.push_arrows(&pause.next_commands);
             }
         }
 

@@ -20,6 +20,7 @@ use serde::Serialize;
 
 use diagnose::evidence::stability::SnapshotComparison;
 use diagnose::finding::{Finding, NextCommand, Severity};
+use diagnose::rules;
 use diagnose::rules::audit::is_advice;
 use diagnose::{ClusterState, Verdict};
 use model::backup::LastBackup;
@@ -35,7 +36,7 @@ use self::brief::BriefSelection;
 use self::galera::DonorsAndJoiners;
 use crate::output::CommandOutput;
 use crate::output::command_line::InheritedFlags;
-use crate::output::styled::StyledText;
+use crate::output::styled::{StyledText, to_do};
 use crate::output::unknown::UnreadFact;
 
 pub use self::changes::describe_changes;
@@ -251,6 +252,9 @@ pub struct FindingStatus {
     /// Commands of which the user may choose one instead of `next`. Absent if there is no choice.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub alternatives: Vec<String>,
+    /// What to do by hand, or to decide, for display. Absent if the first command does something.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub to_do: Option<String>,
     /// Why a container does not start, according to its log. Absent if the finding is not about a
     /// failed start, or if the log shows no reason.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -492,14 +496,24 @@ impl FindingStatus {
         };
 
         let format = |command| flags.format_command(command, &target.namespace);
+        let next_commands = Vec::from_iter(finding.next_commands.iter().map(format));
+        // The remedies of a cause are for a server, and not for a Job of mariadb-operator.
+        let is_of_job =
+            [&rules::start::JOB_FAILS, &rules::managers::NO_STATEFUL_SET].contains(&finding.rule);
+        let start_error = finding.start_error.as_ref().filter(|_| !is_of_job);
+        let cause = start_error.and_then(|it| it.rule);
+        let has_own_fix = finding.evidence.iter().any(|it| it.source == "fix");
+        let first = &next_commands[..next_commands.len().min(1)];
+        let to_do = to_do(cause.unwrap_or(finding.rule), &target.name, first);
         Self {
+            to_do: to_do.filter(|_| !has_own_fix),
             code: finding.rule.code.to_owned(),
             severity: finding.rule.severity,
             title: finding.rule.title.to_owned(),
             summary: finding.summary.clone(),
             pods: finding.pods.clone(),
             evidence: finding.evidence.iter().map(evidence).collect(),
-            next_commands: finding.next_commands.iter().map(format).collect(),
+            next_commands,
             alternatives: finding.alternatives.iter().map(format).collect(),
             start_failure: finding
                 .start_error

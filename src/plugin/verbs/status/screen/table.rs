@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use diagnose::finding::Severity;
 use diagnose::{ClusterState, rules};
 use model::fact::Why;
 
@@ -167,6 +168,9 @@ fn render_findings(status: &ClusterStatusReport, out: &mut StyledText) {
     for finding in shown {
         out.end_line();
         finding.render_summary_and_evidence(out);
+        if finding.severity > Severity::Info {
+            finding.render_to_do(usize::MAX, out);
+        }
         finding.render_commands(out);
     }
 }
@@ -191,16 +195,19 @@ impl FindingStatus {
         }
     }
 
+    /// Returns whether the text is complete.
+    pub fn render_to_do(&self, max_lines: usize, out: &mut StyledText) -> bool {
+        let label = || vec![Span::plain("  to do: ")];
+        let mut to_do = self.to_do.iter();
+        to_do.all(|text| out.push_shortened(label(), TextStyle::Plain, text, max_lines))
+    }
+
     pub fn render_commands(&self, out: &mut StyledText) {
         // Beside other choices, these commands are one, which must stop at the first that fails.
-        let per_line = if self.alternatives.is_empty() {
-            1
+        if self.alternatives.is_empty() {
+            out.push_arrows(&self.next_commands);
         } else {
-            usize::MAX
-        };
-        for commands in self.next_commands.chunks(per_line) {
-            out.push_plain("  → ")
-                .push_line(TextStyle::Command, commands.join(" && "));
+            out.push_arrows(&[self.next_commands.join(" && ")]);
         }
         self.render_alternatives(out);
     }
@@ -310,10 +317,13 @@ fn role_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
     }
 }
 
+pub(super) fn is_in_good_state(pod: &PodStatus) -> bool {
+    ["Synced", "writable", "replicating"].contains(&pod.state.as_str())
+}
+
 fn state_cell(_: &ClusterStatusReport, pod: &PodStatus) -> Span {
-    let good = ["Synced", "writable", "replicating"];
     let label = match &pod.server {
-        Some(_) if good.contains(&pod.state.as_str()) => TextStyle::Good,
+        Some(_) if is_in_good_state(pod) => TextStyle::Good,
         Some(server) if server.galera.is_none() && pod.state == "read-only" => TextStyle::Plain,
         _ => TextStyle::Warning,
     };

@@ -5,8 +5,11 @@ use jiff::Timestamp;
 use proptest::prelude::{ProptestConfig, proptest};
 
 use api::process::Process;
+use diagnose::arrows::only_shows;
 use diagnose::compute_verdict;
 use diagnose::finding::Severity;
+use diagnose::refusal::Refusal;
+use diagnose::rules::all_rules;
 use diagnose::verdict::tests::case_snapshots;
 use diagnose::verdict::tests::properties::damaged_snapshots;
 use model::cluster::snapshot::Snapshot;
@@ -26,6 +29,7 @@ use model::volumes::disk::{SstProcess, TransferSide};
 use super::{ClusterStatusReport, StatusList};
 use crate::flags::global::{ColourMode, ConnectionArgs, OutputArgs, OutputFormat};
 use crate::output::command_line::InheritedFlags;
+use crate::output::operation::RefusalOutput;
 use crate::output::{CommandOutput, Printer};
 use crate::tests::schema;
 
@@ -125,6 +129,38 @@ fn assert_screen_is_brief(snapshot: &Snapshot) -> String {
 fn the_screen_is_brief_in_the_case_of_every_finding() {
     for (code, snapshot) in case_snapshots() {
         println!("=== {code}\n{}", assert_screen_is_brief(&snapshot));
+    }
+}
+
+/// The first arrow does something, or the screen says what the user has to do or to decide.
+#[test]
+fn no_finding_is_a_dead_end_or_a_circle() {
+    for (code, snapshot) in case_snapshots() {
+        let status = status_of(&snapshot);
+        let screen = print_at_80_columns(&status, OutputFormat::Table, ColourMode::Never);
+        let Some(arrow) = screen.lines().find_map(|line| line.strip_prefix("  → ")) else {
+            continue;
+        };
+        let has_decision = ["\n  to do: ", "\n  - fix: "].map(|label| screen.contains(label));
+        assert!(
+            arrow != "kubectl mariadb status db -n shop"
+                && (!only_shows(arrow) || has_decision.contains(&true)),
+            "{code}\n{screen}"
+        );
+    }
+}
+
+#[test]
+fn no_refusal_is_a_dead_end() {
+    let target = healthy_galera().target;
+    for rule in all_rules().iter().filter(|it| it.severity > Severity::Info) {
+        let refusal = Refusal::new(rule, "it cannot be done");
+        let output = RefusalOutput::new(&target, &refusal, false, &InheritedFlags::default());
+        let screen = print_at_80_columns(&output, OutputFormat::Table, ColourMode::Never);
+        assert!(
+            !only_shows(&output.next_commands[0]) || screen.contains("\n  to do: "),
+            "{screen}"
+        );
     }
 }
 

@@ -67,6 +67,8 @@ pub fn interrupted(stage: &TestStage) -> Result<()> {
 
     page.follow(stage, &["Try it"])?;
     logs.push(move_application(stage, &page.section("Move")?)?);
+    let old = run_in_shell(stage, "kubectl mariadb status db", &[3])?.stdout;
+    ensure!(old.contains("the data of db moved to"), "{old}");
     let again = run_in_shell(
         stage,
         "kubectl mariadb start db && kubectl mariadb copy db new --final",
@@ -90,7 +92,10 @@ pub fn interrupted(stage: &TestStage) -> Result<()> {
 fn move_application(stage: &TestStage, section: &Page) -> Result<JoinHandle<Result<String>>> {
     let result = run_in_shell(stage, &section.commands()?.join(" >&2 && "), &[0])?.stdout;
     let scope = format!(" -n {}", stage.cluster.namespace);
-    for line in result.lines().filter_map(|it| it.strip_prefix("  → ")) {
+    for line in result
+        .lines()
+        .filter_map(|it| Some(it.split_once(" → ")?.1))
+    {
         run_in_shell(stage, &line.replace(&scope, ""), &[0])?;
     }
     follow_switched_application(stage)
