@@ -59,6 +59,8 @@ pub const HEALTHY_STATUSES: [&str; 3] = [
     include_str!("healthy-galera/n3-status.tsv"),
 ];
 pub(crate) const HEALTHY_VARIABLES: &str = include_str!("healthy-galera/n1-variables.tsv");
+pub const DISCONNECTED_STATUS: &str = include_str!("failed-galera/disconnected-status.tsv");
+pub const VOTED_OUT_STATUS: &str = include_str!("failed-galera/voted-out-status.tsv");
 
 /// The path and bytes of every recorded output whose name has this ending.
 pub fn fixtures_ending_with(ending: &str) -> Vec<(String, Vec<u8>)> {

@@ -14,6 +14,7 @@ mod services;
 mod start;
 mod storage;
 mod volume_usage;
+#[cfg(test)]
 mod whole;
 
 use std::collections::BTreeSet;

@@ -174,7 +174,7 @@ fn members_in_no_component_have_a_reason() {
     let mut snapshot = galera_from_statuses(&[
         fixture!("galera-10.11/zombie-disconnected-n1-status.tsv"),
         fixture!("galera-10.11/nonprimary-1of3-n2-status.tsv"),
-        fixture!("galera-10.11/inconsistency-voted-out-n3-status.tsv"),
+        crate::testing::VOTED_OUT_STATUS,
     ]);
     let groups = GaleraComponents::from_snapshot(&snapshot);
     assert_eq!(

@@ -87,7 +87,7 @@ fn every_recorded_state_is_read() {
             Some(6),
         ),
         (
-            fixture!("galera-10.11/inconsistency-voted-out-n3-status.tsv"),
+            crate::testing::VOTED_OUT_STATUS,
             Disconnected,
             LocalState::Inconsistent,
             None,

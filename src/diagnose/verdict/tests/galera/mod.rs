@@ -12,8 +12,8 @@ use model::kubernetes::{
 };
 use model::names::Ordinal;
 use model::testing::{
-    fixture, galera_from_statuses, galera_state_mut, healthy_galera, healthy_replication,
-    member_files_mut, partitioned_galera, recorded_galera, server_report_mut,
+    DISCONNECTED_STATUS, VOTED_OUT_STATUS, galera_from_statuses, galera_state_mut, healthy_galera,
+    healthy_replication, member_files_mut, partitioned_galera, recorded_galera, server_report_mut,
     single_server_snapshot, split_brain_galera, zero_uuid_galera,
 };
 use model::volumes::disk::{ServerProcess, SstProcess, StateFile, TransferSide};
@@ -443,19 +443,11 @@ fn replace_galera_status(snapshot: &mut Snapshot, ordinal: u32, recorded: &str) 
 }
 
 pub fn make_disconnected(snapshot: &mut Snapshot, ordinal: u32) {
-    replace_galera_status(
-        snapshot,
-        ordinal,
-        fixture!("galera-10.11/zombie-disconnected-n3-status.tsv"),
-    );
+    replace_galera_status(snapshot, ordinal, DISCONNECTED_STATUS);
 }
 
 pub fn make_inconsistent(snapshot: &mut Snapshot, ordinal: u32) {
-    replace_galera_status(
-        snapshot,
-        ordinal,
-        fixture!("galera-10.11/inconsistency-voted-out-n3-status.tsv"),
-    );
+    replace_galera_status(snapshot, ordinal, VOTED_OUT_STATUS);
 }
 
 /// Removes this member from the views of the others.
