@@ -20,7 +20,8 @@ async fn what_the_members_hold_goes_and_nothing_else() {
     );
     let run = played(&world, PRUNE, 0).await;
     assert!(
-        run.stdout.starts_with("No volume of db is left over."),
+        run.stdout
+            .starts_with("No volume of a removed member of db"),
         "{}",
         run.stdout
     );

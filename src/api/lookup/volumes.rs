@@ -32,7 +32,17 @@ struct VolumeMetadata {
     deletion_timestamp: Option<Timestamp>,
     creation_timestamp: Option<Timestamp>,
     labels: BTreeMap<String, String>,
+    annotations: MoveAnnotations,
     owner_references: Vec<VolumeOwner>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct MoveAnnotations {
+    #[serde(rename = "kubectl-mariadb/former-volume-of")]
+    former_volume_of: Option<String>,
+    #[serde(rename = "kubectl-mariadb/replaced-by")]
+    replaced_by: Option<String>,
 }
 
 #[derive(Default, Deserialize)]
@@ -108,6 +118,7 @@ impl RawClaim {
             name: metadata.name,
             uid: metadata.uid,
             labels: metadata.labels,
+            successor: (metadata.annotations.former_volume_of).or(metadata.annotations.replaced_by),
             deletion_timestamp: metadata.deletion_timestamp,
             owner_pod: owning_pod.map(|pod| pod.name),
             is_blank: spec.origin.is_blank(&status.phase),

@@ -199,7 +199,9 @@ fn build_claim_entry(
         .pods_by_pvc
         .clone()
         .map(|mounts| mounts.get(&volume.name).cloned().unwrap_or_default());
+    let is_left = matches!(ownership.evidence, OwnershipEvidence::LeftBy(_));
     let member = cluster.and_then(|cluster| cluster.members.get(&ownership.ordinal));
+    let member = member.filter(|_| !is_left);
     let replicas = cluster.map_or(0, |cluster| cluster.target_workload().replicas);
     let is_desired = cluster.is_some_and(|cluster| {
         cluster
@@ -256,6 +258,10 @@ fn build_claim_entry(
         }
         (OwnershipEvidence::ClaimTemplate(_), Some(assessment)) => assessment.verdict(volume),
         _ if is_mounted => VolumeVerdict::InUse,
+        (OwnershipEvidence::LeftBy(command), _) => VolumeVerdict::Keep(format!(
+            "the data from before `{command}`; once you no longer need it, run `kubectl delete pvc {}`",
+            volume.name
+        )),
         (OwnershipEvidence::Label(label), _) => VolumeVerdict::Keep(format!(
             "no StatefulSet uses it now, so there is no member to compare it with ({label})"
         )),
@@ -269,6 +275,7 @@ fn build_claim_entry(
     let files = observed
         .leftover_data_dirs_by_pod
         .get(&ownership.ordinal.name())
+        .filter(|_| !is_left)
         .or(member.map(|member| &member.data_dir));
     let used_bytes = match files {
         _ if !holds_data => Fact::Unknown(Why::Failed(

@@ -6,6 +6,8 @@ use model::kubernetes::Workload;
 use model::names::Ordinal;
 use model::volumes::claims::PvcDetails;
 
+use crate::volumes::data_volume::RESTORE_ID_LABEL;
+
 /// The cluster that a PVC belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClaimOwnership {
@@ -30,6 +32,8 @@ pub enum OwnershipEvidence {
     /// The name of the PVC looks like one from a claim template, but no such StatefulSet exists.
     /// This is weak evidence: the PVC may belong to another application.
     NameOnly,
+    /// This command has kept earlier data of the cluster on the PVC.
+    LeftBy(&'static str),
 }
 
 /// The key of the label that mariadb-operator puts on its PVCs.
@@ -62,8 +66,8 @@ pub(crate) fn find_claim_ownership(
                 .find_map(|set| match_pod_template(claim, set))
         })
         .or_else(|| by_template(false));
-    if found.is_some() {
-        return found;
+    if let Some(found) = found.or_else(|| match_left_behind(claim, mariadb_sets)) {
+        return Some(found);
     }
 
     let (rest, digits) = claim.name.rsplit_once('-')?;
@@ -107,6 +111,32 @@ pub(crate) fn find_claim_ownership(
         .into_iter()
         .find_map(|template| former_ownership(template, OwnershipEvidence::NameOnly))
         .filter(|found| !all_set_names.contains(&found.stateful_set))
+}
+
+fn match_left_behind(claim: &PvcDetails, sets: &[&Workload]) -> Option<ClaimOwnership> {
+    let left_by = |command, set: &Workload, ordinal| ClaimOwnership {
+        stateful_set: set.name.clone(),
+        ordinal,
+        evidence: OwnershipEvidence::LeftBy(command),
+    };
+    sets.iter().find_map(|set| {
+        if let Some(successor) = &claim.successor {
+            let mut shared = set.pod_layout.shared_pvcs_by_volume.values();
+            let as_shared = shared
+                .any(|it| it == successor)
+                .then(|| set.first_ordinal());
+            let ordinal = as_shared.or_else(|| set.ordinal_of_claim(successor))?;
+            return Some(left_by("pvc move", set, ordinal));
+        }
+        claim.labels.get(RESTORE_ID_LABEL)?;
+        let (pod, _) = claim.name.rsplit_once("-before-")?;
+        let number = pod
+            .strip_prefix(&set.name)?
+            .strip_prefix('-')?
+            .parse()
+            .ok()?;
+        Some(left_by("restore", set, set.ordinal(number)))
+    })
 }
 
 fn match_pod_template(claim: &PvcDetails, set: &Workload) -> Option<ClaimOwnership> {

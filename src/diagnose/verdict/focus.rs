@@ -33,6 +33,7 @@ const RULES_WITH_COMMAND_SEQUENCE: &[&Rule] = &[
     &kubernetes::ACCEPTS_NO_NETWORK,
     &galera::STOPPED_MEMBER_AHEAD,
     &storage::MOVE_UNDONE,
+    &storage::MOVED_AWAY,
     &storage::CLAIMS_GO_WITH_SET,
     &managers::CERTIFICATE_REJECTED,
     &managers::CERTIFICATE_EXPIRED,

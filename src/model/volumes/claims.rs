@@ -35,6 +35,8 @@ pub struct PvcDetails {
     /// `status.allocatedResourceStatuses.storage`: how far an expansion is, in the words of
     /// Kubernetes.
     pub resize_status: Option<String>,
+    /// If `pvc move` has left this PVC behind, the one that has the data since.
+    pub successor: Option<String>,
 }
 
 impl PvcDetails {

@@ -196,9 +196,7 @@ impl Outlook<'_> {
             (_, Task::Upgrade(_)) => run(format!("upgrade {name} --undo")),
             (_, Task::UndoUpgrade(_)) => "Upgrade again.".to_owned(),
             (Goal::Restart, _) => "None is needed: the servers start on the same data.".to_owned(),
-            (Goal::Failover, _) => {
-                "None after the promotion: the old primary can only return as a replica.".to_owned()
-            }
+            (Goal::Failover, _) => "None: the old primary can only return as a replica.".to_owned(),
             (_, Task::Switchover(switchover)) if switchover.from != switchover.to => {
                 run(format!("switchover {name} --to {}", switchover.from.name()))
             }
@@ -219,7 +217,10 @@ impl Outlook<'_> {
                 "None after the bootstrap.".to_owned()
             }
             _ if is_irreversible => "None once the marked phase has begun.".to_owned(),
-            _ => format!("Until the end: {}", run(format!("operation abort {name}"))),
+            _ => format!(
+                "Only while it is unfinished: {}",
+                run(format!("operation abort {name}"))
+            ),
         }
     }
 

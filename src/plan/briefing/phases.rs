@@ -111,6 +111,7 @@ impl Outlook<'_> {
                 member,
             ),
             (StepId::Restart(member), _) => of("restart {}", member),
+            (StepId::CreatePvcs(_), _) if goal == Goal::MovePvc => Some(own_label(step)),
             (StepId::Add(member) | StepId::Seed(member) | StepId::CreatePvcs(member), _) => {
                 of("add {}", member)
             }

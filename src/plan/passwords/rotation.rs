@@ -250,9 +250,10 @@ impl PasswordFacts<'_> {
             )?;
         }
         let mut change = self.new_change(&unfinished, &[], |_| false);
-        change.notes.push(Note::clients(
-            "Clients that still have the old password cannot connect afterwards.",
-        ));
+        change.notes.extend([
+            Note::clients("The old password ends: clients that still have it cannot connect."),
+            Note::undo("None: the plugin does not keep the old password."),
+        ]);
         if unfinished
             .iter()
             .all(|it| self.dependent_clients(it, &[]).is_empty())

@@ -612,7 +612,9 @@ impl Procedure for PruneProcedure {
         }
 
         report.message = match outcome {
-            PvcOperationOutcome::NothingToDo => format!("No volume of {name} is left over."),
+            PvcOperationOutcome::NothingToDo => format!(
+                "No volume of a removed member of {name} is left over. `pvc list` shows all volumes."
+            ),
             PvcOperationOutcome::Planned | PvcOperationOutcome::RejectedByApiServer
                 if self.deletes_no_data() =>
             {

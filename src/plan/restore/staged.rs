@@ -237,7 +237,7 @@ Note::warning(blockers),
             ),
             RestoreStep::SaveReplacedTables => (
                 StepId::SaveReplacedTables,
-                format!("save what was replaced to {file}").into(),
+                ("save what was replaced", format!(" to {file}")).into(),
             ),
             RestoreStep::AppendRows if self.job.copies_system_tables => (
                 StepId::AppendRows,

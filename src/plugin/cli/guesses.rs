@@ -7,7 +7,7 @@ mod tests;
 use clap::Command;
 
 /// What is typed, and what it means. The first row that fits applies. `a|b` are alternatives, `_` is
-/// any word and `#` a number; those fill the `_` of the command in order. `*` is a word that is
+/// any word, `#` a number, `%` a pod and `.` a file; those fill the `_` of the command in order. `*` is a word that is
 /// dropped. Further words follow the command.
 const GUESSES: &[(&str, &str)] = &[
     ("get|list|ls|describe|show backup|backups", "backup list"),
@@ -31,7 +31,7 @@ const GUESSES: &[(&str, &str)] = &[
     ("events|tail", "logs"),
     ("history", "operation list"),
     ("promote _ _", "switchover _ --to _"),
-    ("promote _", "switchover --to _"),
+    ("promote %", "switchover --to _"),
     ("promote", "switchover"),
     ("switchover _ _", "switchover _ --to _"),
     ("failover _ _", "failover _ --to _"),
@@ -67,6 +67,7 @@ const GUESSES: &[(&str, &str)] = &[
     ("dump|export|mysqldump|mariadb-dump", "backup create"),
     ("snapshot", "backup create --method snapshot"),
     ("restore|import|load _ _", "restore _ --from _"),
+    ("restore .", "restore --from _"),
     ("import|load _", "restore --from _"),
     ("import|load", "restore"),
     ("clone|cp", "copy"),
@@ -74,7 +75,8 @@ const GUESSES: &[(&str, &str)] = &[
     ("migrate|move", "copy --final"),
     ("pvc cleanup|clean|delete|remove|rm|gc", "pvc prune"),
     ("delete pvc|pvcs", "pvc prune"),
-    ("cleanup", "pvc prune"),
+    ("clean|cleanup|prune pvc|pvcs|volumes", "pvc prune"),
+    ("clean|cleanup", "pvc prune"),
     ("pvc resize|grow", "pvc expand"),
     ("pvc df|du", "pvc usage"),
     ("resize", "pvc expand"),
@@ -142,6 +144,10 @@ fn takes_value(command: &Command, flag: &str) -> bool {
     is_own || command.get_subcommands().any(|it| takes_value(it, flag))
 }
 
+fn is_pod(word: &str) -> bool {
+    (word.rsplit_once('-')).is_some_and(|(_, ordinal)| ordinal.parse::<u32>().is_ok())
+}
+
 fn apply_row<'a>(typed: &str, meant: &'a str, words: &[&'a str]) -> Option<Vec<&'a str>> {
     let mut words = words.iter().copied();
     let mut captured = Vec::new();
@@ -151,6 +157,8 @@ fn apply_row<'a>(typed: &str, meant: &'a str, words: &[&'a str]) -> Option<Vec<&
             "*" => {}
             "_" => captured.push(word),
             "#" if word.parse::<u32>().is_ok() => captured.push(word),
+            "%" if is_pod(word) => captured.push(word),
+            "." if word.contains('.') => captured.push(word),
             _ if pattern.split('|').any(|it| it == word) => {}
             _ => return None,
         }

@@ -56,7 +56,9 @@ impl EarlyExit {
                 self.short_help(use_colour)
             }
             ErrorKind::InvalidSubcommand => Some(self.describe_unknown_command()),
-            ErrorKind::UnknownArgument | ErrorKind::MissingRequiredArgument => {
+            ErrorKind::UnknownArgument
+            | ErrorKind::MissingRequiredArgument
+            | ErrorKind::ValueValidation => {
                 let (problem, _) = plain.split_once("\n\n").unwrap_or_default();
                 self.suggestions()
                     .map(|hint| format!("{problem}\n\n{hint}"))

@@ -55,6 +55,7 @@ fn bound_volume(name: &str) -> PvcDetails {
         conditions: Vec::new(),
         resize_status: None,
         is_blank: false,
+        successor: None,
     }
 }
 
@@ -652,4 +653,24 @@ fn a_pvc_for_other_files_is_not_judged_by_the_data_directory() {
     assert!(is_deleted(
         "data-db-3:unknown:uid-data-db-3+dumps-db-3:unknown:uid-dumps-db-3"
     ));
+}
+
+#[test]
+fn the_volumes_that_a_restore_or_a_move_has_left_belong_to_their_cluster() {
+    let snapshot = model::testing::healthy_galera();
+    let archive = labelled_volume(
+        "db-1-before-20260102t040000",
+        "kubectl-mariadb/restore",
+        "1",
+    );
+    let former = PvcDetails {
+        successor: Some("data-db-2".to_owned()),
+        ..bound_volume("data-db-2-before-20260102t040000")
+    };
+    let found = [archive, former, bound_volume("db-1-before-lunch")].map(|claim| {
+        let found = find_claim_ownership(&claim, &[snapshot.target_workload()], None)?;
+        Some((found.ordinal.number(), found.evidence))
+    });
+    let left_by = |number, command| Some((number, OwnershipEvidence::LeftBy(command)));
+    assert_eq!(found, [left_by(1, "restore"), left_by(2, "pvc move"), None]);
 }

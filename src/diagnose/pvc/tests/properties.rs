@@ -218,6 +218,7 @@ fn bound_claim(number: usize) -> PvcDetails {
         conditions: Vec::new(),
         resize_status: None,
         is_blank: false,
+        successor: None,
     }
 }
 

@@ -494,18 +494,21 @@ fn record_move(snapshot: &mut Snapshot) {
 
 #[test]
 fn the_source_of_a_move_is_never_told_to_start() {
-    let first_command = |snapshot: &Snapshot| {
+    let last_command = |snapshot: &Snapshot| {
         let focus = compute_verdict(snapshot).focus(None).unwrap();
-        focus.command_chain[0].words().join(" ")
+        focus.command_chain.last().unwrap().words().join(" ")
     };
     let mut snapshot = single_server_snapshot();
     record_move(&mut snapshot);
-    assert_eq!(first_command(&snapshot), "stop db");
+    assert_eq!(last_command(&snapshot), "stop db");
     // It must not keep `stop` from running.
     let of_operations = crate::verdict::compute_verdict_ignoring_sessions(&snapshot);
     assert_eq!(of_operations.state, crate::ClusterState::Healthy);
 
     snapshot.target_workload_mut().replicas = 0;
     snapshot.members.clear();
-    assert_eq!(first_command(&snapshot), "status new -n shop");
+    assert_eq!(
+        last_command(&snapshot),
+        "operation show new -n shop -o wide"
+    );
 }

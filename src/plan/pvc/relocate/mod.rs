@@ -257,7 +257,7 @@ impl MoveProcedure {
         ];
         if matches!(self.plan.switch, VolumeSwitch::Rebind { .. }) {
             notes.push(Note::undo(
-                "The old volume stays, and `pvc move` can move back to it.",
+                "The old volume stays. `pvc move` can move back if the data fits it.",
             ));
         }
         notes.extend(self.plan.replaces_files.then(|| {

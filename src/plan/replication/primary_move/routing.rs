@@ -187,7 +187,7 @@ impl PrimaryMove {
         let new = snapshot.pod_name(self.to);
         if self.primary_service_names.is_empty() {
             return vec![Note::warning(format!(
-                "No Service is changed: point your clients from {old} to {new} yourself."
+                "No Service is changed: move the clients from {old} to {new}."
             ))];
         }
 

@@ -7,6 +7,7 @@ use diagnose::replication::binary_log_setup::lacks_binary_log;
 use diagnose::rules::primary::NO_PROMOTABLE_REPLICA;
 use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
+use model::cluster::topology::Topology;
 use model::fact::Why;
 use model::names::Ordinal;
 
@@ -56,7 +57,9 @@ pub(crate) fn choose_new_primary(
     for ordinal in candidates {
         match obstacle_of(ordinal)? {
             // Its promotion ends all replication, so the user has to name it.
-            None if lacks_binary_log(snapshot, ordinal) => {
+            None if lacks_binary_log(snapshot, ordinal)
+                && Topology::from_snapshot(snapshot) != Topology::Galera =>
+            {
                 unlogged_candidate.get_or_insert(ordinal);
                 reasons.push(format!(
                     "{} has no binary log, so no server could replicate from it",

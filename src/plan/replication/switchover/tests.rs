@@ -284,6 +284,16 @@ fn a_galera_switchover_repoints_the_writer_service() {
     assert!(why_not_begun(&two, SwitchoverRequest::default()).contains("several Services"));
 }
 
+#[test]
+fn a_galera_member_needs_no_binary_log_to_become_the_operators_primary() {
+    let mut snapshot = model::testing::operator_managed_galera();
+    for ordinal in 0..3 {
+        server_report_mut(&mut snapshot, ordinal).binlog.is_enabled = false;
+    }
+    let operation = begin_test_switchover(&snapshot, SwitchoverRequest::default());
+    assert_eq!(next_step_ids(&snapshot, &operation).len(), 1);
+}
+
 /// The operator would promote such a replica.
 #[test]
 fn an_operator_is_not_given_a_replica_with_other_data() {

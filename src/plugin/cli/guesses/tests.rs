@@ -23,6 +23,9 @@ fn a_guess_leads_to_its_command_with_the_arguments_of_the_user() {
             "-n status promote db-1 -y",
             "switchover --to db-1 -n status",
         ),
+        ("promote db", "switchover db"),
+        ("clean volumes", "pvc prune"),
+        ("restore Db.sql -n shop", "restore --from Db.sql -n shop"),
         ("galera status db", "status db"),
         ("backup db", "backup create db"),
         ("backup db --to db.sql", "backup create db --to db.sql"),
@@ -63,7 +66,8 @@ fn no_suggestion_is_far_fetched() {
 fn every_row_is_reached_and_leads_somewhere() {
     for (typed, meant) in GUESSES {
         let words = typed.split(' ').map(|pattern| match pattern {
-            "_" | "*" => "db-1",
+            "_" | "*" | "%" => "db-1",
+            "." => "db.sql",
             "#" => "5",
             _ => pattern.split('|').next().unwrap(),
         });

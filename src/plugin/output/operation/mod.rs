@@ -19,7 +19,7 @@ use super::style::TextStyle;
 use super::styled::{Span, StyledText};
 
 pub use self::messages::{NO_TERMINAL_MESSAGE, OperationMessages, OperationOutput};
-pub use self::plan_screen::{PlanOutput, PlannedPhase, PlannedStep};
+pub use self::plan_screen::{PlanOutput, PlannedPhase, PlannedStep, render_answers};
 pub use self::refusal::RefusalOutput;
 
 /// The result of an operation.

@@ -250,22 +250,9 @@ impl PlanOutput {
     }
 
     fn render_answers(&self, out: &mut StyledText) {
-        out.push_wrapped(Vec::new(), TextStyle::Heading, &self.title);
-        out.end_line();
-        let data_style = if self.possible_data_losses.is_empty() {
-            TextStyle::Plain
-        } else {
-            TextStyle::Error
-        };
-        for (question, style, answer) in [
-            ("clients", TextStyle::Plain, &self.clients),
-            ("data", data_style, &self.data),
-            ("undo", TextStyle::Plain, &self.undo),
-        ] {
-            let label = Span::new(TextStyle::Heading, format!("  {question:<9}"));
-            out.push_wrapped(vec![label], style, answer);
-        }
-        out.end_line();
+        let answers = [&self.clients, &self.data, &self.undo].map(String::as_str);
+        let has_loss = !self.possible_data_losses.is_empty();
+        render_answers(&self.title, answers, has_loss, out);
     }
 
     fn render_notes(&self, weight: Weight, out: &mut StyledText) {
@@ -307,4 +294,29 @@ impl CommandOutput for PlanOutput {
     fn exit_status(&self) -> Exit {
         self.exit
     }
+}
+
+/// Writes how every plan begins: what clients notice, what happens to the data, and the way back.
+pub fn render_answers(
+    title: &str,
+    [clients, data, undo]: [&str; 3],
+    has_loss: bool,
+    out: &mut StyledText,
+) {
+    out.push_wrapped(Vec::new(), TextStyle::Heading, title);
+    out.end_line();
+    let data_style = if has_loss {
+        TextStyle::Error
+    } else {
+        TextStyle::Plain
+    };
+    for (question, style, answer) in [
+        ("clients", TextStyle::Plain, clients),
+        ("data", data_style, data),
+        ("undo", TextStyle::Plain, undo),
+    ] {
+        let label = Span::new(TextStyle::Heading, format!("  {question:<9}"));
+        out.push_wrapped(vec![label], style, answer);
+    }
+    out.end_line();
 }

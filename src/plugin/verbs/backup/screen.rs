@@ -282,10 +282,10 @@ pub struct BackupList {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[serde(rename = "others")]
     pub other_files: Vec<UndescribedFile>,
-    /// What `backup show` knows of the cluster. Only if a cluster was named instead of a folder, or
-    /// if nothing was named and the namespace has one cluster.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub cluster: Option<BackupSummary>,
+    /// What `backup show` knows of the cluster that was named instead of a folder, or without an
+    /// argument of each cluster in the namespace.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub clusters: Vec<BackupSummary>,
 }
 
 /// A backup in a listing.
@@ -390,7 +390,7 @@ impl BackupList {
             folder: folder.to_string(),
             backups,
             other_files,
-            cluster: None,
+            clusters: Vec::new(),
         }
     }
 }
@@ -416,8 +416,13 @@ impl CommandOutput for BackupList {
     const KIND: &'static str = "BackupList";
 
     fn render(&self, wide: bool, out: &mut StyledText) {
-        if let Some(cluster) = &self.cluster {
+        for (index, cluster) in self.clusters.iter().enumerate() {
+            if index > 0 {
+                out.end_line();
+            }
             cluster.render(wide, out);
+        }
+        if !self.clusters.is_empty() {
             if self.backups.is_empty() && self.other_files.is_empty() {
                 return;
             }

@@ -20,13 +20,13 @@ use model::names::Ordinal;
 use observe::client_access::application::redirect_client;
 use observe::copy::ComparedServer;
 use observe::next_start::read_server_settings;
-use plan::decision::{Note, StepId};
+use plan::decision::{Note, StepId, Weight};
 use plan::lifecycle::intent::Intent;
 use plan::restore::choose_restore_server;
 use sql::quote::{quote_string, shell_quote_if_needed};
 
 use super::clients::{FoundClients, find_clients};
-use super::screen::{CopyStep, SourceEnd};
+use super::screen::{CopyStep, OTHER_SETTINGS, SourceEnd};
 use super::{CopyRun, EarlyEnd, Limits, unread};
 use crate::common::operation::context::OperationContext;
 use crate::output::operation::{OperationOutput, OperationReport, PlanOutput};
@@ -38,8 +38,8 @@ pub(super) struct Relocation<'a> {
     databases: Vec<String>,
     broken_views: Vec<QualifiedName>,
     found: FoundClients,
-    /// For the plan and for the result.
-    notes: Vec<String>,
+    /// For the plan. The result repeats the warnings that ask for an action.
+    notes: Vec<Note>,
     can_stop: bool,
 }
 
@@ -83,8 +83,7 @@ impl<'a> Relocation<'a> {
         relocation.can_stop = stop_steps.is_ok();
         let clients = relocation.found.names();
         run.messages.add_move(plan, expected, &clients, stop_steps);
-        plan.notes
-            .extend(relocation.notes.iter().map(Note::warning));
+        plan.notes.extend_from_slice(&relocation.notes);
         Ok(relocation)
     }
 
@@ -135,8 +134,8 @@ impl<'a> Relocation<'a> {
         let changed = accounts
             .iter()
             .filter(|(account, login)| existing.get(account).is_some_and(|it| it != *login));
-        self.notes
-            .extend(messages.other_passwords(changed.map(|it| it.0.to_string()).collect()));
+        let passwords = messages.other_passwords(changed.map(|it| it.0.to_string()).collect());
+        self.notes.extend(passwords.map(Note::warning));
         let limit = global.pod_timeout * 5;
         let settings = tokio::join!(
             read_server_settings(&source.cluster.api, &source.snapshot, *server, limit),
@@ -178,7 +177,7 @@ impl<'a> Relocation<'a> {
             }
         }
         self.found = find_clients(source, &mut old, &users, global.pod_timeout).await?;
-        self.notes.append(&mut self.found.gaps);
+        self.notes.extend(self.found.gaps.iter().map(Note::warning));
         Ok(())
     }
 
@@ -347,7 +346,9 @@ impl<'a> Relocation<'a> {
                 .printer
                 .print_to_stderr(|out| out.push_note(Vec::new(), TextStyle::Plain, &note));
         }
-        report.notes.extend_from_slice(&self.notes);
+        let to_do = (self.notes.iter())
+            .filter(|it| it.weight == Weight::Warning && !it.starts_with(OTHER_SETTINGS));
+        report.notes.extend(to_do.map(|it| it.to_string()));
         Ok(report)
     }
 

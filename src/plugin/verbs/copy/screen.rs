@@ -235,7 +235,7 @@ impl CopyMessages {
             "They cannot write for about {least} to {most}, and then until you switch them. {found}"
         );
         plan.undo = format!(
-            "{source} keeps its data. If this command fails before the copy is complete, it is writable again."
+            "Start {source} again, which keeps its data. If the copy fails, it stays in service."
         );
         plan.notes
             .extend([Note::clients(&plan.clients), Note::undo(&plan.undo)]);
@@ -272,11 +272,13 @@ impl CopyMessages {
         &self,
         source: &Fact<ServerSettings>,
         target: &Fact<ServerSettings>,
-    ) -> Vec<String> {
+    ) -> Vec<Note> {
         let (source, target) = match (source.as_result(), target.as_result()) {
             (Ok(source), Ok(target)) => (source, target),
             (Err(why), _) | (_, Err(why)) => {
-                return vec![format!("It is unknown whether the settings differ: {why}.")];
+                return vec![Note::warning(format!(
+                    "It is unknown whether the settings differ: {why}."
+                ))];
             }
         };
         let values = target
@@ -304,19 +306,27 @@ impl CopyMessages {
         let name = &self.target_name;
         let events = match (runs_events(source), runs_events(target)) {
             (true, false) => Some(format!(
-                "Scheduled events do NOT run on {name}: set event_scheduler=ON in its configuration."
+                "Events do NOT run on {name}: set event_scheduler=ON there."
             )),
             (false, true) => Some(format!(
-                "Scheduled events run on {name}, which they did not on the source."
+                "Events run on {name}, which they did not on the source."
             )),
             _ => None,
         };
-        let others = format!("{name} has other settings: {}.", changes.join("; "));
-        Vec::from_iter(
-            events
-                .into_iter()
-                .chain((!changes.is_empty()).then_some(others)),
-        )
+        let mut notes = Vec::from_iter(events.map(Note::warning));
+        if !changes.is_empty() {
+            notes.extend([
+                Note::warning(format!(
+                    "{OTHER_SETTINGS} ({}); the details list them.",
+                    changes.len()
+                )),
+                Note::detail(format!(
+                    "{name} has other settings: {}.",
+                    changes.join("; ")
+                )),
+            ]);
+        }
+        notes
     }
 
     #[must_use]
@@ -462,11 +472,7 @@ impl CopyMessages {
         let (Target { namespace, name }, source) = (&self.source, &self.source_name);
         let line = |command: &NextCommand| self.source_flags.format_command(command, namespace);
         report.message = report.message.replacen("Copied", "Moved", 1)
-            + " Rows, definitions and grants were compared. Switch the clients now.";
-        report.notes.push(format!(
-            "Change the clients' manifests too, and schedule backups of {}.",
-            self.target_name
-        ));
+            + " Rows, definitions and grants were compared.";
         let start = line(&NextCommand::plugin(&format!("start {name}")));
         let release = Vec::from_iter(
             pods.iter()
@@ -476,10 +482,8 @@ impl CopyMessages {
             SourceEnd::Stopped(gitops) => {
                 report.gitops = gitops.or(report.gitops);
                 (
-                    format!(
-                        "{source} is stopped and keeps its data; applying its manifest would start it"
-                    ),
-                    vec![start],
+                    format!("{source} is stopped; applying its manifest would start it"),
+                    Vec::new(),
                 )
             }
             SourceEnd::ReadOnly => (
@@ -500,12 +504,21 @@ impl CopyMessages {
                 )
             }
         };
-        report.with_note(note_with_lines(
-            &format!("{state}. To go back before a client has written:"),
-            &way_back,
+        report.notes.push(if way_back.is_empty() {
+            format!("{state}.")
+        } else {
+            let text = format!("{state}. To go back before a client has written:");
+            note_with_lines(&text, &way_back)
+        });
+        let target = &self.target_name;
+        report.with_note(format!(
+            "Schedule backups of {target}. Switch the clients now, and in their manifests."
         ))
     }
 }
+
+/// Only the plan has this warning.
+pub const OTHER_SETTINGS: &str = "Settings that clients can notice differ";
 
 /// A dump leaves these out, and a move adds them.
 const PUBLIC_GRANTS: &str = "the grants to PUBLIC";

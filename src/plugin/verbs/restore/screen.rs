@@ -8,6 +8,7 @@ use model::backup::place::BackupLocation;
 use model::names::Target;
 
 use crate::output::CommandOutput;
+use crate::output::operation::render_answers;
 use crate::output::style::TextStyle;
 use crate::output::styled::StyledText;
 
@@ -87,20 +88,18 @@ impl OperatorRestoreReport {
             backup_file,
             ..
         } = self;
-        let plan = format!(
-            "Create {restore_object_name}, with which mariadb-operator loads {backup_file} into {namespace}/{name}. It replaces {}.",
-            self.describe_tables()
+        let title = format!(
+            "Create {restore_object_name}, with which mariadb-operator loads {backup_file} into {namespace}/{name}"
         );
-        out.push_wrapped(Vec::new(), TextStyle::Plain, &plan);
-
-        if self.replaces_system_tables {
-            let text = "The accounts and grants of the backup are added. Those that exist now keep their passwords.";
-            out.push_wrapped(Vec::new(), TextStyle::Warning, text);
-        }
-
-        let risk = "This is irreversible: the current tables are not saved, and clients see partly loaded ones. A restore \
-                    without --method operator avoids both.";
-        out.push_wrapped(Vec::new(), TextStyle::Warning, risk);
+        let accounts = if self.replaces_system_tables {
+            " The accounts and grants of the backup are added. Those that exist now keep their passwords."
+        } else {
+            ""
+        };
+        let data = format!("It replaces {}.{accounts}", self.describe_tables());
+        let clients = "They keep working, but see partly loaded tables.";
+        let undo = "None: the current tables are not saved. A restore without --method operator saves them, and hides the load.";
+        render_answers(&title, [clients, &data, undo], true, out);
     }
 }
 

@@ -90,10 +90,8 @@ pub(crate) fn missing_binary_log_note(snapshot: &Snapshot, primary: Ordinal) -> 
     let name = &snapshot.target.name;
     let pod = snapshot.pod_name(primary);
     Some(format!(
-        "{pod} has no binary log, so no server can replicate from it: new rows exist on its volume \
-         only, and the other servers keep their old rows. To replicate again, {pod} needs a restart \
-         with log_bin, and every other server a rebuild. `kubectl mariadb status {name}` prints the \
-         commands."
+        "{pod} has no binary log, so no server can replicate from it: new rows exist only there. \
+         `kubectl mariadb status {name}` prints the repair."
     ))
 }
 

@@ -66,9 +66,7 @@ pub(super) fn old_primary_return_note(snapshot: &Snapshot, primary_move: &Primar
             return Note::detail(format!("{old} will be read-only when it is back."));
         }
         ModeAtReturn::Writable(why) => format!("{old} will be writable when it is back: {why}."),
-        ModeAtReturn::Unknown => format!(
-            "{old} may be writable when it is back: that depends on its start script and options."
-        ),
+        ModeAtReturn::Unknown => format!("{old} may be writable when it is back."),
     };
 
     let labels = &snapshot.layout_of(primary_move.from).pod_labels;
@@ -78,12 +76,12 @@ pub(super) fn old_primary_return_note(snapshot: &Snapshot, primary_move: &Primar
             && !primary_move.primary_service_names.contains(&service.name)
             && selector.all(|(key, value)| labels.get(key) == Some(value))
     });
-    let routes: Vec<String> = std::iter::once("the name of its pod".to_owned())
+    let routes: Vec<String> = std::iter::once("its name".to_owned())
         .chain(services.map(|service| format!("Service {}", service.name)))
         .collect();
     Note::warning(format!(
-        "{prediction} What clients write there through {} does not reach {new}. \
-         `kubectl mariadb switchover {name} --to {new}` then makes it read-only.",
+        "{prediction} Writes through {} then miss {new}, until you run \
+         `kubectl mariadb switchover {name} --to {new}`.",
         routes.join(" or ")
     ))
 }

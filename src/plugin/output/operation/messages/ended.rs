@@ -67,10 +67,19 @@ impl OperationMessages<'_> {
                 } else {
                     ("done", Exit::Ok)
                 };
-                let done = self.completion_report(
+                let mut done = self.completion_report(
                     outcome,
                     operation.completion_summary(&snapshot, journal.stop_record.as_ref()),
                 );
+                if let (Goal::Stop, Some(moved)) = (self.goal, &journal.move_record) {
+                    done.next_commands.clear();
+                    done.notes.push(format!(
+                        "Its data has moved to {}. Clients that still use {name} cannot connect.",
+                        moved.description
+                    ));
+                    let status = self.format_plugin_command(&format!("status {name}"));
+                    done.next_commands.push(status);
+                }
                 images
                     .into_iter()
                     .chain(remarks)

@@ -2,11 +2,18 @@
 
 pub mod args;
 
-use api::process::{Process, Terminal, run_async};
+use futures::future::try_join_all;
+
+use api::lookup::workloads::list_workloads;
+use api::objects::NamespaceScope;
+use api::process::{Process, run_async};
 use execute::backup::storage::Storage;
 use model::backup::place::BackupLocation;
+use model::cluster::peer_sets::without_declared_peers;
 use model::failure::{Exit, Failure};
+use model::kubernetes::Workload;
 use model::kubernetes::target_name::TargetName;
+use model::names::Target;
 use observe::objects::cron_jobs::list_backup_cron_jobs;
 use observe::{ObserveOptions, observe_with_journal};
 
@@ -43,16 +50,17 @@ pub fn run_backup_list(
         Ok::<_, Failure>(BackupList::from_files(&folder, files, now))
     };
     let listing = async {
-        let summarize = || Box::pin(summarize_cluster(global, name.as_ref(), process));
-        let cluster = match (&args.folder, &name) {
-            (Some(_), None) => None,
+        let summarize = || Box::pin(summarize_clusters(global, name.as_ref(), process));
+        let clusters = match (&args.folder, &name) {
+            (Some(_), None) => Vec::new(),
             // The current folder can be listed without Kubernetes.
             (None, _) => (tokio::time::timeout(global.pod_timeout * 2, summarize())
                 .await
                 .ok())
-            .and_then(Result::ok),
+            .and_then(Result::ok)
+            .unwrap_or_default(),
             (Some(given), Some(_)) => match summarize().await {
-                Ok(cluster) => Some(cluster),
+                Ok(clusters) => clusters,
                 Err(no_cluster) => {
                     let detail = format!("nor is it a cluster: {no_cluster}");
                     return (list_folder(given).await).map_err(|it| it.with_detail(&detail));
@@ -60,7 +68,7 @@ pub fn run_backup_list(
             },
         };
         let mut list = list_folder(&folder).await?;
-        if let (Some(cluster), Some(_)) = (&cluster, &name) {
+        if let ([cluster], Some(_)) = (&clusters[..], &name) {
             let origin = (Some(&cluster.namespace), Some(&cluster.name));
             list.backups.retain(|it| {
                 (
@@ -70,7 +78,7 @@ pub fn run_backup_list(
             });
             list.other_files.clear();
         }
-        Ok(BackupList { cluster, ..list })
+        Ok(BackupList { clusters, ..list })
     };
     let list = run_async(false, listing)?;
     Ok(printer.print_result(&list))
@@ -84,15 +92,31 @@ fn cluster_name(folder: &BackupLocation) -> Option<TargetName> {
     }
 }
 
-async fn summarize_cluster(
+async fn summarize_clusters(
     global: &GlobalArgs,
     name: Option<&TargetName>,
     process: &Process,
-) -> Result<BackupSummary, Failure> {
+) -> Result<Vec<BackupSummary>, Failure> {
     let api = connect_to_api(global, process).await?;
-    let target = select_target(&api, name, Terminal::default()).await?;
+    let targets = if name.is_some() {
+        vec![select_target(&api, name, process.terminal).await?]
+    } else {
+        let listed = list_workloads(&api, NamespaceScope::Namespace(api.namespace()), None).await?;
+        let target = |set: &Workload| Target {
+            namespace: set.namespace.clone(),
+            name: set.name.clone(),
+        };
+        Vec::from_iter(
+            without_declared_peers(&listed.found)
+                .into_iter()
+                .map(target),
+        )
+    };
     let options = ObserveOptions::new(global.pod_timeout, process.clock);
-    let snapshot = Box::pin(observe_with_journal(&api, &target, options)).await?;
-    let cron_jobs = list_backup_cron_jobs(&api, &snapshot).await;
-    Ok(BackupSummary::new(&snapshot, &cron_jobs, None))
+    let summaries = targets.iter().map(async |target| {
+        let snapshot = Box::pin(observe_with_journal(&api, target, options)).await?;
+        let cron_jobs = list_backup_cron_jobs(&api, &snapshot).await;
+        Ok(BackupSummary::new(&snapshot, &cron_jobs, None))
+    });
+    try_join_all(summaries).await
 }

@@ -145,7 +145,7 @@ impl VolumeStatus {
         let by = match ownership.evidence {
             OwnershipEvidence::ClaimTemplate(_) => "claimTemplate",
             OwnershipEvidence::PodTemplate(_) => "podTemplate",
-            OwnershipEvidence::Label(_) => "label",
+            OwnershipEvidence::Label(_) | OwnershipEvidence::LeftBy(_) => "label",
             OwnershipEvidence::NameOnly => "name",
         };
 
