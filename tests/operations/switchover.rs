@@ -149,7 +149,7 @@ async fn clients_that_need_no_service_are_left_to_the_user() {
     let now = stands(&world);
     assert_eq!((now.open, now.clients), (vec![0], None));
     assert!(
-        one_line(&run.stderr).contains("point your clients from db-1 to db-0 yourself"),
+        one_line(&run.stderr).contains("move the clients from db-1 to db-0"),
         "{}",
         run.stderr
     );

@@ -163,11 +163,16 @@ impl Outlook<'_> {
             Goal::LogicalRestore if self.is_aborting => "The former tables return.".to_owned(),
             Goal::LogicalRestore => "Tables are replaced by those of the backup.".to_owned(),
             Goal::PhysicalRestore if !self.is_aborting => {
-                "All databases are replaced by those of the backup.".to_owned()
+                "All databases are replaced by those of the backup. Newer rows stay only in the archive.".to_owned()
             }
             _ if !replaced.is_empty() => format!(
-                "The data of {} is replaced by a copy from another server.",
-                self.pod_list(replaced)
+                "The data of {} is replaced by a copy from another server.{}",
+                self.pod_list(replaced),
+                if self.plan.possible_data_losses.is_empty() {
+                    " No row is known to exist only there."
+                } else {
+                    ""
+                }
             ),
             _ if !deleted.is_empty() => format!("PVC {}: deleted.", list_names(&deleted)),
             _ if self.plan.possible_data_losses.is_empty() => "No row is lost.".to_owned(),

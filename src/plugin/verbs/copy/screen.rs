@@ -232,7 +232,7 @@ impl CopyMessages {
             _ => format!("Clients to switch: {}.", list(clients, ", ")),
         };
         plan.clients = format!(
-            "They cannot write for about {least} to {most}, and then until you switch them. {found}"
+            "They cannot write for about {least} to {most}, and then not connect until you switch them. {found}"
         );
         plan.undo = format!(
             "Start {source} again, which keeps its data. If the copy fails, it stays in service."
