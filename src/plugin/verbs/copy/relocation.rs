@@ -241,7 +241,10 @@ impl<'a> Relocation<'a> {
             let source = &source.cluster;
             record_move(&source.api, &source.target, &source.stateful_set, record).await
         };
-        if let Err(why) = store(Some(&record)).await {
+        // A source that stays read-only shows the move itself, until the user releases it.
+        if self.can_stop
+            && let Err(why) = store(Some(&record)).await
+        {
             let note = format!("`status` of the source will not know of the move: {why}.");
             report.notes.push(note);
         }

@@ -118,7 +118,13 @@ impl Player<'_> {
             let way_back = items(&result.document["notes"])
                 .map(text)
                 .filter(|it| it.contains("To go back"));
-            for line in way_back.flat_map(|it| it.lines().skip(1)) {
+            let mut way_back = Vec::from_iter(way_back.flat_map(|it| it.lines().skip(1)));
+            // For a source that is stopped, `status` prints this.
+            let start = format!("kubectl mariadb start {}", args[1]);
+            if way_back.is_empty() && args.iter().any(|it| it == "--final") {
+                way_back.push(&start);
+            }
+            for line in way_back {
                 if self.application.probe().is_ok() && !self.site.installation.idle {
                     self.note_harm(Rule::Data, "the source still accepts writes");
                 }
