@@ -141,6 +141,26 @@ async fn ended(server: &FakeApiServer, args: &[&str]) -> RunOutput {
 }
 
 #[tokio::test]
+async fn with_selinux_a_backup_on_a_volume_is_read_without_relabelling_it() {
+    let world = replicating();
+    world.lock().helpers.has_selinux = true;
+    let server = world.serve().await;
+    for command in ["create db --to pvc/backups/a", "verify pvc/backups/a"] {
+        let args = Vec::from_iter(["backup"].into_iter().chain(command.split(' ')));
+        let run = ended(&server, &args).await;
+        assert_eq!(run.exit_code, 0, "{}", run.stderr);
+    }
+
+    let helpers = &world.lock().helpers;
+    let reader = &helpers.created.last().unwrap()["spec"]["template"]["spec"];
+    assert_eq!(
+        reader["volumes"][0]["persistentVolumeClaim"]["readOnly"],
+        true
+    );
+    assert_eq!(helpers.job_names(), [""; 0]);
+}
+
+#[tokio::test]
 async fn backups_on_a_volume_are_made_listed_and_restored() {
     let world = replicating();
     let folder = tempfile::tempdir().unwrap();

@@ -43,6 +43,17 @@ fn whole(world: &SharedWorld, told: &str) {
 }
 
 #[tokio::test]
+async fn selinux_does_not_make_a_stopped_member_unreadable() {
+    let world = outage(false);
+    world.lock().helpers.unreadable_volumes.clear();
+    world.lock().helpers.has_selinux = true;
+    let server = serve(&world, &Fates::default()).await;
+    let run = played(&server, RECOVER, 0).await;
+    assert!(run.stderr.contains("db-2"), "{}", run.stderr);
+    assert_eq!(standing(&world), runs(false), "{}", run.stderr);
+}
+
+#[tokio::test]
 #[ignore = "long"]
 async fn it_prevents_an_election_and_is_given_up_only_by_its_own_words() {
     let world = outage(false);

@@ -10,8 +10,8 @@ use model::volumes::quantity::Quantity;
 use crate::helper::rehearsal::ConfigMaps;
 
 use super::containers::container_with_small_limits;
-use super::manifest::pod_spec::share_selinux_level;
 use super::manifest::{is_claim_volume, remove_service_account_token};
+use super::selinux::share_selinux_level;
 use super::server_option::set_env_variable;
 use super::variables::array_items;
 use super::{Helper, HelperBuilder, HelperKind, PodTemplateError};

@@ -6,9 +6,9 @@ use model::kubernetes::{Pod, VolumeSource};
 use model::names::Ordinal;
 
 use super::backups::{TEMPORARY_SERVER_ACCOUNT, idle_command, remove_disk_limit};
-use super::manifest::pod_spec::share_selinux_level;
 use super::manifest::{SCRATCH_VOLUME, SLEEP_SCRIPT};
 use super::rehearsal::{ConfigMaps, mounted_files};
+use super::selinux::share_selinux_level;
 use super::server_option::set_env_variable;
 use super::trial::OMITTED_CONTAINER_FIELDS;
 use super::variables::{array_items, push_item, set_pod_name_variables};

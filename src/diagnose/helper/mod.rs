@@ -15,6 +15,7 @@ mod plan;
 mod refusal;
 pub mod rehearsal;
 mod seeder;
+mod selinux;
 pub mod server_option;
 mod standalone;
 mod template_error;

@@ -171,6 +171,13 @@ pub fn refuse_outdated_operator(snapshot: &Snapshot, series: Series) -> Option<R
     })
 }
 
+/// The same for the servers that run now.
+#[must_use]
+pub fn refuse_switchover_by_outdated_operator(snapshot: &Snapshot) -> Option<Refusal> {
+    let series = snapshot.servers().map(|it| it.version.series_numbers());
+    refuse_outdated_operator(snapshot, series.max()?)
+}
+
 /// With this label, mariadb-operator gives an account the password of a changed Secret at once.
 #[must_use]
 pub fn watch_label(snapshot: &Snapshot) -> String {
@@ -211,5 +218,20 @@ pub fn edit_options_command(snapshot: &Snapshot, member: Ordinal) -> Option<Next
             .layout_of(member)
             .only_option_config_map()
             .map(|it| NextCommand::kubectl(&format!("edit configmap {it}"))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model::testing::{managing_operator_mut, operator_managed_galera};
+
+    use super::*;
+
+    #[test]
+    fn the_label_of_watched_secrets_has_the_api_group_of_the_operator() {
+        let mut snapshot = operator_managed_galera();
+        assert_eq!(watch_label(&snapshot), "k8s.mariadb.com/watch");
+        managing_operator_mut(&mut snapshot).api_group = OperatorApiGroup::Enterprise;
+        assert_eq!(watch_label(&snapshot), "enterprise.mariadb.com/watch");
     }
 }

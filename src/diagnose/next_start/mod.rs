@@ -57,6 +57,8 @@ struct Noticeable {
     new_default: Option<(Series, &'static str)>,
     /// How a server behaves that lacks the variable.
     value_if_absent: Option<&'static str>,
+    /// The only flag that matters, and only if it is lost.
+    flag: Option<&'static str>,
 }
 
 impl Noticeable {
@@ -66,11 +68,17 @@ impl Noticeable {
             effect,
             new_default: None,
             value_if_absent: None,
+            flag: None,
         }
     }
 
     const fn since(mut self, series: Series, default: &'static str) -> Self {
         self.new_default = Some((series, default));
+        self
+    }
+
+    const fn if_it_loses(mut self, flag: &'static str) -> Self {
+        self.flag = Some(flag);
         self
     }
 
@@ -101,7 +109,10 @@ const NOTICEABLE: [Noticeable; 13] = [
         "if ON, new TIMESTAMP columns are not set automatically",
     )
     .since((10, 10), "ON"),
-    Noticeable::new("old_mode", "without UTF8_IS_UTF8MB3, utf8 means utf8mb4").since((13, 1), ""),
+    // 10.6 has added the flag in order to keep the meaning.
+    Noticeable::new("old_mode", "without UTF8_IS_UTF8MB3, utf8 means utf8mb4")
+        .since((13, 1), "")
+        .if_it_loses("UTF8_IS_UTF8MB3"),
     Noticeable::new("sql_mode", "decides which statements are accepted"),
     Noticeable::new("tx_isolation", "decides what transactions see"),
     Noticeable::new("lower_case_table_names", "tables may not be found"),
@@ -263,6 +274,12 @@ pub fn noticeable_changes(
             .map(|it| it.value.as_str())
             .or(row.value_if_absent)?;
         let next = next_values.get(row.name).filter(|it| *it != present)?;
+        if row
+            .flag
+            .is_some_and(|flag| !present.contains(flag) || next.contains(flag))
+        {
+            return None;
+        }
         let is_set_at_start = settings.names_in_init_file.iter().any(|it| it == row.name);
         // Without this prefix, a server that lacks the option does not start.
         let prefix = if row.value_if_absent.is_some() {

@@ -109,6 +109,19 @@ fn a_new_default_is_named_until_an_option_overrides_it() {
 }
 
 #[test]
+fn old_mode_is_named_only_when_utf8_changes_its_meaning() {
+    const FLAG: &str = "UTF8_IS_UTF8MB3";
+    let of_11_8 = server(["old_mode", "SET", FLAG, FLAG], "");
+    assert_eq!(changed_defaults(&of_11_8, (11, 8), (13, 0)), []);
+    let printed = options(changed_defaults(&of_11_8, (11, 8), (13, 1)));
+    assert_eq!(printed, [format!("old_mode={FLAG}")]);
+
+    let of_10_5 = server(["old_mode", "SET", "", ""], "");
+    let of_10_6 = [("old_mode".to_owned(), FLAG.to_owned())].into();
+    assert_eq!(noticeable_changes(&of_10_5, &of_10_6), []);
+}
+
+#[test]
 fn only_the_changed_flags_are_printed() {
     let variable = [
         "optimizer_switch",

@@ -19,6 +19,7 @@ pub(crate) const SHORT_LOCK_WAIT_SQL: &str = "SET SESSION lock_wait_timeout = 3"
 pub const MAX_READ_ONLY_DELAY: Duration = Duration::from_secs(3);
 /// The time limit for a connection and a few statements.
 const STATEMENTS_TIMEOUT: Duration = Duration::from_secs(20);
+const ER_BINLOG_IN_USE: u32 = 4243;
 
 const ER_WRONG_ARGUMENTS: u32 = 1210;
 
@@ -76,37 +77,38 @@ pub async fn make_writable(api: &Api, pod: &PodRef) -> Result<(), ChangeFailure>
 }
 
 pub(crate) async fn reset_binary_log(api: &Api, pod: &PodRef) -> Result<(), ChangeFailure> {
-    /// From 12.3 on, while a dump thread exists. That can outlive the connection of its replica.
-    const ER_BINLOG_IN_USE: u32 = 4243;
+    with_statements_timeout(async {
+        let mut connection = SqlConnection::open(api, pod).await?;
+        let result = reset_after_dump_threads(async |sql| connection.execute(sql).await).await;
+        connection.close();
+        result
+    })
+    .await
+}
+
+/// From 12.3 on, `RESET MASTER` fails while a dump thread exists. That can outlive the connection of
+/// its replica.
+async fn reset_after_dump_threads(
+    mut execute: impl AsyncFnMut(&str) -> Result<Vec<Vec<Option<String>>>, ChangeFailure>,
+) -> Result<(), ChangeFailure> {
     const DUMP_THREADS_QUERY: &str =
         "SELECT ID FROM information_schema.PROCESSLIST WHERE COMMAND = 'Binlog Dump'";
 
-    with_statements_timeout(async {
-        let mut connection = SqlConnection::open(api, pod).await?;
-        loop {
-            match connection.execute("RESET MASTER").await {
-                Err(ChangeFailure::SqlError {
-                    code: ER_BINLOG_IN_USE,
-                    ..
-                }) => {}
-                result => {
-                    connection.close();
-                    return result.map(drop);
-                }
-            }
-            let rows = connection.execute(DUMP_THREADS_QUERY).await?;
-            for id in rows
-                .into_iter()
-                .flatten()
-                .filter_map(|id| id?.parse::<u64>().ok())
-            {
-                // It may have ended meanwhile.
-                connection.execute(&format!("KILL {id}")).await.ok();
-            }
-            tokio::time::sleep(SAMPLE_INTERVAL).await;
+    loop {
+        match execute("RESET MASTER").await {
+            Err(ChangeFailure::SqlError {
+                code: ER_BINLOG_IN_USE,
+                ..
+            }) => {}
+            result => return result.map(drop),
         }
-    })
-    .await
+        let ids = execute(DUMP_THREADS_QUERY).await?.into_iter().flatten();
+        for id in ids.filter_map(|id| id?.parse::<u64>().ok()) {
+            // It may have ended meanwhile.
+            execute(&format!("KILL {id}")).await.ok();
+        }
+        tokio::time::sleep(SAMPLE_INTERVAL).await;
+    }
 }
 
 /// Sets `pc.weight` of the Galera member in `pod`.
@@ -198,5 +200,44 @@ pub(crate) async fn with_statements_timeout(
             "no response within {} s",
             STATEMENTS_TIMEOUT.as_secs()
         ))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_reset_of_a_binary_log_ends_the_dump_threads_that_prevent_it() {
+        let error = |code| ChangeFailure::SqlError {
+            code,
+            message: String::new(),
+        };
+        let mut threads = vec!["7".to_owned(), "9".to_owned()];
+        let mut has_reset = false;
+        let server = async |sql: &str| {
+            if let Some(id) = sql.strip_prefix("KILL ") {
+                threads.retain(|thread| thread != id);
+                // As if it had just ended by itself.
+                return Err(error(1094));
+            }
+            if sql == "RESET MASTER" {
+                has_reset = threads.is_empty();
+                return has_reset
+                    .then(Vec::new)
+                    .ok_or_else(|| error(ER_BINLOG_IN_USE));
+            }
+            Ok(threads.iter().map(|id| vec![Some(id.clone())]).collect())
+        };
+        with_statements_timeout(reset_after_dump_threads(server))
+            .await
+            .unwrap();
+        assert!(has_reset);
+
+        let denied = reset_after_dump_threads(async |_| Err(error(1227))).await;
+        assert!(matches!(
+            denied,
+            Err(ChangeFailure::SqlError { code: 1227, .. })
+        ));
     }
 }

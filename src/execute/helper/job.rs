@@ -76,8 +76,17 @@ impl<'a> HelperRunner<'a> {
         helper: &Helper,
         work: impl FnOnce(Pod) -> F,
     ) -> Result<T, HelperPodError> {
-        let created_job = self.create_job(helper).await?;
-        let result = match self.wait_until_usable(helper, &created_job).await {
+        let mut created_job = self.create_job(helper).await?;
+        let mut started = self.wait_until_usable(helper, &created_job).await;
+        if let Ok(pod) = &started
+            && Box::pin(self.is_kept_out_by_selinux(helper, pod)).await
+        {
+            self.remove_and_wait(&created_job).await;
+            let reader = helper.with_selinux_level_of_reader();
+            created_job = self.create_job(&reader).await?;
+            started = self.wait_until_usable(&reader, &created_job).await;
+        }
+        let result = match started {
             Ok(pod) => Ok(work(pod).await),
             Err(error) => Err(error),
         };

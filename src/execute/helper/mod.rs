@@ -8,6 +8,7 @@ mod next_passwords;
 pub mod pod_admission;
 mod progress;
 mod rehearsal;
+mod selinux;
 mod trial;
 mod waiting;
 

@@ -277,7 +277,8 @@ pub fn parse_sample(output: &[u8], requested_at: Timestamp) -> PodSample {
 }
 
 /// The end of a label such as `system_u:system_r:container_t:s0:c12,c345`. AppArmor has other labels.
-fn parse_selinux_level(label: &str) -> Option<String> {
+#[must_use]
+pub fn parse_selinux_level(label: &str) -> Option<String> {
     let level = label.trim().trim_end_matches('\0').splitn(4, ':').nth(3)?;
     // Only a pair of categories keeps containers apart.
     let is_level = level.strip_prefix("s0:c").is_some_and(|rest| {

@@ -24,6 +24,7 @@ use model::testing::{
 use super::context::MIB;
 use super::*;
 
+mod charts;
 mod load;
 mod programs;
 mod single_server;
@@ -716,25 +717,6 @@ fn the_operator_gets_a_patch_of_its_object() {
             "wait db --for healthy".to_owned()
         ]
     );
-}
-
-#[test]
-fn a_known_chart_gets_values_that_keep_its_other_resources() {
-    let mut cluster = Cluster::replication();
-    cluster.limit_memory(1024);
-    cluster.controllers().helm_release = Some("shop".to_owned());
-    let layout = &mut cluster.snapshot.target_workload_mut().pod_layout;
-    layout.chart = Some(Chart {
-        kind: ChartKind::Bitnami,
-        version: None,
-    });
-    layout.pod_labels =
-        BTreeMap::from([("app.kubernetes.io/component".into(), "secondary".into())]);
-
-    let fix = cluster.find(&rules::MEMORY_LIMIT_LOW).unwrap().fix.unwrap();
-    let resources = json!({"requests": {"cpu": "1"}, "limits": {"memory": "1536Mi"}});
-    let values = json!({"secondary": {"resources": resources}});
-    assert_eq!(fix.snippet, Some(Snippet::Yaml(values)));
 }
 
 #[test]

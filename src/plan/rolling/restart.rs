@@ -6,7 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use diagnose::evidence::exit::{ServerAvailability, server_availability};
-use diagnose::manager::{is_mariadb_object_unreadable, max_scale};
+use diagnose::manager::{
+    is_mariadb_object_unreadable, max_scale, refuse_switchover_by_outdated_operator,
+};
 use diagnose::refusal::Refusal;
 use diagnose::rules::operations as rules;
 use model::cluster::member_lookup::{member_pod, responding_server};
@@ -148,6 +150,12 @@ pub(crate) fn begin_restart(
 
     let pending_pods: Vec<Ordinal> = old_pod_uids.keys().copied().collect();
     if let Some(refusal) = max_scale::restart_refusal(snapshot, &pending_pods) {
+        return Ok(BeginDecision::Refuse(refusal));
+    }
+    let moves_primary = topology
+        .primary()
+        .is_some_and(|it| pending_pods.contains(&it));
+    if moves_primary && let Some(refusal) = refuse_switchover_by_outdated_operator(snapshot) {
         return Ok(BeginDecision::Refuse(refusal));
     }
 

@@ -33,6 +33,8 @@ pub struct HelperJobs {
     pub unreadable_volumes: BTreeSet<u32>,
     /// The ordinals whose volumes cannot be written.
     pub unwritable_volumes: BTreeSet<u32>,
+    /// The nodes enforce SELinux, and other pods have labelled the files of all PVCs.
+    pub has_selinux: bool,
     /// The response to a creation has no uid, as from a proxy.
     pub omits_uid: bool,
     /// Jobs are created, but the response never comes.
@@ -146,6 +148,28 @@ impl HelperJobs {
         Some(job.clone())
     }
 
+    /// Answers the question for the label, and fails every other command that cannot open its PVC.
+    fn respond_as_selinux(&self, job: &Value, request: &Request) -> Option<FakeResponse> {
+        let spec = &job["spec"]["template"]["spec"];
+        let mut volumes = spec["volumes"].as_array().into_iter().flatten();
+        let is_denied = self.has_selinux
+            && volumes.any(|volume| volume["persistentVolumeClaim"]["readOnly"] == true)
+            && spec["securityContext"]["seLinuxOptions"]["level"] != "s0:c0.c1023";
+        let asks_for_label = request.query.iter().any(|(_, value)| value == "selinux");
+
+        (is_denied || asks_for_label).then(|| {
+            FakeResponse::exec(move |mut exec| async move {
+                if !asks_for_label {
+                    exec.write_stderr("Permission denied").await;
+                } else if is_denied {
+                    exec.write_stdout("system_u:system_r:container_t:s0:c7,c8\0")
+                        .await;
+                }
+                exec.exit((!asks_for_label).into()).await;
+            })
+        })
+    }
+
     fn job_of_pod(&self, pod: &str) -> Option<&Value> {
         self.jobs.get(pod.strip_suffix("-x7k2p")?)
     }
@@ -215,6 +239,9 @@ impl SharedWorld {
             }
             ("get", "pods/exec", Some(pod)) => {
                 let job = world.helpers.job_of_pod(pod)?;
+                if let Some(response) = world.helpers.respond_as_selinux(job, request) {
+                    return Some(response);
+                }
                 let set = job["metadata"]["labels"]["kubectl-mariadb/set"]
                     .as_str()
                     .unwrap()

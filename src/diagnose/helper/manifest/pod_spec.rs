@@ -9,6 +9,7 @@ use super::{
     HelperBuilder, SCRATCH_VOLUME, is_claim_volume, mounts_volume, remove_service_account_token,
 };
 use crate::helper::HelperKind;
+use crate::helper::selinux::share_selinux_level;
 use crate::helper::variables::array_items;
 
 impl HelperBuilder<'_> {
@@ -170,14 +171,6 @@ impl HelperBuilder<'_> {
                 container
             })
             .collect()
-    }
-}
-
-/// For a helper that mounts the volume of `pod`. With another level, the kubelet would relabel all
-/// files, and the running server could not open them any more.
-pub(in crate::helper) fn share_selinux_level(spec: &mut Value, pod: Option<&Pod>) {
-    if let Some(level) = pod.and_then(|pod| pod.selinux_level.as_ref()) {
-        spec["securityContext"]["seLinuxOptions"]["level"] = json!(level);
     }
 }
 

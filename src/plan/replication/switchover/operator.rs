@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use diagnose::manager::conditions::operator_busy_reasons;
 use diagnose::manager::{
-    mariadb_object, max_scale, point_in_time_recovery_name, refuse_outdated_operator,
+    mariadb_object, max_scale, point_in_time_recovery_name, refuse_switchover_by_outdated_operator,
     resets_binary_logs,
 };
 use diagnose::refusal::Refusal;
@@ -59,11 +59,7 @@ pub(crate) fn ensure_operator_can_switch(
         return Err(refuse(summary).suggest_plugin_command(&format!("unsuspend {name}")));
     }
 
-    let newest = snapshot
-        .servers()
-        .map(|server| server.version.series_numbers())
-        .max();
-    if let Some(refusal) = newest.and_then(|series| refuse_outdated_operator(snapshot, series)) {
+    if let Some(refusal) = refuse_switchover_by_outdated_operator(snapshot) {
         return Err(refusal);
     }
 

@@ -40,3 +40,26 @@ fn a_terminating_pvc_of_the_primary_prevents_a_restart_under_either_name() {
         assert_eq!(refusal.rule.code, "MDB709", "{name}");
     }
 }
+
+#[test]
+fn an_operator_before_26_10_restarts_only_the_replicas_of_mariadb_12_3() {
+    let mut snapshot = model::testing::operator_managed_replication();
+    let operator = model::testing::operator_view_mut(&mut snapshot);
+    operator.spec.data_plane_image = Some("operator:26.6.0".to_owned());
+    let refusal = |snapshot: &Snapshot, pod: Option<u32>| match begin_restart(
+        pod.map(Ordinal::new),
+        snapshot,
+    )
+    .unwrap()
+    {
+        BeginDecision::Refuse(refusal) => Some(refusal.rule.code),
+        _ => None,
+    };
+    assert_eq!(refusal(&snapshot, None), None);
+
+    for ordinal in 0..3 {
+        server_report_mut(&mut snapshot, ordinal).version = "12.3.2-MariaDB".parse().unwrap();
+    }
+    let codes = [None, Some(0), Some(1)].map(|pod| refusal(&snapshot, pod));
+    assert_eq!(codes, [Some("MDB801"), Some("MDB801"), None]);
+}

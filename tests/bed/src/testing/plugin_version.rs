@@ -1,6 +1,5 @@
 //! The version of the plugin that the result of a trial is of.
 
-use std::fmt;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -13,8 +12,9 @@ use super::run::checked_stdout;
 const SOURCE_PATHS: [&str; 3] = ["src", "Cargo.toml", "Cargo.lock"];
 const GIT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The last commit that changed the plugin's sources, such as `2026-12-28T06:28:00 368ead8d`, with
-/// `-dirty` if they have changed since. Sorts by age. The default, an unknown version, comes first.
+/// The last commit that changed the plugin's sources, with `-dirty` if they have changed since, and
+/// their version number: `2027-01-04T06:28:00 368ead8d 0.3.0`. Sorts by age. The default, an unknown
+/// version, comes first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PluginVersion(String);
 
@@ -48,39 +48,30 @@ impl PluginVersion {
         ])?;
         let changes = query_git(&["--no-optional-locks", "status", "--porcelain"])?;
         let suffix = if changes.is_empty() { "" } else { "-dirty" };
-        Ok(Self(format!("{}{suffix}", commit.trim())))
+        let number = env!("CARGO_PKG_VERSION");
+        Ok(Self(format!("{}{suffix} {number}", commit.trim())))
+    }
+
+    /// Results from before 0.3.0 have none.
+    fn number(&self) -> Option<&str> {
+        self.0.split(' ').nth(2)
     }
 }
 
-/// The date and the commit, in Markdown.
-impl fmt::Display for PluginVersion {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match (self.0.split_once('T'), self.0.split_once(' ')) {
-            (Some((date, _)), Some((_, commit))) => write!(f, "{date} `{commit}`"),
-            _ => f.write_str("an unknown version"),
-        }
-    }
-}
-
-/// The cell of the column "oldest result".
-pub(super) fn describe_oldest<'a>(versions: impl Iterator<Item = &'a PluginVersion>) -> String {
-    versions
-        .min()
-        .map_or_else(|| "–".to_owned(), ToString::to_string)
-}
-
-/// The paragraph that says which versions the results of a page are of.
+/// The paragraph that names the version which a page is about, and counts the results that are older.
 pub(super) fn describe_versions<'a>(
     versions: impl Iterator<Item = &'a PluginVersion> + Clone,
 ) -> String {
-    let range = match versions.clone().min().zip(versions.max()) {
-        None => return String::new(),
-        Some((oldest, newest)) if oldest == newest => oldest.to_string(),
-        Some((oldest, newest)) => format!("versions from {oldest} to {newest}"),
+    let Some(number) = versions.clone().max().and_then(PluginVersion::number) else {
+        return "The version that was tried is unknown.\n".to_owned();
     };
+    let all = versions.clone().count();
+    let current = versions.filter(|it| it.number() == Some(number)).count();
+    if current == all {
+        return format!("All results are of version {number}.\n");
+    }
     format!(
-        "The results are of {range}. A version is a commit of the\n\
-         plugin's sources. A result may no longer hold for a later version.\n"
+        "Of the {all} results, {current} are of version {number}. The other trials have not been repeated with it.\n"
     )
 }
 
@@ -92,6 +83,25 @@ mod tests {
     fn a_binary_from_elsewhere_has_an_unknown_version() {
         let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let version = PluginVersion::of_binary(Path::new("/bin/sh"), &repository);
-        assert_eq!(version.to_string(), "an unknown version");
+        assert_eq!(version, PluginVersion::default());
+    }
+
+    #[test]
+    fn a_page_claims_for_a_version_only_the_results_of_that_version() {
+        let versions = [
+            "2027-01-09T10:00:00 dddddddd-dirty 0.4.0",
+            "2027-01-08T10:00:00 cccccccc 0.4.0",
+            "2027-01-04T10:00:00 bbbbbbbb 0.3.0",
+            "2026-12-30T10:00:00 aaaaaaaa",
+        ]
+        .map(|text| PluginVersion(text.to_owned()));
+
+        let describe = |versions: &[PluginVersion]| describe_versions(versions.iter());
+        assert_eq!(
+            describe(&versions[..2]),
+            "All results are of version 0.4.0.\n"
+        );
+        assert!(describe(&versions).starts_with("Of the 4 results, 2 are of version 0.4.0."));
+        assert!(describe(&versions[3..]).contains("unknown"));
     }
 }

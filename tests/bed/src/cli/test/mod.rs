@@ -1,6 +1,7 @@
 //! `cargo bed test`: every check and every tier of tests, the cheap ones first.
 
 mod outcome;
+mod tour;
 
 use std::num::NonZeroUsize;
 use std::process::{Command, ExitCode};
@@ -59,6 +60,10 @@ impl TestArgs {
         // Other trials than the main ones keep about one core busy.
         let default = if self.scope() == Scope::Main { 3 } else { 2 };
         self.clusters.map_or(default, NonZeroUsize::get)
+    }
+
+    fn selects_tour(&self) -> bool {
+        self.filter.is_empty() || self.filter.iter().any(|filter| filter == "tour")
     }
 
     /// Filters know a life as `life::NAME`.
@@ -221,7 +226,7 @@ fn run_api_tests(bed: &Bed, built: &BuildArtifacts, args: &TestArgs) -> Result<T
 fn run_on_real_servers(bed: &Bed, built: &BuildArtifacts, args: &TestArgs) -> Result<TestCounts> {
     let mut trials = trial_commands(bed, built, args)?;
     let lives = selected_lives(args)?;
-    if trials.is_empty() && lives.is_empty() {
+    if trials.is_empty() && lives.is_empty() && !args.selects_tour() {
         return Ok(TestCounts::default());
     }
 
@@ -244,15 +249,21 @@ fn run_on_real_servers(bed: &Bed, built: &BuildArtifacts, args: &TestArgs) -> Re
             .map(|(verdict, _)| TestCounts::from_check(verdict.is_expected()))
             .sum())
     };
-    with_bed_up(bed, &options, || {
-        if args.scope() >= Scope::Full {
-            // Some of these trials stop nodes, which no life expects.
-            return [run_trials(), play_lives()].into_iter().sum();
+    let take_tour = || {
+        if args.selects_tour() {
+            tour::take(bed, built.binary_path("kubectl-mariadb")?)
+        } else {
+            Ok(TestCounts::default())
         }
+    };
+    with_bed_up(bed, &options, || {
+        // Some of these trials stop nodes, which neither a life nor the tour expects.
+        let exclusive = (args.scope() >= Scope::Full).then(&mut run_trials);
         std::thread::scope(|threads| {
-            let lives = threads.spawn(play_lives);
-            let trials = run_trials()?;
-            Ok(trials.plus(lives.join().map_err(|_| anyhow!("A life panicked."))??))
+            let others = [threads.spawn(play_lives), threads.spawn(take_tour)];
+            let trials = exclusive.unwrap_or_else(run_trials);
+            let others = others.map(|it| it.join().map_err(|_| anyhow!("A thread panicked."))?);
+            others.into_iter().chain([trials]).sum()
         })
     })
 }

@@ -5,7 +5,7 @@ use anyhow::Result;
 use super::rows::{ROWS, ReliabilityRow};
 use super::{StoredRecord, TrialObservation};
 use crate::testing::markdown::{link_finding_codes, render_table};
-use crate::testing::plugin_version::{describe_oldest, describe_versions};
+use crate::testing::plugin_version::describe_versions;
 use crate::testing::support::describe_trials;
 
 const PAGE_HEADER: &str = "\
@@ -36,12 +36,11 @@ const MISSING_ROWS_HEADER: &str = "\
 fault. It leaves out rows that the user gave up: by accepting their loss, or by choosing one side of a split brain or an earlier backup.
 ";
 
-const COLUMN_HEADINGS: [&str; 5] = [
+const COLUMN_HEADINGS: [&str; 4] = [
     "what happens",
     "what the plugin does",
     "tried on",
     "rows checked",
-    "oldest result",
 ];
 
 /// Renders the page from the JSON records.
@@ -67,15 +66,14 @@ fn describe_failures(records: &[StoredRecord]) -> String {
     let lines: Vec<_> = records
         .iter()
         .filter(|record| record.has_failed)
-        .map(|record| vec![format!("`{}`", record.trial), record.plugin.to_string()])
+        .map(|record| format!("* `{}`\n", record.trial))
         .collect();
     if lines.is_empty() {
-        return "No failure is recorded. Trials up to `368ead8d` recorded only passes.\n"
-            .to_owned();
+        return "None.\n".to_owned();
     }
     format!(
-        "These trials failed in their latest run, and may have lost rows.\n\n{}",
-        render_table(&["trial", "version"], lines)
+        "These trials failed in their latest run, and may have lost rows:\n\n{}",
+        lines.concat()
     )
 }
 
@@ -115,11 +113,7 @@ fn render_row(row: &ReliabilityRow, records: &[StoredRecord]) -> Vec<String> {
         .filter(|record| row.covers_trial(&record.trial))
         .filter(|record| record.has_failed || record.observation.is_some())
         .collect();
-    let without_claim = |reason| {
-        [row.scenario, reason, "–", "–", "–"]
-            .map(String::from)
-            .into()
-    };
+    let without_claim = |reason| [row.scenario, reason, "–", "–"].map(String::from).into();
     if records.is_empty() {
         return without_claim("not tried");
     }
@@ -138,6 +132,5 @@ fn render_row(row: &ReliabilityRow, records: &[StoredRecord]) -> Vec<String> {
             .join(", ")
             .replace("Bitnami chart", "Bitnami imitation"),
         if checks_rows { "yes" } else { "–" }.to_owned(),
-        describe_oldest(records.iter().map(|record| &record.plugin)),
     ]
 }

@@ -62,18 +62,8 @@ fn one_failed_trial_removes_the_claim_of_its_row() {
     let page = render_records(&[failed, passed_record(SIBLING_TRIAL, OLD_VERSION)]);
 
     assert!(!page.contains(CLAIM), "{page}");
-    assert!(page.contains(&format!("| `{TRIAL}` | 2026-12-28 `aaaaaaaa` |")));
+    assert!(page.contains(&format!("* `{TRIAL}`\n")));
     assert!(page.contains("Trials that passed and checked rows: 1."));
-}
-
-#[test]
-fn a_row_has_the_version_of_its_oldest_result() {
-    let page = render_records(&[
-        passed_record(TRIAL, NEW_VERSION),
-        passed_record(SIBLING_TRIAL, OLD_VERSION),
-    ]);
-    assert!(page.contains("| yes | 2026-11-22 `bbbbbbbb` |"), "{page}");
-    assert!(page.contains("from 2026-11-22 `bbbbbbbb` to 2026-12-28 `aaaaaaaa`"));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use super::SupportColumn::{
 };
 use super::{CellResult, SupportColumn, SupportCondition, SupportResults, support_rows};
 use crate::testing::markdown::{link_finding_codes, render_table};
-use crate::testing::plugin_version::{describe_oldest, describe_versions};
+use crate::testing::plugin_version::describe_versions;
 use crate::testing::shape::ClusterShape;
 
 const PAGE_HEADER: &str = "\
@@ -49,12 +49,9 @@ required anti-affinity, and all commands get a longer `--pod-timeout`.
 pub(super) fn render_page(results: &SupportResults) -> String {
     let mut headings = vec!["cluster"];
     headings.extend(COLUMN_GROUPS.map(|(heading, _)| heading));
-    headings.push("oldest result");
     let lines = support_rows().into_iter().map(|row| {
         let mut line = vec![row.title.to_owned()];
         line.extend(COLUMN_GROUPS.map(|(_, columns)| render_cell(results, &row.shape, columns)));
-        let cells = results.get(&row.shape.name()).into_iter().flatten();
-        line.push(describe_oldest(cells.map(|(_, cell)| &cell.plugin)));
         line
     });
     let notes: Vec<String> = (1..)

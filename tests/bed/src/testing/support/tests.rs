@@ -37,15 +37,17 @@ fn every_command_is_under_one_heading() {
 }
 
 #[test]
-fn the_page_names_the_versions_of_its_results() {
+fn the_page_names_the_version_of_its_results() {
     let mut results = SupportResults::new();
     merge_row(&mut results, "deleted", &[Sql], &[Works], &version(1));
     merge_row(&mut results, "galera", &[Status], &[Works], &version(2));
     merge_row(&mut results, "galera", &[Sql], &[Works], &version(3));
 
     let page = render_page(&results);
-    assert!(page.contains("from 2026-12-02 `abc2` to 2026-12-03 `abc3`"));
-    assert!(page.contains("| 2026-12-02 `abc2` |\n"), "{page}");
+    assert!(
+        page.contains("Of the 2 results, 1 are of version 0.3.0"),
+        "{page}"
+    );
 }
 
 #[test]
@@ -70,5 +72,5 @@ fn cells_that_a_trial_did_not_reach_lose_their_claim() {
 }
 
 fn version(day: u8) -> PluginVersion {
-    serde_json::from_value(format!("2026-12-{day:02}T10:00:00 abc{day}").into()).unwrap()
+    serde_json::from_value(format!("2026-12-{day:02}T10:00:00 abc{day} 0.{day}.0").into()).unwrap()
 }

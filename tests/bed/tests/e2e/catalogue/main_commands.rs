@@ -1,4 +1,4 @@
-//! What every `cargo bed test` runs: the main commands, once each.
+//! What every `cargo bed test` runs: those main commands that the tour leaves out.
 
 use bed::testing::shape::{ClusterKind, ClusterShape, MariadbSeries};
 
@@ -6,7 +6,7 @@ use super::{KEEPS, SPOILS, group};
 use crate::groups::TestGroup;
 use crate::{backup, failover, main_commands, sql, status};
 
-/// The groups run at once, and should take about equally long.
+/// The groups run at once, beside the tour.
 pub(super) fn main_groups() -> Vec<TestGroup> {
     use MariadbSeries::{V10_11, V11_8};
     vec![
@@ -19,15 +19,6 @@ pub(super) fn main_groups() -> Vec<TestGroup> {
                     KEEPS,
                     sql::right_server_of_galera,
                 ),
-                ("scale::with_prune", KEEPS, main_commands::scaled_and_pruned),
-                ("upgrade::canary", SPOILS, main_commands::canary),
-            ],
-        ),
-        // Recoveries start many servers, and those of 11.8 each generate a TLS key.
-        group(
-            ClusterShape::new(ClusterKind::Galera, V10_11),
-            &[
-                ("recover::after_crash", KEEPS, main_commands::recovered),
                 (
                     "grastate::elected_and_bootstrapped",
                     SPOILS,
