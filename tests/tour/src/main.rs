@@ -86,8 +86,8 @@ fn run_steps(tour: &mut Tour) -> (Table, bool) {
             Ok(rows) => table.add_row([title, "passed", &time, &rows.to_string()]),
             Err(_) if site::is_interrupted() => table.add_row([title, "interrupted", &time]),
             Err(error) => {
-                eprintln!("error: {error:#}");
                 tour.site.show_pods();
+                eprintln!("error: {error:#}");
                 table.add_row([title, "FAILED", &time])
             }
         };

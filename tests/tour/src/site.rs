@@ -1,5 +1,6 @@
 //! Runs kubectl and the plugin in the tour's namespace.
 
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
@@ -10,6 +11,10 @@ use anyhow::{Context, Result, ensure};
 
 /// Enough to pull an image and start three servers.
 const PATIENCE: Duration = Duration::from_secs(600);
+/// Six servers share a laptop's cores, and may answer later than the plugin expects.
+const POD_TIMEOUT: &str = "--pod-timeout=15s";
+/// How many of the last warning events explain a failure.
+const SHOWN_EVENTS: usize = 5;
 
 static IS_INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
@@ -117,8 +122,21 @@ impl Site {
         )
     }
 
+    /// Shows each new state of a pod meanwhile, such as `ImagePullBackOff`.
     pub fn wait_until_ready(&self, cluster: &str) -> Result<()> {
+        let selector = format!("--selector=app={cluster}");
+        let mut shown = BTreeSet::new();
         wait_until(PATIENCE, || {
+            for line in self
+                .kubectl(&["get", "pods", &selector, "--no-headers"])?
+                .lines()
+            {
+                if let [pod, _ready, state, ..] = Vec::from_iter(line.split_whitespace())[..]
+                    && shown.insert(format!("{pod} {state}"))
+                {
+                    println!("  {pod}: {state}");
+                }
+            }
             let counts = self.get(
                 &["statefulset", cluster],
                 "{.spec.replicas} {.status.readyReplicas}",
@@ -155,6 +173,7 @@ impl Site {
         command
             .args(words.split(' '))
             .args(self.scope())
+            .arg(POD_TIMEOUT)
             .current_dir(folder)
             .stdin(Stdio::null());
         let status = command
@@ -162,17 +181,19 @@ impl Site {
             .with_context(|| format!("{} cannot be started", self.plugin.display()))?;
         ensure!(
             status.code() == Some(expected),
-            "the plugin ended with {status}, and not with {expected}"
+            "`kubectl mariadb {words}` should have exited with {expected}, but ended with {status}; its output above says why"
         );
         Ok(())
     }
 
     pub fn show_pods(&self) {
-        for listing in [&["get", "pods,pvc"][..], &["events", "--types=Warning"]] {
-            let text = self
-                .kubectl(listing)
-                .unwrap_or_else(|error| error.to_string());
-            eprintln!("\n{text}");
+        let list = |what| self.kubectl(what).unwrap_or_else(|error| error.to_string());
+        eprintln!("\n{}\n", list(&["get", "pods,pvc"]));
+        let events = list(&["events", "--types=Warning", "--no-headers"]);
+        // Every server that starts fails its probe at first.
+        let events = Vec::from_iter(events.lines().filter(|it| !it.contains("Readiness probe")));
+        for event in &events[events.len().saturating_sub(SHOWN_EVENTS)..] {
+            eprintln!("{event}");
         }
     }
 

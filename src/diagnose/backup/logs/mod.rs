@@ -51,8 +51,8 @@ pub enum BinlogReplayError {
     )]
     BackupKindRecordsNoPosition,
     #[error(
-        "the backup contains no GTID position: its server has no binary log or, for a dump, does not log what it \
-         replicates (log_slave_updates)"
+        "the backup can be restored only as it is, without --to-time: its server had no binary log or, for a dump, \
+         did not log what it replicated (log_slave_updates)"
     )]
     BackupWithoutGtidPosition,
     #[error(
