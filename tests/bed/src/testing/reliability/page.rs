@@ -24,9 +24,9 @@ const LIVES_SECTION: &str = "\
 A [life](../tests/bed/lives/README.md) is a random installation and a random sequence of commands, faults and mistakes, on real servers. An
 application writes meanwhile. After each event, the life checks every acknowledged row, the application, the backups, and what `status` says.
 
-**The last 50 lives showed no harm**: 48 passed, and two were inconclusive. All had fresh seeds (`cargo bed life --within DURATION`, up to
-seven at once), and the count continued across fixes. Of the 175 before them, about one in 25 found a fault,
-so expect further rare ones, above all [near a memory limit](backup-reference.md#memory-and-locks).
+**Of twenty lives with fresh seeds, none lost a row**: 17 passed, and one was inconclusive. In two, a physical backup was so slow on the
+overloaded machine that it ended itself to let clients write. Twenty are too few to find rare faults, so expect some, above all
+[near a memory limit](backup-reference.md#memory-and-locks).
 ";
 
 const MISSING_ROWS_HEADER: &str = "\
