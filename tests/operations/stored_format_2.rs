@@ -1,5 +1,5 @@
-//! The journals of the releases e6c7f58 and dfa7c86: every later release shows their unfinished
-//! operations, resumes them, and aborts them.
+//! The journals of the releases e6c7f58, dfa7c86 and 2c79fed5: every later release shows their
+//! unfinished operations, resumes them, and aborts them.
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -9,6 +9,7 @@ use super::*;
 use crate::support::world::SqlBehavior;
 
 const JOURNAL: &str = "kubectl-mariadb.db";
+const FORMER_IMAGE: &str = "mariadb:10.11.19";
 
 /// An operation that was killed in the middle, and the journal that the release left.
 struct Interrupted {
@@ -17,8 +18,8 @@ struct Interrupted {
     cluster: fn() -> SimCluster,
     /// `FOLDER` stands for a temporary folder.
     command: &'static str,
-    /// Creates the backup that `command` restores.
-    backup_command: Option<&'static str>,
+    /// Creates the backup that `command` restores, or the canary that it undoes.
+    earlier_command: Option<&'static str>,
     /// The values in the memo that belong to the real cluster, as JSON pointers. The model cluster
     /// has its own.
     identities: &'static [&'static str],
@@ -27,7 +28,7 @@ struct Interrupted {
     is_aborted: Option<fn(&SharedWorld) -> bool>,
 }
 
-const OPERATIONS: [Interrupted; 9] = [
+const OPERATIONS: [Interrupted; 10] = [
     Interrupted {
         name: "e6c7f58/recover",
         cluster: || {
@@ -39,7 +40,7 @@ const OPERATIONS: [Interrupted; 9] = [
             cluster
         },
         command: "galera recover db -y",
-        backup_command: None,
+        earlier_command: None,
         identities: &["/founder/stateUuid", "/recovery/generation"],
         is_finished: |world| standing(world) == runs(false),
         is_aborted: None,
@@ -48,7 +49,7 @@ const OPERATIONS: [Interrupted; 9] = [
         name: "e6c7f58/switchover",
         cluster: || replicating(0),
         command: "switchover db -y --to db-1",
-        backup_command: None,
+        earlier_command: None,
         identities: &["/switchover/handover/services/0"],
         is_finished: |world| is_only_writer(world, 1),
         is_aborted: Some(|world| is_only_writer(world, 0)),
@@ -61,7 +62,7 @@ const OPERATIONS: [Interrupted; 9] = [
             cluster
         },
         command: "failover db -y --to db-0",
-        backup_command: None,
+        earlier_command: None,
         identities: &["/switchover/failed/pod", "/switchover/handover/services/0"],
         is_finished: |world| is_only_writer(world, 0),
         is_aborted: None,
@@ -70,7 +71,7 @@ const OPERATIONS: [Interrupted; 9] = [
         name: "e6c7f58/restore-logical",
         cluster: || replicating(0),
         command: "restore db -y --from FOLDER/monday --save-to FOLDER/before",
-        backup_command: Some("backup create db --to FOLDER/monday"),
+        earlier_command: Some("backup create db --to FOLDER/monday"),
         identities: &[
             "/restoring/file",
             "/restoring/saveTo",
@@ -85,7 +86,7 @@ const OPERATIONS: [Interrupted; 9] = [
         name: "e6c7f58/restore-physical",
         cluster: || replicating(0),
         command: "restore db -y --method physical --from pvc/backups/physical",
-        backup_command: Some("backup create db --method physical --to pvc/backups/physical"),
+        earlier_command: Some("backup create db --method physical --to pvc/backups/physical"),
         identities: &["/replacing/volumes/mark", "/recovery/generation"],
         is_finished: |world| serves_rows(world, "all rows"),
         is_aborted: Some(|world| serves_rows(world, "newer rows")),
@@ -99,7 +100,7 @@ const OPERATIONS: [Interrupted; 9] = [
             cluster
         },
         command: "pvc prune db -y",
-        backup_command: None,
+        earlier_command: None,
         identities: &[
             "/pruning/items/0/uid",
             "/pruning/items/1/uid",
@@ -115,7 +116,7 @@ const OPERATIONS: [Interrupted; 9] = [
         name: "e6c7f58/pvc-expand",
         cluster: || cluster(false),
         command: "pvc expand db --size 2Gi -y",
-        backup_command: None,
+        earlier_command: None,
         identities: &[
             "/expanding/items/0/uid",
             "/expanding/items/1/uid",
@@ -131,7 +132,7 @@ const OPERATIONS: [Interrupted; 9] = [
         name: "dfa7c86/restore-staged",
         cluster: || SimCluster::replication("shop", "db", 2).with_controller(true),
         command: "restore db -y --from FOLDER/monday --save-to FOLDER/before",
-        backup_command: Some("backup create db --to FOLDER/monday"),
+        earlier_command: Some("backup create db --to FOLDER/monday"),
         identities: &[
             "/staging/job/file",
             "/staging/job/dump",
@@ -152,10 +153,34 @@ const OPERATIONS: [Interrupted; 9] = [
             cluster
         },
         command: "scale db --replicas 3 -y",
-        backup_command: None,
+        earlier_command: None,
         identities: &["/scale/seeding/mark", "/scale/seeding/made"],
         is_finished: |world| operator_runs(world, 3),
         is_aborted: Some(|world| operator_runs(world, 2)),
+    },
+    Interrupted {
+        name: "2c79fed5/upgrade-undo",
+        cluster: || {
+            let mut cluster = cluster(true);
+            (cluster.version, cluster.image) = ("10.11.19".into(), FORMER_IMAGE.into());
+            cluster
+        },
+        command: "upgrade db --undo -y",
+        earlier_command: Some(
+            "upgrade db --image mariadb:11.8.9 --partition 2 --allow-lts-skip -y",
+        ),
+        identities: &[
+            "/undoUpgrade/rollout/from/image",
+            "/undoUpgrade/rollout/to/image",
+            "/undoUpgrade/rollout/formation/galera/stateUuid",
+            "/undoUpgrade/canaries/0/newerPodSince",
+            "/recovery/generation",
+        ],
+        is_finished: |world| {
+            let images = world.lock().cluster("db").pod_images();
+            images == [FORMER_IMAGE; 3] && standing(world) == runs(false)
+        },
+        is_aborted: None,
     },
 ];
 
@@ -191,15 +216,19 @@ fn has_begun(operation: &Value, step: &Value) -> bool {
         .any(|begun| begun["id"] == step["id"])
 }
 
+fn stored_data(name: &str) -> Value {
+    let path = format!(
+        "{}/tests/fixtures/journals/{name}.json",
+        env!("CARGO_MANIFEST_DIR")
+    );
+    let mut map: Value = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
+    map["data"].take()
+}
+
 impl Interrupted {
     fn stored_operation(&self) -> Value {
-        let path = format!(
-            "{}/tests/fixtures/journals/{}.json",
-            env!("CARGO_MANIFEST_DIR"),
-            self.name
-        );
-        let map: Value = serde_json::from_slice(&std::fs::read(path).unwrap()).unwrap();
-        serde_json::from_str(map["data"]["current"].as_str().unwrap()).unwrap()
+        let data = stored_data(self.name);
+        serde_json::from_str(data["current"].as_str().unwrap()).unwrap()
     }
 
     /// The model cluster at the step that the release had begun last, with the journal of the
@@ -207,7 +236,7 @@ impl Interrupted {
     async fn world(&self, folder: &TempDir) -> SharedWorld {
         let world = World::with_clusters([(self.cluster)()]);
         let in_folder = |command: &str| command.replace("FOLDER", folder.path().to_str().unwrap());
-        if let Some(command) = self.backup_command.map(in_folder) {
+        if let Some(command) = self.earlier_command.map(in_folder) {
             played(
                 &world.serve().await,
                 &command.split(' ').collect::<Vec<_>>(),
@@ -317,6 +346,27 @@ async fn their_operations_are_aborted() {
             run.snapshot_text(&server)
         );
     }
+}
+
+/// The model cluster cannot change settings, so this operation is not resumed.
+#[tokio::test]
+async fn an_unfinished_change_of_settings_is_shown() {
+    let world = World::with_clusters([cluster(true)]);
+    let server = world.serve().await;
+    played(&server, &["restart", "db", "-y"], 0).await;
+
+    let mut data = stored_data("2c79fed5/config-set");
+    data.as_object_mut().unwrap().remove("setUid");
+    let patch = json!({"metadata": {"resourceVersion": world.lock().config_maps.latest_version()}, "data": data});
+    world.lock().config_maps.merge_patch(JOURNAL, &patch);
+
+    let shown = played(&server, &["operation", "show", "db"], 0)
+        .await
+        .stdout;
+    assert!(
+        shown.contains("operation resume db") && shown.contains("innodb_ft_min_token_size=4"),
+        "{shown}"
+    );
 }
 
 #[tokio::test]

@@ -1,5 +1,5 @@
-//! The schedules and backups of releases 368ead8d and 63404d80. The trials `released::` restore the
-//! backups on a real server.
+//! The schedules and backups of releases 368ead8d, 63404d80 and 2c79fed5. The trials `released::`
+//! restore the backups on a real server.
 
 use std::fs;
 use std::path::Path;
@@ -8,6 +8,7 @@ use super::*;
 
 const FIXTURES: &str = "tests/fixtures/backups-368ead8d";
 const ENCRYPTED_FIXTURES: &str = "tests/fixtures/backups-63404d80";
+const PLAIN_FIXTURES: &str = "tests/fixtures/backups-2c79fed5";
 const FIRST: &str = "db-backup-20261228T111924Z.sql.zst";
 const SECOND: &str = "db-backup-20261228T111949Z.sql.zst";
 
@@ -152,6 +153,11 @@ async fn the_backups_are_listed_and_verified() {
     for (line, texts) in [
         (format!("list {FIXTURES}"), &["deployment.sql.zst"][..]),
         (format!("verify {FIXTURES}/deployment.sql.zst"), &[]),
+        (format!("list {PLAIN_FIXTURES}"), &["plain.sql.gz"]),
+        (
+            format!("verify {PLAIN_FIXTURES}/plain.sql.gz"),
+            &["shop (1 table)"],
+        ),
         ("list cronjob/db-backup".to_owned(), &[FIRST, SECOND]),
         (format!("verify {FIXTURES}/bucket/{FIRST}"), &[]),
         ("verify cronjob/db-backup".to_owned(), &[SECOND]),
