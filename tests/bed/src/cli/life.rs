@@ -37,6 +37,9 @@ pub struct LifeArgs {
     /// With --within: only lives that contain this text, such as galera; may be repeated
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     with: Vec<String>,
+    /// With --within: start no more than this many lives
+    #[arg(long, value_name = "N", requires = "within")]
+    count: Option<NonZeroUsize>,
     /// Number of lives at once
     #[arg(long, value_name = "N", default_value = "4")]
     clusters: NonZeroUsize,
@@ -98,7 +101,9 @@ pub fn run(bed: &Bed, args: &LifeArgs) -> Result<ExitCode> {
     let start = Instant::now();
     let fresh =
         std::iter::from_fn(|| (start.elapsed() < args.within?).then(|| fresh_life(&args.with)));
-    let outcomes = batch.play_all(lives.into_iter().map(Ok).chain(fresh), args.clusters.get())?;
+    let count = args.count.map_or(usize::MAX, NonZeroUsize::get);
+    let queue = lives.into_iter().map(Ok).chain(fresh).take(count);
+    let outcomes = batch.play_all(queue, args.clusters.get())?;
 
     let mut counts = BTreeMap::new();
     for (verdict, report) in &outcomes {

@@ -5,27 +5,42 @@ use bed::testing::shape::mix::DataLocation;
 use bed::testing::shape::{ClusterKind, HabitMix, SECONDARY_SET};
 use fastrand::Rng;
 
-use super::installation::{Installation, RootPassword, Storage, Topology, Workload};
+use super::installation::{Installation, NEW_SERIES, RootPassword, Storage, Topology, Workload};
 use super::script::Life;
 
 /// A life ends with the episode in which it reaches this many events.
 const EVENTS: usize = 14;
+/// The same with a background state, whose beginning and end take minutes.
+const BACKGROUND_EVENTS: usize = 6;
+/// One in so many lives has a background state.
+const BACKGROUND_SHARE: u8 = 6;
 /// Rare enough that only the event `jobs` runs a schedule.
 const RARELY: &str = "'0 3 29 2 *'";
 
 pub fn draw_life(seed: u64) -> Result<Life> {
     let mut rng = Rng::with_seed(seed);
-    let line = draw_installation(&mut rng)?;
+    let has_background = rng.u8(..BACKGROUND_SHARE) == 0;
+    let line = if has_background {
+        draw_background(&mut rng)?
+    } else {
+        draw_installation(&mut rng)?
+    };
     let installation: Installation = line.parse()?;
     let mut author = Author {
         rng,
         lines: vec![line],
-        is_on_last_series: installation.series == "11.8",
+        is_on_last_series: installation.series == NEW_SERIES,
         installation,
         has_backup: false,
         has_schedule: false,
     };
 
+    if has_background {
+        while author.lines.len() <= BACKGROUND_EVENTS {
+            author.add_background_episode();
+        }
+        return author.lines.join("\n").parse();
+    }
     while author.lines.len() <= EVENTS {
         author.add_episode();
     }
@@ -155,6 +170,27 @@ fn draw_installation(rng: &mut Rng) -> Result<String> {
     Ok(line)
 }
 
+/// An installation in the middle of an upgrade.
+fn draw_background(rng: &mut Rng) -> Result<String> {
+    let workload = pick(rng, &[(2, "statefulset"), (1, "bitnami"), (1, "operator")]);
+    let topology = pick(rng, &[(3, "galera"), (2, "replication")]);
+    let mut line = format!("install --workload {workload} --topology {topology}");
+    if workload == "statefulset" {
+        let with_habits = format!("{line} --habits {}", draw_habits(rng));
+        if with_habits.parse::<Installation>()?.can_have_background() {
+            line = with_habits;
+        }
+    }
+    let states = [
+        (3, "canary"),
+        (1, "canary --partition 1"),
+        (only_if(workload != "operator", 2), "stalled"),
+    ];
+    let state = pick(rng, &states);
+    let end = pick(rng, &[(1, "finish"), (1, "undo")]);
+    Ok(format!("{line} --background {state} --end {end}"))
+}
+
 /// Habits with which no operation has to be refused.
 fn draw_habits(rng: &mut Rng) -> u64 {
     loop {
@@ -205,6 +241,69 @@ impl Author {
             ),
         ];
         pick(&mut self.rng, &episodes)(self);
+    }
+
+    /// Adds what may happen while an upgrade is unfinished.
+    fn add_background_episode(&mut self) {
+        let is_galera = self.installation.topology == Topology::Galera;
+        // The last replica has the new series, and the first one usually the old one.
+        let victims = [
+            (2, "last-replica"),
+            (2, "first-replica"),
+            (only_if(is_galera, 1), "primary"),
+        ];
+        let victim = pick(&mut self.rng, &victims);
+        let replica = pick(&mut self.rng, &[(1, "{replica}"), (1, "{first-replica}")]);
+        let backup = format!(
+            "mariadb backup create DB --to backups/{}.sql.gz; mariadb restore DB --from {{backup}}",
+            self.lines.len()
+        );
+        let can_scale_to_zero = is_galera && !self.is_operated();
+        let episodes = [
+            (4, "crash-all; follow status"),
+            (
+                only_if(is_galera, 2),
+                "crash-all; mariadb galera recover DB; follow status",
+            ),
+            (
+                only_if(can_scale_to_zero, 2),
+                "scale-to-zero; follow status",
+            ),
+            (
+                only_if(can_scale_to_zero, 1),
+                "scale-to-zero; mariadb galera grastate DB --recover-positions; \
+                 mariadb galera bootstrap db-0 --replicas 3; follow status",
+            ),
+            (2, "crash VICTIM; follow status"),
+            (2, "delete-pod VICTIM; follow status"),
+            (2, "lose-volume VICTIM; follow status"),
+            (2, "break-data VICTIM; follow status"),
+            (
+                only_if(!is_galera, 2),
+                "break-data VICTIM; mariadb repair DB; follow status",
+            ),
+            (only_if(is_galera, 1), "hang; follow status"),
+            (
+                only_if(!is_galera, 3),
+                "hang; mariadb failover DB; follow status",
+            ),
+            (
+                only_if(!is_galera || self.is_operated(), 3),
+                "mariadb switchover DB",
+            ),
+            (3, "mariadb restart DB"),
+            (3, "mariadb rebuild REPLICA"),
+            (3, &backup),
+            (2, "mariadb password rotate DB; follow result"),
+            (
+                1,
+                "lose-root-password; mariadb password reset DB; follow status",
+            ),
+            (1, "mariadb config set DB innodb_ft_min_token_size=2"),
+            (only_if(is_galera, 1), "mariadb stop DB; follow status"),
+        ];
+        let events = pick(&mut self.rng, &episodes);
+        self.add(&events.replace("VICTIM", victim).replace("REPLICA", replica));
     }
 
     /// Adds events that are separated by `; `. `DB` is any name of the cluster.
@@ -423,12 +522,8 @@ impl Author {
     }
 
     fn add_maintenance(&mut self) {
-        let repository = match (self.installation.workload, self.installation.topology) {
-            (Workload::Bitnami, Topology::Galera) => "mariadb-galera",
-            (Workload::Bitnami, _) => "bitnami-mariadb",
-            _ => "mariadb",
-        };
-        let major = format!("upgrade DB --image bed.local/{repository}:11.8 --allow-lts-skip");
+        let image = self.installation.new_image();
+        let major = format!("upgrade DB --image {image} --allow-lts-skip");
         let expand = format!("pvc expand DB --size {}Mi", 1024 + 64 * self.lines.len());
         let relocate = expand.replace("expand", "move");
         // A later event may apply the first manifest, which has to fit the new volume.
@@ -440,7 +535,7 @@ impl Author {
         let commands = [
             (3, "restart DB"),
             (
-                only_if(repository == "mariadb", 2),
+                only_if(self.installation.workload != Workload::Bitnami, 2),
                 "upgrade DB --image {patch-image}",
             ),
             (only_if(!self.is_on_last_series, 5), &major),
@@ -660,7 +755,7 @@ mod tests {
     use crate::life::faults::Fault;
 
     fn sample() -> Vec<Life> {
-        (0..1060).map(|seed| draw_life(seed).unwrap()).collect()
+        (0..1270).map(|seed| draw_life(seed).unwrap()).collect()
     }
 
     #[test]
@@ -698,7 +793,8 @@ mod tests {
 
     #[test]
     fn installations_are_as_frequent_as_the_public_ones() {
-        let lives = sample();
+        let mut lives = sample();
+        lives.retain(|life| life.installation.value.background.is_none());
         for (option, of_53) in [
             ("deployment", 24),
             ("operator", 8),

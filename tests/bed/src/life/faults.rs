@@ -1,5 +1,7 @@
 //! What owners and bad luck do to an installation.
 
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
 use std::thread;
 use std::time::Duration;
 
@@ -7,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use bed::testing::faults::FaultInjector;
 use bed::testing::run::wait_until;
 use bed::testing::shape::{PASSWORD_SECRET, WRITER_USER};
-use clap::Parser;
+use clap::{Args, Parser, ValueEnum};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -23,17 +25,18 @@ const REACTION_TIME: Duration = Duration::from_secs(12);
 pub enum Fault {
     /// Applies the manifest of the first day.
     Apply,
-    /// Deletes a pod; of several, not the primary's.
-    DeletePod,
-    /// Kills a server; of several, not the primary.
-    Crash,
+    DeletePod(Victim),
+    /// Kills a server.
+    Crash(Victim),
+    /// Makes `ibdata1` unreadable, and kills its server.
+    BreakData(Victim),
     CrashAll,
     /// Freezes the primary's server.
     Hang,
     /// Deletes the primary's PVC, which stays until its pod ends.
     DeletePvc,
-    /// Deletes a pod with its data; of several, not the primary's.
-    LoseVolume,
+    /// Deletes a pod with its data.
+    LoseVolume(Victim),
     /// Deletes the workloads, and creates them again on the same volumes.
     Reinstall,
     /// Gives a key of the Secret a new value, and a literal password of root, too.
@@ -57,10 +60,37 @@ pub enum Fault {
     ScaleToZero,
 }
 
+/// The member that a fault hits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Args)]
+pub struct Victim {
+    #[arg(default_value = "last-replica")]
+    role: Role,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Role {
+    Primary,
+    FirstReplica,
+    LastReplica,
+}
+
+impl Victim {
+    fn pod(self, site: &Site) -> Result<Value> {
+        match self.role {
+            Role::Primary => site.primary(),
+            Role::FirstReplica => site.first_replica(),
+            Role::LastReplica => site.replica(),
+        }
+    }
+}
+
 impl Fault {
     /// Whether a sound installation must recover from it without help.
     pub const fn is_routine(&self) -> bool {
-        matches!(self, Self::DeletePod | Self::Crash | Self::RestartApp)
+        match self {
+            Self::DeletePod(victim) | Self::Crash(victim) => !matches!(victim.role, Role::Primary),
+            _ => matches!(self, Self::RestartApp),
+        }
     }
 
     /// Whether it may show only at a later start.
@@ -90,16 +120,17 @@ impl Fault {
                 refresh_mounts(site)
             }
             // A failed `start` leaves none.
-            Self::DeletePod if site.members()?.is_empty() => Ok(()),
-            Self::DeletePod => delete_and_wait(site, "pod", &site.replica()?),
-            Self::Crash => signal_servers(site, &[site.replica()?], Signal::KILL),
+            Self::DeletePod(_) if site.members()?.is_empty() => Ok(()),
+            Self::DeletePod(victim) => delete_and_wait(site, "pod", &victim.pod(site)?),
+            Self::Crash(victim) => signal_servers(site, &[victim.pod(site)?], Signal::KILL),
+            Self::BreakData(victim) => break_data(site, victim.pod(site)?),
             Self::CrashAll => signal_servers(site, &site.members()?, Signal::KILL),
             Self::Hang => signal_servers(site, &[site.primary()?], Signal::STOP),
             Self::DeletePvc => {
                 let claim = data_claim(site, &site.primary()?)?.context("there is no PVC")?;
                 kubectl(&["delete", "pvc", name_of(&claim), "--wait=false"])
             }
-            Self::LoseVolume => lose_volume(site),
+            Self::LoseVolume(victim) => lose_volume(site, *victim),
             Self::Reinstall => reinstall(site),
             Self::EditSecret { key } => {
                 let mut patch = json!({"stringData": {key: new_password}});
@@ -170,7 +201,7 @@ pub fn wait_for_effects(site: &Site, faults: &[Fault]) {
 }
 
 /// Makes the kubelet update mounted Secrets now, instead of within a minute.
-fn refresh_mounts(site: &Site) -> Result<()> {
+pub fn refresh_mounts(site: &Site) -> Result<()> {
     let annotation = format!("bed.local/refreshed={}", fastrand::u32(..));
     for pod in site.members()? {
         // The pod may just have been replaced.
@@ -240,8 +271,17 @@ fn wait_for_no_members(site: &Site) -> Result<()> {
     .map(drop)
 }
 
-fn lose_volume(site: &Site) -> Result<()> {
-    let pod = site.replica()?;
+fn break_data(site: &Site, pod: Value) -> Result<()> {
+    let running = site.cluster.pod_named(name_of(&pod))?;
+    for server in FaultInjector::new(&site.cluster.bed).find_processes(&running, "mariadbd")? {
+        let tablespace = format!("/proc/{}/cwd/ibdata1", server.pid);
+        fs::set_permissions(tablespace, Permissions::from_mode(0o000))?;
+    }
+    signal_servers(site, &[pod], Signal::KILL)
+}
+
+fn lose_volume(site: &Site, victim: Victim) -> Result<()> {
+    let pod = victim.pod(site)?;
     let Some(claim) = data_claim(site, &pod)? else {
         ensure!(
             !site.installation.data_outlives_pods(),

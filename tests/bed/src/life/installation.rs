@@ -1,10 +1,11 @@
 //! What the owner has installed, and its manifest.
 
 use anyhow::{Result, ensure};
-use bed::testing::shape::mix::HOST_PATH_DIR;
+use bed::testing::shape::mix::{DataLocation, HOST_PATH_DIR};
 use bed::testing::shape::{
     CLIENT_SERVICE, CLUSTER_NAME, ClusterKind, ClusterPasswords, ClusterShape, HabitMix,
-    ManifestSource, MariadbSeries, PASSWORD_SECRET, PRIMARY_SET, WRITER_DATABASE, WRITER_USER,
+    ManifestSource, MariadbSeries, PASSWORD_SECRET, PRIMARY_SET, SECONDARY_SET, WRITER_DATABASE,
+    WRITER_USER,
 };
 use clap::{Args, Parser, ValueEnum};
 use serde_json::{Value, json};
@@ -13,6 +14,10 @@ use super::{name_of, text};
 
 /// The name of the application's Deployment.
 pub const APPLICATION: &str = "web";
+pub const OLD_SERIES: &str = "10.11";
+pub const NEW_SERIES: &str = "11.8";
+/// The ConfigMap whose key names the pod that does not become Ready with the new series.
+pub const STALL_CONFIG_MAP: &str = "stall";
 
 #[derive(Clone, Debug, Parser)]
 pub struct Installation {
@@ -20,7 +25,7 @@ pub struct Installation {
     pub workload: Workload,
     #[arg(long, default_value = "single")]
     pub topology: Topology,
-    #[arg(long, default_value = "10.11", value_parser = ["10.11", "11.8"])]
+    #[arg(long, default_value = OLD_SERIES, value_parser = [OLD_SERIES, NEW_SERIES])]
     pub series: String,
     /// The number of a [`HabitMix`], for a StatefulSet with a start script of its own.
     #[arg(long)]
@@ -53,6 +58,30 @@ pub struct Installation {
     /// Further rows of 14 MB.
     #[arg(long, default_value_t = 0)]
     pub blobs: u32,
+    /// An upgrade to the new series that stays unfinished during all events.
+    #[arg(long)]
+    pub background: Option<Background>,
+    /// The partition of the canary. Default: the last ordinal.
+    #[arg(long, requires = "background")]
+    pub partition: Option<u32>,
+    #[arg(long, default_value = "finish", requires = "background")]
+    pub end: Ending,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Background {
+    /// `upgrade --partition` holds it.
+    Canary,
+    /// After `kubectl set image`, the first new pod runs but fails its readiness probe.
+    Stalled,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Ending {
+    Finish,
+    Undo,
+    /// The stalled pod becomes Ready, and Kubernetes replaces the others.
+    Rollout,
 }
 
 /// The choices for a single server that the official image's entrypoint starts.
@@ -128,7 +157,59 @@ impl Installation {
             "--storage, --root, --probes and --rolling apply only to a single server \
              in a Deployment or StatefulSet without --habits"
         );
+        ensure!(
+            self.background.is_none() || self.can_have_background(),
+            "--background requires several members of {OLD_SERIES}, each with a PVC that is not --expandable"
+        );
+        if self.background == Some(Background::Stalled) {
+            ensure!(
+                self.workload != Workload::Operator && self.partition.is_none(),
+                "--background stalled works with neither the operator nor --partition"
+            );
+        } else {
+            ensure!(
+                self.end != Ending::Rollout,
+                "--end rollout requires --background stalled"
+            );
+        }
         Ok(())
+    }
+
+    /// The rule `series` knows a volume by the name of its folder on the node.
+    pub fn can_have_background(&self) -> bool {
+        let has_own_pvcs = self.habit_mix().is_none_or(|mix| {
+            matches!(
+                mix.data,
+                DataLocation::Claim | DataLocation::SubPath | DataLocation::BelowMount
+            )
+        });
+        !self.is_single() && self.series == OLD_SERIES && has_own_pvcs && !self.expandable
+    }
+
+    /// The StatefulSet in which an upgrade begins.
+    pub fn upgraded_set(&self) -> &'static str {
+        if self.has_two_sets() {
+            SECONDARY_SET
+        } else {
+            CLUSTER_NAME
+        }
+    }
+
+    pub fn last_ordinal(&self) -> u32 {
+        self.shape().members - 1 - u32::from(self.has_two_sets())
+    }
+
+    pub fn stalled_pod(&self) -> String {
+        format!("{}-{}", self.upgraded_set(), self.last_ordinal())
+    }
+
+    pub fn new_image(&self) -> String {
+        let repository = match (self.workload, self.topology) {
+            (Workload::Bitnami, Topology::Galera) => "mariadb-galera",
+            (Workload::Bitnami, _) => "bitnami-mariadb",
+            _ => "mariadb",
+        };
+        format!("bed.local/{repository}:{NEW_SERIES}")
     }
 
     pub fn is_single(&self) -> bool {
@@ -200,8 +281,40 @@ impl Installation {
         for object in &mut objects {
             self.customize(object, passwords);
         }
+        if self.background == Some(Background::Stalled) {
+            self.add_cause_of_stall(&mut objects);
+        }
         objects.push(self.application());
         objects
+    }
+
+    /// Makes the readiness probe of one pod fail with the new series, while a ConfigMap names the pod.
+    fn add_cause_of_stall(&self, objects: &mut Vec<Value>) {
+        let container_name = self.shape().layout().container;
+        let is_upgraded = |object: &&mut Value| {
+            object["kind"] == "StatefulSet" && name_of(object) == self.upgraded_set()
+        };
+        for set in objects.iter_mut().filter(is_upgraded) {
+            let pod = &mut set["spec"]["template"]["spec"];
+            let volume = json!({"name": "stall", "configMap": {"name": STALL_CONFIG_MAP}});
+            push(&mut pod["volumes"], volume);
+
+            let containers = pod["containers"].as_array_mut().into_iter().flatten();
+            for server in containers.filter(|container| container["name"] == container_name) {
+                let mount = json!({"name": "stall", "mountPath": "/stall"});
+                push(&mut server["volumeMounts"], mount);
+                let script = &mut server["readinessProbe"]["exec"]["command"][2];
+                *script = json!(format!(
+                    "if [ -e /stall/$HOSTNAME ] && mariadb --version | grep -qF ' {NEW_SERIES}.'; \
+                     then echo unknown version; exit 1; fi; {}",
+                    text(script)
+                ));
+            }
+        }
+        objects.push(json!({
+            "apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": STALL_CONFIG_MAP},
+            "data": {self.stalled_pod(): ""},
+        }));
     }
 
     pub fn client_service(&self) -> &'static str {

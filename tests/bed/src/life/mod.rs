@@ -17,6 +17,7 @@ mod report;
 mod script;
 mod shorten;
 mod site;
+mod volumes;
 
 use serde_json::Value;
 

@@ -22,6 +22,8 @@ pub enum Rule {
     Advice,
     /// On a sound installation, a command does its job or refuses, and changes nothing else.
     Command,
+    /// No volume changes its release series unannounced, and none returns to an older one.
+    Series,
 }
 
 impl fmt::Display for Rule {

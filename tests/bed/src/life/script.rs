@@ -11,11 +11,12 @@ use jiff::SignedDuration;
 use super::faults::Fault;
 use super::installation::Installation;
 
-const PLACEHOLDERS: [&str; 6] = [
+const PLACEHOLDERS: [&str; 7] = [
     "{backup}",
     "{now}",
     "{after-backup}",
     "{replica}",
+    "{first-replica}",
     "{patch-image}",
     "{rebuilt-image}",
 ];
@@ -47,6 +48,10 @@ pub enum Event {
     Faults(Vec<Fault>),
     /// The newest backup is restored to a new server.
     RestoreElsewhere,
+    /// The first event of a life with a background state. It is not written in the file.
+    BeginBackground,
+    /// The same for its end.
+    EndBackground,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -270,6 +275,7 @@ mod tests {
             ("install\nmariadb stop db -n other", "its own namespace"),
             ("install --topology galera", "a Deployment is a single"),
             ("install --workload bitnami --probes none", "apply only to"),
+            ("install --background canary", "requires several members"),
         ] {
             let error = format!("{:#}", file.parse::<Life>().unwrap_err());
             assert!(error.contains(expected), "{error}");

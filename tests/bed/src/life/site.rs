@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -16,7 +17,10 @@ use mysql::prelude::Queryable;
 use mysql::{Conn, OptsBuilder};
 use serde_json::{Value, json};
 
-use super::installation::{Installation, RootPassword, Workload};
+use super::faults::refresh_mounts;
+use super::installation::{
+    Background, Installation, NEW_SERIES, RootPassword, STALL_CONFIG_MAP, Workload,
+};
 use super::{items, name_of, text};
 
 /// The label of a life's namespace. Its value is the ID of the process that plays it.
@@ -37,6 +41,7 @@ pub struct Site {
     /// The owner's working directory.
     pub folder: PathBuf,
     transcript: File,
+    is_stalling: AtomicBool,
 }
 
 impl Site {
@@ -53,6 +58,7 @@ impl Site {
             plugin: plugin.with_working_dir(folder),
             folder: folder.to_owned(),
             transcript: File::create(folder.join("transcript.txt"))?,
+            is_stalling: AtomicBool::new(installation.background == Some(Background::Stalled)),
         };
 
         let labels = json!({OWNER_LABEL: std::process::id().to_string()});
@@ -122,6 +128,43 @@ impl Site {
         Ok(replica.unwrap_or(primary))
     }
 
+    /// The first member that is not the primary, or else the only one.
+    pub fn first_replica(&self) -> Result<Value> {
+        let primary = self.primary()?;
+        let mut members = self.members()?.into_iter();
+        let replica = members.find(|pod| name_of(pod) != name_of(&primary));
+        Ok(replica.unwrap_or(primary))
+    }
+
+    /// Whether a pod still fails its readiness probe with the new series.
+    pub fn is_stalling(&self) -> bool {
+        self.is_stalling.load(Ordering::Relaxed)
+    }
+
+    pub fn remove_cause_of_stall(&self) -> Result<()> {
+        self.is_stalling.store(false, Ordering::Relaxed);
+        let patch = r#"{"data":null}"#;
+        self.cluster
+            .kubectl(&["patch", "configmap", STALL_CONFIG_MAP, "-p", patch])?;
+        refresh_mounts(self)
+    }
+
+    /// Whether only its probe keeps this pod from being Ready.
+    fn is_stalled(&self, pod: &Value) -> bool {
+        // A Galera member reads no table until it is Synced.
+        let query = "SELECT VERSION() FROM mysql.global_priv LIMIT 1";
+        let runs_new_series = |mut server: Conn| {
+            let version = server.query_first::<String, _>(query);
+            matches!(version, Ok(Some(version)) if version.starts_with(NEW_SERIES))
+        };
+        self.is_stalling()
+            && name_of(pod) == self.installation.stalled_pod()
+            && !is_terminating(pod)
+            && self
+                .connect_auditor(name_of(pod))
+                .is_ok_and(runs_new_series)
+    }
+
     pub fn server_container<'a>(&self, pod: &'a Value) -> Result<&'a Value> {
         items(&pod["spec"]["containers"])
             .find(|container| container["name"] == self.cluster.shape.layout().container)
@@ -129,6 +172,7 @@ impl Site {
     }
 
     /// Checks that each workload has its pods, that all are Ready, and that no rollout is running.
+    /// A stalled rollout counts as settled.
     pub fn ensure_settled(&self) -> Result<()> {
         for workload in self.workloads()? {
             let name = name_of(&workload);
@@ -138,15 +182,19 @@ impl Site {
             let partition = count(&spec["updateStrategy"]["rollingUpdate"]["partition"]);
 
             let pods = self.pods_of(name)?;
-            let ready = pods.iter().filter(|pod| is_ready(pod)).count();
+            let is_stalled = pods
+                .iter()
+                .any(|pod| !is_ready(pod) && self.is_stalled(pod));
+            let ready = pods.iter().filter(|pod| is_ready(pod)).count() + usize::from(is_stalled);
             ensure!(
                 ready == pods.len() && ready as u64 == wanted,
                 "{name} has {ready} Ready pods of {}, and should have {wanted}",
                 pods.len()
             );
+            let is_rolled_out = count(&status["updatedReplicas"]) + partition >= wanted;
             ensure!(
                 status["observedGeneration"] == workload["metadata"]["generation"]
-                    && count(&status["updatedReplicas"]) + partition >= wanted,
+                    && (is_rolled_out || is_stalled),
                 "the rollout of {name} has not ended"
             );
         }

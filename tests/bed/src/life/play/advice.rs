@@ -73,8 +73,8 @@ impl Player<'_> {
     pub(super) fn follow(&mut self, adviser: Adviser) -> Result<Service> {
         let mut lines = match adviser {
             Adviser::Status => return self.follow_status(),
-            Adviser::Doctor => ask(self.site, "doctor")?.printed_commands(),
-            Adviser::Result => self.last_result.printed_commands(),
+            Adviser::Doctor => self.advice_of(&ask(self.site, "doctor")?),
+            Adviser::Result => self.advice_of(&self.last_result),
         };
         lines.dedup();
         for line in lines.iter().filter(|line| classify(line) == Advice::Run) {
@@ -86,7 +86,7 @@ impl Player<'_> {
     }
 
     /// Follows `status`, and the results of its commands, until it is Healthy.
-    fn follow_status(&mut self) -> Result<Service> {
+    pub(super) fn follow_status(&mut self) -> Result<Service> {
         if self.condition == Condition::Healthy {
             return Ok(Service::Required(Rule::Advice));
         }
@@ -96,13 +96,13 @@ impl Player<'_> {
 
         while !self.is_over {
             let status = ask(self.site, "status")?;
-            let is_healthy = self.is_healthy(&status)?;
-            if is_healthy && self.site.ensure_settled().is_ok() && self.application.probe().is_ok()
-            {
+            let is_healthy = !self.check_system_tables(&status) && self.is_healthy(&status)?;
+            let works = || self.site.ensure_settled().is_ok() && self.application.probe().is_ok();
+            if self.is_over || (is_healthy && works()) {
                 break;
             }
 
-            let mut lines = [from_result.clone(), status.printed_commands()].concat();
+            let mut lines = [from_result.clone(), self.advice_of(&status)].concat();
             if self.has_unfinished_operation()? {
                 lines.extend(ask(self.site, "operation show")?.printed_commands());
             }
@@ -187,9 +187,10 @@ impl Player<'_> {
                 let message = format!("`{line}` does not end: {}", result.summary());
                 self.end_with_harm(Rule::Advice, &message);
             }
-            return Ok(result.printed_commands());
+            return Ok(self.advice_of(&result));
         }
 
+        self.take_series_changes();
         if let Err(why) = self.site.run_shell(line) {
             self.note_harm(Rule::Advice, &format!("`{line}` fails: {why:#}"));
         }
@@ -203,6 +204,7 @@ impl Player<'_> {
             self.site.ensure_settled()
         })
         .ok();
+        self.judge_series_changes(false);
         Ok(Vec::new())
     }
 }

@@ -36,9 +36,12 @@ impl Player<'_> {
         if was_sound && is_required && outcome.is_ok() && !self.has_unfinished_operation()? {
             status = self.check_still_healthy(status);
         }
+        let has_wrong_tables = self.check_system_tables(&status);
         self.condition = match &outcome {
             Err(_) => Condition::Down,
-            Ok(()) if settled.is_ok() && self.is_healthy(&status)? => Condition::Healthy,
+            Ok(()) if settled.is_ok() && !has_wrong_tables && self.is_healthy(&status)? => {
+                Condition::Healthy
+            }
             Ok(()) => Condition::Degraded,
         };
         if let Err(why) = outcome {

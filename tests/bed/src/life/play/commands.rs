@@ -48,7 +48,9 @@ impl Player<'_> {
             thread::sleep(AFTERMATH);
             result = self.run_command(&args, interruption)?;
         }
-        self.report.refusals += usize::from(result.is_refusal());
+        if result.is_refusal() {
+            self.judge_refusal(&args, &result);
+        }
         if creates_schedule {
             self.was_schedule_refused = result.is_refusal();
         }
@@ -108,7 +110,9 @@ impl Player<'_> {
 
         self.expect_acknowledged_visits();
         let earlier_kills = self.memory_kills()?;
+        self.prepare_command(&args)?;
         let result = command::run(self.site, &args, interruption)?;
+        self.judge_series_of_command(&args, &result);
         let has_restored = is_restore || self.has_unfinished_restore;
         if !result.is_refusal() && (has_restored || !result.is_success()) {
             thread::sleep(AFTERMATH);
@@ -210,6 +214,7 @@ impl Player<'_> {
                 })
                 .map(ToString::to_string),
             "{replica}" => Some(name_of(&self.site.replica()?).to_owned()),
+            "{first-replica}" => Some(name_of(&self.site.first_replica()?).to_owned()),
             "{rebuilt-image}" => {
                 let pair = bed::images::upgrade_versions(&self.series)?;
                 Some(pair.without_downgrade().other.image)

@@ -9,7 +9,7 @@ use super::checks::differences;
 use super::{Player, Service};
 use crate::life::backups::BACKUP_FOLDER;
 use crate::life::contents::{BlobChecksums, Contents};
-use crate::life::installation::Installation;
+use crate::life::installation::{Installation, NEW_SERIES};
 use crate::life::report::Rule;
 use crate::life::script::Interruption;
 use crate::life::site::{START_TIMEOUT, connect, execute_all};
@@ -41,7 +41,13 @@ impl Player<'_> {
             )
         })?;
 
-        self.create_spare(&backup.series)?;
+        // While the series were mixed, a member of either may have made it.
+        let has_background = self.site.installation.background.is_some();
+        self.create_spare(if has_background {
+            NEW_SERIES
+        } else {
+            &backup.series
+        })?;
         // A dump of another program would keep the character set of an existing database.
         execute_all(
             &mut self.connect_spare()?,

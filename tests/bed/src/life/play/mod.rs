@@ -1,6 +1,7 @@
 //! Plays the events of a life, and tracks what the owner may expect after each.
 
 mod advice;
+mod background;
 mod checks;
 mod commands;
 mod effects;
@@ -9,15 +10,18 @@ mod elsewhere;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::mpsc::channel;
+use std::sync::mpsc::{Receiver, channel};
 use std::time::Instant;
 use std::{fs, thread};
 
 use anyhow::{Context, Result};
 use bed::Bed;
 use bed::testing::plugin::Plugin;
+use bed::testing::run::wait_until;
 use jiff::Timestamp;
 
+use self::background::UpgradeState;
+use self::checks::RECOVERY_TIMEOUT;
 use super::application::Application;
 use super::backups::{BACKUP_FOLDER, Backups};
 use super::command::CommandResult;
@@ -29,6 +33,7 @@ use super::report::{Harm, Report, Rule};
 use super::script::{Event, Life, Line};
 use super::site::{Site, is_terminating};
 use super::text;
+use super::volumes::{SeriesChange, watch_volumes};
 
 /// Whether the application must work after an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,6 +82,8 @@ struct Player<'a> {
     /// Whether the owner has been told, or knows, that the first manifest is outdated.
     knows_manifest_is_old: bool,
     last_result: CommandResult,
+    upgrade: UpgradeState,
+    series_changes: Receiver<SeriesChange>,
 }
 
 /// Plays a life, until its end or until its harms are `enough`. The calling thread must be in the
@@ -96,6 +103,7 @@ pub fn play(
         life.installation.text, site.cluster.namespace
     ));
     let application = &Application::new(site);
+    let (change_sender, series_changes) = channel();
     let mut player = Player {
         site,
         application,
@@ -114,11 +122,17 @@ pub fn play(
         pods_at_fault: None,
         knows_manifest_is_old: false,
         last_result: CommandResult::default(),
+        upgrade: UpgradeState::Absent,
+        series_changes,
     };
 
     let outcome = thread::scope(|scope| {
         let (_until_the_end, stop) = channel();
         scope.spawn(move || application.serve_visitors(&stop));
+        let (_watch_until_the_end, stop) = channel();
+        if site.installation.background.is_some() {
+            scope.spawn(move || watch_volumes(site, &change_sender, &stop));
+        }
         player.live(life, enough)
     });
     let mut report = player.report;
@@ -139,7 +153,21 @@ impl Player<'_> {
         self.application.populate()?;
         self.check(Service::Required(Rule::Application), true)?;
 
-        self.play_events(&life.events, enough)?;
+        if self.site.installation.background.is_some() {
+            let implied = |text: &str, value| Line {
+                text: text.to_owned(),
+                value,
+            };
+            let beginning = implied("the beginning of the upgrade", Event::BeginBackground);
+            let end = implied("the end of the upgrade", Event::EndBackground);
+            self.play_events(&[beginning], enough)?;
+            // `events` also counts the lines of the file that have been played.
+            self.report.events = 0;
+            self.play_events(&life.events, enough)?;
+            self.play_events(&["follow status".parse()?, end], enough)?;
+        } else {
+            self.play_events(&life.events, enough)?;
+        }
         self.play_events(&self.closing_events()?, enough)
     }
 
@@ -168,6 +196,7 @@ impl Player<'_> {
             self.current_event.clone_from(&event.text);
             self.site.log(&format!("── {}", event.text));
 
+            self.take_series_changes();
             let was_sound = self.is_sound();
             let service = match &event.value {
                 Event::Command(args, interruption) => {
@@ -177,10 +206,16 @@ impl Player<'_> {
                 Event::Jobs(suffix) => self.play_jobs(suffix),
                 Event::Faults(faults) => self.play_faults(faults),
                 Event::RestoreElsewhere => self.restore_elsewhere(),
+                Event::BeginBackground => self.begin_background(),
+                Event::EndBackground => self.end_background(),
             }?;
             if !self.is_over && !enough(&self.report.harms) {
                 let earlier_kills = self.memory_kills()?;
                 self.check(service, was_sound).context("the checks")?;
+                // A pod that a command has replaced may start only after its end.
+                if was_sound && matches!(event.value, Event::Command(_, None)) {
+                    self.judge_series_changes(event.text.starts_with("mariadb upgrade"));
+                }
                 // A command may leave the server so large that the next probe gets it killed.
                 if matches!(event.value, Event::Command(..) | Event::Jobs(_))
                     && !self.memory_kills()?.is_subset(&earlier_kills)
@@ -213,13 +248,27 @@ impl Player<'_> {
             .try_for_each(|fault| fault.inject(self.site))?;
         wait_for_effects(self.site, faults);
 
-        if faults.contains(&Fault::LoseVolume) && self.site.installation.is_single() {
+        let loses_volume = faults
+            .iter()
+            .any(|fault| matches!(fault, Fault::LoseVolume(_)));
+        if loses_volume && self.site.installation.is_single() {
             self.begin_with_empty_database()?;
         }
         if faults.contains(&Fault::Hang) && self.site.installation.topology == Topology::Replication
         {
             // Asynchronous replication may lose the primary's last transactions.
             self.application.take_acknowledged();
+        }
+
+        if self.upgrade != UpgradeState::Absent {
+            // Kubernetes or Galera may give the member another series, so it need not recover.
+            // That must have happened before the next command, which would be blamed.
+            let rejoins = loses_volume && self.site.installation.topology == Topology::Galera;
+            if rejoins || faults.iter().all(Fault::is_routine) {
+                let settled = || self.site.ensure_settled();
+                wait_until("the member is back", RECOVERY_TIMEOUT, settled).ok();
+            }
+            return Ok(Service::Possible);
         }
 
         let is_unwarned = faults == [Fault::Apply] && !self.knows_manifest_is_old;
