@@ -1,8 +1,8 @@
 //! Runs kubectl and the plugin in the tour's namespace.
 
 use std::collections::BTreeSet;
-use std::io::Write;
-use std::path::PathBuf;
+use std::io::{BufRead, BufReader, Write};
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -166,7 +166,23 @@ impl Site {
     }
 
     /// Shows a command of the plugin, runs it in `folder`, and fails unless it exits with `expected`.
-    pub fn show_plugin(&self, folder: &std::path::Path, words: &str, expected: i32) -> Result<()> {
+    pub fn show_plugin(&self, folder: &Path, words: &str, expected: i32) -> Result<()> {
+        self.run_plugin(folder, words, expected, Stdio::inherit())
+            .map(drop)
+    }
+
+    /// The same for a command that must succeed. Returns its stderr, which has the plan.
+    pub fn show_plugin_and_read_plan(&self, folder: &Path, words: &str) -> Result<String> {
+        self.run_plugin(folder, words, 0, Stdio::piped())
+    }
+
+    fn run_plugin(
+        &self,
+        folder: &Path,
+        words: &str,
+        expected: i32,
+        stderr: Stdio,
+    ) -> Result<String> {
         ensure!(!is_interrupted(), "interrupted");
         println!("\n$ kubectl mariadb {words}");
         let mut command = Command::new(&self.plugin);
@@ -175,15 +191,24 @@ impl Site {
             .args(self.scope())
             .arg(POD_TIMEOUT)
             .current_dir(folder)
-            .stdin(Stdio::null());
-        let status = command
-            .status()
+            .stdin(Stdio::null())
+            .stderr(stderr);
+        let mut child = command
+            .spawn()
             .with_context(|| format!("{} cannot be started", self.plugin.display()))?;
+        let mut stderr = String::new();
+        let pipe = child.stderr.take().map(BufReader::new);
+        for line in pipe.into_iter().flat_map(BufRead::lines) {
+            let line = line? + "\n";
+            eprint!("{line}");
+            stderr += &line;
+        }
+        let status = child.wait()?;
         ensure!(
             status.code() == Some(expected),
             "`kubectl mariadb {words}` should have exited with {expected}, but ended with {status}; its output above says why"
         );
-        Ok(())
+        Ok(stderr)
     }
 
     pub fn show_pods(&self) {

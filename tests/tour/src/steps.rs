@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use tempfile::TempDir;
 
 use crate::random_word;
@@ -11,12 +11,13 @@ use crate::site::{Site, wait_until};
 
 type Step = fn(&mut Tour) -> Result<()>;
 
-pub const STEPS: [(&str, Step); 9] = [
+pub const STEPS: [(&str, Step); 10] = [
     ("install Galera", Tour::install_galera),
     ("status", |tour| tour.run("status db")),
     ("scale", Tour::scale),
-    ("upgrade --partition", Tour::upgrade),
+    ("upgrade --partition", Tour::hold_canary),
     ("galera recover", Tour::recover),
+    ("upgrade", Tour::finish_upgrade),
     ("pvc prune", Tour::prune),
     ("backup and restore", Tour::restore),
     ("install replication", Tour::install_replication),
@@ -35,6 +36,8 @@ pub struct Tour {
     pub site: Site,
     image: String,
     first_image: Option<String>,
+    /// The revision of the pods before the upgrade.
+    first_revision: String,
     app_password: String,
     /// The cluster whose writer runs.
     cluster: &'static str,
@@ -47,6 +50,7 @@ impl Tour {
             site,
             image,
             first_image,
+            first_revision: String::new(),
             app_password: random_word(),
             cluster: "db",
             folder: TempDir::new()?,
@@ -135,38 +139,48 @@ impl Tour {
         Ok(())
     }
 
-    fn upgrade(&mut self) -> Result<()> {
-        let revisions = || {
-            self.site.get(
-                &["pods", "--selector=app=db"],
-                "{.items[*].metadata.labels.controller-revision-hash}",
-            )
-        };
-        let old = revisions()?.pop().context("db has no pod")?;
-        let ensure_replaced = |expected: [bool; 3]| {
-            let replaced = Vec::from_iter(revisions()?.iter().map(|revision| *revision != old));
-            ensure!(replaced == expected, "replaced pods: {replaced:?}");
-            Ok(())
-        };
+    fn revisions(&self) -> Result<Vec<String>> {
+        self.site.get(
+            &["pods", "--selector=app=db"],
+            "{.items[*].metadata.labels.controller-revision-hash}",
+        )
+    }
 
+    fn ensure_replaced(&self, expected: [bool; 3]) -> Result<()> {
+        let revisions = self.revisions()?;
+        let is_new = |revision: &String| *revision != self.first_revision;
+        let replaced = Vec::from_iter(revisions.iter().map(is_new));
+        ensure!(replaced == expected, "replaced pods: {replaced:?}");
+        Ok(())
+    }
+
+    /// The release series of each member, such as 11.8.
+    fn series(&self) -> Result<Vec<String>> {
+        let query = "SELECT SUBSTRING_INDEX(VERSION(), '.', 2)";
+        let pods = self.site.pods_of("db")?;
+        pods.iter().map(|pod| self.site.sql(pod, query)).collect()
+    }
+
+    fn hold_canary(&mut self) -> Result<()> {
+        self.first_revision = self.revisions()?.pop().context("db has no pod")?;
         if self.first_image.is_some() {
             self.run(&format!(
-                "upgrade db --image {} --partition 2 --yes",
+                "upgrade db --image {} --partition 2 --allow-lts-skip --yes",
                 self.image
             ))?;
-        } else {
-            let patch = r#"{"spec":{"updateStrategy":{"rollingUpdate":{"partition":3}},"template":{"metadata":{"annotations":{"tour":"changed"}}}}}"#;
-            println!("Without --from, a changed annotation stands for the new image.");
-            self.site
-                .kubectl(&["patch", "statefulset", "db", "--patch", patch])?;
-            self.run("upgrade db --partition 2 --yes")?;
+            return self.ensure_replaced([false, false, true]);
         }
-        ensure_replaced([false, false, true])?;
-        self.run("upgrade db --yes")?;
-        ensure_replaced([true; 3])
+
+        let patch = r#"{"spec":{"updateStrategy":{"rollingUpdate":{"partition":3}},"template":{"metadata":{"annotations":{"tour":"changed"}}}}}"#;
+        println!("Without --from, a changed annotation stands for the new image.");
+        self.site
+            .kubectl(&["patch", "statefulset", "db", "--patch", patch])?;
+        self.run("upgrade db --partition 2 --yes")?;
+        self.ensure_replaced([false, false, true])
     }
 
     fn recover(&mut self) -> Result<()> {
+        let before = self.series()?;
         self.site
             .show_kubectl(&["delete", "pods", "--selector=app=db", "--grace-period=1"])?;
         wait_until(SETTLING, || {
@@ -175,7 +189,27 @@ impl Tour {
             Ok(())
         })?;
         self.show_outage()?;
-        self.run("galera recover db --yes")
+        let plan = self
+            .site
+            .show_plugin_and_read_plan(self.folder.path(), "galera recover db --yes")?;
+
+        let after = wait_until(SETTLING, || self.series())?;
+        let [old_series, _, new_series] = &before[..] else {
+            bail!("db had {} pods", before.len());
+        };
+        if after == [new_series.as_str(); 3] && announces_upgrade(&plan, old_series, new_series) {
+            return self.ensure_replaced([true; 3]);
+        }
+        ensure!(
+            after == before,
+            "the members ran {before:?}, and now run {after:?}"
+        );
+        self.ensure_replaced([false, false, true])
+    }
+
+    fn finish_upgrade(&mut self) -> Result<()> {
+        self.run("upgrade db --yes")?;
+        self.ensure_replaced([true; 3])
     }
 
     fn prune(&mut self) -> Result<()> {
@@ -244,4 +278,15 @@ impl Tour {
         );
         Ok(())
     }
+}
+
+/// Whether a sentence names both series, and says that this cannot be undone.
+fn announces_upgrade(plan: &str, old_series: &str, new_series: &str) -> bool {
+    let unwrapped = Vec::from_iter(plan.split_whitespace()).join(" ");
+    let has_all_words = |sentence: &str| {
+        [old_series, new_series, "cannot be undone"]
+            .iter()
+            .all(|words| sentence.contains(words))
+    };
+    old_series != new_series && unwrapped.split(". ").any(has_all_words)
 }
