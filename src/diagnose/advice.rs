@@ -195,6 +195,17 @@ impl NextCommand {
         SpecChange::SetImage { container, image }.of(set.reference())
     }
 
+    /// Sets the image in the object that declares the member's pod.
+    #[must_use]
+    pub fn set_server_image(snapshot: &Snapshot, member: Ordinal, image: &str) -> Self {
+        match snapshot.mariadb_object() {
+            Some(object) => {
+                SpecChange::Merge(json!({"image": image})).of_mariadb(object.api_group, &object.name)
+            }
+            None => Self::set_image(snapshot.workload_of(member), image),
+        }
+    }
+
     /// A Deployment gets the strategy `Recreate` in the same patch, so that no second server starts
     /// on its volume.
     #[must_use]

@@ -361,7 +361,7 @@ impl ClientTarget<'_> {
         let workload = get_workload_json(self.api, &set.namespace, &set.name).await?;
         let builder = HelperBuilder {
             set,
-            pod_template: &workload["spec"]["template"],
+            pod_template: &snapshot.template_of(member, &workload["spec"]["template"]),
         };
         let pod = member_pod(snapshot, member).context("the server has no pod")?;
         let suffix = format!("{:05x}", self.clock.now().subsec_microsecond());

@@ -46,7 +46,7 @@ use model::kubernetes::{VolumeSource, WorkloadKind};
 use model::names::Target;
 
 pub use cluster::binary_logs::{add_binlog_starts, add_binlog_starts_including_galera};
-pub use cluster::bootstrap_node::add_bootstrap_node;
+pub use cluster::bootstrap_node::{add_any_bootstrap_node, add_bootstrap_node};
 pub use cluster::causal_read::is_view_intact;
 pub use cluster::datadirs::{
     find_volume_nodes, observe_datadirs, recovered_positions_in_logs, sample_crash_looping_members,
@@ -69,6 +69,8 @@ use cluster::{binary_logs, witnesses};
 use objects::extras::OptionalObjectRequests;
 use objects::journals::ListedJournals;
 use objects::{assemble, cron_jobs, extras, failure_logs, jobs, manager, without_stateful_set};
+
+use objects::revisions::read_revisions_in_use;
 
 /// The ordinals whose pods are requested in advance, while the StatefulSet's size is still unknown.
 /// This covers nearly every cluster.
@@ -131,6 +133,7 @@ pub async fn observe_named_target(
 
     if let ObservedTarget::Cluster(snapshot) = &mut found {
         journals.add_to_snapshot(snapshot);
+        Box::pin(add_any_bootstrap_node(api, snapshot, observe_options)).await;
         Box::pin(scheduled.add_with_states(api, snapshot, observe_options.pod_timeout)).await;
         add_reserved_volumes(api, snapshot, observe_options.pod_timeout).await;
         Box::pin(add_facts_of_endangered_volumes(
@@ -324,9 +327,12 @@ async fn observe_target(
     // The execs come first: they reuse the connections of the first round.
     let nodes: Vec<String> = member_node_names(&snapshot);
     let limit = observe_options.pod_timeout;
-    let (samples, nodes, manager, failed_runs, neighbours) = join5(
+    let (samples, (nodes, revision_templates), manager, failed_runs, neighbours) = join5(
         observe_members(api, &snapshot, observe_options, None),
-        extras::read_nodes(api, nodes, limit),
+        join(
+            extras::read_nodes(api, nodes, limit),
+            Box::pin(read_revisions_in_use(api, snapshot.target_workload(), limit)),
+        ),
         Box::pin(manager::observe_manager(
             api,
             snapshot.target_workload(),
@@ -354,6 +360,7 @@ async fn observe_target(
     .await;
     extras.wait(limit).await.add_to_snapshot(&mut snapshot);
     snapshot.objects.nodes = nodes;
+    snapshot.target_workload_mut().revision_templates = revision_templates;
     snapshot.objects.manager = manager;
 
     let layout = &mut snapshot.target_workload_mut().pod_layout;

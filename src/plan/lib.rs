@@ -26,6 +26,7 @@ pub mod doctor;
 pub mod galera;
 pub mod gitops;
 pub mod guards;
+mod held_rollout;
 mod hold;
 pub mod lifecycle;
 pub mod logs;
@@ -59,12 +60,25 @@ use galera::progress::BootstrapProgress;
 use lifecycle::task::Task;
 
 /// Decides what an operation does next, including the steps that suspend and resume
-/// mariadb-operator.
+/// mariadb-operator, and those that keep the revisions of a held rollout.
 ///
 /// # Errors
 /// Required information about the cluster could not be read. The caller refuses if no step has run
 /// yet, and otherwise waits for a limited time.
 pub(crate) fn decide_operation(
+    goal: Goal,
+    task: &Task,
+    snapshot: &Snapshot,
+    memo: &Memo,
+) -> Result<Decision, Why> {
+    let decision = decide_around_operator(goal, task, snapshot, memo)?;
+    Ok(match goal {
+        Goal::Upgrade => decision,
+        _ => held_rollout::keep_revisions(snapshot, memo, decision),
+    })
+}
+
+fn decide_around_operator(
     goal: Goal,
     task: &Task,
     snapshot: &Snapshot,

@@ -239,6 +239,8 @@ impl RawWorkload {
             start_ordinal: spec.ordinals.unwrap_or_default().start,
             current_revision: status.current_revision,
             update_revision: status.update_revision,
+            revision_templates: Vec::new(),
+            recorded_rollout: None,
             update_strategy,
             max_unavailable,
             omitted_fields,

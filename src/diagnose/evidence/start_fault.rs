@@ -4,7 +4,7 @@ use model::cluster::member_lookup::{member_datadir_state, member_pod, responding
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 use model::kubernetes::{
-    Container, ContainerState, Event, Pod, Probe, ProbeHandler, UpdateStrategy,
+    Container, ContainerState, Event, Pod, Probe, ProbeHandler,
 };
 use model::names::Ordinal;
 use model::passwords::denied_login::DeniedLogin;
@@ -329,7 +329,8 @@ pub fn logged_failure(snapshot: &Snapshot, ordinal: Ordinal) -> Option<&StartFai
 #[must_use]
 pub fn has_outdated_pod(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
     let set = snapshot.workload_of(ordinal);
-    let is_held_back = matches!(set.update_strategy, UpdateStrategy::RollingUpdate { partition } if ordinal.number() < set.start_ordinal + partition);
+    let is_held_back = ordinal.number() < set.first_released_ordinal()
+        || (snapshot.held_rollout(set)).is_some_and(|rollout| rollout.holds_back(ordinal));
     let revision = member_pod(snapshot, ordinal).and_then(|pod| pod.revision.as_ref());
     set.is_stateful_set() && !is_held_back && revision.is_some_and(|it| *it != set.update_revision)
 }
@@ -347,6 +348,5 @@ pub fn outdated_system_tables(snapshot: &Snapshot, ordinal: Ordinal) -> Option<V
 /// The version that has last upgraded the data directory.
 #[must_use]
 pub(crate) fn system_tables_version(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Version> {
-    let files = member_datadir_state(snapshot, ordinal)?;
-    files.upgrade_info_file_text.as_ref()?.parse().ok()
+    member_datadir_state(snapshot, ordinal)?.tables_version()
 }

@@ -105,6 +105,12 @@ impl HelperBuilder<'_> {
         let image = self.member_image(database, pod);
 
         if kind == HelperKind::RecoverPosition {
+            // The template can have another series than the pod whose server has written last.
+            let mut containers = pod.into_iter().flat_map(|pod| &pod.containers);
+            let image = containers
+                .find(|container| container.name == self.set.pod_layout.server_container)
+                .filter(|container| container.has_run() && container.image_by_digest().is_none())
+                .map_or(image, |container| container.image.clone());
             let datadir = datadir.ok_or(PodTemplateError::UnknownDatadir)?;
             let init_containers =
                 self.required_init_containers(database, data_volume_name(database, datadir));

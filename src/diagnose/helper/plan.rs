@@ -99,9 +99,12 @@ pub fn plan_helpers(
 
         let helper = match why_helper_cannot_run(snapshot, ordinal, member, kind, claim_nodes) {
             Some(reason) => Err(reason),
-            None => builder
-                .volume_helper(ordinal, kind, pod, datadir)
-                .map_err(|error| error.to_string()),
+            None => HelperBuilder {
+                pod_template: &snapshot.template_of(ordinal, builder.pod_template),
+                ..builder
+            }
+            .volume_helper(ordinal, kind, pod, datadir)
+            .map_err(|error| error.to_string()),
         };
         match helper {
             Ok(helper) => plan.helpers.push(helper),

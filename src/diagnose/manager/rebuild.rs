@@ -74,7 +74,8 @@ pub fn operator_rebuild_refusal(
         );
     }
 
-    let (summary, because) = if is_rolling_out(snapshot) {
+    let is_held = snapshot.held_rollout(snapshot.target_workload()).is_some();
+    let (summary, because) = if is_rolling_out(snapshot) && !is_held {
         let revision = format!(
             "status.updateRevision: {}",
             snapshot.workload_of(ordinal).update_revision

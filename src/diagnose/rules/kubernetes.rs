@@ -375,7 +375,10 @@ a downgrade: the older server may run, but misread the system tables or damage d
 Argo CD or Flux has set the image back after an upgrade.
 
 Upgrade again, to an image of the series of the data, and change the image in the repository or \
-the values. To stay on the older series, restore a logical backup into an empty server.";
+the values. To stay on the older series, restore a logical backup into an empty server.
+
+While a canary is held, Galera can give an older member its SST from that canary. `kubectl mariadb \
+rebuild POD` then copies the data again, from a member of its own series.";
 
     OPERATION_UNFINISHED = "MDB145", Warning, "An operation of `kubectl mariadb` is running or unfinished",
     "An operation has begun on this cluster, and has not ended. It may explain other findings, and \

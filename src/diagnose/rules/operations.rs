@@ -72,11 +72,9 @@ Remove the switch from the template as MDB244 describes, then run the command ag
     "Some pods run an older template. If they stopped now, they could return with another image or \
 configuration.
 
-Complete or revert the rollout, then run the command again.
-
-If no server runs, the rollout cannot finish, and all members will return with the image of the \
-pod template. To accept that, run the printed command. To keep the older image, set it with \
-`kubectl set image`, but only if no server of a newer series has opened the data.";
+Finish the rollout with `kubectl mariadb upgrade NAME`, or undo it with `--undo`. Then run the \
+command again. The commands that end an outage, `restart`, `rebuild`, `password`, backups and \
+logical restores also work while a partition holds the rollout.";
 
     NO_CLAIM = "MDB708", Error, "The data is not on a PersistentVolumeClaim",
     "Data on an `emptyDir` or on no volume is deleted with its pod, so no pod is stopped. The \

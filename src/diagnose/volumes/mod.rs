@@ -4,3 +4,4 @@ pub mod data_location;
 pub mod data_volume;
 pub mod missing_claims;
 pub mod pod_loss;
+pub mod series;

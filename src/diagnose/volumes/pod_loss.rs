@@ -3,6 +3,7 @@
 
 use serde_json::json;
 
+use super::series::withdraw_series_changes;
 use model::cluster::folders::{ServerFolder, StorageMedium};
 use model::cluster::member_lookup::member_pod;
 use model::cluster::member_lookup::responding_server;
@@ -327,7 +328,7 @@ impl NextCommand {
 }
 
 impl Refusal {
-    /// Withdraws the advice if following it would delete data.
+    /// Withdraws the advice if following it would delete data, or change its series.
     #[must_use]
     pub fn with_safe_advice(mut self, snapshot: &Snapshot) -> Self {
         if let Some(loss) = withdraw_harmful_commands(snapshot, &mut self.suggested_commands) {
@@ -337,6 +338,7 @@ impl Refusal {
             );
             self.evidence.splice(0..0, loss.evidence);
         }
+        withdraw_series_changes(snapshot, &mut self.suggested_commands);
         let files = unsaved_files(snapshot, &self.suggested_commands);
         self.evidence
             .splice(0..0, files.map(|it| format!("{LOST_BY_CURE}: {it}")));
@@ -345,9 +347,10 @@ impl Refusal {
 }
 
 impl Finding {
-    /// Withdraws the advice if following it would delete data.
+    /// Withdraws the advice if following it would delete data, or change its series.
     #[must_use]
     pub fn with_safe_advice(mut self, snapshot: &Snapshot) -> Self {
+        withdraw_series_changes(snapshot, &mut self.next_commands);
         match withdraw_harmful_commands(snapshot, &mut self.next_commands) {
             Some(loss) => self.with_evidence(
                 "the cure needs a new pod, so first save the data",

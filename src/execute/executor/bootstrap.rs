@@ -6,7 +6,6 @@ use diagnose::helper::bootstrap_pod;
 use diagnose::helper::bootstrap_pod::bootstrap_pod_name;
 use diagnose::helper::server_option::ServerOption;
 use model::cluster::snapshot::Snapshot;
-use model::kubernetes::Workload;
 use model::names::Ordinal;
 
 use crate::executor::server::execute_idempotent;
@@ -27,7 +26,7 @@ pub(super) struct BootstrapPodRequest {
 impl StepExecutor<'_> {
     pub(super) async fn create_bootstrap_pod(
         &self,
-        set: &Workload,
+        snapshot: &Snapshot,
         request: BootstrapPodRequest,
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
@@ -36,9 +35,10 @@ impl StepExecutor<'_> {
             host_name_ordinal,
             should_keep_clients_away,
         } = request;
+        let set = snapshot.target_workload();
         let pod = match bootstrap_pod::build_bootstrap_pod_with_host_name(
             set,
-            &self.workload_json["spec"]["template"],
+            &self.template_of(snapshot, ordinal),
             (ordinal, host_name_ordinal),
             should_keep_clients_away,
             ServerOption::Bootstrap,

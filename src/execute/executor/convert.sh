@@ -9,10 +9,11 @@ convert() {
   find_tool mariadb-upgrade mysql_upgrade
   schemas=$(ask 'SELECT SCHEMA_NAME FROM information_schema.SCHEMATA') || fail "the databases cannot be listed"
   pause_events
+  # With --force, because the file that records an upgrade stays when an SST brings older tables.
   case $schemas in
     # It fails at a folder that is no database, such as lost+found, or renames it.
-    *'#mysql50#'*) run_tool --upgrade-system-tables && check_databases ;;
-    *) run_tool ;;
+    *'#mysql50#'*) run_tool --force --upgrade-system-tables && check_databases ;;
+    *) run_tool --force ;;
   esac || exit
 
   # The file that records the upgrade must be readable for the account of the server.

@@ -9,6 +9,7 @@ pub(crate) mod handover;
 pub(crate) mod object_edit;
 mod operator;
 mod pods;
+mod revisions;
 mod safe_to_bootstrap;
 pub mod server;
 pub(crate) mod spec;
@@ -87,8 +88,10 @@ impl StepExecutor<'_> {
                 {
                     self.delete_pods_without_open_databases(snapshot).await;
                 }
-                self.set_ordinal_range(snapshot.workload_of(to.first), *to, dry_run)
-                    .await?;
+                Box::pin(self.set_ordinal_range(snapshot, *to, dry_run)).await?;
+            }
+            Action::RestoreCurrentRevision { revision } => {
+                self.restore_current_revision(set, revision, dry_run).await?;
             }
             Action::SetPvcRetentionWhenScaled { deletes_pvcs } => {
                 self.set_scale_down_pvc_policy(set, *deletes_pvcs, dry_run)
@@ -537,7 +540,7 @@ impl StepExecutor<'_> {
                     host_name_ordinal: host_name_ordinal.unwrap_or(*ordinal),
                     should_keep_clients_away: *blocks_service_traffic,
                 };
-                self.create_bootstrap_pod(set, request, dry_run).await?;
+                self.create_bootstrap_pod(snapshot, request, dry_run).await?;
             }
             Action::ChangeBootstrapHostName { ordinal, .. } if !dry_run => {
                 match self.stop_bootstrap_node(snapshot, *ordinal).await {
@@ -601,6 +604,11 @@ impl StepExecutor<'_> {
             set,
             pod_template: &self.workload_json["spec"]["template"],
         }
+    }
+
+    /// The pod template of the member's revision, for whatever starts a server (safety L1).
+    pub(super) fn template_of(&self, snapshot: &Snapshot, member: Ordinal) -> Value {
+        snapshot.template_of(member, &self.workload_json["spec"]["template"])
     }
 
     /// Waits until no Job of an earlier command blocks these helper pods, and returns a runner for

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use api::writes::{ChangeFailure, ObservedSpecVersion, ResourceKind, edit_spec};
+use diagnose::manager::is_operator_active;
 use diagnose::manager::rollout::RolloutSettings;
 use model::cluster::snapshot::Snapshot;
 use model::kubernetes::Workload;
@@ -11,22 +12,28 @@ use model::operator::OperatorControls;
 
 use crate::executor::spec::{self, SpecEditResult};
 
+use super::revisions::keep_revisions_in_range;
 use super::StepExecutor;
 
 impl StepExecutor<'_> {
     pub(super) async fn set_ordinal_range(
         &self,
-        set: &Workload,
+        snapshot: &Snapshot,
         to: OrdinalRange,
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
-        let stored = self
-            .edit_workload(
-                set,
-                |spec| spec::set_ordinal_range(spec, &self.original_spec, set.ordinal_range(), to),
-                dry_run,
-            )
-            .await?;
+        let set = snapshot.workload_of(to.first);
+        let rollout = snapshot.held_rollout(set);
+        if let Some(rollout) = rollout.as_ref().filter(|_| !dry_run) {
+            self.create_placeholder_if_needed(snapshot, rollout, to).await?;
+        }
+        let change = |spec: &mut Value| {
+            if let Some(rollout) = &rollout {
+                keep_revisions_in_range(spec, set, rollout, to)?;
+            }
+            spec::set_ordinal_range(spec, &self.original_spec, set.ordinal_range(), to)
+        };
+        let stored = self.edit_workload(set, change, dry_run).await?;
 
         // API servers before 1.27 ignore the field without an error (safety B6). No pod exists yet
         // when `ordinals.start` changes.
@@ -65,7 +72,11 @@ impl StepExecutor<'_> {
     ) -> Result<(), ChangeFailure> {
         if to.operator_update_strategy.is_some() {
             let change = |spec: &mut Value| spec::set_operator_rollout(spec, from, to);
-            return self.edit_mariadb_spec(snapshot, change, dry_run).await;
+            self.edit_mariadb_spec(snapshot, change, dry_run).await?;
+            // A suspended operator does not pass the partition on.
+            if is_operator_active(snapshot) {
+                return Ok(());
+            }
         }
 
         let set = snapshot.target_workload();

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use api::writes::ChangeFailure;
+use diagnose::helper::HelperBuilder;
 use diagnose::galera::stop_record::{BootstrapNode, StoppedGrastate};
 use diagnose::helper::{GrastateChange, Helper, HelperKind, HelperLogError, PodTemplateError};
 use diagnose::helper::{confirm_file_removed, confirm_grastate_written, confirm_gvwstate_written};
@@ -31,11 +32,11 @@ impl StepExecutor<'_> {
         dry_run: bool,
     ) -> Result<StateFileResults, ChangeFailure> {
         let set = snapshot.target_workload();
-        let template = self.helper_builder(set);
         let helpers: Result<Vec<Helper>, _> = ordinals
             .iter()
             .map(|ordinal| {
-                template.volume_helper(
+                let pod_template = &self.template_of(snapshot, *ordinal);
+                HelperBuilder { set, pod_template }.volume_helper(
                     *ordinal,
                     HelperKind::Inspect,
                     scheduled_pod(snapshot, *ordinal),
@@ -94,9 +95,9 @@ impl StepExecutor<'_> {
         dry_run: bool,
     ) -> Result<BTreeMap<Ordinal, RecoveredPosition>, ChangeFailure> {
         let set = snapshot.target_workload();
-        let template = self.helper_builder(set);
         let helper = |(ordinal, datadir): (&Ordinal, &String)| {
-            template.volume_helper(*ordinal, HelperKind::RecoverPosition, None, Some(datadir))
+            let pod_template = &self.template_of(snapshot, *ordinal);
+            HelperBuilder { set, pod_template }.volume_helper(*ordinal, HelperKind::RecoverPosition, None, Some(datadir))
         };
         let helpers = datadirs
             .iter()

@@ -2,6 +2,7 @@
 
 use api::permission::MayBeForbidden;
 use api::writes::ChangeFailure;
+use diagnose::helper::HelperBuilder;
 use diagnose::helper::BootstrapTestResult;
 use model::cluster::snapshot::Snapshot;
 use model::kubernetes::{NodeReady, Pod, Workload};
@@ -25,10 +26,9 @@ impl StepExecutor<'_> {
         let set = snapshot.workload_of(ordinal);
         // It mounts no data, so it may run elsewhere.
         let pod = scheduled_pod(snapshot, ordinal).filter(|pod| is_on_ready_node(snapshot, pod));
-        let trial_helper = match self
-            .helper_builder(set)
-            .bootstrap_test_helper(ordinal, pod, datadir)
-        {
+        let pod_template = &self.template_of(snapshot, ordinal);
+        let builder = HelperBuilder { set, pod_template };
+        let trial_helper = match builder.bootstrap_test_helper(ordinal, pod, datadir) {
             Ok(start) => start,
             Err(why) => return Ok(Some(BootstrapTestResult::OptionNotRead(why.to_string()))),
         };

@@ -42,7 +42,7 @@ use observe::probe;
 use plan::decision::action_results::ImageTestResult;
 
 pub use error::HelperPodError;
-use progress::{HelperPodState, helper_pod_state};
+use progress::{HelperPodState, IMAGE_WAIT_REASONS, helper_pod_state};
 use waiting::START_TIMEOUT;
 
 /// The time limit for reading a member's state files in a helper pod. Relay logs may take 20 s.
@@ -286,6 +286,11 @@ impl<'a> HelperRunner<'a> {
             Ok(Fact::Unknown(why)) => Err(ChangeFailure::OutcomeUnknown(why.to_string())),
             Err(error) if error.missing_permission().is_some() => {
                 Err(ChangeFailure::OutcomeUnknown(error.to_string()))
+            }
+            Err(HelperPodError::CannotStart { reason, .. })
+                if IMAGE_WAIT_REASONS.iter().any(|known| reason.starts_with(known)) =>
+            {
+                Ok(ImageTestResult::NotPulled(reason))
             }
             Err(error) => Ok(ImageTestResult::Unusable(error.to_string())),
         }

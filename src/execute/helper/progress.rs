@@ -5,6 +5,10 @@ use serde_json::Value;
 use diagnose::helper::HELPER_CONTAINER_NAME;
 use model::kubernetes::{ContainerState, Pod};
 
+/// Why a container waits whose image cannot be pulled.
+pub(super) const IMAGE_WAIT_REASONS: [&str; 3] =
+    ["ImagePullBackOff", "InvalidImageName", "ErrImageNeverPull"];
+
 /// The state of a helper pod.
 pub(super) enum HelperPodState {
     Pending(String),
@@ -40,13 +44,8 @@ pub(super) fn helper_pod_state(pod: &Pod) -> HelperPodState {
         Some(ContainerState::Terminated(_)) => HelperPodState::Ended,
         _ if matches!(pod.phase.as_str(), "Failed" | "Succeeded") => HelperPodState::Ended,
         Some(ContainerState::Waiting { reason, message })
-            if [
-                "ImagePullBackOff",
-                "InvalidImageName",
-                "CreateContainerConfigError",
-                "ErrImageNeverPull",
-            ]
-            .contains(&reason.as_str()) =>
+            if IMAGE_WAIT_REASONS.contains(&reason.as_str())
+                || reason == "CreateContainerConfigError" =>
         {
             HelperPodState::CannotStart(format!("{reason} ({message})"))
         }

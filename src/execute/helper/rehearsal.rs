@@ -52,7 +52,8 @@ impl HelperRunner<'_> {
     ) -> RehearsalReport {
         let member = PodRef::for_member(snapshot, request.ordinal);
         let report_without_start = |outcome| RehearsalReport {
-            image: snapshot.layout_of(request.ordinal).image.clone(),
+            image: (request.new_image.map(str::to_owned))
+                .unwrap_or_else(|| snapshot.revision_of(request.ordinal).image),
             version: None,
             variables: BTreeMap::new(),
             passwords: Fact::Unknown(Why::NotRequested),
@@ -61,7 +62,10 @@ impl HelperRunner<'_> {
         let rehearsing = async {
             let set = snapshot.workload_of(request.ordinal);
             let reading = read_object(self.api, set.kind.into(), self.namespace, &set.object_name);
-            let template = reading.await?["spec"]["template"].take();
+            let mut template = reading.await?["spec"]["template"].take();
+            if request.new_image.is_none() {
+                template = snapshot.template_of(request.ordinal, &template);
+            }
             let admission = find_obstacle_to_next_pod(
                 self.api,
                 snapshot,

@@ -1,18 +1,16 @@
 //! Reads and edits the objects from which a member's pod is made.
 
 use api::writes::patch_if_unchanged;
-use std::cmp::Reverse;
 
 use serde_json::Value;
 
 use api::Api;
-use api::writes::{ChangeFailure, ResourceKind, read_labelled_objects};
-use diagnose::helper::variables::array_items;
+use api::writes::{ChangeFailure, ResourceKind};
 use diagnose::manager::mariadb_object;
 use model::cluster::settings::ConfigSources;
 use model::cluster::snapshot::Snapshot;
-use model::kubernetes::Workload;
 use model::names::Ordinal;
+use observe::objects::revisions::read_revisions;
 use observe::config::read_sources_of;
 use plan::decision::maintenance::{EditedObject, ObjectEdit};
 use plan::repair::sources::PodSources;
@@ -44,33 +42,6 @@ pub async fn read_pod_sources<'a>(
         workload,
         mariadb,
     })
-}
-
-async fn read_revisions(api: &Api, set: &Workload) -> Result<Vec<(String, Value)>, ChangeFailure> {
-    let kind = if set.is_stateful_set() {
-        ResourceKind::ControllerRevisions
-    } else {
-        ResourceKind::ReplicaSets
-    };
-    let mut revisions =
-        read_labelled_objects(api, kind, &set.namespace, &set.label_selector()).await?;
-    revisions.retain(|it| {
-        array_items(&it["metadata"]["ownerReferences"]).any(|owner| owner["uid"] == *set.uid)
-    });
-    revisions.sort_by_key(|it| {
-        let annotation =
-            it["metadata"]["annotations"]["deployment.kubernetes.io/revision"].as_str();
-        Reverse(it["revision"].as_u64().or_else(|| annotation?.parse().ok()))
-    });
-    let with_template = |revision: &Value| {
-        let mut template = revision.get("data").unwrap_or(revision)["spec"]["template"].clone();
-        template.as_object_mut()?.remove("$patch");
-        template["metadata"]["labels"]
-            .as_object_mut()?
-            .remove("pod-template-hash");
-        Some((revision["metadata"]["name"].as_str()?.to_owned(), template))
-    };
-    Ok(revisions.iter().filter_map(with_template).collect())
 }
 
 impl HeldMember<'_> {

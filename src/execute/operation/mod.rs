@@ -472,6 +472,7 @@ impl OperationRunner<'_> {
                     .memo
                     .pod_terminations
                     .clone_from(&operation.memo.pod_terminations);
+                (current.memo.held_rollout).clone_from(&operation.memo.held_rollout);
                 current.task.clone_from(&operation.task);
             }
         });
@@ -522,6 +523,7 @@ impl OperationRunner<'_> {
         .await
         {
             Ok(mut snapshot) => {
+                operation.memo.add_revisions_to(&mut snapshot);
                 if let Some(node) = failed_primary.and_then(|failed| failed.node.as_ref()) {
                     observe::add_node(
                         self.api,

@@ -1,6 +1,8 @@
 //! Prepares an operation before its first step: finds other writers, checks the cluster twice,
 //! plans, and runs the server-side dry run.
 
+use std::cell::Cell;
+
 use serde_json::Value;
 
 use api::lookup::disruption::list_disruption_budgets;
@@ -47,6 +49,7 @@ use plan::rolling::restart::refuse_overlapping_budgets;
 use super::journal::JournalHandle;
 use super::peer_sets::{ReplaceableOperation, find_peer_operation, refuse_if_peer_is_locked};
 use super::take_snapshot_for_goal;
+use crate::executor::handover::SavedTables;
 use crate::executor::StepExecutor;
 use crate::galera::sst_account;
 use crate::replication::replication_source::find_failed_logins;
@@ -323,6 +326,37 @@ impl OperationPreparer<'_> {
         )
     }
 
+    fn executor<'e>(
+        &'e self,
+        workload_json: &'e Value,
+        ready: &PreparedOperation,
+        saved_tables: &'e Cell<SavedTables>,
+    ) -> StepExecutor<'e> {
+        StepExecutor {
+            api: self.api,
+            clock: self.observe_options.clock,
+            poll_interval: self.pace.check,
+            workload_json,
+            original_spec: ready.memo.original_spec_details.clone(),
+            can_skip_helper_removal_wait: false,
+            operation_details: None,
+            saved_tables,
+        }
+    }
+
+    /// Tries the image of an upgrade before the question, and returns a refusal if it is unfit. If
+    /// that test cannot run now, it stays the first step.
+    pub async fn test_image(
+        &self,
+        workload_json: &Value,
+        ready: &mut PreparedOperation,
+    ) -> Option<Refusal> {
+        let (action, saved_tables) = (ready.image_test()?, Cell::default());
+        let executor = self.executor(workload_json, ready, &saved_tables);
+        let results = Box::pin(executor.execute(&action, &ready.snapshot, false)).await;
+        ready.record_image_test(&action, &results.ok()?)
+    }
+
     /// Validates the steps of a plan by server-side dry runs (safety C3). For `stop`, it also
     /// validates the pod that `start` will need. Returns one result per step, which is `None` if
     /// the step has no dry run.
@@ -331,17 +365,8 @@ impl OperationPreparer<'_> {
         workload_json: &Value,
         ready: &PreparedOperation,
     ) -> Vec<Option<Result<(), ChangeFailure>>> {
-        let executor = StepExecutor {
-            api: self.api,
-            clock: self.observe_options.clock,
-            poll_interval: self.pace.check,
-            workload_json,
-            original_spec: ready.memo.original_spec_details.clone(),
-            can_skip_helper_removal_wait: false,
-            operation_details: None,
-            saved_tables: &std::cell::Cell::default(),
-        };
-
+        let saved_tables = Cell::default();
+        let executor = self.executor(workload_json, ready, &saved_tables);
         let mut results = Vec::new();
         for step in &ready.plan.steps {
             let is_testable = step.action.properties().supports_dry_run;

@@ -11,7 +11,7 @@ use diagnose::helper::{
     DonorRole, HELPER_CONTAINER_NAME, Helper, ReseedTask, confirm_copy_task_finished,
 };
 use diagnose::replication::binary_log_setup::lacks_binary_log;
-use model::cluster::member_lookup::{member_pod, responding_server};
+use model::cluster::member_lookup::{responding_server};
 use model::cluster::snapshot::Snapshot;
 use model::kubernetes::Pod;
 use model::names::Ordinal;
@@ -146,9 +146,9 @@ impl StepExecutor<'_> {
             .reseed_helper(ordinal, scheduled_pod(snapshot, ordinal), datadir, task)
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
         // Only the donor's series can prepare its copy.
-        let container_of = |member| snapshot.server_container_in(member_pod(snapshot, member)?);
-        if let Some((source, own)) = container_of(donor).zip(container_of(ordinal))
-            && source.image != own.image
+        let own_image = (snapshot.server_container_of(ordinal)).map(|own| &own.image);
+        if let Some(source) = snapshot.server_container_of(donor)
+            && (Some(&source.image) != own_image || source.image != set.pod_layout.image)
         {
             helper.set_image(source.image_by_digest().unwrap_or(&source.image));
         }

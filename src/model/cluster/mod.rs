@@ -15,6 +15,7 @@ pub mod peer_sets;
 pub mod pending_start;
 pub mod programs;
 pub mod replication_source;
+pub mod revisions;
 pub mod server;
 pub mod sessions;
 pub mod settings;

@@ -45,7 +45,10 @@ impl LastLogLine {
             .map(without_leading_time)
             .collect();
         let error = (recent.iter().take(3)).find(|line| line.to_lowercase().contains("error"));
-        let last = error.or(recent.first())?;
+        // A server logs many notes after the error that has ended its join.
+        let fatal = || (log.lines().rev()).find(|line| line.contains("node restart required"));
+        let error = fatal().map(without_leading_time).or(error.copied());
+        let last = &error.or(recent.first().copied())?;
         Some(Self {
             text: redact_log_line(last),
             is_repeated: recent.iter().filter(|line| *line == last).count() >= LOOP_LINES,
@@ -69,7 +72,10 @@ impl PendingStart {
     #[must_use]
     pub fn find(snapshot: &Snapshot, member: Ordinal) -> Option<Self> {
         let pod = member_pod(snapshot, member)?;
-        let has_server = snapshot.members[&member].server.known().is_some();
+        // A joiner whose transfer has failed can keep running, and only its log has the reason.
+        let has_server = (snapshot.members[&member].server.known()).is_some_and(|server| {
+            (server.galera.as_ref()).is_none_or(|galera| !galera.status.has_left_group())
+        });
         if pod.is_ready || pod.deletion_timestamp.is_some() || has_server {
             return None;
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
+use super::revisions::VolumeSeries;
 use super::journal_summary::{JournalSummary, RecordedPeers, RemovedReplicas};
 use super::manager::ClusterManager;
 use super::outside::MembersOutsideStatefulSet;
@@ -39,6 +40,9 @@ pub struct Snapshot {
     /// How the latest run of each crash-looping Galera member ended, according to its log. This is
     /// read only while a primary component exists, and may be missing.
     pub last_start_outcomes: BTreeMap<Ordinal, Fact<Option<LastStartOutcome>>>,
+    /// What the running operation has seen of the volumes before it stopped their pods, or read on
+    /// them since. Ask [`Self::volume_series`].
+    pub recorded_series: BTreeMap<Ordinal, VolumeSeries>,
     /// The logged errors of the Galera members that cannot join because a certificate is rejected.
     pub certificate_errors: BTreeMap<Ordinal, String>,
     /// The containers that keep exiting, with the reasons from their logs. Empty if the logs were

@@ -9,6 +9,7 @@ pub mod other_controllers;
 mod pod;
 mod pod_fault;
 mod pod_layout;
+pub mod revision;
 pub mod set_role;
 pub mod target_name;
 mod workload;

@@ -96,6 +96,12 @@ impl Pod {
             || self.containers.iter().any(is_terminated)
     }
 
+    /// Whether the pod only occupies its name: it is held, and has never had a node.
+    #[must_use]
+    pub const fn is_placeholder(&self) -> bool {
+        self.has_replacement_blocking_finalizer && self.node.is_none()
+    }
+
     /// Whether the pod is parked: it was deleted and its server has stopped, but
     /// [`BLOCK_REPLACEMENT_FINALIZER`] keeps the StatefulSet from replacing it.
     #[must_use]
@@ -157,6 +163,15 @@ pub struct Container {
 }
 
 impl Container {
+    #[must_use]
+    pub const fn has_run(&self) -> bool {
+        self.last_termination.is_some()
+            || matches!(
+                self.state,
+                ContainerState::Running { .. } | ContainerState::Terminated(_)
+            )
+    }
+
     /// The image that it ran. A digest without a name is only known to one node, and cannot be pulled.
     #[must_use]
     pub fn image_by_digest(&self) -> Option<&str> {

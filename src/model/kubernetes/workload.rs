@@ -8,6 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use serde::Serialize;
 use serde_json::Value;
 
+use super::revision::HeldRollout;
 use super::ordinal_range::OrdinalRange;
 use super::{Claim, PodLayout};
 use crate::names::{Ordinal, Target, deployment_of_pod};
@@ -118,6 +119,13 @@ pub struct Workload {
     pub start_ordinal: u32,
     pub current_revision: String,
     pub update_revision: String,
+    /// The names and pod templates of the revisions, the newest first. They are read only if
+    /// [`Self::may_hold_members_back`].
+    pub revision_templates: Vec<(String, Value)>,
+    /// The rollout as the running operation has recorded it. Ask [`Snapshot::held_rollout`].
+    ///
+    /// [`Snapshot::held_rollout`]: crate::cluster::snapshot::Snapshot::held_rollout
+    pub recorded_rollout: Option<HeldRollout>,
     pub update_strategy: UpdateStrategy,
     /// `spec.updateStrategy.rollingUpdate.maxUnavailable`, a number or a percentage. `None` means
     /// one pod at a time.

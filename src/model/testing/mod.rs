@@ -375,6 +375,7 @@ pub fn snapshot_from_servers(servers: impl IntoIterator<Item = Server>) -> Snaps
         },
         members,
         last_start_outcomes: BTreeMap::new(),
+        recorded_series: BTreeMap::new(),
         certificate_errors: BTreeMap::new(),
         pending_starts: BTreeMap::new(),
         failing_containers: Vec::new(),
@@ -617,6 +618,7 @@ pub fn running_server_disk(galera: Option<&GaleraState>) -> DataDirState {
         binlog_states: BTreeMap::new(),
         received_gtid_state: crate::replication::gtid::GtidState::default(),
         has_innodb_binlog: false,
+        definitions_version: None,
         has_replication_source: false,
     }
 }

@@ -78,6 +78,8 @@ pub fn test_stateful_set(replicas: u32) -> Workload {
         update_revision: "db-6b7f".to_owned(),
         update_strategy: UpdateStrategy::RollingUpdate { partition: 0 },
         max_unavailable: None,
+        revision_templates: Vec::new(),
+        recorded_rollout: None,
         omitted_fields: OmittedSpecFields::default(),
         pod_management: PodManagement::OrderedReady,
         deletes_claims_when_scaled: false,

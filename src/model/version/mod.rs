@@ -11,6 +11,12 @@ use serde::{Deserialize, Serialize};
 /// The first two numbers of a version.
 pub type Series = (u32, u32);
 
+/// A series as people write it: `10.11`.
+#[must_use]
+pub fn format_series((major, minor): Series) -> String {
+    format!("{major}.{minor}")
+}
+
 /// The long-term support series of MariaDB. Upgrades go from one of them to the next.
 const LTS_SERIES: [Series; 5] = [(10, 6), (10, 11), (11, 4), (11, 8), (12, 3)];
 
@@ -30,7 +36,7 @@ impl Version {
     /// The release series: `10.11`.
     #[must_use]
     pub fn series(&self) -> String {
-        format!("{}.{}", self.major, self.minor)
+        format_series(self.series_numbers())
     }
 
     #[must_use]
@@ -47,6 +53,18 @@ impl Version {
             patch: 0,
             text: format!("{major}.{minor}.0"),
         }
+    }
+
+    /// The version with this `MYSQL_VERSION_ID`, such as 101119.
+    #[must_use]
+    pub fn from_id(id: u32) -> Option<Self> {
+        let (major, minor, patch) = (id / 10_000, id / 100 % 100, id % 100);
+        (1..100).contains(&major).then(|| Self {
+            major,
+            minor,
+            patch,
+            text: format!("{major}.{minor}.{patch}"),
+        })
     }
 
     #[must_use]
@@ -70,7 +88,7 @@ impl Version {
         LTS_SERIES
             .iter()
             .filter(|series| from < **series && **series < to)
-            .map(|(major, minor)| format!("{major}.{minor}"))
+            .map(|series| format_series(*series))
             .collect()
     }
 

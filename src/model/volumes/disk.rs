@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::file_system::FileSystemUsage;
+use crate::version::Version;
 use crate::galera::bootstrap_switch::SwitchFileOrigins;
 use crate::galera::grastate::Grastate;
 use crate::galera::gvwstate::Gvwstate;
@@ -46,10 +47,13 @@ pub struct DataDirState {
     /// The state transfer script that runs beside the server, if any.
     #[serde(rename = "copying")]
     pub sst_process: Option<SstProcess>,
-    /// Text of `mariadb_upgrade_info` or `mysql_upgrade_info`: the last version whose system tables
-    /// are installed.
+    /// Text of `mariadb_upgrade_info` or `mysql_upgrade_info`. No SST or physical backup copies
+    /// that file, so it can be missing or wrong: ask [`Self::tables_version`].
     #[serde(rename = "upgradeInfo")]
     pub upgrade_info_file_text: Option<String>,
+    /// The version that has last written the definitions of the system tables.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub definitions_version: Option<Version>,
     /// When a server has last written the files that every start writes. Only helper pods read this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_written_at: Option<Timestamp>,
@@ -132,6 +136,13 @@ pub struct DataDirState {
 }
 
 impl DataDirState {
+    /// The version that has created or last converted the system tables (safety L4).
+    #[must_use]
+    pub fn tables_version(&self) -> Option<Version> {
+        (self.definitions_version.clone())
+            .or_else(|| self.upgrade_info_file_text.as_ref()?.parse().ok())
+    }
+
     /// Whether the server was the only member of a primary component when it stopped.
     ///
     /// Such a server may have transactions that the other members lack. They may have used the same

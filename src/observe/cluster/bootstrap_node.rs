@@ -1,5 +1,8 @@
 //! Observes the bootstrap pod, which runs the server of an ordinal while the StatefulSet does not.
 
+use std::collections::BTreeSet;
+
+use diagnose::helper::bootstrap_pod::bootstrap_pod_name;
 use api::Api;
 use api::objects::get_pod;
 use model::cluster::snapshot::Snapshot;
@@ -10,6 +13,25 @@ use model::names::Ordinal;
 use super::members::{apply_samples, observe_members};
 use crate::objects::{assemble, failure_logs};
 use crate::options::ObserveOptions;
+
+/// Adds the bootstrap pod of an unfinished operation, which may be the only server. The snapshot must
+/// have the summary of its journal.
+pub async fn add_any_bootstrap_node(api: &Api, snapshot: &mut Snapshot, options: ObserveOptions) {
+    let journal = snapshot.objects.journal_summary.known();
+    if journal.is_none_or(|journal| journal.unfinished_operation.is_none()) {
+        return;
+    }
+    let set = snapshot.target_workload();
+    let left_out: BTreeSet<Ordinal> = (snapshot.known_claims())
+        .filter_map(|claim| set.ordinal_of_claim(&claim.name))
+        .filter(|member| !set.includes_ordinal(*member))
+        .collect();
+    for member in left_out {
+        // Without it, the screen shows the pods of the StatefulSet, as ever.
+        let name = bootstrap_pod_name(member);
+        (add_bootstrap_node(api, snapshot, member, &name, options).await).ok();
+    }
+}
 
 /// Reads the temporary bootstrap pod `name`, and adds it to the snapshot as the member `ordinal`.
 /// Does nothing if that member has a regular pod.
@@ -23,7 +45,8 @@ pub async fn add_bootstrap_node(
     if snapshot
         .members
         .get(&ordinal)
-        .is_some_and(|member| member.pod.is_some())
+        .and_then(|member| member.pod.as_ref())
+        .is_some_and(|pod| !pod.is_placeholder())
     {
         return Ok(());
     }

@@ -58,6 +58,7 @@ pub(crate) fn initial_snapshot(set: Workload, pods: Vec<Pod>, taken_at: Timestam
         },
         members,
         last_start_outcomes: BTreeMap::new(),
+        recorded_series: BTreeMap::new(),
         certificate_errors: BTreeMap::new(),
         pending_starts: BTreeMap::new(),
         failing_containers: Vec::new(),

@@ -9,4 +9,5 @@ pub(crate) mod journals;
 pub(crate) mod manager;
 pub mod raw_objects;
 pub mod restores;
+pub mod revisions;
 pub(crate) mod without_stateful_set;

@@ -15,6 +15,7 @@ use jiff::Timestamp;
 
 use api::exec::script;
 use api::sql;
+use model::version::Version;
 use model::cluster::server::Server;
 use model::cluster::sessions::{ServerSessions, SessionScope};
 use model::fact::{Fact, SqlObstacle, Why};
@@ -437,6 +438,7 @@ fn parse_disk(sections: &ProbeSections<'_>, requested_at: Timestamp) -> Result<D
                 .trim_matches(['\0', '\n', ' '])
                 .to_owned()
         }),
+        definitions_version: parse_definitions_version(&sections.nonempty_lines("definitions")),
         last_written_at: (sections.text("written").lines())
             .filter_map(|seconds| Timestamp::from_second(seconds.parse().ok()?).ok())
             .max(),
@@ -500,6 +502,21 @@ fn parse_switch_origins(lines: &[String]) -> SwitchFileOrigins {
 
 /// Parses the GTID state at the end of each binary log, by the name of the log. Files that cannot
 /// be parsed are left out.
+/// The older of the versions in the definitions of `mysql.proc` and `sys.version`. `mariadb-upgrade`
+/// writes both anew, but `CHECK TABLE` also raises the first, and the second can be absent.
+fn parse_definitions_version(lines: &[String]) -> Option<Version> {
+    /// Before 10.6, `sys` was no part of MariaDB.
+    const FIRST_ID_WITH_SYS: u32 = 100_600;
+    let id_in = |line: &String| match line.strip_prefix("mariadb-version=") {
+        Some(id) => id.parse().ok().filter(|id| *id >= FIRST_ID_WITH_SYS),
+        None => {
+            let bytes: Result<Vec<u8>, _> = line.split_whitespace().map(str::parse).collect();
+            Some(u32::from_le_bytes(bytes.ok()?.try_into().ok()?))
+        }
+    };
+    (lines.iter().filter_map(id_in).filter_map(Version::from_id)).min()
+}
+
 fn parse_binlog_states(lines: &[String]) -> BTreeMap<String, GtidState> {
     let is_file_header = |line: &String| line.starts_with("file ");
     let files = lines

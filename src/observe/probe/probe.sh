@@ -175,6 +175,10 @@ look_at_files() {
   file grastate.dat
   file gvwstate.dat
   for f in mariadb_upgrade_info mysql_upgrade_info; do [ -e "$datadir/$f" ] && { file "$f"; break; }; done
+  # A table's definition has the version that wrote it at byte 51, and a view's has it in a line.
+  section definitions
+  od -An -tu1 -j51 -N4 "$datadir/mysql/proc.frm" 2>/dev/null
+  grep -s '^mariadb-version=' "$datadir/sys/version.frm"
   section space
   space=$(df -kP "$datadir" 2>&1)
   printf '%s\n' "${space##*

@@ -50,7 +50,7 @@ impl Outlook<'_> {
             primary.is_none_or(|primary| primary == *member)
                 && responding_server(snapshot, *member).is_none_or(|server| !server.read_only)
         };
-        let promotes = self.actions().any(|action| promoted_by(action).is_some());
+        let promotes = self.actions().any(|action| action.promoted_member().is_some());
         let allows_writes = self.actions().any(|action| {
             matches!(
                 action,
@@ -78,6 +78,8 @@ impl Outlook<'_> {
             "They cannot write for a moment, while the primary changes.".to_owned()
         } else if has(|effect| matches!(effect, Effect::BlocksWrites(_))) {
             "They can only read until the end.".to_owned()
+        } else if let Some(pause) = primary.and_then(|primary| self.describe_semi_sync_wait(primary, &stopped)) {
+            pause
         } else {
             "They keep working.".to_owned()
         };
@@ -90,6 +92,27 @@ impl Outlook<'_> {
             "{writes} Connections to {} are closed.",
             self.pod_list(stopped)
         )
+    }
+
+    /// The pause if a semi-synchronous primary loses the only replica that acknowledges its commits.
+    fn describe_semi_sync_wait(&self, primary: Ordinal, stopped: &[Ordinal]) -> Option<String> {
+        let server = responding_server(self.snapshot, primary)?;
+        let replicas = (self.snapshot.servers_by_member()).filter(|(member, replica)| {
+            *member != primary
+                && replica.semi_sync.is_enabled_as_replica
+                && !replica.channels.is_empty()
+        });
+        let [(only, _)] = replicas.collect::<Vec<_>>()[..] else {
+            return None;
+        };
+        (server.semi_sync.is_enabled_as_primary && stopped.contains(&only)).then(|| {
+            let limit = (server.semi_sync_timeout_ms)
+                .map_or_else(String::new, |ms| format!(" for up to {} s", ms.div_ceil(1000)));
+            format!(
+                "Their commits wait{limit} while {}, the only semi-synchronous replica, is away.",
+                only.name()
+            )
+        })
     }
 
     fn has_bootstrap_pod(&self) -> bool {
@@ -111,7 +134,7 @@ impl Outlook<'_> {
         // The effects of a rollout include the pods of its earlier steps.
         let mut restarted = Vec::new();
         for action in self.actions() {
-            writer = promoted_by(action).unwrap_or(writer);
+            writer = action.promoted_member().unwrap_or(writer);
             for effect in action.effects(snapshot) {
                 let (Effect::Replaces(member) | Effect::Holds(member)) = effect else {
                     continue;
@@ -129,13 +152,5 @@ impl Outlook<'_> {
             }
         }
         None
-    }
-}
-
-const fn promoted_by(action: &Action) -> Option<Ordinal> {
-    match action {
-        Action::PromoteReplica { ordinal, .. }
-        | Action::RequestOperatorSwitchover { to: ordinal } => Some(*ordinal),
-        _ => None,
     }
 }

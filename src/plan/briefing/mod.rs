@@ -176,6 +176,9 @@ impl Outlook<'_> {
                 }
             ),
             _ if !deleted.is_empty() => format!("PVC {}: deleted.", list_names(&deleted)),
+            Goal::Bootstrap if self.bootstrap_node().is_none() && !self.is_aborting => {
+                "Not known yet: the next plan names what is lost.".to_owned()
+            }
             _ if self.plan.possible_data_losses.is_empty() => "No row is lost.".to_owned(),
             _ => return None,
         })

@@ -43,7 +43,7 @@ enum UnfitDonor {
 }
 
 /// Returns the server to copy, with its data directory: the highest fit replica, preferably of the
-/// recipient's StatefulSet. To spare it the load, the primary comes last.
+/// recipient's StatefulSet. To spare it the load, the primary comes later, and a newer series last.
 ///
 /// # Errors
 /// For each server, a line that says why it cannot be copied.
@@ -58,8 +58,10 @@ pub(crate) fn choose_donor(
         Recipient::New(first) => !is_sibling(it) || *it < first,
         Recipient::Rebuilt(member) => *it != member,
     }));
+    let own_series = snapshot.series_of_image(&snapshot.revision_of(member).image);
     candidates.sort_by_key(|it| {
         (
+            own_series.is_some() && snapshot.volume_series(*it).proven > own_series,
             primary == Some(*it),
             !is_sibling(it),
             it.with_number(0),

@@ -224,7 +224,7 @@ pub(crate) fn pod_outside_ordinal_range(snapshot: &Snapshot, range: OrdinalRange
     });
     outside
         .filter_map(|(_, member)| member.pod.as_ref())
-        .next_back()
+        .rfind(|pod| !pod.is_placeholder())
 }
 
 /// Returns a refusal if another client has changed what the operation relies on. Returns a decision
@@ -243,7 +243,11 @@ pub(crate) fn check_external_changes(snapshot: &Snapshot, memo: &Memo) -> Option
         return Some(decision);
     }
 
-    (set.update_revision != memo.update_revision).then(|| {
+    // The operation itself alternates between these two at zero replicas.
+    let is_of_held_rollout = memo.held_rollout.as_ref().is_some_and(|rollout| {
+        rollout.is_template_old(set) || set.update_revision == rollout.new.name
+    });
+    (set.update_revision != memo.update_revision && !is_of_held_rollout).then(|| {
         let summary = format!(
             "another client changed the pod template of {} during this operation",
             snapshot.target.name

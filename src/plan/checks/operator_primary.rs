@@ -35,6 +35,7 @@ impl ExpectedTopology {
         self,
         snapshot: &Snapshot,
         ordinal: Ordinal,
+        candidates: impl Iterator<Item = Ordinal>,
         pending_restarts: &[Ordinal],
     ) -> Option<(Self, Step)> {
         let Self::Replication { primary, .. } = self else {
@@ -42,12 +43,8 @@ impl ExpectedTopology {
         };
         mariadb_object(snapshot).filter(|_| primary == ordinal)?;
 
-        let mut others: Vec<Ordinal> = snapshot
-            .desired_ordinals()
-            .filter(|other| *other != ordinal)
-            .collect();
-        others.sort_by_key(|other| (pending_restarts.contains(other), *other));
-        let to = *others.first()?;
+        let to = (candidates.filter(|other| *other != ordinal))
+            .min_by_key(|other| (pending_restarts.contains(other), *other))?;
 
         let new_primary = snapshot.pod_name(to);
         let old_primary = snapshot.pod_name(ordinal);

@@ -1,9 +1,7 @@
 //! Whether an operation fits this kind of cluster. What its steps would harm is for the guards.
 
-use serde_json::json;
-
+use diagnose::volumes::series::finish_or_undo_commands;
 use diagnose::advice::SpecChange;
-use diagnose::finding::NextCommand;
 use diagnose::refusal::Refusal;
 use diagnose::rules::operations as rules;
 use diagnose::version::unsupported::{other_product_finding, unsupported_cluster_finding};
@@ -11,7 +9,7 @@ use diagnose::volumes::pod_loss::ephemeral_data_refusal;
 use model::cluster::folders::{FolderContents, StorageMedium};
 use model::cluster::snapshot::Snapshot;
 use model::kubernetes::other_controllers::{Autoscaler, OtherControllers};
-use model::kubernetes::{Pod, UpdateStrategy};
+use model::kubernetes::UpdateStrategy;
 use model::names::Ordinal;
 use model::operator::ClusterMode;
 
@@ -147,44 +145,19 @@ fn unfinished_rollout_refusal(request: &PreflightRequest, snapshot: &Snapshot) -
         format!("status.updateRevision: {}", set.update_revision),
     ]);
 
-    if !request.goal.elects_bootstrap_node() {
-        // `rollout status` fails with OnDelete, and reports a partitioned rollout as complete.
-        return match set.update_strategy {
-            UNPARTITIONED_ROLLING_UPDATE if set.is_stateful_set() => {
-                refusal.suggest_kubectl(&format!("rollout status sts {name}"))
-            }
-            UpdateStrategy::OnDelete if manager::declared_cluster_mode(snapshot).is_some() => {
-                refusal.suggest_plugin_command(&format!("wait {name} --for=healthy"))
-            }
-            _ => refusal.suggest_plugin_command(&format!("upgrade {name}")),
-        };
+    // `rollout status` fails with OnDelete, and reports a partitioned rollout as complete.
+    match set.update_strategy {
+        _ if snapshot.held_rollout(set).is_some() => {
+            refusal.with_commands(finish_or_undo_commands(snapshot, set))
+        }
+        UNPARTITIONED_ROLLING_UPDATE if set.is_stateful_set() => {
+            refusal.suggest_kubectl(&format!("rollout status sts {name}"))
+        }
+        UpdateStrategy::OnDelete if manager::declared_cluster_mode(snapshot).is_some() => {
+            refusal.suggest_plugin_command(&format!("wait {name} --for=healthy"))
+        }
+        _ => refusal.suggest_plugin_command(&format!("upgrade {name}")),
     }
-
-    // The rollout cannot finish while no server runs, so all members have to get the newest
-    // revision.
-    let pods: Vec<&Pod> = snapshot.member_pods().collect();
-    let revision_of = |pod: &&Pod| pod.revision.clone().unwrap_or_else(|| "unknown".to_owned());
-    let refusal = refusal.with_evidence(
-        pods.iter()
-            .map(|pod| format!("revision of {}: {}", pod.name, revision_of(pod))),
-    );
-
-    let refusal = match set.update_strategy {
-        UpdateStrategy::RollingUpdate { .. } => {
-            // A merge patch works with and without an existing `rollingUpdate`.
-            let change =
-                SpecChange::Merge(json!({"updateStrategy": {"rollingUpdate": {"partition": 0}}}));
-            refusal.with_command(change.of_stateful_set(name))
-        }
-        UpdateStrategy::OnDelete => {
-            let outdated_pods = pods
-                .iter()
-                .filter(|pod| pod.revision.as_ref() != Some(&set.update_revision));
-            let outdated_pods: Vec<&str> = outdated_pods.map(|pod| pod.name.as_str()).collect();
-            refusal.with_command(NextCommand::delete_pods(outdated_pods))
-        }
-    };
-    refusal.suggest_plugin_command(&request.command_line)
 }
 
 /// The refusal if the StatefulSet's own spec or status rules out the operation.
@@ -240,15 +213,16 @@ fn refuse_unsuitable_stateful_set(
     // gets the newest revision.
     let may_block_rollout = goal == Goal::Rebuild
         && manager::declared_cluster_mode(snapshot) == Some(ClusterMode::Replication);
-    let completes_rollout =
-        (goal.elects_bootstrap_node() || goal == Goal::PhysicalRestore || request.only_scales)
-            && set.update_strategy == UNPARTITIONED_ROLLING_UPDATE;
-    if goal != Goal::Upgrade
-        && !goal.is_maintenance()
-        && is_rolling_out(snapshot)
-        && !completes_rollout
-        && !may_block_rollout
-    {
+    let is_held = snapshot.held_rollout(set).is_some();
+    let can_run_in_rollout = match goal {
+        Goal::Upgrade | Goal::Recover | Goal::Bootstrap => true,
+        Goal::Restart | Goal::Rebuild => is_held || may_block_rollout,
+        _ if goal == Goal::PhysicalRestore || request.only_scales => {
+            !is_held && set.update_strategy == UNPARTITIONED_ROLLING_UPDATE
+        }
+        _ => goal.is_maintenance(),
+    };
+    if is_rolling_out(snapshot) && !can_run_in_rollout {
         // Completing the rollout would delete data that is on no volume.
         let data_loss = ephemeral_data_refusal(snapshot, set.first_ordinal())
             .filter(|_| !set.is_stateful_set());

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use diagnose::helper::GrastateChange;
 use diagnose::manager::rollout::RolloutSettings;
+use model::kubernetes::revision::Revision;
 use model::backup::BackupFileInfo;
 use model::cluster::settings::VariableValue;
 use model::kubernetes::RoleLabel;
@@ -78,7 +79,8 @@ pub struct SemiSyncWaitSettings {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum Action {
-    /// Sets `replicas` and `ordinals.start` of the workload whose members these are.
+    /// Sets `replicas` and `ordinals.start` of the workload whose members these are. The members of a
+    /// held rollout keep their revisions.
     #[serde(rename = "range")]
     SetOrdinalRange {
         from: OrdinalRange,
@@ -274,6 +276,9 @@ pub enum Action {
         #[serde(rename = "revision")]
         template_revision: Option<String>,
     },
+    /// Gives a StatefulSet without pods the template of this revision, which thereby becomes its
+    /// current one. The next [`Self::SetOrdinalRange`] brings the newer template back.
+    RestoreCurrentRevision { revision: Revision },
     /// Evicts a pod through the Eviction API. A PodDisruptionBudget may refuse the eviction (safety
     /// B9).
     #[serde(rename = "evict")]

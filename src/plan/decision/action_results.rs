@@ -70,6 +70,8 @@ pub enum ImageTestResult {
     ReportedVersion(Version),
     /// The image does not start, or contains no server.
     Unusable(String),
+    /// The node cannot pull the image, for this reason.
+    NotPulled(String),
     Unsupported(UnsupportedServer),
     /// The image has no Galera library at the required path. Holds that path.
     #[serde(rename = "noProvider")]

@@ -25,6 +25,8 @@ pub enum Effect {
     Starts(Ordinal),
     /// A helper pod needs the member's volume.
     Mounts(Ordinal),
+    /// A server in a helper pod opens the member's data.
+    Opens(Ordinal),
     Copies {
         from: Ordinal,
         to: Ordinal,
@@ -82,7 +84,9 @@ impl Action {
             Self::ReadStateFiles { ordinals } | Self::ReadDataDirectories { ordinals } => {
                 ordinals.iter().copied().map(Mounts).collect()
             }
-            Self::RecoverPositions { datadirs } => datadirs.keys().copied().map(Mounts).collect(),
+            Self::RecoverPositions { datadirs } => {
+                datadirs.keys().flat_map(|member| [Mounts(*member), Effect::Opens(*member)]).collect()
+            }
             Self::WriteGrastate { ordinal, .. }
             | Self::InvalidateGaleraPosition { ordinal, .. }
             | Self::ReplaceDataWithCopy { ordinal, .. }
@@ -117,6 +121,7 @@ impl Action {
             | Self::SetPvcRetentionWhenScaled { .. }
             | Self::SetPeerPvcRetention { .. }
             | Self::SetDeploymentStrategy { .. }
+            | Self::RestoreCurrentRevision { .. }
             | Self::SetOperatorSettings { .. }
             | Self::SetOperatorStorageSize { .. }
             | Self::RecordOperatorPrimary { .. }
@@ -208,7 +213,7 @@ fn maintenance_effects(snapshot: &Snapshot, member: Ordinal, work: &Maintenance)
             ) => Vec::new(),
         },
         Maintenance::TestStart | Maintenance::SetPasswords(_) | Maintenance::AddPasswordsOfPods => {
-            vec![Effect::Mounts(member)]
+            vec![Effect::Mounts(member), Effect::Opens(member)]
         }
         Maintenance::Apply(remedy) | Maintenance::Revert(remedy) => match remedy {
             Remedy::Edit(ObjectEdit {
@@ -220,10 +225,11 @@ fn maintenance_effects(snapshot: &Snapshot, member: Ordinal, work: &Maintenance)
                 .desired_ordinals()
                 .map(Effect::Replaces)
                 .collect(),
+            Remedy::Files(_) | Remedy::Salvage(_) => {
+                vec![Effect::Mounts(member), Effect::Opens(member)]
+            }
             Remedy::ChangeOwner(_)
-            | Remedy::Files(_)
             | Remedy::RecoverWith(_)
-            | Remedy::Salvage(_)
             | Remedy::ReplaceData(_)
             | Remedy::Shell => vec![Effect::Mounts(member)],
         },

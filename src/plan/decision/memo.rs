@@ -9,6 +9,8 @@ use super::action_results::ActionResults;
 use serde::{Deserialize, Serialize};
 
 use diagnose::volumes::data_location::DataLocation;
+use model::kubernetes::revision::HeldRollout;
+use model::cluster::revisions::VolumeSeries;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 use model::galera::recovered::RecoveredPosition;
@@ -92,6 +94,15 @@ pub struct Memo {
     /// `None` without Argo CD or Flux.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gitops: Option<PausedBy>,
+    /// The revisions that the members keep, which a StatefulSet without pods does not show.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub held_rollout: Option<HeldRollout>,
+    /// The series of the volumes, as their pods and files have shown them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub volume_series: BTreeMap<Ordinal, VolumeSeries>,
+    /// The members whose system tables this operation has converted.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub converted_members: BTreeSet<Ordinal>,
 }
 
 /// Who pauses Argo CD or Flux if the operation requires it.
@@ -172,6 +183,32 @@ impl Memo {
             data_locations: Vec::new(),
             helm_release: None,
             gitops: None,
+            held_rollout: None,
+            volume_series: BTreeMap::new(),
+            converted_members: BTreeSet::new(),
+        }
+    }
+
+    /// Remembers the revisions and series, for an operation that must keep them.
+    #[must_use]
+    pub(crate) fn with_revisions(self, snapshot: &Snapshot) -> Self {
+        let members = snapshot.members.keys();
+        Self {
+            held_rollout: snapshot.held_rollout(snapshot.target_workload()),
+            volume_series: (members.map(|member| (*member, snapshot.volume_series(*member))))
+                .collect(),
+            ..self
+        }
+    }
+
+    /// Adds the revisions and series to a snapshot, which may lack the pods that have shown them.
+    pub fn add_revisions_to(&self, snapshot: &mut Snapshot) {
+        (snapshot.target_workload_mut().recorded_rollout).clone_from(&self.held_rollout);
+        snapshot.recorded_series.clone_from(&self.volume_series);
+        for (member, files) in &self.volume_read_results.data_directories {
+            let series = snapshot.recorded_series.entry(*member).or_default();
+            let tables = files.tables_version().map(|tables| tables.series_numbers());
+            series.proven = series.proven.max(tables);
         }
     }
 }

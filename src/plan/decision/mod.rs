@@ -21,6 +21,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use diagnose::volumes::series::SeriesChange;
 use diagnose::refusal::Refusal;
 use diagnose::refusal::loss_token::DataLossToken;
 use model::kubernetes::ordinal_range::OrdinalRange;
@@ -92,6 +93,9 @@ pub struct Plan {
     #[serde(default)]
     #[serde(rename = "losses")]
     pub possible_data_losses: Vec<DataLossToken>,
+    /// The volumes that another series opens. The notes name them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub series_changes: Vec<SeriesChange>,
     /// Additional information that is shown to the user before they confirm the plan.
     #[serde(default)]
     pub notes: Vec<Note>,
@@ -132,14 +136,20 @@ matches!(&step.action, Action::Maintain { work, .. } if matches!(**work, Mainten
     }
 
     /// Whether the user's confirmation of the plan `confirmed` also applies to this plan. It does
-    /// if this plan adds no data loss, and its steps that need confirmation all appear in
-    /// `confirmed` in the same order.
+    /// if this plan adds no data loss and no change of a series, and its steps that need confirmation
+    /// all appear in `confirmed` in the same order.
     #[must_use]
     pub fn is_covered_by_confirmed_plan(&self, confirmed: &Self) -> bool {
-        let starts_without_confirmation = self
-            .steps
-            .first()
-            .is_some_and(|step| step.is_emergency || step.skips_confirmation);
+        let first = self.steps.first();
+        let is_confirmed = |change: &SeriesChange| {
+            (confirmed.series_changes.iter())
+                .any(|known| (known.member, &known.to) == (change.member, &change.to))
+        };
+        if !self.series_changes.iter().all(is_confirmed) {
+            return first.is_some_and(|step| step.is_emergency);
+        }
+        let starts_without_confirmation =
+            first.is_some_and(|step| step.is_emergency || step.skips_confirmation);
         if starts_without_confirmation {
             return true;
         }

@@ -393,6 +393,8 @@ fn repeated_failure_refusal(snapshot: &Snapshot, member: Ordinal, pod: Option<&P
 /// Returns the range of members that join while the bootstrap pod runs. It is the larger of the two
 /// ranges above and below the bootstrap node. The lower range starts after `borrowed_host`, because
 /// that member cannot run while the bootstrap pod uses its host name.
+///
+/// In a held rollout, the lower range comes first, so that no canary is the donor of an older member.
 pub(crate) fn ordinals_joining_bootstrap_pod(
     memo: &Memo,
     bootstrap_node: BootstrapNode,
@@ -411,7 +413,8 @@ pub(crate) fn ordinals_joining_bootstrap_pod(
         replicas: bootstrap_node.ordinal.number().saturating_sub(lowest),
     };
 
-    if above.replicas >= below.replicas {
+    let prefers_below = memo.held_rollout.is_some() && below.replicas > 0;
+    if above.replicas >= below.replicas && !prefers_below {
         above
     } else {
         below

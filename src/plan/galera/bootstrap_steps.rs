@@ -11,6 +11,7 @@ use diagnose::galera::stop_record::{BootstrapNode, StoppedGrastate};
 use diagnose::helper::bootstrap_pod::bootstrap_pod_name;
 
 use super::bootstrap_sequence::{is_bootstrapped_by_entrypoint, ordinals_joining_bootstrap_pod};
+use crate::held_rollout::continue_rollout_step;
 use crate::checks::member_volume;
 use crate::decision::action::Action;
 use crate::decision::memo::Memo;
@@ -40,7 +41,8 @@ pub(crate) fn bootstrap_sequence_steps(
     }
     let mut keeping_data = members_joining_by_ist(snapshot, memo, progress, bootstrap_node);
     keeping_data.insert(bootstrap_node.ordinal);
-    let mut steps = progress.volume_passwords.steps(&keeping_data);
+    let mut steps = Vec::from_iter(upgrade_all_for_canary_step(snapshot, memo, bootstrap_node));
+    steps.extend(progress.volume_passwords.steps(&keeping_data));
     if is_bootstrapped_by_entrypoint(progress) {
         let description = (
             "start all members at once",
@@ -114,6 +116,31 @@ pub(crate) fn bootstrap_sequence_steps(
     steps
 }
 
+/// The step that gives all members the series of a canary that is the bootstrap node. An older
+/// series could need an SST from it, or lack the protocol of the cluster that it forms.
+fn upgrade_all_for_canary_step(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    bootstrap_node: BootstrapNode,
+) -> Option<Step> {
+    let rollout = snapshot.held_rollout(snapshot.target_workload())?;
+    let series = snapshot.series_of_image(&rollout.old.image);
+    let is_same_series = rollout.old.image == rollout.new.image
+        || (series.is_some() && series == snapshot.series_of_image(&rollout.new.image));
+    if rollout.holds_back(bootstrap_node.ordinal) || is_same_series {
+        return None;
+    }
+    let range = memo.original_ordinal_range;
+    continue_rollout_step(snapshot, range.first, range.start())
+}
+
+/// Whether two members may join at once. A canary must not become the donor of an older member.
+fn can_join_together(memo: &Memo, ist_members: &BTreeSet<Ordinal>, pair: [Ordinal; 2]) -> bool {
+    let rollout = memo.held_rollout.as_ref();
+    let [one, other] = pair.map(|member| rollout.map(|rollout| rollout.holds_back(member)));
+    one == other && pair.iter().all(|member| ist_members.contains(member))
+}
+
 /// The remaining steps until all members run, given that the bootstrap pod and `joiner_count` other
 /// members are already started.
 pub(super) fn steps_to_join_members(
@@ -148,7 +175,7 @@ pub(super) fn steps_to_join_members(
             .ordinals()
             .skip_while(|ordinal| *ordinal <= next);
         let parallel_joiners = later_joiners
-            .take_while(|ordinal| ist_members.contains(&next) && ist_members.contains(ordinal));
+            .take_while(|ordinal| can_join_together(memo, &ist_members, [next, *ordinal]));
         let members: Vec<_> = std::iter::once(next).chain(parallel_joiners).collect();
         let pods = snapshot.pod_names(members.iter());
         joiner_count += u32::try_from(pods.len()).unwrap_or(u32::MAX);
@@ -319,8 +346,7 @@ pub(super) fn steps_to_start_remaining_ordinals(
     while let Some((first, mut to)) = widen_by_one_ordinal(from, memo.original_ordinal_range) {
         let mut members = vec![first];
         while let Some((next, wider)) = widen_by_one_ordinal(to, memo.original_ordinal_range)
-            && ist_members.contains(&first)
-            && ist_members.contains(&next)
+            && can_join_together(memo, &ist_members, [first, next])
         {
             members.push(next);
             to = wider;

@@ -7,7 +7,7 @@ use diagnose::refusal::Refusal;
 use diagnose::rules::operations as rules;
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
-use model::version::{Version, version_from_image_tag};
+use model::version::version_from_image_tag;
 use model::volumes::disk::DataDirState;
 
 use super::outside_members::refuse_if_primary_may_exist_elsewhere;
@@ -46,11 +46,10 @@ fn refuse_image_older_than_data(
 ) -> Option<Refusal> {
     let set = snapshot.target_workload();
     // The tag of a custom image may be anything.
-    let template_version =
-        version_from_image_tag(&set.pod_layout.image).filter(|version| version.major >= 10)?;
+    let image = (snapshot.held_rollout(set)).map_or_else(|| set.template_revision(), |rollout| rollout.new).image;
+    let template_version = version_from_image_tag(&image).filter(|version| version.major >= 10)?;
     let newer_data = files.iter().filter_map(|(ordinal, disk)| {
-        let version: Version = disk.upgrade_info_file_text.as_ref()?.trim().parse().ok()?;
-        Some((*ordinal, version))
+        Some((*ordinal, disk.tables_version()?))
             .filter(|(_, version)| version.is_of_later_series(&template_version))
     });
     let (ordinal, version) = newer_data.max_by(|(_, one), (_, other)| one.cmp(other))?;

@@ -1,7 +1,5 @@
 //! The sum of the effects of some steps.
 
-use std::collections::BTreeSet;
-
 use diagnose::evidence::exit::{ServerAvailability, server_availability};
 use model::cluster::member_lookup::{galera_state_of, member_pod, responding_server};
 use model::cluster::snapshot::Snapshot;
@@ -16,28 +14,33 @@ pub struct Impact<'a> {
     pub snapshot: &'a Snapshot,
     /// In the order in which they happen.
     pub effects: Vec<Effect>,
-    /// The uids of the PVCs that the operation deletes on purpose.
-    pub(super) deleted_pvc_uids: BTreeSet<String>,
+    /// These steps, and those that the operation has begun before.
+    actions: Vec<&'a Action>,
 }
 
 impl<'a> Impact<'a> {
     #[must_use]
     pub(crate) fn of_steps(
         snapshot: &'a Snapshot,
-        steps: &[Step],
-        earlier: &[StartedStep],
+        steps: &'a [Step],
+        earlier: &'a [StartedStep],
     ) -> Self {
-        let actions = || steps.iter().map(|it| &it.action);
-        let deleted_uid = |action: &Action| match action {
-            Action::DeletePvc { uid, .. } => Some(uid.clone()),
-            _ => None,
-        };
-        let all_actions = actions().chain(earlier.iter().map(|it| &it.action));
+        let actions = || steps.iter().map(|step| &step.action);
+        let earlier = earlier.iter().map(|step| &step.action);
         Self {
             snapshot,
             effects: actions().flat_map(|it| it.effects(snapshot)).collect(),
-            deleted_pvc_uids: all_actions.filter_map(deleted_uid).collect(),
+            actions: earlier.chain(actions()).collect(),
         }
+    }
+
+    pub(super) fn actions(&self) -> impl Iterator<Item = &Action> {
+        self.actions.iter().copied()
+    }
+
+    /// Whether the operation deletes this PVC on purpose.
+    pub(super) fn deletes_pvc(&self, pvc_uid: &str) -> bool {
+        (self.actions()).any(|action| matches!(action, Action::DeletePvc { uid, .. } if uid == pvc_uid))
     }
 
     pub(super) fn has(&self, effect: Effect) -> bool {

@@ -4,6 +4,7 @@
 mod impact;
 #[cfg(feature = "testing")]
 pub mod page;
+mod series;
 mod servers;
 #[cfg(test)]
 mod tests;
@@ -18,6 +19,7 @@ use diagnose::refusal::Refusal;
 use model::fact::Why;
 
 pub use impact::Impact;
+pub(crate) use series::{announce_series_changes, newer_donor_refusal};
 pub use servers::{judge_pod_passwords, needs_pod_passwords};
 
 #[cfg_attr(
@@ -98,6 +100,18 @@ pub const OPERATOR_RESTORE: Guard = Guard {
             "the restore may be waiting for it",
         ),
     ],
+};
+
+const UPGRADE_JUDGES_SERIES: (&[Goal], &str) = (
+    &[Goal::Upgrade],
+    "it names both versions, refuses a downgrade, and orders the members itself",
+);
+
+const SERIES: Guard = Guard {
+    name: "series",
+    promise: "No server opens data of a newer series. It opens that of an older one only if the confirmed plan names both.",
+    check: Check::EachStep(series::refuse_downgrade),
+    waivers: &[UPGRADE_JUDGES_SERIES],
 };
 
 const GUARDS: &[Guard] = &[
@@ -203,6 +217,13 @@ const GUARDS: &[Guard] = &[
         promise: "The volume of a running replica has room for a copy beside its data.",
         check: Check::Plan(volumes::require_room),
         waivers: &[],
+    },
+    SERIES,
+    Guard {
+        name: "promotion",
+        promise: "The plan says so if the new primary has a newer series than another member.",
+        check: Check::Plan(series::warn_of_newer_primary),
+        waivers: &[UPGRADE_JUDGES_SERIES],
     },
     POD_PASSWORDS,
     REHEARSAL,

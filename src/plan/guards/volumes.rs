@@ -46,6 +46,7 @@ pub(super) fn keep_data(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
             }
             Effect::Mounts(it) => mounted.push(it),
             Effect::Copies { .. }
+            | Effect::Opens(_)
             | Effect::BlocksWrites(_)
             | Effect::Relocates(_)
             | Effect::ResumesOperator => {}
@@ -57,7 +58,7 @@ pub(super) fn keep_data(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
     members.retain(|it| !mounted.contains(it));
     let others = doomed_claims(snapshot, &members)?.into_iter();
     claims.extend(others.filter(|it| !returns_with_next_pod(snapshot, it)));
-    claims.retain(|it| !impact.deleted_pvc_uids.contains(&it.uid));
+    claims.retain(|it| !impact.deletes_pvc(&it.uid));
     Ok(doomed_claims_refusal(snapshot, &claims).map(Objection::Refusal))
 }
 
@@ -76,7 +77,7 @@ pub(super) fn keep_data_from_operator(impact: &Impact<'_>) -> Result<Option<Obje
     claims.retain(|it| {
         !returns_with_next_pod(snapshot, it)
             && !snapshot.is_node_down(it)
-            && !impact.deleted_pvc_uids.contains(&it.uid)
+            && !impact.deletes_pvc(&it.uid)
     });
     let reason = "mariadb-operator may replace the pod as soon as it is resumed".to_owned();
     Ok(doomed_claims_refusal(snapshot, &claims)

@@ -1,9 +1,14 @@
 //! Ends an operation that has nothing left to do. The operation restores what it has paused and
 //! finishes its journal, so that it blocks neither mariadb-operator nor the next command.
 
+use std::collections::BTreeMap;
+
+use model::version::Version;
+use model::names::Ordinal;
 use model::cluster::galera::GaleraComponents;
 use model::cluster::snapshot::Snapshot;
 
+use diagnose::replication::errant::find_replication_primary;
 use diagnose::finding::NextCommand;
 use diagnose::galera::stop_record::ClusterStopRecord;
 use diagnose::refusal::Refusal;
@@ -16,6 +21,33 @@ use crate::decision::action::Action;
 use crate::operator_settings;
 use crate::procedure::OperationSummary;
 use crate::procedure::undo::step_to_restore_retention_policy;
+
+/// Adds which versions run, and the command that finishes the rollout if it cannot be held any more.
+fn with_state_of_rollout(snapshot: &Snapshot, mut summary: OperationSummary) -> OperationSummary {
+    let mut members_by_version: BTreeMap<&Version, Vec<Ordinal>> = BTreeMap::new();
+    for (member, server) in snapshot.servers_by_member() {
+        (members_by_version.entry(&server.version).or_default()).push(member);
+    }
+    for (version, members) in members_by_version {
+        summary.message += &format!(" MariaDB {version} runs on {}.", snapshot.pod_list(members));
+    }
+
+    let set = snapshot.target_workload();
+    let is_held_back = |member| {
+        (snapshot.held_rollout(set)).is_some_and(|rollout| rollout.holds_back(member))
+    };
+    let (name, image) = (&set.name, &set.pod_layout.image);
+    if !is_held_back(set.first_ordinal()) {
+        if set.has_partition() || snapshot.operator().is_some() {
+            summary.message += " `upgrade` restores the settings of the rollout.";
+            summary = summary.suggest_plugin_command(&format!("upgrade {name} --image {image}"));
+        }
+    } else if find_replication_primary(snapshot).is_some_and(|primary| !is_held_back(primary)) {
+        summary.message += " The primary is the canary: when all members run, finish the upgrade.";
+        summary = summary.suggest_plugin_command(&format!("upgrade {name}"));
+    }
+    summary
+}
 
 impl Operation {
     /// The summary of the completed operation.
@@ -41,6 +73,9 @@ impl Operation {
             summary.message += " `start` restores the rest of what `stop` has changed.";
             let start = NextCommand::plugin(&format!("start {}", snapshot.target.name));
             summary.next_commands.insert(0, start);
+        }
+        if self.memo.held_rollout.is_some() || !self.confirmed_plan.series_changes.is_empty() {
+            summary = with_state_of_rollout(snapshot, summary);
         }
         summary
     }

@@ -30,6 +30,7 @@ use sql::statement::session::end_sessions_sql;
 use super::journal::{Journal, Operation};
 use super::other_volume::PresentData;
 use super::task::Task;
+use crate::decision::StepId;
 use crate::decision::action::Action;
 use crate::galera::bootstrap_sequence::ordinals_joining_bootstrap_pod;
 use crate::galera::client_route::commands_to_move_services_back;
@@ -166,6 +167,13 @@ pub(crate) fn commands_to_complete(
     builder.commands
 }
 
+fn first_change_of_upgrade(operation: &Operation) -> Option<(&RolloutSettings, &RolloutSettings)> {
+    operation.as_upgrade()?;
+    let steps = operation.started_steps.iter();
+    let mut changes = steps.filter(|step| step.id != StepId::PauseRollout);
+    changes.find_map(|step| step.action.old_and_new_rollout())
+}
+
 fn describe_current_spec(snapshot: &Snapshot) -> Vec<String> {
     let set = snapshot.target_workload();
     vec![format!(
@@ -209,11 +217,7 @@ fn describe_changes(snapshot: &Snapshot, operation: &Operation) -> Vec<String> {
         ),
     ];
 
-    if let Some((from, to)) = operation
-        .started_steps
-        .iter()
-        .find_map(|step| step.action.old_and_new_rollout())
-    {
+    if let Some((from, to)) = first_change_of_upgrade(operation) {
         let partition = RolloutSettings::from_snapshot(snapshot)
             .map_or_else(|| "none".to_owned(), |now| now.partition.to_string());
         lines.push(describe_field(
@@ -350,9 +354,14 @@ impl ManualCommandList<'_> {
         } else {
             json!({"start": to.start()})
         };
-        self.push_change(SpecChange::Merge(
-            json!({"replicas": to.replicas, "ordinals": ordinals}),
-        ));
+        let mut spec = json!({"replicas": to.replicas, "ordinals": ordinals});
+        // A partition counts from the first ordinal.
+        let set = self.snapshot.target_workload();
+        if set.has_partition() {
+            let partition = set.first_released_ordinal().saturating_sub(to.start());
+            spec["updateStrategy"] = json!({"rollingUpdate": {"partition": partition}});
+        }
+        self.push_change(SpecChange::Merge(spec));
     }
 
     fn push_commands_to_finish(&mut self, journal: Option<&Journal>, is_same_data: bool) {
@@ -429,7 +438,10 @@ impl ManualCommandList<'_> {
             }),
             _ => false,
         };
-        let has_primary = GaleraComponents::from_snapshot(snapshot).has_primary();
+        // Only a recovery can start a StatefulSet that has forgotten the revision of its members.
+        let is_held = operation.is_some_and(|operation| operation.memo.held_rollout.is_some());
+        let has_primary = GaleraComponents::from_snapshot(snapshot).has_primary()
+            && !(is_held && current_range.replicas == 0);
 
         let progress = operation.and_then(|operation| operation.task.bootstrap_progress());
         if let Some(operation) = operation
@@ -454,6 +466,7 @@ impl ManualCommandList<'_> {
         // After an unclear trial, the start program waits until all members run, and then
         // bootstraps one of them itself.
         if !has_primary
+            && !is_held
             && operation.is_some_and(|operation| {
                 matches!(
                     operation.task.startup_test_result(),
@@ -497,6 +510,11 @@ impl ManualCommandList<'_> {
             && !operation.is_some_and(|operation| operation.goal == Goal::Scale)
         {
             self.push_ordinal_range_patch(original_range);
+            // Outside of the range, the member below may have a placeholder pod.
+            if is_held && current_range.start() >= set.first_released_ordinal() {
+                let member = set.ordinal(current_range.start().saturating_sub(1));
+                self.commands.push(release_command(snapshot, member));
+            }
         }
     }
 
@@ -554,12 +572,8 @@ impl ManualCommandList<'_> {
 
         if let Task::UndoUpgrade(undo) = &operation.task {
             self.commands.extend(undo.manual_commands(snapshot));
-        } else if let Some((_, to)) = operation
-            .started_steps
-            .iter()
-            .find_map(|step| step.action.old_and_new_rollout())
-        {
-            self.push_plugin_command(&["upgrade", name, "--image", &to.image]);
+        } else if let Some(upgrade) = first_change_of_upgrade(operation).and(operation.as_upgrade()) {
+            self.push_plugin_command(&["upgrade", name, "--image", &upgrade.to.image]);
         }
 
         if let Some(progress) = operation.task.bootstrap_progress() {
@@ -571,6 +585,7 @@ impl ManualCommandList<'_> {
         }
         match &operation.task {
             Task::Rebuild(rebuild) => {
+                self.commands.extend(rebuild.newer_donors.resync_commands(name));
                 self.push_plugin_command(&["rebuild", &snapshot.pod_name(rebuild.ordinal)]);
             }
             Task::Configure(change) => self.commands.extend(change.manual_commands(snapshot)),

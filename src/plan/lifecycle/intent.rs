@@ -209,6 +209,7 @@ impl Intent {
                 unfinished.and_then(|(_, it)| it.as_upgrade()?.newest_version());
             if journal.stateful_set_uid == snapshot.target_workload().uid {
                 request.last_change = journal.last_image_change();
+                request.has_settings_to_restore = journal.paused_upgrade().is_some();
             }
         }
         if let Self::Failover(request) = &mut intent
@@ -287,6 +288,9 @@ impl Intent {
             && let Some(refusal) = refuse_unconverted_upgrade(snapshot, image)
         {
             return Ok(BeginDecision::Refuse(refusal));
+        }
+        if goal != Goal::Upgrade {
+            decision = decision.map_memo(|memo| memo.with_revisions(snapshot));
         }
         if goal == Goal::Scale {
             decision = decision.map_memo(|memo| Memo {

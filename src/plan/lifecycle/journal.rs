@@ -212,7 +212,20 @@ impl Operation {
         self.task.record_observations(snapshot);
         let has_new_termination = self.task.measures_pod_termination()
             && termination::record_terminations(&mut self.memo.pod_terminations, snapshot);
-        self.record_bound_volumes(snapshot) || has_new_termination || self.task != previous_task
+        let has_found_rollout = self.record_forgotten_rollout(snapshot);
+        self.record_bound_volumes(snapshot)
+            || has_new_termination
+            || has_found_rollout
+            || self.task != previous_task
+    }
+
+    /// If the operation has begun without pods, only the volumes show that a rollout was held.
+    fn record_forgotten_rollout(&mut self, snapshot: &Snapshot) -> bool {
+        if self.memo.held_rollout.is_some() || !snapshot.is_scaled_to_zero() {
+            return false;
+        }
+        self.memo.held_rollout = snapshot.held_rollout(snapshot.target_workload());
+        self.memo.held_rollout.is_some()
     }
 
     /// The remarks that are printed when the operation ends.
@@ -416,6 +429,9 @@ pub struct FinishedOperation {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "noRollingUpdate")]
     pub lacked_rolling_update_field: bool,
+    /// Whether an upgrade has left the Galera recovery of mariadb-operator disabled.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_disabled_operator_recovery: bool,
     /// For an upgrade that has set an image, and was not reverted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_change: Option<ImageChange>,
@@ -490,7 +506,13 @@ impl Journal {
                 .get_or_insert_with(|| strategy.clone());
         }
 
-        let last_upgrade = self.history.iter().find(|past| past.goal == Goal::Upgrade);
+        let last_upgrade = self.paused_upgrade();
+        if let Some(upgrade) = task.as_upgrade_mut() {
+            upgrade.has_disabled_operator_recovery = last_upgrade
+                .is_some_and(|past| past.has_disabled_operator_recovery)
+                || (replaced.and_then(Operation::as_upgrade))
+                    .is_some_and(|replaced| replaced.has_disabled_operator_recovery);
+        }
         memo.original_spec_details.omits_rolling_update |=
             last_upgrade.is_some_and(|past| past.lacked_rolling_update_field)
                 || self.current_operation.as_ref().is_some_and(|operation| {
@@ -516,6 +538,16 @@ impl Journal {
             }
             upgrade.original_operator_update_strategy = Some(strategy);
         }
+    }
+
+    /// The last upgrade, if it has left settings that the next one has to restore.
+    pub(crate) fn paused_upgrade(&self) -> Option<&FinishedOperation> {
+        let last_upgrade = self.history.iter().find(|past| past.goal == Goal::Upgrade);
+        last_upgrade.filter(|past| {
+            past.update_strategy_to_restore.is_some()
+                || past.lacked_rolling_update_field
+                || past.has_disabled_operator_recovery
+        })
     }
 
     /// The last change of the image. If it has followed upgrades that were not completed, it begins
@@ -646,11 +678,18 @@ impl Journal {
             update_strategy_to_restore,
             was_given_up: false,
             lacked_rolling_update_field,
+            has_disabled_operator_recovery: (operation.as_upgrade())
+                .is_some_and(|upgrade| upgrade.has_disabled_operator_recovery),
             image_change: operation.image_change(),
         };
 
         self.history.insert(0, past);
+        // A canary can be held during any number of other operations.
+        let paused_upgrade = self.paused_upgrade().cloned();
         self.history.truncate(HISTORY_LIMIT);
+        if let Some(upgrade) = paused_upgrade.filter(|upgrade| !self.history.contains(upgrade)) {
+            self.history[HISTORY_LIMIT - 1] = upgrade;
+        }
     }
 }
 
@@ -721,6 +760,14 @@ impl Operation {
             }
             Action::SetOperatorSettings { to, .. } => {
                 self.memo.expected_operator_settings = vec![to.clone()];
+            }
+            Action::SetImageAndPartition { to, .. }
+                if let Some(rollout) = &mut self.memo.held_rollout =>
+            {
+                rollout.first_new = self.memo.original_ordinal_range.start() + to.partition;
+            }
+            Action::UpgradeSystemTables { ordinal } if self.goal != Goal::Upgrade => {
+                self.memo.converted_members.insert(*ordinal);
             }
             Action::RecordStop { .. } | Action::RemoveStopRecord => {
                 self.memo.is_stop_record_current = true;

@@ -14,12 +14,14 @@ use diagnose::operation::goal::Goal;
 use super::abort::{drop_unavailable_commands, plan_operation_abort};
 use super::journal::Operation;
 use super::task::Task;
+use crate::upgrade::planner::upgrade_system_tables_step;
+use crate::held_rollout::{keep_revisions, members_to_convert};
 use crate::checks::gates::is_member_joining;
 use crate::decide_operation;
 use crate::decision::action::{Action, PrimaryMove, RequiredSnapshots};
 use crate::decision::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
 use crate::decision::{Decision, Plan, Step};
-use crate::guards::{Impact, Objection, Scope, find_objections};
+use crate::guards::{Impact, Objection, Scope, announce_series_changes, find_objections};
 use crate::lifecycle::pod_admission::find_creation_failure;
 use crate::replication::primary_move::WRITE_OUTAGE_TIMEOUT;
 
@@ -44,11 +46,16 @@ pub fn check_interval_after(waited: Duration, shortest: Duration) -> Duration {
 fn with_last_log_line(snapshot: &Snapshot, why: String) -> String {
     let mut starts = snapshot.pending_starts.iter();
     let line = starts.find_map(|(member, start)| {
-        let is_named = why.starts_with(&snapshot.pod_name(*member));
-        start.last_line.as_ref().filter(|_| is_named)
+        let pod = snapshot.pod_name(*member);
+        let line = &start.last_line.as_ref()?.text;
+        if why.starts_with(&pod) {
+            Some(format!("its log ends with: {line}"))
+        } else {
+            (line.contains("[ERROR]")).then(|| format!("{pod} has logged: {line}"))
+        }
     });
     match line {
-        Some(line) => format!("{why}; its log ends with: {}", line.text),
+        Some(line) => format!("{why}; {line}"),
         None => why,
     }
 }
@@ -103,7 +110,10 @@ impl Operation {
         if let Some(refusal) = refusal {
             return Ok(Decision::Refuse(refusal));
         }
-        let decision = self.decide_by_procedure(snapshot)?;
+        let mut decision = self.decide_by_procedure(snapshot)?;
+        if let Decision::Proceed(plan) = &mut decision {
+            announce_series_changes(self.goal, snapshot, plan, &self.started_steps);
+        }
         let overruling = match &decision {
             Decision::Proceed(plan) => self.guard_next_step(snapshot, plan)?,
             // Only the waits for a pod to start or to join are this long.
@@ -156,7 +166,11 @@ impl Operation {
 
     fn decide_by_procedure(&self, snapshot: &Snapshot) -> Result<Decision, Why> {
         if self.is_aborting {
-            return Ok(plan_operation_abort(snapshot, self));
+            let decision = plan_operation_abort(snapshot, self);
+            return Ok(match self.memo.held_rollout {
+                Some(_) => keep_revisions(snapshot, &self.memo, decision),
+                None => decision,
+            });
         }
 
         Ok(
@@ -164,9 +178,23 @@ impl Operation {
                 Decision::Refuse(refusal) => {
                     Decision::Refuse(drop_unavailable_commands(snapshot, self, refusal))
                 }
+                Decision::Done => Decision::Done.with_steps_appended(self.conversion_steps(snapshot)),
                 decision => decision,
             },
         )
+    }
+
+    /// A copy or a bootstrap between two series leaves servers with the older system tables.
+    fn conversion_steps(&self, snapshot: &Snapshot) -> Vec<Step> {
+        let brings_data = self.goal == Goal::Rebuild || self.goal.elects_bootstrap_node();
+        let has_two_series =
+            self.memo.held_rollout.is_some() || !self.confirmed_plan.series_changes.is_empty();
+        if !(brings_data && has_two_series) {
+            return Vec::new();
+        }
+        (members_to_convert(snapshot, &self.memo).into_iter())
+            .map(|member| upgrade_system_tables_step(snapshot, member).into_unconfirmed())
+            .collect()
     }
 
     /// Whether a member that the operation's last step started is still joining the cluster. A

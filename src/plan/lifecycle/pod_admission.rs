@@ -24,9 +24,8 @@ pub fn build_next_pod(
     let (set, present) = (snapshot.workload_of(member), member_pod(snapshot, member)?);
     let (mut pod, kind, owner) = match set.kind {
         WorkloadKind::StatefulSet => {
-            let object = json!({"spec": {"template": template}, "status": {"updateRevision": set.update_revision}});
             (
-                build_member_pod(set, &object, member),
+                build_member_pod(set, template, &set.update_revision, member),
                 "StatefulSet",
                 set.object_name.clone(),
             )

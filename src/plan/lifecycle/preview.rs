@@ -16,6 +16,8 @@ use diagnose::operation::goal::{Goal, GoalEffect};
 
 use super::journal::{Journal, LockHolder, Operation};
 use super::task::Task;
+use crate::decision::action_results::ActionResults;
+use crate::guards::announce_series_changes;
 use crate::decide_operation;
 use crate::decision::action::Action;
 use crate::decision::begin_decision::BeginDecision;
@@ -116,6 +118,7 @@ impl OperationPreview {
                     let notes = other_controller_notes(controllers).into_iter();
                     plan.notes.extend(notes.map(Note::detail));
                 }
+                announce_series_changes(goal, &snapshot, &mut plan, &[]);
                 let mut prepared = Box::new(PreparedOperation {
                     goal,
                     snapshot,
@@ -154,6 +157,32 @@ impl PreparedOperation {
                 None
             }
         }
+    }
+
+    /// The first step, if it only tries an image, so that it can run before the question.
+    #[must_use]
+    pub fn image_test(&self) -> Option<Action> {
+        let action = &self.plan.steps.first()?.action;
+        matches!(action, Action::TestImage { .. }).then(|| action.clone())
+    }
+
+    /// Plans again with the result of [`Self::image_test`], and returns the refusal that follows.
+    pub fn record_image_test(&mut self, action: &Action, results: &ActionResults) -> Option<Refusal> {
+        let decide = |task: &Task| decide_operation(self.goal, task, &self.snapshot, &self.memo);
+        let Ok(Decision::Proceed(before)) = decide(&self.task) else {
+            return None;
+        };
+        self.task.record_result(action, results, false);
+        match decide(&self.task) {
+            Ok(Decision::Refuse(refusal)) => return Some(refusal),
+            Ok(Decision::Proceed(after)) => {
+                self.plan.steps = after.steps;
+                self.plan.notes.retain(|note| !before.notes.contains(note));
+                self.plan.notes.splice(..0, after.notes);
+            }
+            _ => {}
+        }
+        None
     }
 
     /// Adapts the steps to the PodDisruptionBudgets.

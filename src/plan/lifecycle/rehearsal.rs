@@ -75,8 +75,11 @@ pub fn starts_to_rehearse(prepared: &PreparedOperation) -> Vec<RehearsalRequest<
     first_and_last.flatten().collect()
 }
 
-/// The image that the plan sets.
+/// The image that an upgrade sets.
 pub(super) fn new_image(prepared: &PreparedOperation) -> Option<&str> {
+    if prepared.goal != Goal::Upgrade {
+        return None;
+    }
     let mut steps = prepared.plan.steps.iter().rev();
     steps.find_map(|it| Some(it.action.old_and_new_rollout()?.1.image.as_str()))
 }
@@ -287,8 +290,8 @@ impl RehearsalReport {
     ) -> Option<(&'a Version, &'a Version)> {
         let running = &responding_server(snapshot, request.ordinal)?.version;
         let next = self.version.as_ref()?;
-        let revision = &snapshot.workload_of(request.ordinal).update_revision;
-        let is_in_rollout = request.pod.revision.as_ref() != Some(revision);
+        let revision = snapshot.revision_of(request.ordinal).name;
+        let is_in_rollout = request.pod.revision != Some(revision);
         (request.new_image.is_none() && !is_in_rollout && running != next)
             .then_some((running, next))
     }

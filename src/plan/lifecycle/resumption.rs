@@ -199,6 +199,9 @@ impl Operation {
             || memo.update_revision != set.update_revision
         {
             memo.update_revision.clone_from(&set.update_revision);
+            if memo.held_rollout.is_some() {
+                memo.held_rollout = snapshot.held_rollout(set);
+            }
             memo.replicas_without_own_data.clear();
             memo.expected_ordinal_ranges = vec![set.ordinal_range()];
             self.task.forget_state_files();

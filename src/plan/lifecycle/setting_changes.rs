@@ -66,6 +66,10 @@ impl RestartedServers {
         member: Ordinal,
         next_values: &BTreeMap<String, String>,
     ) -> Option<String> {
+        // A canary returns to the values that all other members have.
+        if matches!(prepared.task, Task::UndoUpgrade(_)) {
+            return None;
+        }
         let settings = self.0.get(&member)?.known()?;
         let predicted = predict_changes(prepared, member, settings)
             .into_iter()
@@ -104,11 +108,13 @@ fn predict_changes(
     settings: &ServerSettings,
 ) -> [(&'static str, Vec<SettingChange>); 2] {
     let snapshot = &prepared.snapshot;
-    let image = new_image(prepared).unwrap_or(&snapshot.layout_of(member).image);
+    let own_image = snapshot.revision_of(member).image;
+    let image = new_image(prepared).unwrap_or(&own_image);
     let running =
         responding_server(snapshot, member).map(|it| (it.version.major, it.version.minor));
     let defaults = running
         .zip(series_from_image_tag(image))
+        .filter(|(from, to)| from < to)
         .map(|(from, to)| changed_defaults(settings, from, to));
     let mut lost = lost_settings(settings, has_operator(snapshot));
     lost.retain(|change| !is_requested(prepared, change));

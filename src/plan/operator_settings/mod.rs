@@ -126,6 +126,7 @@ pub(crate) fn suspend_operator_first(
         plan.notes.extend(
             ensure_operator_recovery_is_lossless(snapshot)
                 .err()
+                .filter(|_| view.recovers_galera() || memo.held_rollout.is_none())
                 .map(|risk| Note::warning(risk.to_string())),
         );
         plan.steps.insert(0, suspend_operator_step(view));

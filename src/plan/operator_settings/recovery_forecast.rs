@@ -26,6 +26,8 @@ pub enum UnsafeOperatorRecovery {
         "members serve with a zero UUID, and mariadb-operator would bootstrap a second cluster"
     )]
     ServesWithZeroUuid,
+    #[error("a rollout is held, and mariadb-operator would start all members with {image}")]
+    EndsHeldRollout { image: String },
     #[error("mariadb-operator would start from {pod} ({basis}): {risk}")]
     WrongBootstrapNode {
         pod: String,
@@ -70,6 +72,13 @@ pub(crate) fn ensure_operator_recovery_is_lossless(
         && GaleraComponents::from_snapshot(snapshot).has_primary_with_zero_uuid()
     {
         return Err(UnsafeOperatorRecovery::ServesWithZeroUuid);
+    }
+    let set = snapshot.target_workload();
+    let may_have_forgotten_rollout =
+        set.has_partition() && snapshot.revisions_of_older_series(set).next().is_some();
+    if snapshot.held_rollout(set).is_some() || may_have_forgotten_rollout {
+        let image = set.pod_layout.image.clone();
+        return Err(UnsafeOperatorRecovery::EndsHeldRollout { image });
     }
     let election = elect_bootstrap_node(snapshot, &BTreeMap::new());
     let recovery = mariadb_object(snapshot)

@@ -22,6 +22,8 @@ use model::fact::Why;
 use model::names::Ordinal;
 use model::replication::replica_login::NEW_REPLICATION_USER;
 
+use crate::held_rollout::continue_rollout_step;
+use crate::guards::newer_donor_refusal;
 use crate::checks::expected_topology::{MAX_LAG_SECONDS, POD_STARTUP_TIMEOUT, verify_lag_within};
 use crate::checks::gates::why_pod_would_not_be_recreated;
 use crate::checks::writable_replicas::demotion_step;
@@ -354,6 +356,7 @@ fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Resu
 
     if !rebuild.is_data_replaced {
         let mut copy_and_stop = Vec::new();
+        let mut changes_revision = false;
         if !rebuild.has_complete_donor_copy {
             let donor = match require_donor(snapshot, ordinal, rebuild.primary) {
                 Ok((donor, _)) => donor,
@@ -365,14 +368,22 @@ fn decide_replica_rebuild(snapshot: &Snapshot, rebuild: &ReplicaRebuild) -> Resu
             if donor == rebuild.primary {
                 copy_and_stop.extend(repoint_to_primary_step(snapshot, rebuild));
             }
+            let image = snapshot.revision_of(ordinal).image;
+            let start = snapshot.workload_of(ordinal).start_ordinal;
+            let continuation = newer_donor_refusal(snapshot, donor, ordinal, &image)
+                .and_then(|_| continue_rollout_step(snapshot, ordinal, start));
+            changes_revision = continuation.is_some();
+            copy_and_stop.extend(continuation);
             copy_and_stop.push(copy_data_step(snapshot, rebuild, donor));
             notes.splice(0..0, replica_rebuild_notes(snapshot, rebuild, donor));
         }
 
         if !is_held(snapshot, ordinal) {
             // What the StatefulSet starts on an empty volume is no replica, and clients must not
-            // use it: it stops before the copy begins.
-            let stop_index = if rebuild.lost_pvc_uids.is_empty() {
+            // use it: it stops before the copy begins. Nor must it replace the pod for its revision.
+            let stop_index = if changes_revision {
+                copy_and_stop.len() - 2
+            } else if rebuild.lost_pvc_uids.is_empty() {
                 copy_and_stop.len()
             } else {
                 0

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use diagnose::helper::bootstrap_pod::member_pod_volumes;
 use model::cluster::member_lookup::member_pod;
 use model::cluster::snapshot::Snapshot;
-use model::kubernetes::{UpdateStrategy, Workload};
+use model::kubernetes::Workload;
 use model::names::Ordinal;
 
 use crate::checks::expected_topology::POD_STARTUP_TIMEOUT;
@@ -15,15 +15,14 @@ use crate::decision::action::Action;
 use crate::decision::waiting::wait_decision;
 use crate::decision::{Decision, Step, StepId};
 
-/// The step that creates the next pod of this member. `None` if Kubernetes does that, or would not
-/// use the present template for it.
+/// The step that creates the next pod of this member. `None` if Kubernetes does that, or would use
+/// a template for it that is not known.
 #[must_use]
 pub(crate) fn create_pod_step(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Step> {
     let why = why_pod_would_not_be_recreated(snapshot, ordinal)?;
     let set = snapshot.workload_of(ordinal);
-    let is_held_back = set.current_revision != set.update_revision
-        && matches!(set.update_strategy, UpdateStrategy::RollingUpdate { partition }
-            if ordinal.number() < set.start_ordinal.saturating_add(partition));
+    let is_template_known =
+        snapshot.image_of_next_pod(ordinal) == Some(snapshot.revision_of(ordinal).image);
 
     let description = (
         format!(
@@ -32,7 +31,7 @@ pub(crate) fn create_pod_step(snapshot: &Snapshot, ordinal: Ordinal) -> Option<S
         ),
         format!(": {why}"),
     );
-    (set.includes_ordinal(ordinal) && !is_held_back).then(|| {
+    (set.includes_ordinal(ordinal) && is_template_known).then(|| {
         Step::new(
             StepId::CreatePod(ordinal),
             description,
@@ -55,13 +54,12 @@ pub(crate) fn decide_about_missing_pod(snapshot: &Snapshot, ordinal: Ordinal) ->
 
 /// The pod as the StatefulSet controller builds it, but without an owner: the controller adopts it.
 #[must_use]
-pub fn build_member_pod(set: &Workload, set_json: &Value, ordinal: Ordinal) -> Value {
+pub fn build_member_pod(set: &Workload, template: &Value, revision: &str, ordinal: Ordinal) -> Value {
     let name = ordinal.name();
-    let template = &set_json["spec"]["template"];
     let mut labels = template["metadata"]["labels"].clone();
     labels["statefulset.kubernetes.io/pod-name"] = json!(name);
     labels["apps.kubernetes.io/pod-index"] = json!(ordinal.number().to_string());
-    labels["controller-revision-hash"] = set_json["status"]["updateRevision"].clone();
+    labels["controller-revision-hash"] = json!(revision);
 
     let mut spec = template["spec"].clone();
     spec["hostname"] = json!(name);

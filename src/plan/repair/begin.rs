@@ -18,6 +18,7 @@ use model::volumes::disk::ServerProcess;
 use super::diagnosis::{Diagnoser, commands_to_start_others, commands_to_use_other_copy};
 use super::sources::PodSources;
 use super::{Stage, StartRepair};
+use crate::decision::maintenance::EditedObject;
 use crate::decision::begin_decision::BeginDecision;
 use crate::decision::maintenance::{Diagnosis, Remedy, Treatment};
 use crate::hold::{ServerHold, lacks_primary_component};
@@ -209,6 +210,19 @@ impl RepairRequest {
             }
             _ => Stage::Test(None),
         };
+        let changes_template = match &stage {
+            Stage::Apply(Remedy::Edit(edit)) => !matches!(edit.object, EditedObject::ConfigMap(_)),
+            stage => matches!(stage, Stage::Apply(Remedy::RollBack { .. })),
+        };
+        let rollout = snapshot.held_rollout(sources.set);
+        if changes_template && rollout.is_some_and(|rollout| rollout.holds_back(ordinal)) {
+            let obstacle = format!("the cure changes the pod template, and {server} is held back");
+            let name = &sources.set.name;
+            return Err(refuse(&cause)
+                .with_evidence([obstacle])
+                .suggest_plugin_command(&format!("upgrade {name} --undo"))
+                .suggest_plugin_command(&format!("repair {name}")));
+        }
         if let Stage::Apply(Remedy::Edit(edit)) = &stage
             && (sources.set.kind == WorkloadKind::Pod
                 || snapshot.folder_lost_with_pod(ordinal).is_some())

@@ -476,9 +476,22 @@ fn decide_restart(
     let mut topology = restart.topology;
     let mut remaining_pods = pending_pods.clone();
     for ordinal in &pending_pods {
-        if let Some((new_topology, step)) =
-            topology.operator_switchover_before_stop(snapshot, *ordinal, &remaining_pods)
-        {
+        // A canary becomes the primary only if the operator would otherwise fail over to it.
+        let is_newer = |other: Ordinal| {
+            snapshot.volume_series(other).proven > snapshot.volume_series(*ordinal).proven
+                && responding_server(snapshot, *ordinal).is_some()
+        };
+        let others = || snapshot.desired_ordinals().filter(|other| other != ordinal);
+        let fails_over = (snapshot.mariadb_object())
+            .is_some_and(|object| object.spec.auto_failover != Some(false));
+        let needs_canary = fails_over && others().all(is_newer);
+        let candidates = others().filter(|other| needs_canary || !is_newer(*other));
+        if let Some((new_topology, step)) = topology.operator_switchover_before_stop(
+            snapshot,
+            *ordinal,
+            candidates,
+            &remaining_pods,
+        ) {
             steps.push(step);
             topology = new_topology;
         }

@@ -7,6 +7,7 @@
 
 mod abort;
 mod external_changes;
+mod operator_recovery;
 pub(crate) mod planner;
 mod pods;
 mod request;
@@ -117,6 +118,9 @@ pub struct Upgrade {
     pub expected_series: Option<Series>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_undo: bool,
+    /// Whether this upgrade, or the one that it continues, has disabled the operator's recovery.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_disabled_operator_recovery: bool,
 }
 
 impl Upgrade {
@@ -144,7 +148,7 @@ impl Upgrade {
             possibly_applied_rollout_settings: vec![from.clone()],
             original_operator_update_strategy: from.operator_update_strategy.clone(),
             pods_to_replace: outdated_pods(snapshot, &to).into_iter().collect(),
-            expected_series: versions::series_of_image(snapshot, &to.image),
+            expected_series: snapshot.series_of_image(&to.image),
             from,
             to,
             topology,
@@ -158,6 +162,7 @@ impl Upgrade {
             writable_replicas: WritableReplicas::from_snapshot(snapshot, topology),
             pod_labels_to_restore: PodLabelsToRestore::from_snapshot(snapshot),
             is_undo: false,
+            has_disabled_operator_recovery: false,
         }
     }
 
@@ -281,7 +286,12 @@ pub(crate) fn begin_upgrade(
 
     let first = set.ordinal_range().nth(to.partition);
     let outdated = outdated_pods(snapshot, &to);
-    if from.image == to.image && outdated.is_empty() && from.partition <= to.partition {
+    let restores_settings = request.has_settings_to_restore && to.partition == 0;
+    if from.image == to.image
+        && outdated.is_empty()
+        && from.partition <= to.partition
+        && !restores_settings
+    {
         let which_pods = if to.partition == 0 {
             "every pod".to_owned()
         } else {
@@ -359,9 +369,10 @@ fn desired_rollout(
 ) -> Result<RolloutSettings, Refusal> {
     let set = snapshot.target_workload();
     let name = &set.name;
-    let has_unfinished_rollout = snapshot
-        .expected_members_of_target()
-        .any(|(ordinal, _)| !has_newest_pod_template(snapshot, ordinal));
+    let has_unfinished_rollout = from.partition > 0
+        || request.has_settings_to_restore
+        || (snapshot.expected_members_of_target())
+            .any(|(ordinal, _)| !has_newest_pod_template(snapshot, ordinal));
     let image = match &request.image {
         Some(image) => image.clone(),
         None if has_unfinished_rollout => from.image.clone(),
@@ -614,6 +625,9 @@ impl Procedure for Upgrade {
                 self.possibly_applied_rollout_settings = vec![from.clone(), to.clone()];
                 self.target_template_revision.clone_from(template_revision);
             }
+            Action::SetOperatorSettings { to, .. } if to.recovery_enabled == Some(false) => {
+                self.has_disabled_operator_recovery = true;
+            }
             _ => {}
         }
     }
@@ -622,6 +636,9 @@ impl Procedure for Upgrade {
         match action {
             Action::SetImageAndPartition { to, .. } => {
                 self.possibly_applied_rollout_settings = vec![to.clone()];
+            }
+            Action::SetOperatorSettings { to, .. } => {
+                self.has_disabled_operator_recovery = to.recovery_enabled == Some(false);
             }
             Action::TestImage { .. } => self
                 .image_test_result

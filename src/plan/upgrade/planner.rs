@@ -6,10 +6,9 @@ use diagnose::manager::rollout::RolloutSettings;
 use diagnose::refusal::Refusal;
 use diagnose::replication::binary_log_setup::lacks_binary_log;
 use diagnose::rules::operations as rules;
-use model::cluster::member_lookup::{member_datadir_state, responding_server};
+use model::cluster::member_lookup::{member_datadir_state, member_pod, responding_server};
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
-use model::version::Version;
 
 use crate::checks::expected_topology::{ExpectedTopology, POD_STARTUP_TIMEOUT};
 use crate::decision::action::{Action, PrimaryMove};
@@ -95,7 +94,7 @@ impl UpgradePlanner<'_> {
             .primary()
             .filter(|_| self.is_upgrade_not_rollback);
         let Some((from, to)) = primary.and_then(|primary| {
-            pods::required_switchover_from_and_to(snapshot, primary, &self.outdated_pods)
+            pods::required_switchover_from_and_to(snapshot, primary, &self.outdated_pods, &self.target.image)
         }) else {
             return self.plan_pod_replacements(steps);
         };
@@ -215,6 +214,17 @@ impl UpgradePlanner<'_> {
                 )
             });
         } else if current.image != target.image {
+            let mut current = current.clone();
+            if self.is_upgrade_not_rollback && has_stale_current_revision(snapshot) {
+                let closed = current.with_partition(set.replicas);
+                if current != closed {
+                    steps.push(renew_current_revision_step(current, closed.clone()));
+                } else if steps.is_empty() {
+                    let why = "the StatefulSet has not made the revision of its pods the current one";
+                    return wait_decision(why, CONVERGENCE_TIMEOUT);
+                }
+                current = closed;
+            }
             partition = if self.is_upgrade_not_rollback {
                 pods::initial_partition(snapshot, &broken, target)
             } else {
@@ -232,6 +242,9 @@ impl UpgradePlanner<'_> {
             return decision;
         }
 
+        if self.is_upgrade_not_rollback {
+            steps.extend(upgrade.disable_operator_recovery_step(snapshot));
+        }
         steps.extend(
             self.servers_needing_table_upgrade()
                 .map(|ordinal| upgrade_system_tables_step(snapshot, ordinal)),
@@ -240,7 +253,7 @@ impl UpgradePlanner<'_> {
         let mut remaining = self.outdated_pods.clone();
         for ordinal in &self.outdated_pods {
             if let Some((new_formation, step)) =
-                formation.operator_switchover_before_stop(snapshot, *ordinal, &remaining)
+                formation.operator_switchover_before_stop(snapshot, *ordinal, snapshot.desired_ordinals(), &remaining)
             {
                 steps.push(step);
                 formation = new_formation;
@@ -261,6 +274,10 @@ impl UpgradePlanner<'_> {
                 last_written,
                 target.clone(),
             ));
+        }
+
+        if target.partition == 0 {
+            steps.extend(upgrade.enable_operator_recovery_step(snapshot));
         }
 
         if steps.is_empty() {
@@ -419,6 +436,27 @@ pub(super) fn set_image_and_partition_step(
     }
 }
 
+/// Whether a pod below a partition would return with a revision that no pod has. Under `OnDelete`,
+/// which mariadb-operator uses by default, a StatefulSet does not update its current revision.
+fn has_stale_current_revision(snapshot: &Snapshot) -> bool {
+    let set = snapshot.target_workload();
+    let is_current = |member| {
+        has_newest_pod_template(snapshot, member)
+            && member_pod(snapshot, member).is_some_and(|pod| pod.is_ready)
+    };
+    snapshot.mariadb_object().is_some()
+        && set.current_revision != set.update_revision
+        && set.desired_ordinals().all(is_current)
+}
+
+fn renew_current_revision_step(from: RolloutSettings, to: RolloutSettings) -> Step {
+    let description = (
+        "set the update strategy RollingUpdate",
+        ", so that the StatefulSet records which revision its pods have",
+    );
+    set_image_and_partition_step(StepId::PauseRollout, description, from, to, None)
+}
+
 fn set_image_step(snapshot: &Snapshot, from: &RolloutSettings, to: &RolloutSettings) -> Step {
     let set = snapshot.target_workload();
     let partition_clause = if to.partition >= set.replicas {
@@ -563,10 +601,8 @@ fn needs_system_table_upgrade(snapshot: &Snapshot, upgrade: &Upgrade, ordinal: O
         return false;
     };
 
-    let files = member_datadir_state(snapshot, ordinal);
-    let tables_version = files
-        .and_then(|disk| disk.upgrade_info_file_text.as_ref())
-        .and_then(|info| info.parse::<Version>().ok());
+    let tables_version =
+        member_datadir_state(snapshot, ordinal).and_then(|files| files.tables_version());
     let original_version = || upgrade.original_versions.get(&ordinal).cloned();
 
     has_newest_pod_template(snapshot, ordinal)

@@ -229,6 +229,7 @@ pub(crate) fn required_switchover_from_and_to(
     snapshot: &Snapshot,
     primary: Ordinal,
     outdated: &[Ordinal],
+    image: &str,
 ) -> Option<(Ordinal, Ordinal)> {
     let lowest = snapshot
         .workload_of(primary)
@@ -236,8 +237,9 @@ pub(crate) fn required_switchover_from_and_to(
         .next()
         .filter(|lowest| *lowest != primary)?;
     let stays_older = |ordinal: Ordinal| {
-        ordinal < primary
-            && (outdated.contains(&ordinal) || !has_newest_pod_template(snapshot, ordinal))
+        let is_upgraded =
+            has_newest_pod_template(snapshot, ordinal) && runs_image(snapshot, ordinal, image);
+        ordinal < primary && (outdated.contains(&ordinal) || !is_upgraded)
     };
     let is_required = !manager::operator_manages_replication_roles(snapshot)
         && outdated.contains(&primary)
@@ -443,6 +445,7 @@ pub(crate) fn upgrade_notes(
     warnings.extend((upgrade.writable_replicas).plan_notes(snapshot, upgrade.topology));
     notes.extend(warnings.into_iter().map(Note::warning));
 
+    notes.extend(upgrade.operator_recovery_note(snapshot));
     notes.extend(later_stages.map(Note::detail));
     notes.extend(ist_or_sst_note(snapshot, outdated, crosses_series));
     if let Some(probe) = &set.pod_layout.liveness_probe

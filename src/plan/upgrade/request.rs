@@ -19,6 +19,8 @@ pub struct UpgradeRequest {
     pub is_undo: bool,
     /// What the journal knows about the last upgrade.
     pub last_change: Option<ImageChange>,
+    /// Whether that upgrade has changed settings for its canary, which still have to be restored.
+    pub has_settings_to_restore: bool,
 }
 
 /// The images of an upgrade, which the journal keeps so that it can be undone.

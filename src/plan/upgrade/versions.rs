@@ -8,22 +8,10 @@ use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 use model::version::unsupported::UnsupportedServer;
-use model::version::{Series, Version, image_repository, series_from_image_tag};
+use model::version::{Version, image_repository};
 
 use super::Upgrade;
-use super::pods::runs_image;
 use crate::decision::action_results::ImageTestResult;
-
-/// The series of an image, as its tag or a server that runs it tells. MariaDB has had no series
-/// below 10 for long: such a tag counts something else.
-pub(super) fn series_of_image(snapshot: &Snapshot, image: &str) -> Option<Series> {
-    let mut servers = snapshot.servers_by_member();
-    let running = servers.find(|(member, _)| runs_image(snapshot, *member, image));
-    let tagged = series_from_image_tag(image).filter(|(major, _)| *major >= 10);
-    running
-        .map(|(_, server)| server.version.series_numbers())
-        .or(tagged)
-}
 
 /// Refuses the upgrade if the new image is known to be unsuitable for the existing data.
 pub(crate) fn unsuitable_image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<Refusal> {
@@ -44,6 +32,11 @@ pub(crate) fn unsuitable_image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -
         let summary = format!("{image} cannot be used: its server did not report a version");
         let refusal = Refusal::new(&rules::IMAGE_UNUSABLE, summary).with_evidence([why.clone()]);
         return Some(refusal);
+    }
+    if let Some(ImageTestResult::NotPulled(why)) = &upgrade.image_test_result {
+        let summary = format!("{image} cannot be pulled: check the spelling of its name and tag");
+        let evidence = [why.clone(), format!("current image: {}", upgrade.from.image)];
+        return Some(Refusal::new(&rules::IMAGE_UNUSABLE, summary).with_evidence(evidence));
     }
     if let Some(ImageTestResult::MissingGaleraLibrary(path)) = &upgrade.image_test_result {
         let summary = format!(

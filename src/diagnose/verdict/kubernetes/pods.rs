@@ -522,13 +522,23 @@ pub(super) fn check_downgrade(
         .unwrap_or_else(|| "IMAGE".to_owned());
     let skips_lts = !Version::lts_series_between(server, &data).is_empty();
     let flag = if skips_lts { " --allow-lts-skip" } else { "" };
+    // Galera lets a member that is held back take its SST from a canary.
+    let has_older_data = |other: Ordinal| {
+        responding_server(snapshot, other).is_some()
+            && snapshot.volume_series(other).proven == Some(server.series_numbers())
+    };
+    let is_held = (snapshot.held_rollout(snapshot.workload_of(ordinal))).is_some();
+    let cure = if is_held && snapshot.desired_ordinals().any(has_older_data) {
+        format!("rebuild {}", pod.name)
+    } else if is_held {
+        format!("upgrade {}", snapshot.target.name)
+    } else {
+        format!("upgrade {} --image {image}{flag}", snapshot.target.name)
+    };
     Some(
         Finding::new(&rule::SERVER_OLDER_THAN_DATA, summary)
             .with_evidence(format!("last upgrade of the tables of {}", pod.name), data)
-            .suggest_plugin_command(&format!(
-                "upgrade {} --image {image}{flag}",
-                snapshot.target.name
-            ))
+            .suggest_plugin_command(&cure)
             .with_pods([&pod.name]),
     )
 }

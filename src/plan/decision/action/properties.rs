@@ -2,6 +2,7 @@
 
 use diagnose::helper::GrastateChange;
 use diagnose::manager::rollout::RolloutSettings;
+use model::names::Ordinal;
 use model::kubernetes::ordinal_range::OrdinalRange;
 use model::operator::OperatorControls;
 
@@ -82,6 +83,15 @@ const JOURNAL_WRITE_ACTION_PROPERTIES: ActionProperties = ActionProperties {
 
 impl Action {
     #[must_use]
+    pub(crate) const fn promoted_member(&self) -> Option<Ordinal> {
+        match self {
+            Self::PromoteReplica { ordinal, .. }
+            | Self::RequestOperatorSwitchover { to: ordinal } => Some(*ordinal),
+            _ => None,
+        }
+    }
+
+    #[must_use]
     pub const fn properties(&self) -> ActionProperties {
         match self {
             Self::SetOrdinalRange { .. }
@@ -94,6 +104,7 @@ impl Action {
             | Self::SetImageAndPartition { .. }
             | Self::EvictPod { .. }
             | Self::RecreatePod
+            | Self::RestoreCurrentRevision { .. }
             | Self::SetDeploymentStrategy { .. }
             | Self::FencePod { .. }
             | Self::SetOperatorReplicaCount { .. }

@@ -50,8 +50,13 @@ pub(crate) fn choose_new_primary(
     let mut reasons = Vec::new();
     let mut candidates = replicas_by_lag(snapshot, from);
     // Replicas that are down can continue later only from a server that has logged everything.
+    // And an older series may be unable to replicate from a canary.
     candidates.sort_by_key(|ordinal| {
-        responding_server(snapshot, *ordinal).is_none_or(|replica| !replica.logs_all_changes())
+        let replica = responding_server(snapshot, *ordinal);
+        (
+            replica.is_none_or(|replica| !replica.logs_all_changes()),
+            replica.map(|replica| replica.version.series_numbers()),
+        )
     });
     let mut unlogged_candidate = None;
     for ordinal in candidates {

@@ -10,7 +10,7 @@ use diagnose::rules::operations as rules;
 use model::cluster::member_lookup::{galera_state_of, member_pod, responding_server};
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
-use model::kubernetes::{Container, ContainerState};
+use model::kubernetes::Container;
 use model::names::Ordinal;
 use model::replication::replica::ReplicationChannel;
 use model::version::Series;
@@ -20,7 +20,6 @@ use crate::checks::expected_topology::ExpectedTopology;
 use crate::decision::begin_decision::BeginDecision;
 use crate::decision::waiting::CONVERGENCE_TIMEOUT;
 use crate::upgrade::pods::{outdated_pods, why_not_starting};
-use crate::upgrade::versions::series_of_image;
 use crate::upgrade::{ImageChange, Upgrade, UpgradeRequest};
 
 /// A pod that replaces a failed one fails in the same way within this time. Before that, its volume
@@ -34,8 +33,8 @@ pub(crate) fn is_undo_request(request: &UpgradeRequest, snapshot: &Snapshot) -> 
         let series = |image| known_series(snapshot, request, image);
         let has_failed_server = |member: Ordinal| {
             responding_server(snapshot, member).is_none()
-                && container_of(snapshot, member).is_some_and(|container| {
-                    has_run(container) && series(&container.image) > series(image)
+                && snapshot.server_container_of(member).is_some_and(|container| {
+                    container.has_run() && series(&container.image) > series(image)
                 })
         };
         series(image).is_some()
@@ -74,7 +73,7 @@ pub(crate) fn begin_undo(
 
     let old_series = known_series(snapshot, request, &to.image);
     let may_be_newer = |member: &Ordinal| {
-        container_of(snapshot, *member).is_none_or(|container| {
+        snapshot.server_container_of(*member).is_none_or(|container| {
             let series = known_series(snapshot, request, &container.image);
             container.image != to.image && series.zip(old_series).is_none_or(|(new, old)| new > old)
         })
@@ -153,7 +152,7 @@ fn previous_image(snapshot: &Snapshot, last_change: Option<&ImageChange>) -> Opt
     let members = snapshot.members.keys();
     let other_image = members
         .filter(|member| set.owns_member(**member))
-        .filter_map(|member| Some(&container_of(snapshot, *member)?.image))
+        .filter_map(|member| Some(&snapshot.server_container_of(*member)?.image))
         .find(|image| *image != template);
     let has_template_of_old_pods =
         set.is_stateful_set() && set.current_revision == set.update_revision;
@@ -172,19 +171,7 @@ fn known_series(snapshot: &Snapshot, request: &UpgradeRequest, image: &str) -> O
             change.from_series.filter(|_| change.from == image)
         }
     });
-    series_of_image(snapshot, image).or(recorded)
-}
-
-fn container_of(snapshot: &Snapshot, member: Ordinal) -> Option<&Container> {
-    snapshot.server_container_in(member_pod(snapshot, member)?)
-}
-
-const fn has_run(container: &Container) -> bool {
-    container.last_termination.is_some()
-        || matches!(
-            container.state,
-            ContainerState::Running { .. } | ContainerState::Terminated(_)
-        )
+    snapshot.series_of_image(image).or(recorded)
 }
 
 fn has_tried(snapshot: &Snapshot, member: Ordinal) -> bool {
@@ -235,7 +222,7 @@ impl Canary {
             newer_pod_since: member_pod(snapshot, ordinal)
                 .filter(|_| may_be_newer)
                 .map(|pod| pod.created_at),
-            may_have_run: may_be_newer && container_of(snapshot, ordinal).is_some_and(has_run),
+            may_have_run: may_be_newer && snapshot.server_container_of(ordinal).is_some_and(Container::has_run),
             has_newer_data: may_be_newer && responding_server(snapshot, ordinal).is_some(),
             quorum_weight: options.and_then(|options| options.get("pc.weight")?.parse().ok()),
             volume: None,

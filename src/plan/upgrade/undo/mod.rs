@@ -21,7 +21,6 @@ use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 use model::names::Ordinal;
-use model::version::Version;
 use model::volumes::disk::DataDirState;
 
 use super::Upgrade;
@@ -90,9 +89,7 @@ impl Canary {
     }
 
     fn record_volume(&mut self, volume: &DataDirState, rollout: &Upgrade) {
-        let tables = volume.upgrade_info_file_text.as_deref();
-        let tables = tables.and_then(|text| text.parse::<Version>().ok());
-        let has_newer_tables = (tables.zip(rollout.expected_series))
+        let has_newer_tables = (volume.tables_version().zip(rollout.expected_series))
             .is_some_and(|(tables, old)| tables.series_numbers() > old);
         // The old server has ended before the new pod was created.
         let was_written = match volume.last_written_at {
@@ -109,9 +106,8 @@ impl UndoUpgrade {
     fn has_older_copy(&self, snapshot: &Snapshot) -> bool {
         let canary = |member| self.canaries.iter().find(|canary| canary.ordinal == member);
         let is_older = |member: Ordinal| {
-            let server = responding_server(snapshot, member);
-            (server.zip(self.rollout.expected_series))
-                .is_none_or(|(server, old)| server.version.series_numbers() <= old)
+            (snapshot.volume_series(member).proven.zip(self.rollout.expected_series))
+                .is_none_or(|(own, old)| own <= old)
         };
         let mut others = (snapshot.desired_ordinals()).filter(|member| canary(*member).is_none());
         match self.rollout.topology {
@@ -192,6 +188,19 @@ impl UndoUpgrade {
                     let older = snapshot.pod_name(older);
                     return Refusal::new(&rules::DOWNGRADE, format!("{opened}, the primary"))
                         .suggest_plugin_command(&format!("switchover {name} --to {older}"))
+                        .suggest_plugin_command(&format!("upgrade {name} --undo"));
+                }
+
+                // Galera may have given a member that was held back its SST from a canary.
+                let has_newer_data = |other: &Ordinal| {
+                    snapshot.volume_series(*other).proven > self.rollout.expected_series
+                };
+                let (copies, originals): (Vec<_>, Vec<_>) =
+                    (snapshot.desired_ordinals().filter(is_older)).partition(has_newer_data);
+                if let (Some(copy), Some(_)) = (copies.first(), originals.first()) {
+                    let copy = snapshot.pod_name(*copy);
+                    return Refusal::new(&rules::DOWNGRADE, format!("{opened}, and {copy} has a copy of it"))
+                        .suggest_plugin_command(&format!("rebuild {copy}"))
                         .suggest_plugin_command(&format!("upgrade {name} --undo"));
                 }
 

@@ -148,9 +148,10 @@ pub async fn resume_operation(
         context.observe_options,
         operation.task.bootstrap_node().map(|node| node.ordinal),
     );
-    let snapshot = run_until_interrupted(context.process.signals, Box::pin(checking))
+    let mut snapshot = run_until_interrupted(context.process.signals, Box::pin(checking))
         .await
         .map_err(add_nothing_changed_note)?;
+    operation.memo.add_revisions_to(&mut snapshot);
 
     // An abort may only have to change Kubernetes objects.
     if operation.goal.requires_exec() && !should_abort && !operation.is_aborting {

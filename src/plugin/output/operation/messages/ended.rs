@@ -8,6 +8,7 @@ use diagnose::operation::goal::Goal;
 use diagnose::refusal::Refusal;
 use diagnose::rules::operations as rules;
 use diagnose::rules::start::RESTORE_INCOMPLETE;
+use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 use model::failure::Exit;
 use model::names::Ordinal;
@@ -57,7 +58,9 @@ impl OperationMessages<'_> {
                 )
             }
             OperationEnd::Done { snapshot, remarks } => {
-                let images = if matches!(self.goal, Goal::Upgrade | Goal::Repair) {
+                let has_named_versions = matches!(self.goal, Goal::Upgrade | Goal::Repair)
+                    || !operation.confirmed_plan.series_changes.is_empty();
+                let images = if has_named_versions {
                     Vec::new()
                 } else {
                     image_change_notes(&operation.memo.original_images_by_pod, &snapshot)
@@ -237,22 +240,16 @@ fn image_change_notes(before: &BTreeMap<String, String>, snapshot: &Snapshot) ->
     let pods = snapshot.member_pods();
 
     let containers = pods.filter_map(|pod| Some((pod, snapshot.server_container_in(pod)?)));
-    let changed = containers.filter_map(|(pod, pod_container)| {
-        Some((
-            pod,
-            pod_container,
-            before
-                .get(&pod.name)
-                .filter(|image| **image != pod_container.image_id)?,
-        ))
+    let changed = containers.filter(|(pod, container)| {
+        (before.get(&pod.name)).is_some_and(|image_id| *image_id != container.image_id)
     });
-
     changed
-        .map(|(pod, pod_container, before)| {
-            format!(
-                "{} runs another image than before: {}, not {before}",
-                pod.name, pod_container.image_id
-            )
+        .map(|(pod, container)| {
+            let server = (snapshot.ordinal_of_pod(&pod.name))
+                .and_then(|member| responding_server(snapshot, member));
+            let version = server.map_or_else(String::new, |server| format!(" ({})", server.version));
+            let (name, image) = (&pod.name, &container.image);
+            format!("{name} runs another image than before: {image}{version}")
         })
         .collect()
 }

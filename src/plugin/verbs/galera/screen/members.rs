@@ -183,7 +183,9 @@ impl FilesStatus {
             sst_marker_files: disk.sst_marker_files.clone(),
             is_initialised: disk.has_mysql_schema,
             is_server_running: disk.process != ServerProcess::NotRunning,
-            version: disk.upgrade_info_file_text.clone(),
+            version: (disk.upgrade_info_file_text.clone())
+                .filter(|text| text.parse().ok() == disk.tables_version())
+                .or_else(|| Some(disk.tables_version()?.text)),
         }
     }
 }

@@ -1,0 +1,174 @@
+//! No server opens a volume of another series, unless the plan has named both (safety L2).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use diagnose::finding::NextCommand;
+use diagnose::operation::goal::Goal;
+use diagnose::refusal::Refusal;
+use diagnose::rules::operations as rules;
+use diagnose::volumes::series::SeriesChange;
+use model::cluster::snapshot::Snapshot;
+use model::fact::Why;
+use model::names::Ordinal;
+use model::version::format_series;
+
+use super::{Impact, Objection, SERIES};
+use crate::decision::action::Action;
+use crate::decision::effect::Effect;
+use crate::decision::maintenance::{Maintenance, Remedy};
+use crate::decision::{Note, Plan, StartedStep};
+
+/// Records in the plan, and says in a note, which volumes get another series. Such a plan runs only
+/// if the user has confirmed each of them.
+pub(crate) fn announce_series_changes(
+    goal: Goal,
+    snapshot: &Snapshot,
+    plan: &mut Plan,
+    earlier: &[StartedStep],
+) {
+    if !SERIES.applies_to(goal) {
+        return;
+    }
+    plan.series_changes = Impact::of_steps(snapshot, &plan.steps, earlier).series_changes();
+    let mut members_by_series: BTreeMap<_, Vec<Ordinal>> = BTreeMap::new();
+    for SeriesChange { member, from, to, .. } in &plan.series_changes {
+        members_by_series.entry((from, to)).or_default().push(*member);
+    }
+    for ((from, to), members) in members_by_series {
+        let pods = snapshot.pod_list(members);
+        plan.notes.push(Note::undo(format!(
+            "{pods} will start with {to} instead of {from}. That cannot be undone."
+        )));
+    }
+}
+
+pub(super) fn refuse_downgrade(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
+    let snapshot = impact.snapshot;
+    let copy = impact.copies().find_map(|(donor, member)| {
+        newer_donor_refusal(snapshot, donor, member, &impact.image_of_next_pod(member)?)
+    });
+    // A repair reads the series from the files, and starts no older server on them.
+    let is_repair = impact.actions().any(|action| matches!(action, Action::Maintain { .. }));
+    let mut changes = impact.series_changes().into_iter();
+    let start = changes.find(|change| change.is_downgrade && !is_repair);
+    let refusal = copy.or_else(|| Some(downgrade_refusal(snapshot, &start?)));
+    Ok(refusal.map(Objection::Refusal))
+}
+
+pub(super) fn warn_of_newer_primary(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
+    let snapshot = impact.snapshot;
+    let series_of = |member| {
+        let of_image = || snapshot.series_of_image(&snapshot.revision_of(member).image);
+        snapshot.volume_series(member).proven.or_else(of_image)
+    };
+    let warning = (impact.actions().filter_map(Action::promoted_member)).find_map(|primary| {
+        let others = snapshot.desired_ordinals().filter(|member| *member != primary);
+        let (new, old) = (series_of(primary)?, others.filter_map(series_of).min()?);
+        (new > old).then(|| {
+            let (pod, new, old) = (primary.name(), format_series(new), format_series(old));
+            Note::warning(format!(
+                "{pod} runs {new}, and {old} may be unable to replicate from it. Once clients have \
+                 written there, assume that the upgrade cannot be undone, and finish it."
+            ))
+        })
+    });
+    Ok(warning.map(Objection::Warning))
+}
+
+/// The refusal to give `member`, which starts with `image`, the data of a newer series.
+pub(crate) fn newer_donor_refusal(
+    snapshot: &Snapshot,
+    donor: Ordinal,
+    member: Ordinal,
+    image: &str,
+) -> Option<Refusal> {
+    let (copied, own) = (snapshot.volume_series(donor).proven?, snapshot.series_of_image(image)?);
+    let newer_image = &snapshot.server_container_of(donor)?.image;
+    (copied > own).then(|| {
+        let (pod, copied, own) = (member.name(), format_series(copied), format_series(own));
+        let summary = format!("{pod} would start with {own} on a copy of data of {copied}");
+        Refusal::new(&rules::DOWNGRADE, summary)
+            .with_evidence([format!("{pod} needs {copied} first, which cannot be undone")])
+            .with_command(NextCommand::set_server_image(snapshot, member, newer_image))
+            .suggest_plugin_command(&format!("rebuild {pod}"))
+    })
+}
+
+fn downgrade_refusal(snapshot: &Snapshot, change: &SeriesChange) -> Refusal {
+    let (member, name) = (change.member, change.member.workload_name());
+    let summary = format!("{}, which may damage it", change.describe(snapshot));
+    let refusal = Refusal::new(&rules::DOWNGRADE, summary);
+    match snapshot.volume_series(member).last_image {
+        _ if snapshot.desired_member_count() == 1 && snapshot.servers().next().is_none() => {
+            refusal.suggest_plugin_command(&format!("repair {name}"))
+        }
+        Some(image) if snapshot.servers().next().is_none() => {
+            refusal.with_command(NextCommand::set_server_image(snapshot, member, &image))
+        }
+        _ => refusal.suggest_plugin_command(&format!("upgrade {name} --undo")),
+    }
+}
+
+impl Impact<'_> {
+    fn series_changes(&self) -> Vec<SeriesChange> {
+        // The description of such a remedy names both images.
+        let changes_template = self.actions().any(|action| {
+            matches!(action, Action::Maintain { work, .. }
+                if matches!(**work, Maintenance::Apply(Remedy::Edit(_) | Remedy::RollBack { .. })))
+        });
+        if changes_template {
+            return Vec::new();
+        }
+
+        let snapshot = self.snapshot;
+        let mut starts = BTreeSet::new();
+        let mut pods = Vec::from_iter(self.restarted());
+        for effect in &self.effects {
+            match *effect {
+                Effect::Opens(member) => {
+                    starts.insert((member, snapshot.revision_of(member).image));
+                }
+                Effect::Starts(member) => pods.push(member),
+                _ => {}
+            }
+        }
+        let with_image = |member| Some((member, self.image_of_next_pod(member)?));
+        starts.extend(pods.into_iter().filter_map(with_image));
+        (starts.into_iter())
+            .filter_map(|(member, image)| SeriesChange::find(snapshot, member, &image))
+            .filter(|change| !(change.is_downgrade && self.discards_data_of(change.member)))
+            .collect()
+    }
+
+    /// The image of the member's next pod, after the steps that keep or continue a held rollout.
+    fn image_of_next_pod(&self, member: Ordinal) -> Option<String> {
+        let set = self.snapshot.workload_of(member);
+        let Some(rollout) = self.snapshot.held_rollout(set) else {
+            return self.snapshot.image_of_next_pod(member);
+        };
+        let partitions = self.actions().filter_map(Action::old_and_new_rollout);
+        let mut continuations = partitions.filter(|(from, to)| to.partition < from.partition);
+        if !rollout.holds_back(member)
+            || continuations.any(|(_, to)| to.partition == 0 || member >= set.ordinal_range().nth(to.partition))
+        {
+            Some(rollout.new.image)
+        } else if set.replicas == 0 || rollout.is_old_revision_current(set) {
+            Some(rollout.old.image)
+        } else {
+            self.snapshot.image_of_next_pod(member)
+        }
+    }
+
+    fn discards_data_of(&self, member: Ordinal) -> bool {
+        self.actions().any(|action| match action {
+            Action::InvalidateGaleraPosition { ordinal, .. }
+            | Action::ReplaceDataWithCopy { ordinal, .. }
+            | Action::EraseData { ordinal, .. } => *ordinal == member,
+            Action::DeletePvc { name, .. } => {
+                (self.snapshot.claim_names(member)).any(|claim| claim == *name)
+            }
+            Action::PhysicalRestoreStep { .. } => true,
+            _ => false,
+        })
+    }
+}
