@@ -119,17 +119,9 @@ impl Player<'_> {
             Some(Background::Stalled) => "--allow-lts-skip",
             _ => "",
         };
-        let is_mixed = |player: &Self| {
-            let members = player.member_series();
-            members.iter().any(|member| !member.runs_new_series)
-        };
-
-        let was_mixed = is_mixed(self);
-        let mut result = self.run_upgrade(installation.upgraded_set(), flags)?;
-        if installation.has_two_sets() && is_mixed(self) {
-            let flags = format!("--image {}", installation.new_image());
-            result = self.run_upgrade(installation.cluster_name(), &flags)?;
-        }
+        let members = self.member_series();
+        let was_mixed = members.iter().any(|member| !member.runs_new_series);
+        let result = self.run_upgrade(installation.upgraded_set(), flags)?;
         if was_mixed || !result.is_refusal() {
             self.require_success(&result);
         }
