@@ -13,6 +13,7 @@ use crate::support::server::{FakeApiServer, FakeResponse, Request};
 use crate::support::time::{HANG_TIMEOUT, wait_until, with_sufficient_timeout};
 use crate::support::world::{ClusterEngine, SharedWorld, SimCluster, World};
 
+mod canary;
 mod cuts;
 mod failover;
 mod gitops;

@@ -199,9 +199,8 @@ impl NextCommand {
     #[must_use]
     pub fn set_server_image(snapshot: &Snapshot, member: Ordinal, image: &str) -> Self {
         match snapshot.mariadb_object() {
-            Some(object) => {
-                SpecChange::Merge(json!({"image": image})).of_mariadb(object.api_group, &object.name)
-            }
+            Some(object) => SpecChange::Merge(json!({"image": image}))
+                .of_mariadb(object.api_group, &object.name),
             None => Self::set_image(snapshot.workload_of(member), image),
         }
     }

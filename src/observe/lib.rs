@@ -331,7 +331,11 @@ async fn observe_target(
         observe_members(api, &snapshot, observe_options, None),
         join(
             extras::read_nodes(api, nodes, limit),
-            Box::pin(read_revisions_in_use(api, snapshot.target_workload(), limit)),
+            Box::pin(read_revisions_in_use(
+                api,
+                snapshot.target_workload(),
+                limit,
+            )),
         ),
         Box::pin(manager::observe_manager(
             api,

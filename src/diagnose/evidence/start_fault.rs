@@ -3,9 +3,7 @@
 use model::cluster::member_lookup::{member_datadir_state, member_pod, responding_server};
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
-use model::kubernetes::{
-    Container, ContainerState, Event, Pod, Probe, ProbeHandler,
-};
+use model::kubernetes::{Container, ContainerState, Event, Pod, Probe, ProbeHandler};
 use model::names::Ordinal;
 use model::passwords::denied_login::DeniedLogin;
 use model::passwords::probe_test::script_for_variables;

@@ -81,7 +81,10 @@ impl ManualChange {
                 }
                 // Without pods, a StatefulSet forgets its old revision.
                 Self::Object(_, SpecChange::Scale(0)) if self.ends_pod(snapshot, member) => {
-                    snapshot.held_rollout(snapshot.workload_of(member))?.new.image
+                    snapshot
+                        .held_rollout(snapshot.workload_of(member))?
+                        .new
+                        .image
                 }
                 _ => return None,
             };

@@ -88,10 +88,11 @@ impl StepExecutor<'_> {
                 {
                     self.delete_pods_without_open_databases(snapshot).await;
                 }
-                Box::pin(self.set_ordinal_range(snapshot, *to, dry_run)).await?;
+                self.set_ordinal_range(snapshot, *to, dry_run).await?;
             }
             Action::RestoreCurrentRevision { revision } => {
-                self.restore_current_revision(set, revision, dry_run).await?;
+                self.restore_current_revision(set, revision, dry_run)
+                    .await?;
             }
             Action::SetPvcRetentionWhenScaled { deletes_pvcs } => {
                 self.set_scale_down_pvc_policy(set, *deletes_pvcs, dry_run)
@@ -374,6 +375,17 @@ impl StepExecutor<'_> {
                 ))
                 .await?;
             }
+            Action::SetDesync {
+                ordinal,
+                is_desynced,
+            } if !dry_run => {
+                let pod = PodRef::for_member(snapshot, *ordinal);
+                let sql = [format!(
+                    "SET GLOBAL wsrep_desync = {}",
+                    u8::from(*is_desynced)
+                )];
+                Box::pin(server::execute_idempotent(self.api, &pod, &sql)).await?;
+            }
             Action::DrainConnections {
                 ordinal,
                 timeout_seconds,
@@ -540,7 +552,8 @@ impl StepExecutor<'_> {
                     host_name_ordinal: host_name_ordinal.unwrap_or(*ordinal),
                     should_keep_clients_away: *blocks_service_traffic,
                 };
-                self.create_bootstrap_pod(snapshot, request, dry_run).await?;
+                self.create_bootstrap_pod(snapshot, request, dry_run)
+                    .await?;
             }
             Action::ChangeBootstrapHostName { ordinal, .. } if !dry_run => {
                 match self.stop_bootstrap_node(snapshot, *ordinal).await {
@@ -572,6 +585,7 @@ impl StepExecutor<'_> {
             | Action::ProvideReplicationAccount { .. }
             | Action::SetSemiSyncTimeout { .. }
             | Action::SetQuorumWeight { .. }
+            | Action::SetDesync { .. }
             | Action::DrainConnections { .. }
             | Action::SetReadOnly { .. }
             | Action::DumpDatabases { .. }

@@ -188,7 +188,10 @@ impl StepExecutor<'_> {
         dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let set = snapshot.workload_of(ordinal);
-        let (template, revision) = (self.template_of(snapshot, ordinal), snapshot.revision_of(ordinal));
+        let (template, revision) = (
+            self.template_of(snapshot, ordinal),
+            snapshot.revision_of(ordinal),
+        );
         let pod = build_member_pod(set, &template, &revision.name, ordinal);
         match create_object(self.api, ResourceKind::Pods, &set.namespace, &pod, dry_run).await {
             // A dry run reports this after admission.

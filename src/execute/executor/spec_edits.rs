@@ -12,8 +12,8 @@ use model::operator::OperatorControls;
 
 use crate::executor::spec::{self, SpecEditResult};
 
-use super::revisions::keep_revisions_in_range;
 use super::StepExecutor;
+use super::revisions::keep_revisions_in_range;
 
 impl StepExecutor<'_> {
     pub(super) async fn set_ordinal_range(
@@ -24,9 +24,6 @@ impl StepExecutor<'_> {
     ) -> Result<(), ChangeFailure> {
         let set = snapshot.workload_of(to.first);
         let rollout = snapshot.held_rollout(set);
-        if let Some(rollout) = rollout.as_ref().filter(|_| !dry_run) {
-            self.create_placeholder_if_needed(snapshot, rollout, to).await?;
-        }
         let change = |spec: &mut Value| {
             if let Some(rollout) = &rollout {
                 keep_revisions_in_range(spec, set, rollout, to)?;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use api::writes::ChangeFailure;
-use diagnose::helper::HelperBuilder;
 use diagnose::galera::stop_record::{BootstrapNode, StoppedGrastate};
+use diagnose::helper::HelperBuilder;
 use diagnose::helper::{GrastateChange, Helper, HelperKind, HelperLogError, PodTemplateError};
 use diagnose::helper::{confirm_file_removed, confirm_grastate_written, confirm_gvwstate_written};
 use model::cluster::snapshot::Snapshot;
@@ -97,7 +97,12 @@ impl StepExecutor<'_> {
         let set = snapshot.target_workload();
         let helper = |(ordinal, datadir): (&Ordinal, &String)| {
             let pod_template = &self.template_of(snapshot, *ordinal);
-            HelperBuilder { set, pod_template }.volume_helper(*ordinal, HelperKind::RecoverPosition, None, Some(datadir))
+            HelperBuilder { set, pod_template }.volume_helper(
+                *ordinal,
+                HelperKind::RecoverPosition,
+                None,
+                Some(datadir),
+            )
         };
         let helpers = datadirs
             .iter()

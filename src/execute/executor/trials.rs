@@ -2,8 +2,8 @@
 
 use api::permission::MayBeForbidden;
 use api::writes::ChangeFailure;
-use diagnose::helper::HelperBuilder;
 use diagnose::helper::BootstrapTestResult;
+use diagnose::helper::HelperBuilder;
 use model::cluster::snapshot::Snapshot;
 use model::kubernetes::{NodeReady, Pod, Workload};
 use model::names::Ordinal;

@@ -288,7 +288,9 @@ impl<'a> HelperRunner<'a> {
                 Err(ChangeFailure::OutcomeUnknown(error.to_string()))
             }
             Err(HelperPodError::CannotStart { reason, .. })
-                if IMAGE_WAIT_REASONS.iter().any(|known| reason.starts_with(known)) =>
+                if IMAGE_WAIT_REASONS
+                    .iter()
+                    .any(|known| reason.starts_with(known)) =>
             {
                 Ok(ImageTestResult::NotPulled(reason))
             }

@@ -10,8 +10,8 @@ use diagnose::manager::mariadb_object;
 use model::cluster::settings::ConfigSources;
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
-use observe::objects::revisions::read_revisions;
 use observe::config::read_sources_of;
+use observe::objects::revisions::read_revisions;
 use plan::decision::maintenance::{EditedObject, ObjectEdit};
 use plan::repair::sources::PodSources;
 

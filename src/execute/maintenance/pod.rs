@@ -71,7 +71,9 @@ impl HeldMember<'_> {
     pub(super) fn helper(&self, purpose: MaintenancePurpose<'_>) -> Result<Helper, ChangeFailure> {
         HelperBuilder {
             set: self.sources.set,
-            pod_template: &self.snapshot.template_of(self.ordinal, self.sources.template()),
+            pod_template: &self
+                .snapshot
+                .template_of(self.ordinal, self.sources.template()),
         }
         .maintenance_helper(
             self.ordinal,

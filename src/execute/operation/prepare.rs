@@ -49,8 +49,8 @@ use plan::rolling::restart::refuse_overlapping_budgets;
 use super::journal::JournalHandle;
 use super::peer_sets::{ReplaceableOperation, find_peer_operation, refuse_if_peer_is_locked};
 use super::take_snapshot_for_goal;
-use crate::executor::handover::SavedTables;
 use crate::executor::StepExecutor;
+use crate::executor::handover::SavedTables;
 use crate::galera::sst_account;
 use crate::replication::replication_source::find_failed_logins;
 

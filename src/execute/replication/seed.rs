@@ -11,7 +11,7 @@ use diagnose::helper::{
     DonorRole, HELPER_CONTAINER_NAME, Helper, ReseedTask, confirm_copy_task_finished,
 };
 use diagnose::replication::binary_log_setup::lacks_binary_log;
-use model::cluster::member_lookup::{responding_server};
+use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 use model::kubernetes::Pod;
 use model::names::Ordinal;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 
-use super::revisions::VolumeSeries;
 use super::journal_summary::{JournalSummary, RecordedPeers, RemovedReplicas};
 use super::manager::ClusterManager;
 use super::outside::MembersOutsideStatefulSet;
 use super::replication_source::ip_in_dns_name;
+use super::revisions::VolumeSeries;
 use super::server::Server;
 use super::testimony::Testimony;
 use super::workloads::Workloads;

@@ -96,12 +96,6 @@ impl Pod {
             || self.containers.iter().any(is_terminated)
     }
 
-    /// Whether the pod only occupies its name: it is held, and has never had a node.
-    #[must_use]
-    pub const fn is_placeholder(&self) -> bool {
-        self.has_replacement_blocking_finalizer && self.node.is_none()
-    }
-
     /// Whether the pod is parked: it was deleted and its server has stopped, but
     /// [`BLOCK_REPLACEMENT_FINALIZER`] keeps the StatefulSet from replacing it.
     #[must_use]

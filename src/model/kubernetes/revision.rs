@@ -91,7 +91,7 @@ impl Workload {
     }
 
     /// The revisions whose templates were read, the newest first.
-    pub fn known_revisions(&self) -> impl Iterator<Item = Revision> {
+    pub(crate) fn known_revisions(&self) -> impl Iterator<Item = Revision> {
         self.revision_templates
             .iter()
             .filter_map(|(name, template)| {

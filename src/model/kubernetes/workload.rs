@@ -8,8 +8,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::revision::HeldRollout;
 use super::ordinal_range::OrdinalRange;
+use super::revision::HeldRollout;
 use super::{Claim, PodLayout};
 use crate::names::{Ordinal, Target, deployment_of_pod};
 use crate::operator::OperatorApiGroup;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use diagnose::helper::bootstrap_pod::bootstrap_pod_name;
 use api::Api;
 use api::objects::get_pod;
+use diagnose::helper::bootstrap_pod::bootstrap_pod_name;
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};
 use model::failure::Failure;
@@ -45,8 +45,7 @@ pub async fn add_bootstrap_node(
     if snapshot
         .members
         .get(&ordinal)
-        .and_then(|member| member.pod.as_ref())
-        .is_some_and(|pod| !pod.is_placeholder())
+        .is_some_and(|member| member.pod.is_some())
     {
         return Ok(());
     }

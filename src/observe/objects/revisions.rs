@@ -14,7 +14,10 @@ use model::kubernetes::Workload;
 ///
 /// # Errors
 /// They cannot be listed.
-pub async fn read_revisions(api: &Api, set: &Workload) -> Result<Vec<(String, Value)>, ChangeFailure> {
+pub async fn read_revisions(
+    api: &Api,
+    set: &Workload,
+) -> Result<Vec<(String, Value)>, ChangeFailure> {
     let kind = if set.is_stateful_set() {
         ResourceKind::ControllerRevisions
     } else {
@@ -23,12 +26,18 @@ pub async fn read_revisions(api: &Api, set: &Workload) -> Result<Vec<(String, Va
     let mut revisions =
         read_labelled_objects(api, kind, &set.namespace, &set.label_selector()).await?;
     revisions.retain(|revision| {
-        items(&revision["metadata"]["ownerReferences"]).iter().any(|owner| owner["uid"] == *set.uid)
+        items(&revision["metadata"]["ownerReferences"])
+            .iter()
+            .any(|owner| owner["uid"] == *set.uid)
     });
     revisions.sort_by_key(|revision| {
         let annotation =
             revision["metadata"]["annotations"]["deployment.kubernetes.io/revision"].as_str();
-        Reverse(revision["revision"].as_u64().or_else(|| annotation?.parse().ok()))
+        Reverse(
+            revision["revision"]
+                .as_u64()
+                .or_else(|| annotation?.parse().ok()),
+        )
     });
     let with_template = |revision: &Value| {
         let mut template = revision.get("data").unwrap_or(revision)["spec"]["template"].clone();

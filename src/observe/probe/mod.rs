@@ -15,7 +15,6 @@ use jiff::Timestamp;
 
 use api::exec::script;
 use api::sql;
-use model::version::Version;
 use model::cluster::server::Server;
 use model::cluster::sessions::{ServerSessions, SessionScope};
 use model::fact::{Fact, SqlObstacle, Why};
@@ -26,6 +25,7 @@ use model::galera::state_file_error::StateFileError;
 use model::kubernetes::PodLayout;
 use model::replication::gtid::GtidState;
 use model::usage::ContainerUsage;
+use model::version::Version;
 use model::version::unsupported::UnsupportedServer;
 use model::volumes::disk::{
     DataDirState, DiskSpace, ServerProcess, SstProcess, StateFile, TransferSide,

@@ -356,3 +356,19 @@ fn only_a_confined_container_has_an_selinux_level() {
         assert_eq!(level(label), None);
     }
 }
+
+#[test]
+fn system_tables_are_as_old_as_their_oldest_definition() {
+    let (of_10_11_19, of_11_8_10) = (" 255 138   1   0", " 218 176   1   0");
+    for (lines, expected) in [
+        (&[of_11_8_10, "mariadb-version=110810"][..], Some("11.8.10")),
+        // After CHECK TABLE.
+        (&[of_11_8_10, "mariadb-version=101119"], Some("10.11.19")),
+        (&[of_10_11_19, "mariadb-version=100339"], Some("10.11.19")),
+        (&[" 0 0 0 0"], None),
+    ] {
+        let lines: Vec<String> = lines.iter().map(|line| (*line).to_owned()).collect();
+        let version = parse_definitions_version(&lines).map(|version| version.to_string());
+        assert_eq!(version.as_deref(), expected, "{lines:?}");
+    }
+}

@@ -50,7 +50,9 @@ impl Outlook<'_> {
             primary.is_none_or(|primary| primary == *member)
                 && responding_server(snapshot, *member).is_none_or(|server| !server.read_only)
         };
-        let promotes = self.actions().any(|action| action.promoted_member().is_some());
+        let promotes = self
+            .actions()
+            .any(|action| action.promoted_member().is_some());
         let allows_writes = self.actions().any(|action| {
             matches!(
                 action,
@@ -78,7 +80,9 @@ impl Outlook<'_> {
             "They cannot write for a moment, while the primary changes.".to_owned()
         } else if has(|effect| matches!(effect, Effect::BlocksWrites(_))) {
             "They can only read until the end.".to_owned()
-        } else if let Some(pause) = primary.and_then(|primary| self.describe_semi_sync_wait(primary, &stopped)) {
+        } else if let Some(pause) =
+            primary.and_then(|primary| self.describe_semi_sync_wait(primary, &stopped))
+        {
             pause
         } else {
             "They keep working.".to_owned()
@@ -106,8 +110,9 @@ impl Outlook<'_> {
             return None;
         };
         (server.semi_sync.is_enabled_as_primary && stopped.contains(&only)).then(|| {
-            let limit = (server.semi_sync_timeout_ms)
-                .map_or_else(String::new, |ms| format!(" for up to {} s", ms.div_ceil(1000)));
+            let limit = (server.semi_sync_timeout_ms).map_or_else(String::new, |ms| {
+                format!(" for up to {} s", ms.div_ceil(1000))
+            });
             format!(
                 "Their commits wait{limit} while {}, the only semi-synchronous replica, is away.",
                 only.name()

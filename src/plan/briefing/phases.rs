@@ -91,9 +91,7 @@ impl Outlook<'_> {
 
         match (&step.id, &step.action) {
             (_, Action::TestImage { .. }) => plain("check the image"),
-            (StepId::PauseRollout | StepId::ContinueRollout | StepId::Desync(_), _) => {
-                Some(own_label(step))
-            }
+            (StepId::PauseRollout | StepId::ContinueRollout, _) => Some(own_label(step)),
             (_, Action::SetVariables { ordinal, .. }) => named(
                 "run SET GLOBAL on {}",
                 vec![self.snapshot.pod_name(*ordinal)],

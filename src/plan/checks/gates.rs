@@ -224,7 +224,7 @@ pub(crate) fn pod_outside_ordinal_range(snapshot: &Snapshot, range: OrdinalRange
     });
     outside
         .filter_map(|(_, member)| member.pod.as_ref())
-        .rfind(|pod| !pod.is_placeholder())
+        .next_back()
 }
 
 /// Returns a refusal if another client has changed what the operation relies on. Returns a decision

@@ -1,15 +1,15 @@
 //! Whether an operation fits this kind of cluster. What its steps would harm is for the guards.
 
-use diagnose::volumes::series::finish_or_undo_commands;
 use diagnose::advice::SpecChange;
 use diagnose::refusal::Refusal;
 use diagnose::rules::operations as rules;
 use diagnose::version::unsupported::{other_product_finding, unsupported_cluster_finding};
 use diagnose::volumes::pod_loss::ephemeral_data_refusal;
+use diagnose::volumes::series::finish_or_undo_commands;
 use model::cluster::folders::{FolderContents, StorageMedium};
 use model::cluster::snapshot::Snapshot;
-use model::kubernetes::other_controllers::{Autoscaler, OtherControllers};
 use model::kubernetes::UpdateStrategy;
+use model::kubernetes::other_controllers::{Autoscaler, OtherControllers};
 use model::names::Ordinal;
 use model::operator::ClusterMode;
 

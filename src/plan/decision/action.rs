@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 
 use diagnose::helper::GrastateChange;
 use diagnose::manager::rollout::RolloutSettings;
-use model::kubernetes::revision::Revision;
 use model::backup::BackupFileInfo;
 use model::cluster::settings::VariableValue;
 use model::kubernetes::RoleLabel;
 use model::kubernetes::ordinal_range::OrdinalRange;
+use model::kubernetes::revision::Revision;
 use model::names::{Ordinal, Target};
 use model::operator::OperatorControls;
 use model::volumes::quantity::Quantity;
@@ -393,6 +393,8 @@ pub enum Action {
     /// Sets the quorum weight (`pc.weight`) of a running Galera member.
     #[serde(rename = "setWeight")]
     SetQuorumWeight { ordinal: Ordinal, weight: u32 },
+    /// Sets `wsrep_desync` of a Galera member. While it is on, the member is not chosen as a donor.
+    SetDesync { ordinal: Ordinal, is_desynced: bool },
     /// Makes these servers read-only or writable.
     #[serde(rename = "seal")]
     SetReadOnly {

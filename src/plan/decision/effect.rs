@@ -150,6 +150,7 @@ impl Action {
             | Self::PromoteReplica { .. }
             | Self::SetSemiSyncTimeout { .. }
             | Self::SetQuorumWeight { .. }
+            | Self::SetDesync { .. }
             | Self::DumpDatabases { .. }
             | Self::LoadDump { .. }
             | Self::StagedRestoreStep { .. }

@@ -9,13 +9,13 @@ use super::action_results::ActionResults;
 use serde::{Deserialize, Serialize};
 
 use diagnose::volumes::data_location::DataLocation;
-use model::kubernetes::revision::HeldRollout;
 use model::cluster::revisions::VolumeSeries;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 use model::galera::recovered::RecoveredPosition;
 use model::kubernetes::Workload;
 use model::kubernetes::ordinal_range::OrdinalRange;
+use model::kubernetes::revision::HeldRollout;
 use model::names::Ordinal;
 use model::operator::OperatorControls;
 use model::volumes::disk::{DataDirState, StateFile};
@@ -103,6 +103,9 @@ pub struct Memo {
     /// The members whose system tables this operation has converted.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub converted_members: BTreeSet<Ordinal>,
+    /// The Galera members that this operation may have desynced.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub desynced_members: BTreeSet<Ordinal>,
 }
 
 /// Who pauses Argo CD or Flux if the operation requires it.
@@ -186,6 +189,7 @@ impl Memo {
             held_rollout: None,
             volume_series: BTreeMap::new(),
             converted_members: BTreeSet::new(),
+            desynced_members: BTreeSet::new(),
         }
     }
 

@@ -21,9 +21,9 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use diagnose::volumes::series::SeriesChange;
 use diagnose::refusal::Refusal;
 use diagnose::refusal::loss_token::DataLossToken;
+use diagnose::volumes::series::SeriesChange;
 use model::kubernetes::ordinal_range::OrdinalRange;
 
 use crate::decision::staged_restore::RestoreStep;

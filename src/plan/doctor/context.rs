@@ -57,7 +57,7 @@ impl<'a> AuditContext<'a> {
                 .is_some()
     }
 
-    pub fn backup_command(&self) -> NextCommand {
+    pub(crate) fn backup_command(&self) -> NextCommand {
         Verb::CreateBackup.command(self.cluster_name())
     }
 

@@ -11,7 +11,6 @@ use diagnose::galera::stop_record::{BootstrapNode, StoppedGrastate};
 use diagnose::helper::bootstrap_pod::bootstrap_pod_name;
 
 use super::bootstrap_sequence::{is_bootstrapped_by_entrypoint, ordinals_joining_bootstrap_pod};
-use crate::held_rollout::continue_rollout_step;
 use crate::checks::member_volume;
 use crate::decision::action::Action;
 use crate::decision::memo::Memo;
@@ -20,6 +19,7 @@ use crate::galera::hold_traffic::pause_for_data_check_step;
 use crate::galera::progress::BootstrapProgress;
 use crate::galera::recover::grastates_after_planned_changes;
 use crate::galera::single_member::{self, is_single_member};
+use crate::held_rollout::continue_rollout_step;
 
 /// All steps that bootstrap a stopped cluster and start its members. `current_range` is the
 /// StatefulSet's present range of ordinals.
@@ -41,7 +41,12 @@ pub(crate) fn bootstrap_sequence_steps(
     }
     let mut keeping_data = members_joining_by_ist(snapshot, memo, progress, bootstrap_node);
     keeping_data.insert(bootstrap_node.ordinal);
-    let mut steps = Vec::from_iter(upgrade_all_for_canary_step(snapshot, memo, bootstrap_node));
+    let mut steps = Vec::from_iter(end_held_rollout_step(
+        snapshot,
+        memo,
+        progress,
+        bootstrap_node,
+    ));
     steps.extend(progress.volume_passwords.steps(&keeping_data));
     if is_bootstrapped_by_entrypoint(progress) {
         let description = (
@@ -116,18 +121,21 @@ pub(crate) fn bootstrap_sequence_steps(
     steps
 }
 
-/// The step that gives all members the series of a canary that is the bootstrap node. An older
-/// series could need an SST from it, or lack the protocol of the cluster that it forms.
-fn upgrade_all_for_canary_step(
+/// The step that gives all members the new revision, if the cluster would have only canaries for a
+/// time. An older version could then need an SST from them, or lack the protocol that they agree on.
+/// And a StatefulSet that runs only canaries takes its rollout for complete.
+fn end_held_rollout_step(
     snapshot: &Snapshot,
     memo: &Memo,
+    progress: &BootstrapProgress,
     bootstrap_node: BootstrapNode,
 ) -> Option<Step> {
     let rollout = snapshot.held_rollout(snapshot.target_workload())?;
-    let series = snapshot.series_of_image(&rollout.old.image);
-    let is_same_series = rollout.old.image == rollout.new.image
-        || (series.is_some() && series == snapshot.series_of_image(&rollout.new.image));
-    if rollout.holds_back(bootstrap_node.ordinal) || is_same_series {
+    let borrowed_host = progress.recovery.borrowed_host_name_ordinal;
+    let joiners = ordinals_joining_bootstrap_pod(memo, bootstrap_node, borrowed_host);
+    let can_keep = rollout.holds_back(joiners.first)
+        && (rollout.holds_back(bootstrap_node.ordinal) || rollout.old.image == rollout.new.image);
+    if can_keep {
         return None;
     }
     let range = memo.original_ordinal_range;

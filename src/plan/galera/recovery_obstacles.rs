@@ -46,7 +46,9 @@ fn refuse_image_older_than_data(
 ) -> Option<Refusal> {
     let set = snapshot.target_workload();
     // The tag of a custom image may be anything.
-    let image = (snapshot.held_rollout(set)).map_or_else(|| set.template_revision(), |rollout| rollout.new).image;
+    let image = (snapshot.held_rollout(set))
+        .map_or_else(|| set.template_revision(), |rollout| rollout.new)
+        .image;
     let template_version = version_from_image_tag(&image).filter(|version| version.major >= 10)?;
     let newer_data = files.iter().filter_map(|(ordinal, disk)| {
         Some((*ordinal, disk.tables_version()?))

@@ -15,7 +15,7 @@ pub struct Impact<'a> {
     /// In the order in which they happen.
     pub effects: Vec<Effect>,
     /// These steps, and those that the operation has begun before.
-    actions: Vec<&'a Action>,
+    pub(super) actions: Vec<&'a Action>,
 }
 
 impl<'a> Impact<'a> {
@@ -40,7 +40,8 @@ impl<'a> Impact<'a> {
 
     /// Whether the operation deletes this PVC on purpose.
     pub(super) fn deletes_pvc(&self, pvc_uid: &str) -> bool {
-        (self.actions()).any(|action| matches!(action, Action::DeletePvc { uid, .. } if uid == pvc_uid))
+        (self.actions())
+            .any(|action| matches!(action, Action::DeletePvc { uid, .. } if uid == pvc_uid))
     }
 
     pub(super) fn has(&self, effect: Effect) -> bool {

@@ -19,7 +19,7 @@ use diagnose::refusal::Refusal;
 use model::fact::Why;
 
 pub use impact::Impact;
-pub(crate) use series::{announce_series_changes, newer_donor_refusal};
+pub(crate) use series::announce_series_changes;
 pub use servers::{judge_pod_passwords, needs_pod_passwords};
 
 #[cfg_attr(
@@ -219,6 +219,16 @@ const GUARDS: &[Guard] = &[
         waivers: &[],
     },
     SERIES,
+    Guard {
+        name: "protocol",
+        promise: "The last Galera member of an older version is not restarted, because it may be unable to join again.",
+        check: Check::Plan(series::keep_last_older_member),
+        waivers: &[
+            UPGRADE_JUDGES_SERIES,
+            CLUSTER_IS_DOWN,
+            (&[Rebuild], "that member gets the version of its donor"),
+        ],
+    },
     Guard {
         name: "promotion",
         promise: "The plan says so if the new primary has a newer series than another member.",

@@ -6,17 +6,20 @@ use diagnose::finding::NextCommand;
 use diagnose::operation::goal::Goal;
 use diagnose::refusal::Refusal;
 use diagnose::rules::operations as rules;
-use diagnose::volumes::series::SeriesChange;
+use diagnose::rules::start::PROTOCOL_TOO_OLD;
+use diagnose::volumes::series::{SeriesChange, finish_or_undo_commands};
+use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 use model::names::Ordinal;
-use model::version::format_series;
+use model::version::{Version, format_series};
 
 use super::{Impact, Objection, SERIES};
 use crate::decision::action::Action;
 use crate::decision::effect::Effect;
 use crate::decision::maintenance::{Maintenance, Remedy};
 use crate::decision::{Note, Plan, StartedStep};
+use crate::held_rollout::donors::newer_donor_refusal;
 
 /// Records in the plan, and says in a note, which volumes get another series. Such a plan runs only
 /// if the user has confirmed each of them.
@@ -31,8 +34,14 @@ pub(crate) fn announce_series_changes(
     }
     plan.series_changes = Impact::of_steps(snapshot, &plan.steps, earlier).series_changes();
     let mut members_by_series: BTreeMap<_, Vec<Ordinal>> = BTreeMap::new();
-    for SeriesChange { member, from, to, .. } in &plan.series_changes {
-        members_by_series.entry((from, to)).or_default().push(*member);
+    for SeriesChange {
+        member, from, to, ..
+    } in &plan.series_changes
+    {
+        members_by_series
+            .entry((from, to))
+            .or_default()
+            .push(*member);
     }
     for ((from, to), members) in members_by_series {
         let pods = snapshot.pod_list(members);
@@ -48,11 +57,41 @@ pub(super) fn refuse_downgrade(impact: &Impact<'_>) -> Result<Option<Objection>,
         newer_donor_refusal(snapshot, donor, member, &impact.image_of_next_pod(member)?)
     });
     // A repair reads the series from the files, and starts no older server on them.
-    let is_repair = impact.actions().any(|action| matches!(action, Action::Maintain { .. }));
+    let is_repair = impact
+        .actions()
+        .any(|action| matches!(action, Action::Maintain { .. }));
     let mut changes = impact.series_changes().into_iter();
     let start = changes.find(|change| change.is_downgrade && !is_repair);
     let refusal = copy.or_else(|| Some(downgrade_refusal(snapshot, &start?)));
     Ok(refusal.map(Objection::Refusal))
+}
+
+/// Once only a newer series is left, Galera can switch to a protocol that the older one lacks, as
+/// 11.8.10 does with 10.11.19.
+pub(super) fn keep_last_older_member(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
+    let snapshot = impact.snapshot;
+    let is_last = |member: &Ordinal| {
+        let own = responding_server(snapshot, *member).filter(|server| server.galera.is_some());
+        let mut others = (snapshot.servers_by_member())
+            .filter(|(other, _)| other != member)
+            .peekable();
+        let is_newer = |other: &Version, own: &Version| {
+            other.is_of_later_series(own) || other.outdates_galera_protocol_of(own)
+        };
+        own.is_some_and(|own| {
+            others.peek().is_some()
+                && others.all(|(_, other)| is_newer(&other.version, &own.version))
+        })
+    };
+    let last = (impact.restarted()).find(|member| impact.may_serve(*member) && is_last(member));
+    Ok(last.map(|member| {
+        let summary = format!(
+            "{} is the last member of its version, and may be unable to join again after a restart",
+            snapshot.pod_name(member)
+        );
+        let ways_on = finish_or_undo_commands(snapshot, snapshot.workload_of(member));
+        Objection::Refusal(Refusal::new(&PROTOCOL_TOO_OLD, summary).with_commands(ways_on))
+    }))
 }
 
 pub(super) fn warn_of_newer_primary(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
@@ -62,7 +101,9 @@ pub(super) fn warn_of_newer_primary(impact: &Impact<'_>) -> Result<Option<Object
         snapshot.volume_series(member).proven.or_else(of_image)
     };
     let warning = (impact.actions().filter_map(Action::promoted_member)).find_map(|primary| {
-        let others = snapshot.desired_ordinals().filter(|member| *member != primary);
+        let others = snapshot
+            .desired_ordinals()
+            .filter(|member| *member != primary);
         let (new, old) = (series_of(primary)?, others.filter_map(series_of).min()?);
         (new > old).then(|| {
             let (pod, new, old) = (primary.name(), format_series(new), format_series(old));
@@ -73,25 +114,6 @@ pub(super) fn warn_of_newer_primary(impact: &Impact<'_>) -> Result<Option<Object
         })
     });
     Ok(warning.map(Objection::Warning))
-}
-
-/// The refusal to give `member`, which starts with `image`, the data of a newer series.
-pub(crate) fn newer_donor_refusal(
-    snapshot: &Snapshot,
-    donor: Ordinal,
-    member: Ordinal,
-    image: &str,
-) -> Option<Refusal> {
-    let (copied, own) = (snapshot.volume_series(donor).proven?, snapshot.series_of_image(image)?);
-    let newer_image = &snapshot.server_container_of(donor)?.image;
-    (copied > own).then(|| {
-        let (pod, copied, own) = (member.name(), format_series(copied), format_series(own));
-        let summary = format!("{pod} would start with {own} on a copy of data of {copied}");
-        Refusal::new(&rules::DOWNGRADE, summary)
-            .with_evidence([format!("{pod} needs {copied} first, which cannot be undone")])
-            .with_command(NextCommand::set_server_image(snapshot, member, newer_image))
-            .suggest_plugin_command(&format!("rebuild {pod}"))
-    })
 }
 
 fn downgrade_refusal(snapshot: &Snapshot, change: &SeriesChange) -> Refusal {
@@ -149,7 +171,8 @@ impl Impact<'_> {
         let partitions = self.actions().filter_map(Action::old_and_new_rollout);
         let mut continuations = partitions.filter(|(from, to)| to.partition < from.partition);
         if !rollout.holds_back(member)
-            || continuations.any(|(_, to)| to.partition == 0 || member >= set.ordinal_range().nth(to.partition))
+            || continuations
+                .any(|(_, to)| to.partition == 0 || member >= set.ordinal_range().nth(to.partition))
         {
             Some(rollout.new.image)
         } else if set.replicas == 0 || rollout.is_old_revision_current(set) {

@@ -3,15 +3,16 @@
 
 use std::collections::BTreeMap;
 
-use model::version::Version;
-use model::names::Ordinal;
 use model::cluster::galera::GaleraComponents;
 use model::cluster::snapshot::Snapshot;
+use model::names::Ordinal;
+use model::version::Version;
 
-use diagnose::replication::errant::find_replication_primary;
 use diagnose::finding::NextCommand;
 use diagnose::galera::stop_record::ClusterStopRecord;
+use diagnose::manager::has_operator;
 use diagnose::refusal::Refusal;
+use diagnose::replication::errant::find_replication_primary;
 use diagnose::rules::primary::REPLICATION_BROKEN;
 
 use super::journal::Operation;
@@ -33,18 +34,18 @@ fn with_state_of_rollout(snapshot: &Snapshot, mut summary: OperationSummary) -> 
     }
 
     let set = snapshot.target_workload();
-    let is_held_back = |member| {
-        (snapshot.held_rollout(set)).is_some_and(|rollout| rollout.holds_back(member))
-    };
+    let is_held_back =
+        |member| (snapshot.held_rollout(set)).is_some_and(|rollout| rollout.holds_back(member));
     let (name, image) = (&set.name, &set.pod_layout.image);
     if !is_held_back(set.first_ordinal()) {
-        if set.has_partition() || snapshot.operator().is_some() {
+        if set.has_partition() || has_operator(snapshot) {
             summary.message += " `upgrade` restores the settings of the rollout.";
             summary = summary.suggest_plugin_command(&format!("upgrade {name} --image {image}"));
         }
     } else if find_replication_primary(snapshot).is_some_and(|primary| !is_held_back(primary)) {
-        summary.message += " The primary is the canary: when all members run, finish the upgrade.";
-        summary = summary.suggest_plugin_command(&format!("upgrade {name}"));
+        summary.message += &format!(
+            " The primary is the canary: when all members run, finish with `kubectl mariadb upgrade {name}`."
+        );
     }
     summary
 }

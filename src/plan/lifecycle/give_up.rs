@@ -510,11 +510,6 @@ impl ManualCommandList<'_> {
             && !operation.is_some_and(|operation| operation.goal == Goal::Scale)
         {
             self.push_ordinal_range_patch(original_range);
-            // Outside of the range, the member below may have a placeholder pod.
-            if is_held && current_range.start() >= set.first_released_ordinal() {
-                let member = set.ordinal(current_range.start().saturating_sub(1));
-                self.commands.push(release_command(snapshot, member));
-            }
         }
     }
 
@@ -572,7 +567,8 @@ impl ManualCommandList<'_> {
 
         if let Task::UndoUpgrade(undo) = &operation.task {
             self.commands.extend(undo.manual_commands(snapshot));
-        } else if let Some(upgrade) = first_change_of_upgrade(operation).and(operation.as_upgrade()) {
+        } else if let Some(upgrade) = first_change_of_upgrade(operation).and(operation.as_upgrade())
+        {
             self.push_plugin_command(&["upgrade", name, "--image", &upgrade.to.image]);
         }
 
@@ -580,12 +576,16 @@ impl ManualCommandList<'_> {
             self.commands
                 .extend(commands_to_move_services_back(snapshot, progress));
         }
+        for member in &operation.memo.desynced_members {
+            let resync = "SET GLOBAL wsrep_desync = OFF";
+            self.commands
+                .push(NextCommand::sql_write(name, &member.name(), resync));
+        }
         for hold in operation.task.server_holds() {
             self.commands.extend(hold.manual_release(snapshot));
         }
         match &operation.task {
             Task::Rebuild(rebuild) => {
-                self.commands.extend(rebuild.newer_donors.resync_commands(name));
                 self.push_plugin_command(&["rebuild", &snapshot.pod_name(rebuild.ordinal)]);
             }
             Task::Configure(change) => self.commands.extend(change.manual_commands(snapshot)),

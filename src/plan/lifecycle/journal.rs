@@ -24,6 +24,7 @@ use crate::decision::action_results::ActionResults;
 use crate::decision::memo::{Memo, VolumeReadResults};
 use crate::decision::{Plan, StartedStep, Step, StepId};
 use crate::galera::recover::RecoverProcedure;
+use crate::held_rollout::donors::resync_step;
 use crate::operator::failover::operator_remark;
 use crate::procedure::Procedure;
 use crate::rolling::termination;
@@ -181,6 +182,7 @@ impl Operation {
     pub fn revert_after_timeout(&self, snapshot: &Snapshot) -> Option<Step> {
         self.task
             .revert_after_timeout(snapshot, &self.memo, &self.started_steps)
+            .or_else(|| Some(resync_step(*self.memo.desynced_members.first()?).into_undo_step()))
     }
 
     /// Whether the operation is a switchover or a failover, or is in the middle of one.
@@ -345,6 +347,10 @@ impl Operation {
         }
         if let Some((from, to)) = step.action.old_and_new_operator_settings() {
             self.memo.expected_operator_settings = vec![from.clone(), to.clone()];
+        }
+
+        if let StepId::Desync(member) = step.id {
+            self.memo.desynced_members.insert(member);
         }
 
         self.task.record_step_start(step, at);
@@ -765,6 +771,12 @@ impl Operation {
                 if let Some(rollout) = &mut self.memo.held_rollout =>
             {
                 rollout.first_new = self.memo.original_ordinal_range.start() + to.partition;
+            }
+            Action::SetDesync {
+                ordinal,
+                is_desynced: false,
+            } => {
+                self.memo.desynced_members.remove(ordinal);
             }
             Action::UpgradeSystemTables { ordinal } if self.goal != Goal::Upgrade => {
                 self.memo.converted_members.insert(*ordinal);

@@ -14,16 +14,17 @@ use diagnose::operation::goal::Goal;
 use super::abort::{drop_unavailable_commands, plan_operation_abort};
 use super::journal::Operation;
 use super::task::Task;
-use crate::upgrade::planner::upgrade_system_tables_step;
-use crate::held_rollout::{keep_revisions, members_to_convert};
 use crate::checks::gates::is_member_joining;
 use crate::decide_operation;
 use crate::decision::action::{Action, PrimaryMove, RequiredSnapshots};
 use crate::decision::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
 use crate::decision::{Decision, Plan, Step};
 use crate::guards::{Impact, Objection, Scope, announce_series_changes, find_objections};
+use crate::held_rollout::donors::steer_donors_step;
+use crate::held_rollout::{keep_revisions, members_to_convert};
 use crate::lifecycle::pod_admission::find_creation_failure;
 use crate::replication::primary_move::WRITE_OUTAGE_TIMEOUT;
+use crate::upgrade::planner::upgrade_system_tables_step;
 
 /// How many times reading a data directory is tried before the election treats it as unreadable.
 /// Each attempt may take a minute.
@@ -102,6 +103,17 @@ impl Operation {
     /// # Errors
     /// Required information about the cluster could not be read.
     pub fn decide_next(&self, snapshot: &Snapshot) -> Result<Decision, Why> {
+        let decision = self.decide_remaining_steps(snapshot)?;
+        Ok(
+            match steer_donors_step(self.goal, snapshot, &self.memo, &decision) {
+                Some(step) => Decision::take(vec![step]),
+                None => decision,
+            },
+        )
+    }
+
+    /// The same without the steps that only steer Galera's choice of a donor.
+    pub(super) fn decide_remaining_steps(&self, snapshot: &Snapshot) -> Result<Decision, Why> {
         let refusal = if self.started_steps.is_empty() {
             self.other_volume_refusal_before_first_step(snapshot)?
         } else {
@@ -178,7 +190,9 @@ impl Operation {
                 Decision::Refuse(refusal) => {
                     Decision::Refuse(drop_unavailable_commands(snapshot, self, refusal))
                 }
-                Decision::Done => Decision::Done.with_steps_appended(self.conversion_steps(snapshot)),
+                Decision::Done => {
+                    Decision::Done.with_steps_appended(self.conversion_steps(snapshot))
+                }
                 decision => decision,
             },
         )

@@ -23,13 +23,11 @@ pub fn build_next_pod(
 ) -> Option<Value> {
     let (set, present) = (snapshot.workload_of(member), member_pod(snapshot, member)?);
     let (mut pod, kind, owner) = match set.kind {
-        WorkloadKind::StatefulSet => {
-            (
-                build_member_pod(set, template, &set.update_revision, member),
-                "StatefulSet",
-                set.object_name.clone(),
-            )
-        }
+        WorkloadKind::StatefulSet => (
+            build_member_pod(set, template, &set.update_revision, member),
+            "StatefulSet",
+            set.object_name.clone(),
+        ),
         WorkloadKind::Deployment => {
             // The next hash is not known, and any serves a policy.
             let hash = present.name.rsplit('-').nth(1).unwrap_or("next");

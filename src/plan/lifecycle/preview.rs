@@ -16,13 +16,13 @@ use diagnose::operation::goal::{Goal, GoalEffect};
 
 use super::journal::{Journal, LockHolder, Operation};
 use super::task::Task;
-use crate::decision::action_results::ActionResults;
-use crate::guards::announce_series_changes;
 use crate::decide_operation;
 use crate::decision::action::Action;
+use crate::decision::action_results::ActionResults;
 use crate::decision::begin_decision::BeginDecision;
 use crate::decision::memo::Memo;
 use crate::decision::{Decision, Note, Plan};
+use crate::guards::announce_series_changes;
 use crate::guards::{Impact, Objection, Scope, find_objections};
 
 /// What a new operation would do, before the user is asked and anything is changed.
@@ -167,7 +167,11 @@ impl PreparedOperation {
     }
 
     /// Plans again with the result of [`Self::image_test`], and returns the refusal that follows.
-    pub fn record_image_test(&mut self, action: &Action, results: &ActionResults) -> Option<Refusal> {
+    pub fn record_image_test(
+        &mut self,
+        action: &Action,
+        results: &ActionResults,
+    ) -> Option<Refusal> {
         let decide = |task: &Task| decide_operation(self.goal, task, &self.snapshot, &self.memo);
         let Ok(Decision::Proceed(before)) = decide(&self.task) else {
             return None;

@@ -87,7 +87,7 @@ impl Operation {
             self.adopt_external_changes(snapshot);
         }
 
-        match self.decide_next(snapshot)? {
+        match self.decide_remaining_steps(snapshot)? {
             // The loop runs once more, so that the refusal ends the operation.
             Decision::Refuse(_) if self.cleanup_steps_after_refusal(snapshot).is_some() => {
                 Ok(Plan {

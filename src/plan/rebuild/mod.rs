@@ -8,7 +8,6 @@
 //! old data, and the mark stays.
 
 mod donor;
-mod donor_series;
 mod loss;
 pub(crate) mod replica;
 pub(crate) mod replica_checks;
@@ -20,7 +19,6 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -41,8 +39,6 @@ use model::volumes::disk::{DataDirState, StateFile, TransferSide};
 
 use diagnose::galera::stop_record::ClusterStopRecord;
 
-use crate::held_rollout::continue_rollout_step;
-use crate::decision::StartedStep;
 use crate::can_stop::ToleratedLoad;
 use crate::checks::gates::{check_external_changes, why_pod_would_not_be_recreated};
 use crate::checks::member_volume;
@@ -53,9 +49,9 @@ use crate::decision::begin_decision::BeginDecision;
 use crate::decision::memo::Memo;
 use crate::decision::waiting::{CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, wait_decision};
 use crate::decision::{Decision, Note, Plan, Step};
+use crate::held_rollout::continue_rollout_step;
+use crate::held_rollout::donors::{donors_of_newer_series, newer_donor_refusal};
 use crate::procedure::{OperationSummary, PreflightQuery, Procedure};
-
-use donor_series::NewerDonors;
 
 pub use donor::{donors_using_sst_account, sst_login_refusal};
 
@@ -90,8 +86,9 @@ pub struct GaleraRebuild {
     #[serde(default)]
     #[serde(rename = "accepted")]
     pub accepted_loss: Option<DataLossToken>,
-    #[serde(default, skip_serializing_if = "NewerDonors::is_empty")]
-    pub newer_donors: NewerDonors,
+    /// Whether all donors have a newer series, so that the member has to get their revision.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_new_revision: bool,
 }
 
 /// What the user requests with `rebuild`.
@@ -177,12 +174,25 @@ pub(crate) fn begin_galera_rebuild(
         return Ok(BeginDecision::Refuse(refusal));
     }
 
-    let newer_donors = match NewerDonors::find(snapshot, ordinal, &source) {
-        Ok(donors) => donors,
-        Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
-    };
+    let newer_donors = donors_of_newer_series(snapshot, ordinal);
+    let needs_new_revision = source.possible_donors.is_subset(&newer_donors);
+    let start = snapshot.workload_of(ordinal).start_ordinal;
+    if needs_new_revision
+        && continue_rollout_step(snapshot, ordinal, start).is_none()
+        && let Some(refusal) = newer_donors.first().and_then(|donor| {
+            newer_donor_refusal(
+                snapshot,
+                *donor,
+                ordinal,
+                &snapshot.revision_of(ordinal).image,
+            )
+        })
+    {
+        return Ok(BeginDecision::Refuse(refusal));
+    }
+
     let rebuild = GaleraRebuild {
-        newer_donors,
+        needs_new_revision,
         ordinal,
         state_uuid: source.component.state_uuid,
         other_members: source.members_except(ordinal),
@@ -220,16 +230,7 @@ impl Procedure for GaleraRebuild {
         vec![PreflightQuery::DonorLogins(self.ordinal)]
     }
 
-    fn revert_after_timeout(&self, _: &Snapshot, _: &Memo, _: &[StartedStep]) -> Option<Step> {
-        self.newer_donors.resync_steps().next().map(Step::into_undo_step)
-    }
-
-    fn record_step_start(&mut self, step: &Step, _: Timestamp) {
-        self.newer_donors.record_step_start(step);
-    }
-
     fn record_result(&mut self, action: &Action, _results: &ActionResults, _aborting: bool) {
-        self.newer_donors.record_result(action);
         if let Action::InvalidateGaleraPosition { pod_uid, .. } = action {
             (self.is_galera_position_removed, self.old_pod_uid) = (true, pod_uid.clone());
         }
@@ -253,11 +254,6 @@ fn decide_galera_rebuild(
 
     let steps = forecast_rebuild_steps(snapshot, memo, rebuild)?;
     if steps.is_empty() {
-        let has_donor = rebuild.newer_donors.has_older_donor_begun(snapshot, rebuild.ordinal)
-            || ensure_sst_received(snapshot, rebuild).is_ok();
-        if has_donor && rebuild.newer_donors.is_any_desynced() {
-            return Ok(Decision::take(rebuild.newer_donors.resync_steps().collect()));
-        }
         return Ok(match ensure_rejoined(snapshot, rebuild) {
             Ok(()) => Decision::Done,
             Err(why) => donor::sst_login_refusal_from_logs(snapshot)
@@ -291,9 +287,14 @@ fn decide_galera_rebuild(
         }
         Err(PreconditionFailure::MissingInformation(why)) => return Err(why),
     };
-    rebuild.newer_donors.exclude_from(&mut source);
-    // The members that this operation has just desynced would count as busy donors.
-    if !rebuild.newer_donors.is_any_desynced()
+    if !rebuild.needs_new_revision {
+        let newer_donors = donors_of_newer_series(snapshot, rebuild.ordinal);
+        source
+            .possible_donors
+            .retain(|donor| !newer_donors.contains(donor));
+    }
+    // The members that this operation has desynced would count as busy donors.
+    if memo.desynced_members.is_empty()
         && let Some(refusal) =
             donor::member_stop_refusal(snapshot, &source, rebuild.ordinal, ToleratedLoad::Any)?
     {
@@ -329,7 +330,6 @@ fn forecast_rebuild_steps(
 ) -> Result<Vec<Step>, Why> {
     let mut steps = Vec::new();
     let name = snapshot.pod_name(rebuild.ordinal);
-    let desync_steps = || rebuild.newer_donors.desync_steps(rebuild.ordinal);
 
     if rebuild.lost_pvc_uids_by_name.is_empty() {
         if !rebuild.is_galera_position_removed {
@@ -383,14 +383,12 @@ fn forecast_rebuild_steps(
                 datadir,
                 pod_uid: member_pod(snapshot, rebuild.ordinal).map(|pod| pod.uid.clone()),
             };
-            steps.extend(desync_steps());
             steps.push(
                 Step::new(StepId::InvalidateData(rebuild.ordinal), description, action)
                     .into_irreversible(),
             );
         }
     } else {
-        steps.extend(desync_steps());
         steps.extend(member_volume::delete_lost_claims_steps(
             snapshot,
             rebuild.ordinal,
@@ -398,7 +396,7 @@ fn forecast_rebuild_steps(
         )?);
     }
 
-    if rebuild.newer_donors.are_only_donors {
+    if rebuild.needs_new_revision {
         let start = memo.original_ordinal_range.start();
         steps.extend(continue_rollout_step(snapshot, rebuild.ordinal, start));
     }

@@ -22,8 +22,6 @@ use model::fact::Why;
 use model::names::Ordinal;
 use model::replication::replica_login::NEW_REPLICATION_USER;
 
-use crate::held_rollout::continue_rollout_step;
-use crate::guards::newer_donor_refusal;
 use crate::checks::expected_topology::{MAX_LAG_SECONDS, POD_STARTUP_TIMEOUT, verify_lag_within};
 use crate::checks::gates::why_pod_would_not_be_recreated;
 use crate::checks::writable_replicas::demotion_step;
@@ -33,6 +31,8 @@ use crate::decision::begin_decision::BeginDecision;
 use crate::decision::memo::Memo;
 use crate::decision::waiting::{PlanningBlocker, wait_decision};
 use crate::decision::{Decision, Note, Plan, StartedStep, Step, StepId};
+use crate::held_rollout::continue_rollout_step;
+use crate::held_rollout::donors::newer_donor_refusal;
 use crate::hold::{hold_step, is_held, is_hold_requested, release_step};
 use crate::procedure::{OperationSummary, Procedure};
 use crate::rebuild::replica_checks::{

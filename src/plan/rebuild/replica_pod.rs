@@ -54,7 +54,12 @@ pub(crate) fn decide_about_missing_pod(snapshot: &Snapshot, ordinal: Ordinal) ->
 
 /// The pod as the StatefulSet controller builds it, but without an owner: the controller adopts it.
 #[must_use]
-pub fn build_member_pod(set: &Workload, template: &Value, revision: &str, ordinal: Ordinal) -> Value {
+pub fn build_member_pod(
+    set: &Workload,
+    template: &Value,
+    revision: &str,
+    ordinal: Ordinal,
+) -> Value {
     let name = ordinal.name();
     let mut labels = template["metadata"]["labels"].clone();
     labels["statefulset.kubernetes.io/pod-name"] = json!(name);

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use diagnose::evidence::exit::{ServerAvailability, server_availability};
+use diagnose::manager::mariadb_object;
 use diagnose::manager::{
     is_mariadb_object_unreadable, max_scale, refuse_switchover_by_outdated_operator,
 };
@@ -482,8 +483,8 @@ fn decide_restart(
                 && responding_server(snapshot, *ordinal).is_some()
         };
         let others = || snapshot.desired_ordinals().filter(|other| other != ordinal);
-        let fails_over = (snapshot.mariadb_object())
-            .is_some_and(|object| object.spec.auto_failover != Some(false));
+        let fails_over =
+            mariadb_object(snapshot).is_some_and(|object| object.spec.auto_failover != Some(false));
         let needs_canary = fails_over && others().all(is_newer);
         let candidates = others().filter(|other| needs_canary || !is_newer(*other));
         if let Some((new_topology, step)) = topology.operator_switchover_before_stop(
@@ -516,6 +517,11 @@ fn decide_restart(
     let notes = restart
         .topology
         .operator_switchover_warning(snapshot, &pending_pods)
+        .filter(|_| {
+            steps
+                .iter()
+                .any(|step| step.action.promoted_member().is_some())
+        })
         .into_iter()
         .chain(
             restart

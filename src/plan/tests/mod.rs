@@ -151,10 +151,8 @@ fn the_matching_range_ends_at_the_highest_remaining_pod() {
     );
 }
 
-/// A StatefulSet at 0 replicas forgets its older revision, so a recovery is refused until all pods
-/// are set to get the newest one.
 #[test]
-fn a_paused_rollout_prevents_a_recovery() {
+fn an_unfinished_rollout_prevents_a_stop_but_no_recovery() {
     let mut snapshot = healthy_galera();
     snapshot.target_workload_mut().current_revision = "db-old".to_owned();
     snapshot.target_workload_mut().update_revision = "db-new".to_owned();
@@ -174,36 +172,18 @@ fn a_paused_rollout_prevents_a_recovery() {
             .err()
             .and_then(Result::ok)
     };
-    for (strategy, expected_command) in [
-        (
-            UpdateStrategy::RollingUpdate { partition: 2 },
-            "patch statefulset db --type=merge",
-        ),
-        (UpdateStrategy::OnDelete, "delete pod db-0 db-1"),
+    for strategy in [
+        UpdateStrategy::RollingUpdate { partition: 2 },
+        UpdateStrategy::RollingUpdate { partition: 0 },
+        UpdateStrategy::OnDelete,
     ] {
         snapshot.target_workload_mut().update_strategy = strategy;
-        let refusal = refusal_for(&snapshot, Goal::Recover).unwrap();
-        assert_eq!(refusal.rule.code, "MDB707");
-        let words = refusal.suggested_commands[0].words();
-        assert!(words.join(" ").starts_with(expected_command), "{words:?}");
-        assert!(
-            refusal
-                .evidence
-                .contains(&"revision of db-2: db-new".to_owned()),
-            "{refusal:?}"
+        assert_eq!(refusal_for(&snapshot, Goal::Recover), None);
+        assert_eq!(
+            refusal_for(&snapshot, Goal::Stop).unwrap().rule.code,
+            "MDB707"
         );
     }
-
-    snapshot.target_workload_mut().update_strategy = UpdateStrategy::RollingUpdate { partition: 0 };
-    assert!(
-        refusal_for(&snapshot, Goal::Recover).is_none(),
-        "the user has released the newest one to all"
-    );
-    assert_eq!(
-        refusal_for(&snapshot, Goal::Stop).map(|refusal| refusal.rule.code),
-        Some("MDB707"),
-        "it can finish by itself"
-    );
 }
 
 /// An init container may write the bootstrap switch at every start.

@@ -7,7 +7,7 @@ use model::names::in_journal_of;
 use crate::lifecycle::journal::Operation;
 use crate::lifecycle::stored_form::{from_stored_form, to_stored_form};
 
-const RELEASED_JOURNALS: [&str; 22] = [
+const RELEASED_JOURNALS: [&str; 24] = [
     include_str!("../../../tests/fixtures/journals/rebuild.json"),
     include_str!("../../../tests/fixtures/journals/restart.json"),
     include_str!("../../../tests/fixtures/journals/scale-in.json"),
@@ -30,6 +30,8 @@ const RELEASED_JOURNALS: [&str; 22] = [
     include_str!("../../../tests/fixtures/journals/368ead8d/repair.json"),
     include_str!("../../../tests/fixtures/journals/63404d80/copy-final.json"),
     include_str!("../../../tests/fixtures/journals/63404d80/pvc-move.json"),
+    include_str!("../../../tests/fixtures/journals/2c79fed5/config-set.json"),
+    include_str!("../../../tests/fixtures/journals/2c79fed5/upgrade-undo.json"),
 ];
 
 /// The first value of `old` that `new` does not have.

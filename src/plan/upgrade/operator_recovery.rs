@@ -1,6 +1,7 @@
 //! Disables the Galera recovery of mariadb-operator while a canary of another series is held. After a
 //! total outage, it would open all volumes with the new image.
 
+use diagnose::manager::mariadb_object;
 use model::cluster::snapshot::Snapshot;
 use model::operator::OperatorControls;
 
@@ -10,7 +11,7 @@ use crate::decision::{Note, Step, StepId};
 
 impl Upgrade {
     pub(super) fn disable_operator_recovery_step(&self, snapshot: &Snapshot) -> Option<Step> {
-        let object = snapshot.mariadb_object()?;
+        let object = mariadb_object(snapshot)?;
         (object.recovers_galera() && self.to.partition > 0 && self.changes_series()).then(|| {
             let description = (
                 "disable the Galera recovery of mariadb-operator",
@@ -22,7 +23,7 @@ impl Upgrade {
     }
 
     pub(super) fn enable_operator_recovery_step(&self, snapshot: &Snapshot) -> Option<Step> {
-        let object = snapshot.mariadb_object()?;
+        let object = mariadb_object(snapshot)?;
         (self.has_disabled_operator_recovery && !object.recovers_galera()).then(|| {
             let description = "enable the Galera recovery of mariadb-operator again";
             let action = set_recovery(OperatorControls::from_mariadb_object(object), true);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use diagnose::manager::mariadb_object;
 use diagnose::manager::rollout::RolloutSettings;
 use diagnose::refusal::Refusal;
 use diagnose::replication::binary_log_setup::lacks_binary_log;
@@ -94,7 +95,12 @@ impl UpgradePlanner<'_> {
             .primary()
             .filter(|_| self.is_upgrade_not_rollback);
         let Some((from, to)) = primary.and_then(|primary| {
-            pods::required_switchover_from_and_to(snapshot, primary, &self.outdated_pods, &self.target.image)
+            pods::required_switchover_from_and_to(
+                snapshot,
+                primary,
+                &self.outdated_pods,
+                &self.target.image,
+            )
         }) else {
             return self.plan_pod_replacements(steps);
         };
@@ -220,7 +226,8 @@ impl UpgradePlanner<'_> {
                 if current != closed {
                     steps.push(renew_current_revision_step(current, closed.clone()));
                 } else if steps.is_empty() {
-                    let why = "the StatefulSet has not made the revision of its pods the current one";
+                    let why =
+                        "the StatefulSet has not made the revision of its pods the current one";
                     return wait_decision(why, CONVERGENCE_TIMEOUT);
                 }
                 current = closed;
@@ -252,9 +259,12 @@ impl UpgradePlanner<'_> {
         let mut formation = upgrade.topology;
         let mut remaining = self.outdated_pods.clone();
         for ordinal in &self.outdated_pods {
-            if let Some((new_formation, step)) =
-                formation.operator_switchover_before_stop(snapshot, *ordinal, snapshot.desired_ordinals(), &remaining)
-            {
+            if let Some((new_formation, step)) = formation.operator_switchover_before_stop(
+                snapshot,
+                *ordinal,
+                snapshot.desired_ordinals(),
+                &remaining,
+            ) {
                 steps.push(step);
                 formation = new_formation;
             }
@@ -444,7 +454,7 @@ fn has_stale_current_revision(snapshot: &Snapshot) -> bool {
         has_newest_pod_template(snapshot, member)
             && member_pod(snapshot, member).is_some_and(|pod| pod.is_ready)
     };
-    snapshot.mariadb_object().is_some()
+    mariadb_object(snapshot).is_some()
         && set.current_revision != set.update_revision
         && set.desired_ordinals().all(is_current)
 }

@@ -433,6 +433,17 @@ pub(crate) fn upgrade_notes(
 
     let mut warnings = Vec::from_iter(versions::other_containers_note(snapshot, upgrade));
     warnings.extend(versions::galera_protocol_note(upgrade));
+    if crosses_series && upgrade.is_galera() && upgrade.to.partition == 1 {
+        warnings.push(format!(
+            "Once {} stops, the old series may be unable to join again: the upgrade then has to be finished.",
+            snapshot.pod_name(set.first_ordinal())
+        ));
+    } else if crosses_series && upgrade.is_galera() && upgrade.to.partition > 1 {
+        warnings.push(
+            "Restart older members only with this plugin: a canary must not be their donor. After a crash, run `status`."
+                .to_owned(),
+        );
+    }
     warnings.extend(versions::gtid_reset_note(snapshot, upgrade, outdated));
     if crosses_series && snapshot.desired_member_count() > 1 {
         warnings.push(

@@ -57,6 +57,7 @@ fn upgrade_between(before: [&str; 3], to: &str) -> Upgrade {
         original_operator_update_strategy: None,
         allows_lts_skip: false,
         is_undo: false,
+        has_disabled_operator_recovery: false,
         expected_series: None,
         pods_to_replace: BTreeSet::new(),
         original_versions,

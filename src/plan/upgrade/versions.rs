@@ -35,7 +35,10 @@ pub(crate) fn unsuitable_image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -
     }
     if let Some(ImageTestResult::NotPulled(why)) = &upgrade.image_test_result {
         let summary = format!("{image} cannot be pulled: check the spelling of its name and tag");
-        let evidence = [why.clone(), format!("current image: {}", upgrade.from.image)];
+        let evidence = [
+            why.clone(),
+            format!("current image: {}", upgrade.from.image),
+        ];
         return Some(Refusal::new(&rules::IMAGE_UNUSABLE, summary).with_evidence(evidence));
     }
     if let Some(ImageTestResult::MissingGaleraLibrary(path)) = &upgrade.image_test_result {

@@ -35,6 +35,8 @@ pub struct RolloutState {
     pub is_strategy_type_only: bool,
     /// The version of each member's system tables.
     pub(super) system_table_versions: BTreeMap<u32, String>,
+    /// The images with which servers have started in each member's pod, without repetitions.
+    pub started_images: BTreeMap<u32, Vec<String>>,
     /// How often system tables were upgraded.
     pub table_upgrade_count: u32,
 }
@@ -312,6 +314,11 @@ impl SimCluster {
     }
 
     pub(super) fn start_server(&mut self, ordinal: u32) {
+        let image = self.image_of(ordinal);
+        let started = self.rollout.started_images.entry(ordinal).or_default();
+        started.push(image);
+        started.dedup();
+
         if matches!(&self.engine, ClusterEngine::Gtid(replication) if !replication.has_server(ordinal))
         {
             return self.start_replica(ordinal);

@@ -283,11 +283,12 @@ fn decide_outcome(
     // The older series may be unable to join a canary.
     let rollout = snapshot.held_rollout(snapshot.target_workload());
     let is_canary = |member| (rollout.as_ref()).is_some_and(|rollout| !rollout.holds_back(member));
-    let Some(ordinal) = most_advanced
-        .iter()
-        .copied()
-        .min_by_key(|ordinal| (is_canary(*ordinal), tie_break_key(*ordinal, &candidates[ordinal])))
-    else {
+    let Some(ordinal) = most_advanced.iter().copied().min_by_key(|ordinal| {
+        (
+            is_canary(*ordinal),
+            tie_break_key(*ordinal, &candidates[ordinal]),
+        )
+    }) else {
         return ElectionOutcome::Refused(vec![NoElectionReason::NoCompleteDirectory]);
     };
 

@@ -1,7 +1,10 @@
 //! The findings for which `repair` is the next command.
 
 use model::cluster::member_lookup::responding_server;
+use model::cluster::snapshot::Snapshot;
+use model::names::Ordinal;
 use model::start_failure::Cure;
+use model::start_failure::LoggedFailureCause;
 
 use crate::advice::SpecChange;
 use crate::evidence::start_fault::{StartFault, has_outdated_pod};
@@ -53,6 +56,15 @@ pub(super) fn suggest_repair(
                 .any(|it| responding_server(snapshot, it).is_some());
         return is_old_pod_serving.then(|| SpecChange::UndoRollout.of(set.path()));
     }
+    if let Some(canary) = newer_galera_member(snapshot, ordinal)
+        && matches!(&fault, StartFault::Logged(failure) if failure.cause == Some(LoggedFailureCause::SstFailed))
+    {
+        let (pod, canary) = (context.pod_name(ordinal), context.pod_name(canary));
+        finding.summary = format!(
+            "the state transfer to {pod} has failed, as it can if Galera chooses the newer {canary} as its donor"
+        );
+        return Some(NextCommand::plugin(&format!("rebuild {pod}")));
+    }
     let is_outdated = has_outdated_pod(snapshot, ordinal)
         && !matches!(fault, StartFault::Hidden if context.is_galera());
     let has_new_template = set.current_revision != set.update_revision;
@@ -89,4 +101,11 @@ pub(super) fn suggest_repair(
         "repair {}",
         snapshot.target.name
     )))
+}
+
+fn newer_galera_member(snapshot: &Snapshot, member: Ordinal) -> Option<Ordinal> {
+    let own = snapshot.series_of_image(&snapshot.server_container_of(member)?.image)?;
+    let (newer, _) = (snapshot.servers_by_member())
+        .find(|(_, server)| server.galera.is_some() && server.version.series_numbers() > own)?;
+    Some(newer)
 }

@@ -13,8 +13,8 @@ use model::cluster::member_lookup::creator_of_pods;
 use model::kubernetes::{Pod, PodManagement, UpdateStrategy, Workload};
 use model::names::Ordinal;
 
-use crate::helper::bootstrap_pod::bootstrap_pod_name;
 use crate::finding::{Finding, NextCommand};
+use crate::helper::bootstrap_pod::bootstrap_pod_name;
 use crate::rules::kubernetes as rule;
 
 use crate::evidence::exit::ServerAvailability;
@@ -28,7 +28,8 @@ pub(super) fn kubernetes_findings(context: &VerdictContext) -> Vec<Finding> {
         .clone()
         .flat_map(|set| stateful_set_findings(context, set))
         .collect();
-    let has_bootstrap_pod = (context.pods()).any(|(member, pod)| pod.name == bootstrap_pod_name(member));
+    let has_bootstrap_pod =
+        (context.pods()).any(|(member, pod)| pod.name == bootstrap_pod_name(member));
     if context.snapshot.desired_member_count() == 0 && !has_bootstrap_pod {
         findings.push(operation::scaled_to_zero_finding(context));
     } else {

@@ -2,8 +2,8 @@
 
 use diagnose::helper::GrastateChange;
 use diagnose::manager::rollout::RolloutSettings;
-use model::names::Ordinal;
 use model::kubernetes::ordinal_range::OrdinalRange;
+use model::names::Ordinal;
 use model::operator::OperatorControls;
 
 use crate::decision::maintenance::Maintenance;
@@ -194,7 +194,7 @@ impl Action {
             | Self::SetReadOnly {
                 read_only: false, ..
             } => WRITE_OUTAGE_ACTION_PROPERTIES,
-            Self::RouteClients { .. } => ActionProperties {
+            Self::RouteClients { .. } | Self::SetDesync { .. } => ActionProperties {
                 required_snapshots: RequiredSnapshots::One,
                 ..WRITE_OUTAGE_ACTION_PROPERTIES
             },

@@ -48,7 +48,6 @@ use super::outside_members::ExternalMembersComparison;
 use super::progress::{BootstrapProgress, RecoveryProgress};
 use super::recovery_obstacles::refuse_unsafe_recovery;
 use super::{hold_traffic, outside_members, scaled_to_zero};
-use crate::held_rollout::release_placeholder_step;
 use crate::decision::action::Action;
 use crate::decision::action_results::ActionResults;
 use crate::decision::begin_decision::BeginDecision;
@@ -260,10 +259,6 @@ pub(crate) fn decide_recovery(
     }
     if let Some(decision) = check_changes_during_bootstrap(snapshot, memo, progress) {
         return Ok(decision);
-    }
-
-    if let Some(step) = release_placeholder_step(snapshot, memo) {
-        return Ok(Decision::take(vec![step]));
     }
 
     let current_range = snapshot.ordinal_range();

@@ -33,9 +33,11 @@ pub(crate) fn is_undo_request(request: &UpgradeRequest, snapshot: &Snapshot) -> 
         let series = |image| known_series(snapshot, request, image);
         let has_failed_server = |member: Ordinal| {
             responding_server(snapshot, member).is_none()
-                && snapshot.server_container_of(member).is_some_and(|container| {
-                    container.has_run() && series(&container.image) > series(image)
-                })
+                && snapshot
+                    .server_container_of(member)
+                    .is_some_and(|container| {
+                        container.has_run() && series(&container.image) > series(image)
+                    })
         };
         series(image).is_some()
             && previous_image(snapshot, request.last_change.as_ref()).as_deref() == Some(image)
@@ -73,10 +75,13 @@ pub(crate) fn begin_undo(
 
     let old_series = known_series(snapshot, request, &to.image);
     let may_be_newer = |member: &Ordinal| {
-        snapshot.server_container_of(*member).is_none_or(|container| {
-            let series = known_series(snapshot, request, &container.image);
-            container.image != to.image && series.zip(old_series).is_none_or(|(new, old)| new > old)
-        })
+        snapshot
+            .server_container_of(*member)
+            .is_none_or(|container| {
+                let series = known_series(snapshot, request, &container.image);
+                container.image != to.image
+                    && series.zip(old_series).is_none_or(|(new, old)| new > old)
+            })
     };
     let changes_series = outdated.iter().any(may_be_newer);
     let is_to_be_held = |member: &Ordinal| {
@@ -222,7 +227,10 @@ impl Canary {
             newer_pod_since: member_pod(snapshot, ordinal)
                 .filter(|_| may_be_newer)
                 .map(|pod| pod.created_at),
-            may_have_run: may_be_newer && snapshot.server_container_of(ordinal).is_some_and(Container::has_run),
+            may_have_run: may_be_newer
+                && snapshot
+                    .server_container_of(ordinal)
+                    .is_some_and(Container::has_run),
             has_newer_data: may_be_newer && responding_server(snapshot, ordinal).is_some(),
             quorum_weight: options.and_then(|options| options.get("pc.weight")?.parse().ok()),
             volume: None,

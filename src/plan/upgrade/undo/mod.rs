@@ -106,8 +106,11 @@ impl UndoUpgrade {
     fn has_older_copy(&self, snapshot: &Snapshot) -> bool {
         let canary = |member| self.canaries.iter().find(|canary| canary.ordinal == member);
         let is_older = |member: Ordinal| {
-            (snapshot.volume_series(member).proven.zip(self.rollout.expected_series))
-                .is_none_or(|(own, old)| own <= old)
+            (snapshot
+                .volume_series(member)
+                .proven
+                .zip(self.rollout.expected_series))
+            .is_none_or(|(own, old)| own <= old)
         };
         let mut others = (snapshot.desired_ordinals()).filter(|member| canary(*member).is_none());
         match self.rollout.topology {
@@ -199,9 +202,12 @@ impl UndoUpgrade {
                     (snapshot.desired_ordinals().filter(is_older)).partition(has_newer_data);
                 if let (Some(copy), Some(_)) = (copies.first(), originals.first()) {
                     let copy = snapshot.pod_name(*copy);
-                    return Refusal::new(&rules::DOWNGRADE, format!("{opened}, and {copy} has a copy of it"))
-                        .suggest_plugin_command(&format!("rebuild {copy}"))
-                        .suggest_plugin_command(&format!("upgrade {name} --undo"));
+                    return Refusal::new(
+                        &rules::DOWNGRADE,
+                        format!("{opened}, and {copy} has a copy of it"),
+                    )
+                    .suggest_plugin_command(&format!("rebuild {copy}"))
+                    .suggest_plugin_command(&format!("upgrade {name} --undo"));
                 }
 
                 let summary = format!("{opened}, and no server has an older copy");

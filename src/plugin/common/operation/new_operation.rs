@@ -155,7 +155,10 @@ pub async fn begin_operation(
             Err(output) => return Ok(output),
         };
 
-    if !is_dry_run && prepared.image_test().is_some() && dry_run_results.iter().flatten().all(Result::is_ok) {
+    if !is_dry_run
+        && prepared.image_test().is_some()
+        && dry_run_results.iter().flatten().all(Result::is_ok)
+    {
         let testing = async { Ok(preparation.test_image(&set_json, &mut prepared).await) };
         let testing = with_spinner(context.process.terminal, "checking the image", testing);
         let refusal = run_until_interrupted(signals, Box::pin(testing)).await;

@@ -37,7 +37,8 @@ pub fn files(stage: &TestStage) -> Result<()> {
     Ok(())
 }
 
-/// A dump of release dfa7c86, and a backup of its schedule with the binary logs beside it.
+/// A dump of release dfa7c86, and a backup of its schedule with the binary logs beside it; and a
+/// dump of release 2c79fed5.
 pub fn scheduled(stage: &TestStage) -> Result<()> {
     let fixtures = concat!(env!("CARGO_MANIFEST_DIR"), "/../fixtures/backups-dfa7c86");
     for (file, flags, expected) in [
@@ -50,7 +51,8 @@ pub fn scheduled(stage: &TestStage) -> Result<()> {
     ] {
         restore_customers(stage, &format!("{fixtures}/{file}"), flags, expected)?;
     }
-    Ok(())
+    let plain = format!("{fixtures}/../backups-2c79fed5/plain.sql.gz");
+    restore_customers(stage, &plain, &[], "Ana,Zoë")
 }
 
 /// A dump that release 368ead8d made of a Deployment.

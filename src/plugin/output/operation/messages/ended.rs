@@ -247,7 +247,8 @@ fn image_change_notes(before: &BTreeMap<String, String>, snapshot: &Snapshot) ->
         .map(|(pod, container)| {
             let server = (snapshot.ordinal_of_pod(&pod.name))
                 .and_then(|member| responding_server(snapshot, member));
-            let version = server.map_or_else(String::new, |server| format!(" ({})", server.version));
+            let version =
+                server.map_or_else(String::new, |server| format!(" ({})", server.version));
             let (name, image) = (&pod.name, &container.image);
             format!("{name} runs another image than before: {image}{version}")
         })

@@ -1,9 +1,11 @@
 //! The steps with which any operation but `upgrade` keeps the revision of each member, while a
 //! canary is held or a rollout has stopped halfway (safety L).
 
+pub(crate) mod donors;
+
 use diagnose::evidence::start_fault::outdated_system_tables;
 use diagnose::manager::rollout::RolloutSettings;
-use model::cluster::member_lookup::{member_pod, responding_server};
+use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 use model::kubernetes::revision::HeldRollout;
 use model::names::Ordinal;
@@ -61,40 +63,35 @@ pub(crate) fn keep_revisions(snapshot: &Snapshot, memo: &Memo, decision: Decisio
 }
 
 /// The step that gives `member` and all above it the new revision, if it is held back. It is needed
-/// if its data can only come from a newer series.
-pub(crate) fn continue_rollout_step(snapshot: &Snapshot, member: Ordinal, start: u32) -> Option<Step> {
+/// if only canaries can give it their data.
+pub(crate) fn continue_rollout_step(
+    snapshot: &Snapshot,
+    member: Ordinal,
+    start: u32,
+) -> Option<Step> {
     let set = snapshot.target_workload();
     let rollout = (snapshot.held_rollout(set)).filter(|rollout| rollout.holds_back(member))?;
     let from = RolloutSettings::from_snapshot(snapshot).filter(|_| set.owns_member(member))?;
     let members = (member.number()..rollout.first_new).map(|number| member.with_number(number));
     let description = (
         format!("give {} {}", snapshot.pod_list(members), rollout.new.image),
-        ": an older series must not get its data from a newer one",
+        ": the older version could not join or copy the newer one",
     );
     let to = from.with_partition(member.number() - start);
-    let step = Step::new(StepId::ContinueRollout, description, set_partition(from, to));
+    let step = Step::new(
+        StepId::ContinueRollout,
+        description,
+        set_partition(from, to),
+    );
     Some(step.into_irreversible())
-}
-
-/// The step that removes the placeholder pod, which has kept the StatefulSet from completing the
-/// rollout while it ran only canaries.
-pub(crate) fn release_placeholder_step(snapshot: &Snapshot, memo: &Memo) -> Option<Step> {
-    let set = snapshot.target_workload();
-    let member = memo.held_rollout.as_ref()?.first_new.checked_sub(1)?;
-    let member = set.ordinal(member);
-    let pod = member_pod(snapshot, member).filter(|pod| pod.is_placeholder())?;
-    (set.includes_ordinal(member) || set.replicas == 0).then(|| {
-        let description = format!("remove the placeholder of {}", pod.name);
-        let action = Action::ReleaseHeldPod { ordinal: member };
-        Step::new(StepId::Remove(pod.name.clone()), description, action).into_unconfirmed()
-    })
 }
 
 /// The servers that have got system tables of an older series, and can convert them.
 pub(crate) fn members_to_convert(snapshot: &Snapshot, memo: &Memo) -> Vec<Ordinal> {
     let is_due = |member: &Ordinal| {
         outdated_system_tables(snapshot, *member).is_some()
-            && responding_server(snapshot, *member).is_some_and(|server| server.limited_account.is_none())
+            && responding_server(snapshot, *member)
+                .is_some_and(|server| server.limited_account.is_none())
             && !memo.converted_members.contains(member)
     };
     snapshot.desired_ordinals().filter(is_due).collect()
@@ -147,7 +144,10 @@ fn first_start_from_zero(plan: &Plan) -> Option<usize> {
 fn restore_revision_step(rollout: &HeldRollout) -> Step {
     let revision = rollout.old.clone();
     let description = (
-        format!("let the StatefulSet recall its revision with {}", revision.image),
+        format!(
+            "let the StatefulSet recall its revision with {}",
+            revision.image
+        ),
         ", which it forgets without pods",
     );
     let action = Action::RestoreCurrentRevision { revision };
