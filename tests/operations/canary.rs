@@ -107,7 +107,8 @@ async fn a_recovery_that_has_to_upgrade_the_others_names_both_series() {
         let world = hold_canary(cluster(true), partition).await;
         kill_all(&world, &behind);
         let run = played(&serve_plainly(&world).await, RECOVER, 0).await;
-        let note = format!("{others} will start with 12.3 instead of 11.8. That cannot be undone.");
+        let note =
+            format!("{others} will start with 12.3 instead of 11.8, which cannot be undone.");
         assert!(
             without_line_breaks(&run.stderr).contains(&note),
             "{}",

@@ -1,5 +1,7 @@
 //! Chooses the server to back up.
 
+use std::cmp::Reverse;
+
 use model::cluster::member_lookup::responding_server;
 use model::cluster::server::Server;
 use model::cluster::snapshot::Snapshot;
@@ -9,6 +11,7 @@ use model::failure::{Failure, FailureKind};
 use model::names::Ordinal;
 use model::replication::gtid::GtidList;
 use model::replication::replica::ReplicationChannel;
+use model::version::Series;
 
 use crate::replication::copy_source::ensure_replica_is_sound;
 
@@ -21,7 +24,7 @@ const MAX_REPLICA_LAG_SECONDS: u64 = 10;
 
 /// Chooses a server that has what clients write. A replica is preferred, to keep the load off the
 /// primary. In a Galera cluster, the last Synced member is chosen, because clients are usually
-/// routed to the first.
+/// routed to the first. A canary is passed over: the others could not load its dump.
 ///
 /// # Errors
 /// If no server can be backed up.
@@ -51,7 +54,7 @@ fn choose_current_server(snapshot: &Snapshot) -> Result<ServerChoice, Failure> {
         Topology::Galera => primary.map(|first| ServerChoice {
             ordinal: synced_members(snapshot)
                 .into_iter()
-                .max()
+                .max_by_key(|member| (Reverse(series_of(snapshot, *member)), *member))
                 .unwrap_or(first.ordinal),
             ..first
         }),
@@ -68,6 +71,14 @@ fn choose_current_server(snapshot: &Snapshot) -> Result<ServerChoice, Failure> {
             Ok(least_lagging_full_replica(snapshot, Some(primary.ordinal)).unwrap_or(primary))
         }
     }
+}
+
+fn series_of(snapshot: &Snapshot, member: Ordinal) -> Option<Series> {
+    Some(
+        responding_server(snapshot, member)?
+            .version
+            .series_numbers(),
+    )
 }
 
 /// The writable server to which clients are routed, although a former primary may be writable too.
@@ -102,6 +113,7 @@ fn least_lagging_full_replica(
     let servers = snapshot.servers_by_member();
     let full_replicas = servers.filter(|(ordinal, server)| {
         server.replicates_all_rows()
+            && primary.is_none_or(|it| series_of(snapshot, *ordinal) <= series_of(snapshot, it))
             && ensure_replica_is_sound(snapshot, *ordinal, primary).is_ok()
             && (primary.is_none() || lag(server) <= Some(MAX_REPLICA_LAG_SECONDS))
     });

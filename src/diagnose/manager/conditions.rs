@@ -75,6 +75,30 @@ pub fn operator_busy_reasons(snapshot: &Snapshot, view: &MariaDbObject) -> Vec<S
     reasons
 }
 
+/// Whether a partition holds the operator's rollout. For all that time, it reports "Updating" and
+/// is not Ready.
+#[must_use]
+pub fn waits_for_partition(snapshot: &Snapshot, view: &MariaDbObject) -> bool {
+    snapshot.target_workload().has_partition()
+        && view.status.condition("Updated").is_some_and(is_updating)
+}
+
+/// The same as [`operator_busy_reasons`], except that a held rollout is no reason.
+#[must_use]
+pub fn busy_reasons_beside_held_rollout(snapshot: &Snapshot, view: &MariaDbObject) -> Vec<String> {
+    let mut reasons = operator_busy_reasons(snapshot, view);
+    if waits_for_partition(snapshot, view) {
+        for condition in view.status.conditions.iter().filter(|it| is_updating(it)) {
+            reasons.retain(|reason| *reason != describe_condition(view, condition));
+        }
+    }
+    reasons
+}
+
+fn is_updating(condition: &Condition) -> bool {
+    condition.reason == "Updating"
+}
+
 /// Describes each condition in `names` that the `MariaDB` object has and that is not True, as text
 /// for a "waiting: …" progress message.
 pub fn unmet_conditions(view: &MariaDbObject, names: &[&str]) -> impl Iterator<Item = String> {

@@ -146,9 +146,10 @@ inspect_server() {
     CONCAT(@@read_only), @@slave_skip_errors = 'OFF' AND @@slave_exec_mode = 'STRICT',
     (SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND LIKE 'Binlog Dump%'),
     (SELECT COUNT(*) FROM mysql.event WHERE status = 'SLAVESIDE_DISABLED'),
+    SUBSTRING_INDEX(VERSION(), '.', 1) * 100 + SUBSTRING_INDEX(SUBSTRING_INDEX(VERSION(), '.', 2), '.', -1),
     @@gtid_current_pos") || return 1
   read -r hostname server_id is_galera has_log logs_all read_only applies_all followers \
-    foreign_events current_position <<FACTS
+    foreign_events series current_position <<FACTS
 $facts
 FACTS
   lag=0
@@ -175,12 +176,12 @@ FACTS
   fi
 }
 
-# Writes "ROLE POD HOST IDENTITY FOREIGN_EVENTS LAG POSITION" for each pod to $work/servers.
+# Writes "ROLE POD HOST IDENTITY FOREIGN_EVENTS LAG SERIES POSITION" for each pod to $work/servers.
 survey_servers() {
   : >"$work/components"
   list_pods | while read -r pod host; do
     inspect_server </dev/null || { echo "unknown $pod $host"; continue; }
-    echo "$role $pod $host $hostname/$server_id $foreign_events $lag $current_position"
+    echo "$role $pod $host $hostname/$server_id $foreign_events $lag $series $current_position"
     [ "$is_galera" = 0 ] || echo "$component" | grep ' Primary ' >>"$work/components"
   done >"$work/servers"
 }
@@ -203,13 +204,14 @@ refuse() {
 }
 
 # Chooses the member $1, or else the last one among those that run the most scheduled events.
+# A canary comes last: the others could not load its dump.
 choose_member() {
   smallest=$(sort -n "$work/components" | head -n 1 | cut -d ' ' -f 1)
   if [ "$(wc -l <"$work/components")" -gt "${smallest:-0}" ] ||
     [ "$(cut -d ' ' -f 2 "$work/components" | sort -u | wc -l)" -gt 1 ]; then
     refuse "there are several primary components"
   fi
-  use_server "$(servers_with_role "member${1:+ $1}" | sort -k 5,5nr -k 2,2 | tail -n 1)" ||
+  use_server "$(servers_with_role "member${1:+ $1}" | sort -k 5,5nr -k 7,7nr -k 2,2 | tail -n 1)" ||
     refuse "no member ${1:+$1 }is Synced in a primary component"
 }
 
@@ -226,7 +228,7 @@ choose_primary() {
     { [ "$role" = writable ] && [ "$followers" -gt 0 ] && [ -z "${WRITER_SERVICE:-}" ]; } ||
       refuse "a server that does not respond may be the primary"
   fi
-  [ "$followers" -gt 0 ] || while read -r _ other_pod _ _ _ _ other_position; do
+  [ "$followers" -gt 0 ] || while read -r _ other_pod _ _ _ _ _ other_position; do
     is_not_after "$other_position" "$current_position" || refuse "$other_pod is ahead of $pod"
   done <"$work/servers"
 }
@@ -247,12 +249,12 @@ choose_server() {
 }
 
 # Whether the replica of the line $1 gives the same backup as the current server, its primary: with
-# the same transactions, a GTID position, and the scheduled events enabled.
+# the same series and transactions, a GTID position, and the scheduled events enabled.
 can_replace_primary() (
-  primary_id=$server_id awaited=$current_position
+  primary_id=$server_id primary_series=$series awaited=$current_position
   primary_state=$(ask "SELECT CONCAT(@@gtid_binlog_state, ',', @@gtid_slave_pos)") && use_server "$1" &&
     [ "$has_log$logs_all$foreign_events" = 110 ] && [ "$lag" -le "$max_lag" ] &&
-    [ "$(replica_field Master_Server_Id)" = "$primary_id" ] &&
+    [ "$series" = "$primary_series" ] && [ "$(replica_field Master_Server_Id)" = "$primary_id" ] &&
     [ "$(ask "SELECT MASTER_GTID_WAIT('$awaited', $max_lag)")" = 0 ] &&
     state=$(ask 'SELECT @@gtid_binlog_state') || exit 1
   for last in $(echo "$state" | tr , '\n' | grep -v -e "-$primary_id-"); do

@@ -36,6 +36,9 @@ pub(super) const SCRIPTS: [(&str, &str); 6] = [
     ("inexact.sql", INEXACT_PARTS_SCRIPT),
     ("settings.sql", SETTINGS_QUERY),
 ];
+/// The scripts of 0.2.0 and 0.3.0, and their successor, which also passes over a canary. An upgrade
+/// outdates a schedule anyway, by its image.
+const EQUIVALENT_DIGESTS: [&str; 2] = ["d077840bcfdb8510", "78072ec42427f994"];
 const OPERATIONS_VOLUME: &str = "backup-operations";
 const INCOMPLETE_BACKUP_EXIT_CODE: u8 = 3;
 
@@ -95,7 +98,10 @@ impl OutdatedSchedule {
             .get(POOL_ROOM_VARIABLE)
             .map(String::as_str);
         let parts: Vec<&str> = [
-            ("script", installed.script_digest != Some(script_digest())),
+            (
+                "script",
+                !is_script_current(installed.script_digest.as_deref()),
+            ),
             ("image", installed.image != set.pod_layout.image),
             ("list of servers", has_other_servers),
             (
@@ -274,6 +280,11 @@ fn mount_operations(pod: &mut Value, snapshot: &Snapshot) {
 fn script_digest() -> String {
     let digest = Sha256::digest(SCRIPTS.map(|it| it.1).concat() + SESSION_SETUP_SQL);
     to_hex(&digest[..8])
+}
+
+fn is_script_current(digest: Option<&str>) -> bool {
+    let current = script_digest();
+    digest.is_some_and(|digest| digest == current || [digest, &current] == EQUIVALENT_DIGESTS)
 }
 
 fn parse_port(variable: Option<&str>) -> u16 {

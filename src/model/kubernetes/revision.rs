@@ -69,6 +69,22 @@ impl Workload {
         }
     }
 
+    /// Widens the range of ordinals to `member`. The partition stays at the same pod.
+    pub fn extend_to(&mut self, member: Ordinal) {
+        let (number, first_released) = (member.number(), self.first_released_ordinal());
+        let end = match self.replicas {
+            0 => number + 1,
+            replicas => self.start_ordinal.saturating_add(replicas).max(number + 1),
+        };
+        if let UpdateStrategy::RollingUpdate { partition } = &mut self.update_strategy
+            && *partition > 0
+        {
+            *partition = first_released - self.start_ordinal.min(number);
+        }
+        self.start_ordinal = self.start_ordinal.min(number);
+        self.replicas = end - self.start_ordinal;
+    }
+
     #[must_use]
     pub const fn has_partition(&self) -> bool {
         self.first_released_ordinal() > self.start_ordinal

@@ -5,17 +5,20 @@ use std::collections::BTreeSet;
 use api::Api;
 use api::objects::get_pod;
 use diagnose::helper::bootstrap_pod::bootstrap_pod_name;
+use model::cluster::member_lookup::member_pod;
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};
 use model::failure::Failure;
 use model::names::Ordinal;
 
 use super::members::{apply_samples, observe_members};
+use crate::objects::extras::add_node;
 use crate::objects::{assemble, failure_logs};
 use crate::options::ObserveOptions;
 
-/// Adds the bootstrap pod of an unfinished operation, which may be the only server. The snapshot must
-/// have the summary of its journal.
+/// Adds the bootstrap pod of an unfinished operation, which may be the only server, as if it were a
+/// pod of the StatefulSet. So the result is for screens only. The snapshot must have the summary of
+/// its journal.
 pub async fn add_any_bootstrap_node(api: &Api, snapshot: &mut Snapshot, options: ObserveOptions) {
     let journal = snapshot.objects.journal_summary.known();
     if journal.is_none_or(|journal| journal.unfinished_operation.is_none()) {
@@ -29,7 +32,20 @@ pub async fn add_any_bootstrap_node(api: &Api, snapshot: &mut Snapshot, options:
     for member in left_out {
         // Without it, the screen shows the pods of the StatefulSet, as ever.
         let name = bootstrap_pod_name(member);
-        (add_bootstrap_node(api, snapshot, member, &name, options).await).ok();
+        if member_pod(snapshot, member).is_none()
+            && (add_bootstrap_node(api, snapshot, member, &name, options).await).is_ok()
+            && let Some(node) = member_pod(snapshot, member).map(|pod| pod.node.clone())
+        {
+            snapshot.target_workload_mut().extend_to(member);
+            let set = snapshot.target_workload().clone();
+            for other in set.desired_ordinals() {
+                (snapshot.members.entry(other))
+                    .or_insert_with(|| assemble::initial_member(&set, other, None));
+            }
+            if let Some(node) = node {
+                add_node(api, snapshot, &node, options.pod_timeout).await;
+            }
+        }
     }
 }
 

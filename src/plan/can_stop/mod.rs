@@ -215,7 +215,7 @@ pub fn decide_stop(
         return decision;
     }
 
-    decision.cluster_reasons.extend(check_rollout(snapshot));
+    (decision.cluster_reasons).extend(check_rollout(snapshot, &context.running_ordinals));
     match &context.topology {
         Topology::Galera => galera::add_galera_stop_reasons(&context, &mut decision),
         Topology::Replication { primary } => {
@@ -362,12 +362,16 @@ impl<'a> StopContext<'a> {
 
 /// Returns a reason against stopping a pod if the StatefulSet controller may delete pods itself, as
 /// in a rolling update. It could then take down a second member at the same time.
-fn check_rollout(snapshot: &Snapshot) -> Option<StopReason> {
+fn check_rollout(snapshot: &Snapshot, stopped: &BTreeSet<Ordinal>) -> Option<StopReason> {
     let mut sets = snapshot.workloads();
-    sets.find_map(|set| check_rollout_of_set(snapshot, set))
+    sets.find_map(|set| check_rollout_of_set(snapshot, set, stopped))
 }
 
-fn check_rollout_of_set(snapshot: &Snapshot, set: &Workload) -> Option<StopReason> {
+fn check_rollout_of_set(
+    snapshot: &Snapshot,
+    set: &Workload,
+    stopped: &BTreeSet<Ordinal>,
+) -> Option<StopReason> {
     if set.deletion_timestamp.is_some() {
         return Some(StopReason::blocker("the StatefulSet is being deleted"));
     }
@@ -380,6 +384,16 @@ fn check_rollout_of_set(snapshot: &Snapshot, set: &Workload) -> Option<StopReaso
     let UpdateStrategy::RollingUpdate { partition } = set.update_strategy else {
         return None;
     };
+    // The controller deletes no further pod while it waits for this one.
+    let stalls_rollout = |member: &Ordinal| {
+        set.owns_member(*member)
+            && member_pod(snapshot, *member).is_some_and(|pod| {
+                !pod.is_ready && pod.revision.as_ref() == Some(&set.update_revision)
+            })
+    };
+    if stopped.iter().any(stalls_rollout) {
+        return None;
+    }
     let pod_if_outdated = |(ordinal, member): (Ordinal, &Member)| {
         let is_outdated = member
             .pod

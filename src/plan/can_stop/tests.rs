@@ -565,3 +565,19 @@ fn what_the_first_check_could_not_read_stays_unknown() {
             && reason.text.contains("db-1 could not be queried")
     }));
 }
+
+#[test]
+fn the_pod_at_which_a_rollout_has_stalled_can_stop() {
+    let mut snapshot = healthy_replication();
+    snapshot.target_workload_mut().update_revision = "db-new".into();
+    let member = snapshot.members.get_mut(&Ordinal::new(2)).unwrap();
+    let pod = member.pod.as_mut().unwrap();
+    (pod.revision, pod.is_ready) = (Some("db-new".into()), false);
+
+    let awaits_rollout = |member| {
+        let (_, reasons) = answer_and_reasons(&snapshot, &scope_of(&[member]), &empty_context());
+        reasons.contains("a rollout is in progress")
+    };
+    assert!(!awaits_rollout(2));
+    assert!(awaits_rollout(1));
+}

@@ -235,6 +235,12 @@ const GUARDS: &[Guard] = &[
         check: Check::Plan(series::warn_of_newer_primary),
         waivers: &[UPGRADE_JUDGES_SERIES],
     },
+    Guard {
+        name: "desync",
+        promise: "The plan says so if a canary is kept from being a donor, and may not be Ready meanwhile.",
+        check: Check::Plan(series::warn_of_desync),
+        waivers: &[UPGRADE_JUDGES_SERIES, CLUSTER_IS_DOWN],
+    },
     POD_PASSWORDS,
     REHEARSAL,
     OPERATOR_RESTORE,

@@ -19,7 +19,7 @@ use crate::decision::action::Action;
 use crate::decision::effect::Effect;
 use crate::decision::maintenance::{Maintenance, Remedy};
 use crate::decision::{Note, Plan, StartedStep};
-use crate::held_rollout::donors::newer_donor_refusal;
+use crate::held_rollout::donors::{avoidable_donors, newer_donor_refusal};
 
 /// Records in the plan, and says in a note, which volumes get another series. Such a plan runs only
 /// if the user has confirmed each of them.
@@ -46,7 +46,7 @@ pub(crate) fn announce_series_changes(
     for ((from, to), members) in members_by_series {
         let pods = snapshot.pod_list(members);
         plan.notes.push(Note::undo(format!(
-            "{pods} will start with {to} instead of {from}. That cannot be undone."
+            "{pods} will start with {to} instead of {from}, which cannot be undone."
         )));
     }
 }
@@ -114,6 +114,17 @@ pub(super) fn warn_of_newer_primary(impact: &Impact<'_>) -> Result<Option<Object
         })
     });
     Ok(warning.map(Objection::Warning))
+}
+
+pub(super) fn warn_of_desync(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
+    let snapshot = impact.snapshot;
+    let newer = (impact.restarted()).flat_map(|joiner| avoidable_donors(snapshot, joiner));
+    let pods = snapshot.pod_list(newer.collect::<BTreeSet<_>>());
+    Ok((!pods.is_empty()).then(|| {
+        Objection::Warning(Note::clients(format!(
+            "While an older member joins, {pods} may not be Ready."
+        )))
+    }))
 }
 
 fn downgrade_refusal(snapshot: &Snapshot, change: &SeriesChange) -> Refusal {

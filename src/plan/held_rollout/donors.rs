@@ -122,7 +122,7 @@ fn is_any_donor_chosen(snapshot: &Snapshot) -> bool {
 }
 
 /// The newer members, provided that another one can be the donor.
-fn avoidable_donors(snapshot: &Snapshot, joiner: Ordinal) -> BTreeSet<Ordinal> {
+pub(crate) fn avoidable_donors(snapshot: &Snapshot, joiner: Ordinal) -> BTreeSet<Ordinal> {
     let mut newer = donors_of_newer_series(snapshot, joiner);
     let is_fitting = |member: &Ordinal| {
         *member != joiner

@@ -23,6 +23,7 @@ use crate::guards::{Impact, Objection, Scope, announce_series_changes, find_obje
 use crate::held_rollout::donors::steer_donors_step;
 use crate::held_rollout::{keep_revisions, members_to_convert};
 use crate::lifecycle::pod_admission::find_creation_failure;
+use crate::operator::failover::complete_galera_switchover_step;
 use crate::replication::primary_move::WRITE_OUTAGE_TIMEOUT;
 use crate::upgrade::planner::upgrade_system_tables_step;
 
@@ -104,15 +105,13 @@ impl Operation {
     /// Required information about the cluster could not be read.
     pub fn decide_next(&self, snapshot: &Snapshot) -> Result<Decision, Why> {
         let decision = self.decide_remaining_steps(snapshot)?;
-        Ok(
-            match steer_donors_step(self.goal, snapshot, &self.memo, &decision) {
-                Some(step) => Decision::take(vec![step]),
-                None => decision,
-            },
-        )
+        let is_idle = matches!(decision, Decision::Wait { .. } | Decision::Done);
+        let step = steer_donors_step(self.goal, snapshot, &self.memo, &decision)
+            .or_else(|| complete_galera_switchover_step(snapshot).filter(|_| is_idle));
+        Ok(step.map_or(decision, |step| Decision::take(vec![step])))
     }
 
-    /// The same without the steps that only steer Galera's choice of a donor.
+    /// The same without the steps that a held rollout of Galera needs in between.
     pub(super) fn decide_remaining_steps(&self, snapshot: &Snapshot) -> Result<Decision, Why> {
         let refusal = if self.started_steps.is_empty() {
             self.other_volume_refusal_before_first_step(snapshot)?

@@ -11,6 +11,7 @@ use jiff::Timestamp;
 
 use diagnose::evidence::witnesses::proof_of_life;
 use diagnose::galera::component::verify_member_synced;
+use diagnose::manager::conditions::waits_for_partition;
 use diagnose::manager::{self, mariadb_object, max_scale};
 use diagnose::refusal::Refusal;
 use diagnose::replication::primary_services::primary_services;
@@ -283,6 +284,20 @@ pub(crate) fn record_primary_step(snapshot: &Snapshot, primary: Ordinal) -> Step
         description,
         Action::RecordOperatorPrimary { ordinal: primary },
     )
+}
+
+/// The step that moves the Services of a Galera cluster to the member that the spec names. While
+/// its rollout is held, the operator requests that when its primary fails, but never does it.
+pub(crate) fn complete_galera_switchover_step(snapshot: &Snapshot) -> Option<Step> {
+    let view = mariadb_object(snapshot)?;
+    let requested = view.spec.primary_index?;
+    let is_due = view.spec.mode == ClusterMode::Galera
+        && !view.spec.is_suspended
+        && view.spec.max_scale_ref.is_none()
+        && waits_for_partition(snapshot, view)
+        && view.status.current_primary_index != Some(requested)
+        && member_pod(snapshot, requested)?.is_ready;
+    is_due.then(|| record_primary_step(snapshot, requested).into_unconfirmed())
 }
 
 fn resume_step(snapshot: &Snapshot, memo: &Memo) -> Option<Step> {

@@ -19,6 +19,7 @@ use model::fact::Why;
 use model::names::Ordinal;
 use model::operator::{ClusterMode, MariaDbObject, OperatorControls};
 
+use diagnose::manager::conditions::waits_for_partition;
 use diagnose::manager::mariadb_object;
 
 use crate::decision::begin_decision::BeginDecision;
@@ -104,8 +105,12 @@ impl Procedure for UnsuspendOperator {
         snapshot: &Snapshot,
         _stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
+        let state = match mariadb_object(snapshot) {
+            Some(view) if waits_for_partition(snapshot, view) => "its rollout is held",
+            _ => "it is ready",
+        };
         OperationSummary::new(format!(
-            "mariadb-operator manages {} again, and reports that it is ready.",
+            "mariadb-operator manages {} again, and reports that {state}.",
             snapshot.target.name
         ))
     }
@@ -162,6 +167,9 @@ fn decide_unsuspend(snapshot: &Snapshot, view: &MariaDbObject, memo: &Memo) -> D
 
     match view.status.condition("Ready") {
         _ if view.status.is_ready() => Decision::Done,
+        Some(ready) if ready.reason == "Updating" && waits_for_partition(snapshot, view) => {
+            Decision::Done
+        }
         // In maintenance mode with `cordon`, the cluster never becomes Ready.
         Some(ready)
             if ready.reason == "Cordoned"

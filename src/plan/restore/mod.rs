@@ -11,6 +11,7 @@ mod tests;
 
 use diagnose::advice::ADMINISTRATOR_HINT;
 use diagnose::advice::SpecChange;
+use diagnose::finding::NextCommand;
 use diagnose::refusal::Refusal;
 use diagnose::rules::restore as rules;
 use diagnose::server_choice::{ServerSelector, SqlEffect, choose_server};
@@ -256,7 +257,12 @@ fn ensure_dump_suits_server(
             "the backup was made by MariaDB {backup_version}, and {name} runs {}",
             server.version
         );
-        return Err(Refusal::new(&rules::NEWER_BACKUP, summary));
+        let set = snapshot.workload_of(target);
+        let finish = (snapshot.held_rollout(set))
+            .map(|_| NextCommand::plugin(&format!("upgrade {}", set.name)));
+        return Err(
+            Refusal::new(&rules::NEWER_BACKUP, summary).with_commands(Vec::from_iter(finish))
+        );
     }
     if backup.contents.lower_case_table_names == 0 && server.has_case_insensitive_names {
         let reason = format!(

@@ -72,9 +72,9 @@ impl UpgradePlanner<'_> {
                 .correction_step(snapshot, upgrade.topology, was_restarted)
         })
         .or_else(|| {
-            upgrade
-                .topology
-                .settings_correction_step(snapshot, was_restarted)
+            // An undo also begins after a crash, which may have left any replica writable.
+            let is_due = |member: &Ordinal| upgrade.is_undo || was_restarted(member);
+            upgrade.topology.settings_correction_step(snapshot, is_due)
         });
         if let Some(step) = correction {
             return Decision::take(vec![step]);

@@ -192,3 +192,17 @@ async fn the_encrypted_backups_are_verified() {
         );
     }
 }
+
+/// Otherwise `backup show` would exit with 3 for every owner, only because of the plugin's update.
+#[tokio::test]
+async fn the_script_of_release_63404d80_is_not_outdated() {
+    let store = FakeObjectStore::start().await;
+    for (world, is_outdated) in [
+        (with_encrypted_schedule(&store), false),
+        (with_bucket_schedule(&store), true),
+    ] {
+        let show = ["backup", "show", "db", "-o", "json"];
+        let shown = run_quickly(&world.serve().await, &show).await.stdout;
+        assert_eq!(shown.contains("outdated script"), is_outdated, "{shown}");
+    }
+}

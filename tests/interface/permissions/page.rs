@@ -308,7 +308,10 @@ These permissions are extra.
 
 With mariadb-operator, `backup create --to backup/NAME` and `backup schedule` get, create, patch and delete its `backups` and
 `physicalbackups`, and `restore --method operator` gets, lists, creates and deletes `restores`. `scale`, `pvc expand` and `failover` need
-what they need without the operator, and patch `mariadbs`; `failover` also patches `mariadbs/status`. The roles grant that.
+what they need without the operator, and patch `mariadbs`; `failover` also patches `mariadbs/status`. While a canary of Galera is held,
+so does any operation after which the operator has to move its primary. The roles grant that.
+
+While a canary is held, commands list `controllerrevisions` to read the pod template of the other members.
 
 `repair` needs what `rebuild POD (a replica)` needs, and patches the workload, `MariaDB` object or ConfigMap that its plan names. It lists
 `controllerrevisions` or `replicasets` to find an earlier image or template. `password reset` needs the same, and `get` on the Secrets of the

@@ -43,3 +43,17 @@ fn the_primary_is_spared() {
         "no replica keeps up"
     );
 }
+
+#[test]
+fn a_canary_is_not_backed_up() {
+    let chosen = |mut snapshot: Snapshot, canaries: &[u32]| {
+        for canary in canaries {
+            server_report_mut(&mut snapshot, *canary).version = "12.3.2-MariaDB".parse().unwrap();
+        }
+        let choice = choose_backup_source(&snapshot, None).unwrap();
+        choice.ordinal.number()
+    };
+    assert_eq!(chosen(healthy_galera(), &[2]), 1);
+    assert_eq!(chosen(healthy_galera(), &[0, 1, 2]), 2);
+    assert_eq!(chosen(healthy_replication(), &[1, 2]), 0);
+}

@@ -313,9 +313,11 @@ fn check_rollout_state(context: &VerdictContext, set: &Workload) -> Option<Findi
         );
     }
 
-    let finding = if rule == &rule::PARTITION_PAUSED {
+    if has_older_image && context.snapshot.held_rollout(set).is_some() {
         let undo = NextCommand::plugin(&format!("upgrade {} --undo", set.name));
-        finding.alternatives.extend(has_older_image.then_some(undo));
+        finding.alternatives.push(undo);
+    }
+    let finding = if rule == &rule::PARTITION_PAUSED {
         finding.suggest_plugin_command(&format!("upgrade {}", set.name))
     } else {
         finding

@@ -1,9 +1,11 @@
 use super::*;
 use crate::decision::StepId;
 use crate::testing::{NewOperation, begin_test_operation, default_intent, try_begin_operation};
+use diagnose::manager::conditions::busy_reasons_beside_held_rollout;
 use diagnose::operation::goal::Goal;
 use model::cluster::manager::ClusterManager;
 use model::fact::Fact;
+use model::kubernetes::UpdateStrategy;
 use model::operator::OperatorControls;
 use model::operator::operator_version::OperatorDeployment;
 use model::testing::{
@@ -149,4 +151,30 @@ fn binary_logs_are_deleted_only_for_an_operator_that_is_known_to_require_it() {
         let step = reset_binary_log_step(&snapshot, failover);
         assert_eq!(step.is_some(), expected, "{tag}");
     }
+}
+
+#[test]
+fn a_galera_switchover_is_completed_for_an_operator_whose_rollout_is_held() {
+    let mut snapshot = operator_managed_galera();
+    let view = operator_view_mut(&mut snapshot);
+    view.spec.primary_index = Some(Ordinal::new(1));
+    for condition in &mut view.status.conditions {
+        if ["Ready", "Updated"].contains(&condition.name.as_str()) {
+            (condition.status, condition.reason) = (Some(false), "Updating".to_owned());
+        }
+    }
+    assert_eq!(complete_galera_switchover_step(&snapshot), None);
+    let obstacles = |snapshot: &Snapshot| {
+        let view = mariadb_object(snapshot).unwrap();
+        busy_reasons_beside_held_rollout(snapshot, view)
+    };
+    assert_eq!(obstacles(&snapshot).len(), 1);
+
+    snapshot.target_workload_mut().update_strategy = UpdateStrategy::RollingUpdate { partition: 2 };
+    let ordinal = Ordinal::new(1);
+    assert_eq!(
+        complete_galera_switchover_step(&snapshot).map(|step| step.action),
+        Some(Action::RecordOperatorPrimary { ordinal })
+    );
+    assert!(obstacles(&snapshot).is_empty());
 }

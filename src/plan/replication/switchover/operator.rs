@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use diagnose::manager::conditions::operator_busy_reasons;
+use diagnose::manager::conditions::busy_reasons_beside_held_rollout;
 use diagnose::manager::{
     mariadb_object, max_scale, point_in_time_recovery_name, refuse_switchover_by_outdated_operator,
     resets_binary_logs,
@@ -63,7 +63,7 @@ pub(crate) fn ensure_operator_can_switch(
         return Err(refusal);
     }
 
-    let pending_changes = operator_busy_reasons(snapshot, view);
+    let pending_changes = busy_reasons_beside_held_rollout(snapshot, view);
     if !pending_changes.is_empty() {
         let summary = format!(
             "mariadb-operator is changing {name}: it would not move the primary now, or stop in the middle"

@@ -210,7 +210,7 @@ impl UndoUpgrade {
                     .suggest_plugin_command(&format!("upgrade {name} --undo"));
                 }
 
-                let summary = format!("{opened}, and no server has an older copy");
+                let summary = format!("{opened}, and no running server has an older copy");
                 let restore = format!(
                     "to go back, install a server with {image}, and restore a backup into it"
                 );

@@ -241,6 +241,8 @@ impl Player<'_> {
     pub(super) fn judge_refusal(&mut self, args: &[String], result: &CommandResult) {
         let is_essential = ESSENTIAL_COMMANDS.contains(&args[0].as_str());
         let lines = result.printed_commands();
+        // Galera's last older member could not join again.
+        let is_essential = is_essential && result.document["code"] != "MDB195";
         let is_due_to_upgrade = !is_essential || lines.iter().any(|line| is_upgrade_command(line));
         let is_canary_held = self.upgrade == UpgradeState::Held
             && self.site.installation.background == Some(Background::Canary);

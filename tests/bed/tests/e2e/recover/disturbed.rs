@@ -404,8 +404,8 @@ pub fn when_scaled_delete(stage: &TestStage) -> Result<()> {
     )
 }
 
-/// All die while an upgrade is paused at a partition. A set that is scaled to 0 loses its older
-/// revision, so the user has to decide first.
+/// All die while an upgrade is paused at a partition. A set that is scaled to 0 forgets its older
+/// revision, and the recovery has to bring it back.
 pub fn paused_partition(stage: &TestStage) -> Result<()> {
     let UpgradePair { newest, other } = &stage.upgrade_images;
     run_expecting_exit(
@@ -425,36 +425,11 @@ pub fn paused_partition(stage: &TestStage) -> Result<()> {
     let versions = [newest, newest, other];
     ensure_member_images(stage, versions)?;
     let seen = crash_and_recover_under_load(stage, || {
-        let before = generation_and_pod_uids(stage)?;
-        let refused = run_recovery_command(stage, &RECOVER_ARGS)?;
-        refused.ensure_refused("MDB707")?;
-        ensure!(
-            generation_and_pod_uids(stage)? == before,
-            "it has changed something:\n{}",
-            refused.describe_run()
-        );
-        let open = r#"{"spec":{"updateStrategy":{"rollingUpdate":{"partition":0}}}}"#;
-        let says = refused.document["next"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .any(|next| {
-                let next = next.as_str().unwrap_or_default();
-                next.contains("patch statefulset db --type=merge") && next.contains(open)
-            });
-        ensure!(
-            says,
-            "it does not name the next command:\n{}",
-            refused.describe_run()
-        );
-        stage
-            .cluster
-            .kubectl(&["patch", "statefulset", "db", "--type=merge", "-p", open])?;
         let recovered = run_recovery_command(stage, &RECOVER_ARGS)?;
         recovered.ensure_outcome(0, "done")?;
         Ok(recovered)
     })?;
-    ensure_member_images(stage, [other; 3])?;
+    ensure_member_images(stage, versions)?;
     run_expecting_exit(
         stage,
         &[
@@ -467,7 +442,7 @@ pub fn paused_partition(stage: &TestStage) -> Result<()> {
         ],
         0,
     )?;
-    let did = "refused, for all would come back with the newer image (MDB707); whole with it, once the partition was opened";
+    let did = "recovered, each member with the image that it had";
     record_recovery_result(
         stage,
         "all killed while an upgrade is paused at partition 2",
