@@ -212,3 +212,22 @@ async fn the_operator_does_not_recover_while_a_canary_is_held() {
     played(&serve_plainly(&world).await, &["upgrade", "db", "-y"], 0).await;
     assert_eq!(recovers(), true);
 }
+
+#[tokio::test]
+async fn a_held_canary_does_not_hide_the_cure_of_another_warning() {
+    let replication = SimCluster::replication("shop", "db", 3).with_service_target(0);
+    let world = hold_canary(replication.with_controller(true), "2").await;
+    let server = serve_plainly(&world).await;
+    world
+        .lock()
+        .cluster("db")
+        .as_replication()
+        .server(1)
+        .read_only = false;
+    let run = played(&server, &["status", "db"], 0).await;
+    assert!(
+        run.stdout.contains("SET GLOBAL read_only"),
+        "{}",
+        run.stdout
+    );
+}

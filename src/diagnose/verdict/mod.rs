@@ -131,7 +131,10 @@ fn verdict_with(
     tls::attribute_to_certificates(&context, &mut findings);
     let mut findings = merge_alike_findings(findings);
     findings.sort_by(|a, b| {
-        let rank = |finding: &Finding| (Reverse(rule_weight(finding.rule)), finding.rule.code);
+        let rank = |Finding { rule, .. }: &Finding| {
+            let is_expected = HELD_CANARY_RULES.contains(rule);
+            (Reverse(rule_weight(rule)), is_expected, rule.code)
+        };
         (rank(a), &a.pods).cmp(&(rank(b), &b.pods))
     });
 
@@ -278,6 +281,14 @@ const CRITICAL_RULES: &[&Rule] = &[
     &rules::storage::CLAIMS_GO_WITH_SET,
     &rules::storage::MOVED_AWAY,
     &rules::managers::MAINTENANCE_BLOCKS_CLIENTS,
+];
+
+/// These last as long as a canary is held, and must not hide the cure of another warning.
+const HELD_CANARY_RULES: [&Rule; 4] = [
+    &rules::kubernetes::PARTITION_PAUSED,
+    &rules::galera::MIXED_VERSIONS,
+    &rules::replication::MIXED_VERSIONS,
+    &rules::managers::UPDATE_PAUSED,
 ];
 
 /// The weight of a rule, which determines the order of findings and the state of the cluster.

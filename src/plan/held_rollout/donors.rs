@@ -10,13 +10,18 @@ use diagnose::refusal::Refusal;
 use diagnose::rules::operations as rules;
 use model::cluster::member_lookup::{galera_state_of, member_datadir_state, member_pod};
 use model::cluster::snapshot::Snapshot;
+use model::galera::wsrep::LocalState;
 use model::names::Ordinal;
 use model::version::format_series;
 use model::volumes::disk::TransferSide;
 
 use crate::decision::action::Action;
 use crate::decision::memo::Memo;
-use crate::decision::{Decision, Step, StepId};
+use crate::decision::{Decision, StartedStep, Step, StepId};
+
+/// For the attempts of one pod to join. Each step begins a new wait, so without a limit an
+/// operation whose joiner keeps failing would never end.
+const MAX_DESYNCS: usize = 3;
 
 /// The refusal to give `member`, which starts with `image`, the data of a newer series.
 pub(crate) fn newer_donor_refusal(
@@ -58,6 +63,7 @@ pub(crate) fn steer_donors_step(
     goal: Goal,
     snapshot: &Snapshot,
     memo: &Memo,
+    earlier: &[StartedStep],
     decision: &Decision,
 ) -> Option<Step> {
     let expects_join = match decision {
@@ -81,7 +87,13 @@ pub(crate) fn steer_donors_step(
     if let Some(member) = released.find(is_desynced) {
         return Some(resync_step(member));
     }
-    let ordinal = unwanted.into_iter().find(|member| !is_desynced(member))?;
+    // A donor that is desynced can abort with "no such a transition JOINED -> JOINED".
+    let is_due = |member: &Ordinal| {
+        galera_state_of(snapshot, *member)
+            .is_some_and(|galera| galera.status.local_state == LocalState::Synced)
+            && desyncs_for_present_pods(snapshot, earlier, *member) < MAX_DESYNCS
+    };
+    let ordinal = unwanted.into_iter().find(is_due)?;
     let description = (
         format!("desync {} for a moment", ordinal.name()),
         ", so that it is no donor for an older series",
@@ -100,6 +112,14 @@ pub(crate) fn resync_step(ordinal: Ordinal) -> Step {
         is_desynced: false,
     };
     Step::new(StepId::Resync(ordinal), description, action).into_unconfirmed()
+}
+
+/// How often `donor` was desynced since the newest pod was created.
+fn desyncs_for_present_pods(snapshot: &Snapshot, earlier: &[StartedStep], donor: Ordinal) -> usize {
+    let since = snapshot.member_pods().map(|pod| pod.created_at).max();
+    let counts =
+        |step: &&StartedStep| step.id == StepId::Desync(donor) && Some(step.started_at) >= since;
+    earlier.iter().filter(counts).count()
 }
 
 fn is_about_to_join(snapshot: &Snapshot, member: Ordinal) -> bool {
@@ -133,4 +153,29 @@ pub(crate) fn avoidable_donors(snapshot: &Snapshot, joiner: Ordinal) -> BTreeSet
         newer.clear();
     }
     newer
+}
+
+#[cfg(test)]
+mod tests {
+    use model::testing::{healthy_galera, server_report_mut};
+
+    use super::*;
+    use crate::decision::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
+
+    #[test]
+    fn a_canary_is_desynced_a_limited_number_of_times_for_one_pod() {
+        let mut snapshot = healthy_galera();
+        server_report_mut(&mut snapshot, 2).version = "12.3.2-MariaDB".parse().unwrap();
+        snapshot.members.get_mut(&Ordinal::new(1)).unwrap().pod = None;
+        let memo = Memo::new(&snapshot);
+        let wait = wait_decision("db-1 is starting", MEMBER_JOIN_TIMEOUT);
+
+        let mut earlier = Vec::new();
+        while let Some(step) = steer_donors_step(Goal::Rebuild, &snapshot, &memo, &earlier, &wait) {
+            assert_eq!(step.id, StepId::Desync(Ordinal::new(2)));
+            assert!(earlier.len() < MAX_DESYNCS);
+            earlier.push(StartedStep::new(&step, snapshot.taken_at));
+        }
+        assert_eq!(earlier.len(), MAX_DESYNCS);
+    }
 }

@@ -193,7 +193,7 @@ impl Operation {
         let cause = log.and_then(|log| log.failure.known()?.as_ref()?.cause);
         // Shells and container runtimes report with these codes that a program cannot be run.
         let lacks_program = (126..=128).contains(&exit_code) && container.restart_count > 0;
-        // Each attempt would be a further desync of the canary, and the wait would never time out.
+        // A further attempt could get the canary as its donor.
         let has_chosen_donor_in_vain =
             !self.memo.desynced_members.is_empty() && cause == Some(LoggedFailureCause::SstFailed);
         let is_repeated = (self.expects_plain_start() || has_chosen_donor_in_vain)

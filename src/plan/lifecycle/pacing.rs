@@ -106,8 +106,14 @@ impl Operation {
     pub fn decide_next(&self, snapshot: &Snapshot) -> Result<Decision, Why> {
         let decision = self.decide_remaining_steps(snapshot)?;
         let is_idle = matches!(decision, Decision::Wait { .. } | Decision::Done);
-        let step = steer_donors_step(self.goal, snapshot, &self.memo, &decision)
-            .or_else(|| complete_galera_switchover_step(snapshot).filter(|_| is_idle));
+        let step = steer_donors_step(
+            self.goal,
+            snapshot,
+            &self.memo,
+            &self.started_steps,
+            &decision,
+        )
+        .or_else(|| complete_galera_switchover_step(snapshot).filter(|_| is_idle));
         Ok(step.map_or(decision, |step| Decision::take(vec![step])))
     }
 

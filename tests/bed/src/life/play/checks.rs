@@ -8,12 +8,14 @@ use bed::testing::run::wait_until;
 use jiff::Timestamp;
 use mysql::prelude::Queryable;
 
+use super::background::UpgradeState;
 use super::{Condition, Player, Service};
 use crate::life::command::{CommandResult, ask};
 use crate::life::contents::Contents;
+use crate::life::installation::Workload;
 use crate::life::report::Rule;
 use crate::life::site::is_terminating;
-use crate::life::{name_of, text};
+use crate::life::{items, name_of, text};
 
 /// How long each member may take to come back, on a busy machine.
 pub const RECOVERY_TIMEOUT: Duration = Duration::from_secs(75);
@@ -76,9 +78,14 @@ impl Player<'_> {
         status
     }
 
-    /// Whether `status` reports no error, and no operation is unfinished.
+    /// Whether `status` reports no error, and no operation is unfinished. A writable replica is only
+    /// a warning, but keeps an upgrade from ending.
     pub(super) fn is_healthy(&self, status: &CommandResult) -> Result<bool> {
-        Ok(status.is_success() && !self.has_unfinished_operation()?)
+        let mut findings = items(&status.document["findings"]);
+        let blocks_upgrade = self.upgrade != UpgradeState::Absent
+            && self.site.installation.workload == Workload::Operator
+            && findings.any(|finding| finding["code"] == "MDB342");
+        Ok(status.is_success() && !blocks_upgrade && !self.has_unfinished_operation()?)
     }
 
     pub(super) fn has_unfinished_operation(&self) -> Result<bool> {
