@@ -560,7 +560,8 @@ async fn a_cluster_of_the_operator_is_upgraded_through_its_object() {
             (&told["type"], &told["rollingUpdate"]["partition"]),
             (&"RollingUpdate".into(), &2.into())
         );
-        played(&server, &["restart", "db", "--pod", "db-1", "-y"], 5).await;
+        played(&server, &["restart", "db", "--pod", "db-1", "-y"], 0).await;
+        assert_eq!(rollout(&world).0, [OLD, OLD, NEWER]);
         played(&server, &["upgrade", "db", "-y"], 0).await;
         assert_eq!(rollout(&world), all(NEWER, 0));
         let told = world.lock().cluster("db").operator().spec["updateStrategy"]["type"].clone();

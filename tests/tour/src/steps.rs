@@ -208,7 +208,11 @@ impl Tour {
     }
 
     fn finish_upgrade(&mut self) -> Result<()> {
-        self.run("upgrade db --yes")?;
+        if self.revisions()?.contains(&self.first_revision) {
+            self.run("upgrade db --yes")?;
+        } else {
+            println!("The recovery has upgraded all members.");
+        }
         self.ensure_replaced([true; 3])
     }
 
