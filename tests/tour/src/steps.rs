@@ -197,7 +197,9 @@ impl Tour {
         let [old_series, _, new_series] = &before[..] else {
             bail!("db had {} pods", before.len());
         };
-        if after == [new_series.as_str(); 3] && announces_upgrade(&plan, old_series, new_series) {
+        let is_announced = plan.contains(&format!("give db-0, db-1 {}", self.image))
+            && (old_series == new_series || announces_upgrade(&plan, old_series, new_series));
+        if after == [new_series.as_str(); 3] && is_announced {
             return self.ensure_replaced([true; 3]);
         }
         ensure!(
