@@ -17,6 +17,7 @@ use model::start_failure::{LoggedFailureCause, log_message_suffix, redact_log_li
 
 use super::journal::Operation;
 use super::task::Task;
+use crate::decision::StepId;
 
 /// After this many failures of a probe or a container, the next attempt is not awaited.
 const REPEATED_FAILURE_COUNT: u32 = 3;
@@ -194,8 +195,8 @@ impl Operation {
         // Shells and container runtimes report with these codes that a program cannot be run.
         let lacks_program = (126..=128).contains(&exit_code) && container.restart_count > 0;
         // A further attempt could get the canary as its donor.
-        let has_chosen_donor_in_vain =
-            !self.memo.desynced_members.is_empty() && cause == Some(LoggedFailureCause::SstFailed);
+        let has_chosen_donor_in_vain = cause == Some(LoggedFailureCause::SstFailed)
+            && (self.started_steps.iter()).any(|step| matches!(step.id, StepId::Desync(_)));
         let is_repeated = (self.expects_plain_start() || has_chosen_donor_in_vain)
             && container.restart_count >= REPEATED_FAILURE_COUNT;
 
