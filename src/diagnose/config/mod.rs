@@ -3,6 +3,7 @@
 mod arguments;
 pub mod change;
 mod declarations;
+pub mod donors;
 mod edits;
 mod mounts;
 pub mod report;

@@ -8,15 +8,17 @@ use model::cluster::snapshot::Snapshot;
 use model::fact::Fact;
 use model::failure::{Failure, FailureKind};
 use model::kubernetes::ServerArguments;
-use model::kubernetes::object_edit::EditedObject;
+use model::kubernetes::object_edit::{EditedObject, ObjectEdit};
 use model::names::Ordinal;
 use model::testing::single_server_snapshot;
 
 use super::ClusterConfig;
 use super::change::ConfigChange;
+use super::donors::replace_donor_blocks;
 use super::report::Gap;
 use super::values::Assignment;
 
+const READ: &str = "/etc/mysql/conf.d/my.cnf";
 const OPTIONS: &str = "[mysqld]\n  max-connections = 100 # ours\n\n[client]\nport=3306";
 
 struct Server {
@@ -270,7 +272,6 @@ fn a_wrong_wish_is_named_before_anything_changes() {
 #[test]
 fn a_setting_without_effect_has_a_reason() {
     const MORE: &str = "[mysqld]\nmax_connections=500\n";
-    const READ: &str = "/etc/mysql/conf.d/my.cnf";
     assert_eq!(server(READ, OPTIONS, &[]).gap(), None);
     for (path, text, arguments, reason) in [
         (
@@ -303,4 +304,51 @@ fn a_setting_without_effect_has_a_reason() {
         .config_maps
         .insert("options".to_owned(), json!({"data": {"my.cnf": MORE}}));
     assert_eq!(edited.gap(), Some(Gap::AwaitsRestart));
+}
+
+/// The option file after the edits, which must be repeatable.
+fn apply_to_options(server: &mut Server, edits: &[ObjectEdit]) -> String {
+    let sources = server.sources.values_mut().next().unwrap();
+    let map = sources.config_maps.get_mut("options").unwrap();
+    for edit in edits {
+        *map = edit.applied_to(map).unwrap();
+        assert_eq!(edit.applied_to(map).as_ref(), Some(&*map));
+    }
+    map["data"]["my.cnf"].as_str().unwrap().to_owned()
+}
+
+fn prefer_donor(server: &mut Server, node_name: &str) -> Result<String, String> {
+    let Some(Fact::Known(settings)) = server.settings.values_mut().next() else {
+        unreachable!()
+    };
+    let name = settings.variables.entry("wsrep_node_name".to_owned());
+    node_name.clone_into(&mut name.or_default().value);
+    let edits = server.config().prefer_members_as_donors()?;
+    Ok(apply_to_options(server, &edits))
+}
+
+#[test]
+fn preferred_donors_are_added_changed_and_removed_without_a_trace() {
+    for text in [OPTIONS, "[galera]\r\nwsrep_on=ON\r\n"] {
+        let mut server = server(READ, text, &[]);
+        for name in ["db-0", "other"] {
+            let after = prefer_donor(&mut server, name).unwrap();
+            let added = after.strip_prefix(text).unwrap();
+            assert!(added.ends_with(&format!("\n[mysqld]\nwsrep_sst_donor={name},\n")));
+            assert_eq!(added.lines().count(), 4, "{added}");
+        }
+        let sources = server.sources.values().next().unwrap();
+        let edits = replace_donor_blocks(&sources.config_maps, "");
+        assert_eq!(apply_to_options(&mut server, &edits), text);
+    }
+}
+
+#[test]
+fn donors_of_the_owner_are_kept_and_a_file_that_is_not_read_gets_none() {
+    let mut own = server(READ, "[galera]\nwsrep_sst_donor=db-2\n", &[]);
+    let why = prefer_donor(&mut own, "db-0").unwrap_err();
+    assert_eq!(why, "wsrep_sst_donor is set in configmap/options (my.cnf)");
+    let mut unread = server("/config/my.cnf", OPTIONS, &[]);
+    let why = prefer_donor(&mut unread, "db-0").unwrap_err();
+    assert!(why.starts_with("no option file"), "{why}");
 }

@@ -3,6 +3,7 @@
 
 mod bootstrap;
 pub mod dirty_pages;
+mod donors;
 pub(crate) mod drain;
 pub(crate) mod events;
 pub(crate) mod handover;
@@ -386,6 +387,9 @@ impl StepExecutor<'_> {
                 )];
                 Box::pin(server::execute_idempotent(self.api, &pod, &sql)).await?;
             }
+            Action::PreferDonors { donors } if !dry_run => {
+                Box::pin(donors::prefer_donors(self.api, snapshot, donors)).await;
+            }
             Action::DrainConnections {
                 ordinal,
                 timeout_seconds,
@@ -586,6 +590,7 @@ impl StepExecutor<'_> {
             | Action::SetSemiSyncTimeout { .. }
             | Action::SetQuorumWeight { .. }
             | Action::SetDesync { .. }
+            | Action::PreferDonors { .. }
             | Action::DrainConnections { .. }
             | Action::SetReadOnly { .. }
             | Action::DumpDatabases { .. }

@@ -8,4 +8,5 @@ pub mod position;
 pub mod quorum;
 pub mod recovered;
 pub mod state_file_error;
+pub mod stored_view;
 pub mod wsrep;

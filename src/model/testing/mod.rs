@@ -619,6 +619,7 @@ pub fn running_server_disk(galera: Option<&GaleraState>) -> DataDirState {
         received_gtid_state: crate::replication::gtid::GtidState::default(),
         has_innodb_binlog: false,
         definitions_version: None,
+        stored_view: None,
         has_replication_source: false,
     }
 }

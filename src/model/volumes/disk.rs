@@ -10,6 +10,7 @@ use crate::galera::bootstrap_switch::SwitchFileOrigins;
 use crate::galera::grastate::Grastate;
 use crate::galera::gvwstate::Gvwstate;
 use crate::galera::state_file_error::StateFileError;
+use crate::galera::stored_view::StoredView;
 use crate::replication::gtid::GtidState;
 use crate::usage::ContainerUsage;
 use crate::version::Version;
@@ -36,6 +37,9 @@ pub struct DataDirState {
     pub is_half_restored: bool,
     pub grastate: StateFile<Grastate>,
     pub gvwstate: StateFile<Gvwstate>,
+    /// Read only without `gvwstate.dat`, that is after a graceful shutdown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stored_view: Option<StoredView>,
     /// The marker files of a running or interrupted SST that exist in the data directory:
     /// `sst_in_progress` and `.sst`.
     ///

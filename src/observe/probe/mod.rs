@@ -22,6 +22,7 @@ use model::galera::bootstrap_switch::{ScriptedBootstrap, SwitchFileOrigins};
 use model::galera::grastate::Grastate;
 use model::galera::gvwstate::Gvwstate;
 use model::galera::state_file_error::StateFileError;
+use model::galera::stored_view::StoredView;
 use model::kubernetes::PodLayout;
 use model::replication::gtid::GtidState;
 use model::usage::ContainerUsage;
@@ -430,6 +431,8 @@ fn parse_disk(sections: &ProbeSections<'_>, requested_at: Timestamp) -> Result<D
         is_half_restored: sections.arguments("restore") == "incomplete",
         grastate: parse_state_file(sections, "grastate.dat", datadir, Grastate::parse)?,
         gvwstate: parse_state_file(sections, "gvwstate.dat", datadir, Gvwstate::parse)?,
+        stored_view: parse_decimal_bytes(&sections.text("stored-view"))
+            .and_then(|page| StoredView::from_page(&page)),
         sst_marker_files: sections.nonempty_lines("markers"),
         sst_process: parse_state_transfer(&sections.text("transfer")),
         upgrade_info_file_text: upgrade_info_file.map(|name| {
@@ -500,8 +503,11 @@ fn parse_switch_origins(lines: &[String]) -> SwitchFileOrigins {
     }
 }
 
-/// Parses the GTID state at the end of each binary log, by the name of the log. Files that cannot
-/// be parsed are left out.
+/// Parses the output of `od -An -tu1`.
+fn parse_decimal_bytes(text: &str) -> Option<Vec<u8>> {
+    (text.split_whitespace().map(|byte| byte.parse().ok())).collect()
+}
+
 /// The older of the versions in the definitions of `mysql.proc` and `sys.version`. `mariadb-upgrade`
 /// writes both anew, but `CHECK TABLE` also raises the first, and the second can be absent.
 fn parse_definitions_version(lines: &[String]) -> Option<Version> {
@@ -509,14 +515,15 @@ fn parse_definitions_version(lines: &[String]) -> Option<Version> {
     const FIRST_ID_WITH_SYS: u32 = 100_600;
     let id_in = |line: &String| match line.strip_prefix("mariadb-version=") {
         Some(id) => id.parse().ok().filter(|id| *id >= FIRST_ID_WITH_SYS),
-        None => {
-            let bytes: Result<Vec<u8>, _> = line.split_whitespace().map(str::parse).collect();
-            Some(u32::from_le_bytes(bytes.ok()?.try_into().ok()?))
-        }
+        None => Some(u32::from_le_bytes(
+            parse_decimal_bytes(line)?.try_into().ok()?,
+        )),
     };
     (lines.iter().filter_map(id_in).filter_map(Version::from_id)).min()
 }
 
+/// Parses the GTID state at the end of each binary log, by the name of the log. Files that cannot
+/// be parsed are left out.
 fn parse_binlog_states(lines: &[String]) -> BTreeMap<String, GtidState> {
     let is_file_header = |line: &String| line.starts_with("file ");
     let files = lines

@@ -179,6 +179,10 @@ look_at_files() {
   section definitions
   od -An -tu1 -j51 -N4 "$datadir/mysql/proc.frm" 2>/dev/null
   grep -s '^mariadb-version=' "$datadir/sys/version.frm"
+  # The rows of a table with one page begin here.
+  section stored-view
+  [ -e "$datadir/gvwstate.dat" ] || [ ! -e "$datadir/mysql/wsrep_cluster.ibd" ] ||
+    od -An -v -tu1 -j49272 -N320 "$datadir/mysql/wsrep_cluster.ibd" 2>/dev/null
   section space
   space=$(df -kP "$datadir" 2>&1)
   printf '%s\n' "${space##*

@@ -395,6 +395,8 @@ pub enum Action {
     SetQuorumWeight { ordinal: Ordinal, weight: u32 },
     /// Sets `wsrep_desync` of a Galera member. While it is on, the member is not chosen as a donor.
     SetDesync { ordinal: Ordinal, is_desynced: bool },
+    /// Lets Galera members prefer these donors at their next start, or ends that if there are none.
+    PreferDonors { donors: BTreeSet<Ordinal> },
     /// Makes these servers read-only or writable.
     #[serde(rename = "seal")]
     SetReadOnly {

@@ -151,6 +151,7 @@ impl Action {
             | Self::SetSemiSyncTimeout { .. }
             | Self::SetQuorumWeight { .. }
             | Self::SetDesync { .. }
+            | Self::PreferDonors { .. }
             | Self::DumpDatabases { .. }
             | Self::LoadDump { .. }
             | Self::StagedRestoreStep { .. }

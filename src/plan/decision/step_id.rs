@@ -92,6 +92,8 @@ step_ids! {
     RestoreRevision = "restore the current revision",
     Desync(member: Ordinal) = "desync {}",
     Resync(member: Ordinal) = "resync {}",
+    PreferDonors = "prefer donors",
+    EndDonorPreference = "end the preference of donors",
     DisableOperatorRecovery = "disable the recovery",
     EnableOperatorRecovery = "enable the recovery",
     SetPasswords = "set the passwords",

@@ -4,6 +4,8 @@
 //! The journal is also the lock: each step begins with a write to it, which fails if another client
 //! has written since (safety E1).
 
+use std::collections::BTreeSet;
+
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -438,6 +440,9 @@ pub struct FinishedOperation {
     /// Whether an upgrade has left the Galera recovery of mariadb-operator disabled.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_disabled_operator_recovery: bool,
+    /// The members that an upgrade has left as the preferred donors.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub preferred_donors: BTreeSet<Ordinal>,
     /// For an upgrade that has set an image, and was not reverted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image_change: Option<ImageChange>,
@@ -518,6 +523,11 @@ impl Journal {
                 .is_some_and(|past| past.has_disabled_operator_recovery)
                 || (replaced.and_then(Operation::as_upgrade))
                     .is_some_and(|replaced| replaced.has_disabled_operator_recovery);
+            upgrade.preferred_donors = (replaced.and_then(Operation::as_upgrade))
+                .map(|replaced| &replaced.preferred_donors)
+                .or_else(|| Some(&last_upgrade?.preferred_donors))
+                .cloned()
+                .unwrap_or_default();
         }
         memo.original_spec_details.omits_rolling_update |=
             last_upgrade.is_some_and(|past| past.lacked_rolling_update_field)
@@ -553,6 +563,7 @@ impl Journal {
             past.update_strategy_to_restore.is_some()
                 || past.lacked_rolling_update_field
                 || past.has_disabled_operator_recovery
+                || !past.preferred_donors.is_empty()
         })
     }
 
@@ -686,6 +697,9 @@ impl Journal {
             lacked_rolling_update_field,
             has_disabled_operator_recovery: (operation.as_upgrade())
                 .is_some_and(|upgrade| upgrade.has_disabled_operator_recovery),
+            preferred_donors: (operation.as_upgrade())
+                .map(|upgrade| upgrade.preferred_donors.clone())
+                .unwrap_or_default(),
             image_change: operation.image_change(),
         };
 

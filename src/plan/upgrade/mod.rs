@@ -6,8 +6,8 @@
 //! the cluster is healthy again. Pods below the partition keep their image, even after a restart.
 
 mod abort;
+mod canary_settings;
 mod external_changes;
-mod operator_recovery;
 pub(crate) mod planner;
 mod pods;
 mod request;
@@ -121,6 +121,9 @@ pub struct Upgrade {
     /// Whether this upgrade, or the one that it continues, has disabled the operator's recovery.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_disabled_operator_recovery: bool,
+    /// The members that this upgrade, or the one that it continues, has made the preferred donors.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub preferred_donors: BTreeSet<Ordinal>,
 }
 
 impl Upgrade {
@@ -163,6 +166,7 @@ impl Upgrade {
             pod_labels_to_restore: PodLabelsToRestore::from_snapshot(snapshot),
             is_undo: false,
             has_disabled_operator_recovery: false,
+            preferred_donors: BTreeSet::new(),
         }
     }
 
@@ -628,6 +632,10 @@ impl Procedure for Upgrade {
             Action::SetOperatorSettings { to, .. } if to.recovery_enabled == Some(false) => {
                 self.has_disabled_operator_recovery = true;
             }
+            // If the step is interrupted, an abort has to remove them, and a resume to repeat it.
+            Action::PreferDonors { donors } if !donors.is_empty() => {
+                self.preferred_donors = donors.iter().copied().take(1).collect();
+            }
             _ => {}
         }
     }
@@ -640,6 +648,7 @@ impl Procedure for Upgrade {
             Action::SetOperatorSettings { to, .. } => {
                 self.has_disabled_operator_recovery = to.recovery_enabled == Some(false);
             }
+            Action::PreferDonors { donors } => self.preferred_donors.clone_from(donors),
             Action::TestImage { .. } => self
                 .image_test_result
                 .clone_from(&results.image_test_result),

@@ -252,6 +252,8 @@ impl UpgradePlanner<'_> {
         if self.is_upgrade_not_rollback {
             steps.extend(upgrade.disable_operator_recovery_step(snapshot));
         }
+        let mut donors_step = upgrade.donors_step(snapshot, target.partition);
+        steps.extend(donors_step.take_if(|step| step.id == StepId::PreferDonors));
         steps.extend(
             self.servers_needing_table_upgrade()
                 .map(|ordinal| upgrade_system_tables_step(snapshot, ordinal)),
@@ -286,6 +288,7 @@ impl UpgradePlanner<'_> {
             ));
         }
 
+        steps.extend(donors_step);
         if target.partition == 0 {
             steps.extend(upgrade.enable_operator_recovery_step(snapshot));
         }

@@ -440,7 +440,7 @@ pub(crate) fn upgrade_notes(
         ));
     } else if crosses_series && upgrade.is_galera() && upgrade.to.partition > 1 {
         warnings.push(
-            "Restart older members only with this plugin: a canary must not be their donor. After a crash, run `status`."
+            "Until the upgrade ends, wsrep_sst_donor in an option file keeps older members from copying a canary."
                 .to_owned(),
         );
     }

@@ -58,6 +58,7 @@ fn upgrade_between(before: [&str; 3], to: &str) -> Upgrade {
         allows_lts_skip: false,
         is_undo: false,
         has_disabled_operator_recovery: false,
+        preferred_donors: BTreeSet::new(),
         expected_series: None,
         pods_to_replace: BTreeSet::new(),
         original_versions,

@@ -31,6 +31,8 @@ pub struct ElectionCandidate {
     pub was_position_recovery_tried: bool,
     /// Whether the member's data directory was read while no server was running on it.
     pub was_read_while_stopped: bool,
+    /// Whether it is a canary that is ahead of a held-back member only by a change of membership.
+    pub leads_without_data: bool,
     /// The data that would be lost by bootstrapping from this member. Empty if nothing would be
     /// lost, or if the member cannot be elected.
     pub data_lost_if_elected: Vec<BootstrapDataLoss>,
@@ -136,6 +138,13 @@ impl ElectionCandidate {
             .filter(|_| self.eligibility == BootstrapEligibility::Eligible)
     }
 
+    /// The position up to which the member may have transactions.
+    pub(super) fn data_position(&self) -> Option<GaleraPositionWithOrigin> {
+        let mut position = self.known_position()?;
+        position.seqno -= u64::from(self.leads_without_data);
+        Some(position)
+    }
+
     /// Whether the data directory may contain committed rows that other members lack. This is false
     /// for an empty directory. It is also false after an incomplete SST, because the cluster had
     /// already discarded the member's old data when the transfer began.
@@ -239,6 +248,7 @@ pub(super) fn build_candidate(
         eligibility,
         safe_to_bootstrap,
         was_position_recovery_tried,
+        leads_without_data: false,
         data_lost_if_elected: Vec::new(),
     }
 }
@@ -452,7 +462,7 @@ pub(super) fn losses_if_chosen(
 
     if let Some(own_position) = own.known_position() {
         let ahead: BTreeMap<Ordinal, u64> = others()
-            .filter_map(|(ordinal, other)| Some((*ordinal, other.known_position()?)))
+            .filter_map(|(ordinal, other)| Some((*ordinal, other.data_position()?)))
             .filter(|(_, other)| {
                 other.uuid == own_position.uuid && other.seqno > own_position.seqno
             })

@@ -209,6 +209,8 @@ fn elect_among(
             .for_each(|candidate| candidate.eligibility = BootstrapEligibility::Eligible);
     }
 
+    mark_canaries_that_lead_without_data(snapshot, participants, &mut candidates);
+
     let losses: BTreeMap<Ordinal, Vec<BootstrapDataLoss>> = candidates
         .keys()
         .map(|ordinal| (*ordinal, candidate::losses_if_chosen(*ordinal, &candidates)))
@@ -225,6 +227,31 @@ fn elect_among(
         candidates,
         outcome,
         operator_choice,
+    }
+}
+
+/// The member that stops last is one seqno ahead, for the departure of the others. If that made a
+/// canary the bootstrap node, all members would be upgraded for good (safety L2).
+fn mark_canaries_that_lead_without_data(
+    snapshot: &Snapshot,
+    participants: &ElectionMemberStates<'_>,
+    candidates: &mut BTreeMap<Ordinal, ElectionCandidate>,
+) {
+    let rollout = snapshot.held_rollout(snapshot.target_workload());
+    let Some(rollout) = rollout.filter(|rollout| rollout.old.image != rollout.new.image) else {
+        return;
+    };
+    let next_view = (candidates.iter())
+        .filter(|(member, _)| rollout.holds_back(**member))
+        .filter_map(|(_, candidate)| candidate.electable_position())
+        .max_by_key(|position| position.seqno)
+        .map(|position| (position.uuid, position.seqno + 1));
+    for (member, candidate) in candidates {
+        let files = participants[member].datadir_state.ok();
+        let view = files.and_then(|files| files.stored_view);
+        candidate.leads_without_data = next_view.is_some()
+            && view.map(|view| (view.state_uuid, view.seqno)) == next_view
+            && candidate.known_position().map(|at| (at.uuid, at.seqno)) == next_view;
     }
 }
 
@@ -269,6 +296,7 @@ fn decide_outcome(
 
     let electable_seqnos: BTreeMap<Ordinal, u64> = candidates
         .iter()
+        .filter(|(_, candidate)| !candidate.leads_without_data)
         .filter_map(|(ordinal, candidate)| Some((*ordinal, candidate.electable_position()?.seqno)))
         .collect();
     let most_advanced: BTreeSet<Ordinal> = {
@@ -400,7 +428,7 @@ fn find_unelectable_members_ahead(
     let ahead: BTreeMap<Ordinal, u64> = candidates
         .iter()
         .filter(|(_, candidate)| candidate.may_have_unique_data())
-        .filter_map(|(ordinal, candidate)| Some((*ordinal, candidate.known_position()?.seqno)))
+        .filter_map(|(ordinal, candidate)| Some((*ordinal, candidate.data_position()?.seqno)))
         .filter(|(_, other)| *other > seqno)
         .collect();
 

@@ -223,11 +223,13 @@ impl Action {
                 required_snapshots: RequiredSnapshots::One,
                 ..JOURNAL_WRITE_ACTION_PROPERTIES
             },
-            Self::SetVariables { .. } | Self::CheckVariables { .. } => ActionProperties {
-                required_snapshots: RequiredSnapshots::One,
-                has_result_to_store: true,
-                ..SQL_ACTION_PROPERTIES
-            },
+            Self::SetVariables { .. } | Self::CheckVariables { .. } | Self::PreferDonors { .. } => {
+                ActionProperties {
+                    required_snapshots: RequiredSnapshots::One,
+                    has_result_to_store: true,
+                    ..SQL_ACTION_PROPERTIES
+                }
+            }
             Self::EditObject { .. } => ActionProperties {
                 required_snapshots: RequiredSnapshots::One,
                 ..VOLUME_WRITE_ACTION_PROPERTIES

@@ -374,6 +374,9 @@ pub(super) fn steps_after_election(
 /// Describes the positions of the bootstrap node and of the other members.
 fn describe_positions(snapshot: &Snapshot, bootstrap_node: Ordinal, election: &Election) -> String {
     let describe_position = |candidate: &ElectionCandidate| match candidate.known_position() {
+        Some(at) if candidate.leads_without_data => {
+            format!("at {}, which is only the departure of the others", at.seqno)
+        }
         Some(at) if candidate.electable_position().is_some() => format!("at {}", at.seqno),
         Some(at) => format!("at {}, but its data must not be used", at.seqno),
         None if matches!(

@@ -8,6 +8,8 @@ use std::time::Duration;
 use model::fact::Fact;
 use model::galera::position::GaleraPosition;
 use model::galera::recovered::RecoveredBy;
+use model::galera::stored_view::StoredView;
+use model::kubernetes::UpdateStrategy;
 use model::testing::{
     fixture, healthy_galera, make_unresponsive, member_files_mut, partitioned_galera,
     split_brain_galera, test_stateful_set, zero_uuid_galera,
@@ -568,4 +570,37 @@ fn a_cluster_without_members_elects_none() {
         ElectionOutcome::Refused(vec![NoElectionReason::NoCompleteDirectory])
     );
     assert!(!elect_bootstrap_node(&snapshot, &no_recoveries()).are_all_files_read());
+}
+
+#[test]
+fn a_canary_that_leads_only_by_the_departure_of_the_others_is_not_elected() {
+    for (seqno, view_seqno, elected) in [(7, 7, 1), (7, 6, 2), (8, 8, 2), (8, 7, 2)] {
+        let files = [(5, 0), (6, 0), (seqno, 1)];
+        let files = files.map(|(seqno, safe)| grastate_text(STATE_UUID, seqno, safe));
+        let mut snapshot = stopped_cluster([&files[0], &files[1], &files[2]]);
+        member_files_mut(&mut snapshot, 2).stored_view = Some(StoredView {
+            state_uuid: STATE_UUID.parse().unwrap(),
+            seqno: view_seqno,
+        });
+        let elected_in = |snapshot: &Snapshot| {
+            let election = elect_bootstrap_node(snapshot, &no_recoveries());
+            let ElectionOutcome::Elected { ordinal, .. } = election.outcome else {
+                panic!("{election:?}")
+            };
+            assert_eq!(election.candidates[&ordinal].data_lost_if_elected, []);
+            ordinal.number()
+        };
+        assert_eq!(elected_in(&snapshot), 2);
+
+        for (member, running) in snapshot.members.values_mut().zip(healthy_galera().members) {
+            member.pod = running.1.pod;
+        }
+        let set = snapshot.target_workload_mut();
+        set.update_strategy = UpdateStrategy::RollingUpdate { partition: 2 };
+        (set.update_revision, set.pod_layout.image) = ("db-new".into(), "mariadb:12.3".into());
+        let canary = snapshot.members.get_mut(&Ordinal::new(2)).unwrap();
+        let pod = canary.pod.as_mut().unwrap();
+        (pod.revision, pod.containers[0].image) = (Some("db-new".into()), "mariadb:12.3".into());
+        assert_eq!(elected_in(&snapshot), elected, "{seqno} {view_seqno}");
+    }
 }

@@ -1,8 +1,13 @@
-//! Disables the Galera recovery of mariadb-operator while a canary of another series is held. After a
-//! total outage, it would open all volumes with the new image.
+//! The settings of a Galera cluster that change while a canary of another series is held.
+//!
+//! The members prefer the held-back ones as donors, because the older series cannot copy the newer
+//! one. And the recovery of mariadb-operator is off: it would open all volumes with the new image.
+
+use std::collections::BTreeSet;
 
 use diagnose::manager::mariadb_object;
 use model::cluster::snapshot::Snapshot;
+use model::names::Ordinal;
 use model::operator::OperatorControls;
 
 use super::Upgrade;
@@ -10,6 +15,29 @@ use crate::decision::action::Action;
 use crate::decision::{Note, Step, StepId};
 
 impl Upgrade {
+    /// The step that brings the preferred donors in line with `partition`.
+    pub(super) fn donors_step(&self, snapshot: &Snapshot, partition: u32) -> Option<Step> {
+        let mut donors = BTreeSet::<Ordinal>::new();
+        if self.is_galera() && self.changes_series() && partition > 1 {
+            let members = snapshot.target_workload().desired_ordinals();
+            donors.extend(members.take(partition as usize));
+        }
+        if donors == self.preferred_donors {
+            return None;
+        }
+        if donors.is_empty() {
+            let description = "remove wsrep_sst_donor from the option files again";
+            let action = Action::PreferDonors { donors };
+            return Some(Step::new(StepId::EndDonorPreference, description, action));
+        }
+        let description = (
+            format!("prefer {} as donors", snapshot.pod_list(&donors)),
+            " (wsrep_sst_donor in their option file), so that they do not copy a canary",
+        );
+        let action = Action::PreferDonors { donors };
+        Some(Step::new(StepId::PreferDonors, description, action))
+    }
+
     pub(super) fn disable_operator_recovery_step(&self, snapshot: &Snapshot) -> Option<Step> {
         let object = mariadb_object(snapshot)?;
         (object.recovers_galera() && self.to.partition > 0 && self.changes_series()).then(|| {
