@@ -62,6 +62,14 @@ pub struct Api {
     /// password is only ever sent to the pod that names its Secret.
     secret_passwords: PodMemory<Password>,
     known_logins: PodMemory<String>,
+    mode: Mode,
+}
+
+/// What the requests of an [`Api`] can do.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Live,
+    DryRun { may_exec: bool },
 }
 
 /// What has come of waiting for a server.
@@ -302,6 +310,30 @@ impl Api {
     /// Prints a notice about upcoming requests to the request log, whatever the verbosity is.
     pub fn log_notice(&self, line: &str) {
         self.log.log_notice(line);
+    }
+
+    /// Returns a connection that cannot change anything: the API server only checks its writes, and
+    /// it runs nothing in a pod.
+    #[must_use]
+    pub fn dry_run(&self) -> Self {
+        Self {
+            mode: Mode::DryRun { may_exec: false },
+            ..self.clone()
+        }
+    }
+
+    /// Returns a connection for scripts and statements that only read. It runs them in a dry run, too.
+    #[must_use]
+    pub fn for_reading_pods(&self) -> Self {
+        Self {
+            mode: Mode::DryRun { may_exec: true },
+            ..self.clone()
+        }
+    }
+
+    #[must_use]
+    pub fn is_dry_run(&self) -> bool {
+        self.mode != Mode::Live
     }
 
     /// Returns this connection with the logging of mutating requests turned on or off.

@@ -371,7 +371,7 @@ async fn a_credential_that_is_not_accepted_any_more_is_replaced() {
     );
     end();
     assert!(
-        create_object(&api, ResourceKind::Pods, "shop", &json!({}), false)
+        create_object(&api, ResourceKind::Pods, "shop", &json!({}))
             .await
             .is_ok()
     );
@@ -485,7 +485,7 @@ async fn a_read_is_repeated_when_the_server_asks_for_it_and_a_write_is_not() {
         .await;
     assert_eq!(try_out(&api).await, Ok(()));
     assert_eq!(*asked.lock().unwrap(), ["GET", "GET", "GET"]);
-    let denied = create_object(&api, ResourceKind::Pods, "shop", &json!({}), false)
+    let denied = create_object(&api, ResourceKind::Pods, "shop", &json!({}))
         .await
         .unwrap_err();
     assert!(

@@ -111,6 +111,7 @@ pub async fn connect(
         db_user: flags.db_user.as_deref().map(Arc::from),
         secret_passwords: PodMemory::default(),
         known_logins: PodMemory::default(),
+        mode: crate::Mode::Live,
     })
 }
 

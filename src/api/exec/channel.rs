@@ -90,6 +90,12 @@ impl ExecChannel {
         pod: &PodRef,
         argv: &[&str],
     ) -> Result<Self, ExecOpenError> {
+        if api.mode == (crate::Mode::DryRun { may_exec: false }) {
+            return Err(ExecOpenError {
+                why: Why::Failed(format!("a dry run runs nothing in {}", pod.name)),
+                is_certain_nothing_ran: true,
+            });
+        }
         let api_request = ApiRequest::get_core("pods/exec", Some(&pod.namespace), &pod.name);
         let to_open_error = |api_error: ApiError| ExecOpenError {
             is_certain_nothing_ran: proves_command_did_not_run(&api_error),

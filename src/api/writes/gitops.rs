@@ -122,22 +122,13 @@ pub async fn patch_definition(
     api: &Api,
     owner: &GitOpsOwner,
     patch: &Value,
-    dry_run: bool,
 ) -> Result<(), ChangeFailure> {
     let request = ResourceKind::GitOps(owner.kind).api_request(
         "patch",
         owner.namespace_or_usual(),
         Some(&owner.name),
     );
-    send_patch_as(
-        api,
-        PAUSE_FIELD_MANAGER,
-        request,
-        MERGE_PATCH,
-        patch,
-        dry_run,
-    )
-    .await?;
+    send_patch_as(api, PAUSE_FIELD_MANAGER, request, MERGE_PATCH, patch).await?;
     Ok(())
 }
 

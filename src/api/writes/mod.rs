@@ -1,4 +1,5 @@
 //! Creates, changes and deletes objects. The result says whether the change was made.
+//! Through [`Api::dry_run`], the API server runs its admission checks but stores nothing.
 
 pub mod gitops;
 pub mod ownership;
@@ -222,18 +223,16 @@ impl MayBeForbidden for ChangeFailure {
     }
 }
 
-/// Creates an object, and returns the API server's version of it, with defaults filled in. With
-/// `dry_run`, the API server runs its admission checks but stores nothing.
+/// Creates an object, and returns the API server's version of it, with defaults filled in.
 pub async fn create_object(
     api: &Api,
     resource_kind: ResourceKind,
     namespace: &str,
     object: &Value,
-    dry_run: bool,
 ) -> Result<Value, ChangeFailure> {
     let api_request = resource_kind.api_request("create", namespace, None);
     let params = PostParams {
-        dry_run,
+        dry_run: api.is_dry_run(),
         field_manager: Some(FIELD_MANAGER.to_owned()),
     };
     let path = api_request.collection_path().map_err(ChangeFailure::from)?;
@@ -303,7 +302,7 @@ pub async fn read_pod(api: &Api, namespace: &str, name: &str) -> Result<Pod, Cha
 }
 
 /// Deletes the object with this uid, using the object's own grace period. The objects that it owns
-/// are deleted afterwards. With `dry_run`, the API server only checks the request.
+/// are deleted afterwards.
 ///
 /// # Errors
 /// [`ChangeFailure::NotFound`] if the object does not exist any more, or was replaced.
@@ -313,9 +312,8 @@ pub async fn delete_object(
     namespace: &str,
     name: &str,
     uid: &str,
-    dry_run: bool,
 ) -> Result<(), ChangeFailure> {
-    delete_with_grace_period(api, resource_kind, namespace, name, uid, None, dry_run).await
+    delete_with_grace_period(api, resource_kind, namespace, name, uid, None).await
 }
 
 /// Like [`delete_object`], with an optional grace period that overrides the object's own.
@@ -326,11 +324,10 @@ pub async fn delete_with_grace_period(
     name: &str,
     uid: &str,
     grace_seconds: Option<u32>,
-    dry_run: bool,
 ) -> Result<(), ChangeFailure> {
     let api_request = resource_kind.api_request("delete", namespace, Some(name));
     let params = DeleteParams {
-        dry_run,
+        dry_run: api.is_dry_run(),
         propagation_policy: Some(PropagationPolicy::Background),
         preconditions: Some(Preconditions {
             uid: Some(uid.to_owned()),
@@ -340,7 +337,7 @@ pub async fn delete_with_grace_period(
     };
     let path = api_request.collection_path().map_err(ChangeFailure::from)?;
     let mut request = Request::new(path).delete(name, &params);
-    if let (true, Ok(request)) = (dry_run, &mut request) {
+    if let (true, Ok(request)) = (api.is_dry_run(), &mut request) {
         // Also in the URL: if a proxy drops the body of a DELETE, it must not become a real one.
         let uri = format!("{}?dryRun=All", request.uri().path());
         *request.uri_mut() = uri
@@ -366,7 +363,6 @@ pub async fn evict_pod(
     namespace: &str,
     name: &str,
     uid: &str,
-    dry_run: bool,
 ) -> Result<(), ChangeFailure> {
     let api_request = ApiRequest {
         verb: "create",
@@ -387,12 +383,12 @@ pub async fn evict_pod(
                 uid: Some(uid.to_owned()),
                 resource_version: None
             }),
-            dry_run: dry_run.then(|| vec!["All".to_owned()]),
+            dry_run: api.is_dry_run().then(|| vec!["All".to_owned()]),
             ..Default::default()
         })
     });
 
-    let dry_run_query = if dry_run { "&dryRun=All" } else { "" };
+    let dry_run_query = if api.is_dry_run() { "&dryRun=All" } else { "" };
     let pods_path = ResourceKind::Pods
         .api_request("create", namespace, None)
         .collection_path()
@@ -427,7 +423,6 @@ pub async fn apply_merge_patch(
         resource_kind.api_request("patch", namespace, Some(name)),
         MERGE_PATCH,
         patch,
-        false,
     )
     .await
     .map_err(ChangeFailure::from)
@@ -450,7 +445,6 @@ pub async fn add_ephemeral_container(
         api_request,
         "application/strategic-merge-patch+json",
         &patch,
-        false,
     )
     .await?;
     Ok(())
@@ -461,7 +455,6 @@ pub async fn patch_mariadb_status(
     api: &Api,
     object: &MariaDbObject,
     status: &Value,
-    dry_run: bool,
 ) -> Result<(), ChangeFailure> {
     let kind = ResourceKind::MariaDbs(object.api_group);
     let api_request = ApiRequest {
@@ -469,7 +462,7 @@ pub async fn patch_mariadb_status(
         ..kind.api_request("patch", &object.namespace, Some(&object.name))
     };
     let patch = json!({"metadata": {"uid": object.uid}, "status": status});
-    send_patch(api, api_request, MERGE_PATCH, &patch, dry_run).await?;
+    send_patch(api, api_request, MERGE_PATCH, &patch).await?;
     Ok(())
 }
 
@@ -492,7 +485,6 @@ pub async fn edit_spec<E: std::fmt::Display>(
     resource_kind: ResourceKind,
     observed: ObservedSpecVersion<'_>,
     change: impl FnOnce(&mut Value) -> Result<(), E>,
-    dry_run: bool,
 ) -> Result<Value, ChangeFailure> {
     let object = read_object(api, resource_kind, observed.namespace, observed.name).await?;
     let operations = build_spec_patch(&object, observed, change)
@@ -503,7 +495,6 @@ pub async fn edit_spec<E: std::fmt::Display>(
         observed.namespace,
         observed.name,
         &operations,
-        dry_run,
     )
     .await
 }
@@ -514,7 +505,6 @@ pub async fn patch_if_unchanged(
     resource_kind: ResourceKind,
     before: &Value,
     after: &Value,
-    dry_run: bool,
 ) -> Result<(), ChangeFailure> {
     let field = |name: &str| before["metadata"][name].as_str().unwrap_or_default();
     let mut operations = vec![
@@ -527,7 +517,6 @@ pub async fn patch_if_unchanged(
         field("namespace"),
         field("name"),
         &json!(operations),
-        dry_run,
     )
     .await
     .map(drop)
@@ -576,11 +565,10 @@ pub async fn apply_json_patch(
     namespace: &str,
     name: &str,
     operations: &Value,
-    dry_run: bool,
 ) -> Result<Value, ChangeFailure> {
     let api_request = resource_kind.api_request("patch", namespace, Some(name));
-    match send_patch(api, api_request, JSON_PATCH, operations, dry_run).await {
-        Ok(stored) if dry_run => Ok(stored),
+    match send_patch(api, api_request, JSON_PATCH, operations).await {
+        Ok(stored) if api.is_dry_run() => Ok(stored),
         Ok(stored) => {
             let release =
                 ownership::release_fields(api, resource_kind, namespace, name, Some(&stored));
@@ -621,17 +609,8 @@ async fn send_patch(
     api_request: ApiRequest<'_>,
     content_type: &'static str,
     patch: &Value,
-    dry_run: bool,
 ) -> Result<Value, ApiError> {
-    send_patch_as(
-        api,
-        FIELD_MANAGER,
-        api_request,
-        content_type,
-        patch,
-        dry_run,
-    )
-    .await
+    send_patch_as(api, FIELD_MANAGER, api_request, content_type, patch).await
 }
 
 async fn send_patch_as(
@@ -640,9 +619,8 @@ async fn send_patch_as(
     api_request: ApiRequest<'_>,
     content_type: &'static str,
     patch: &Value,
-    dry_run: bool,
 ) -> Result<Value, ApiError> {
-    let dry_run_query = if dry_run { "&dryRun=All" } else { "" };
+    let dry_run_query = if api.is_dry_run() { "&dryRun=All" } else { "" };
     let path = api_request.collection_path()?;
     let subresource = api_request
         .resource

@@ -35,7 +35,7 @@ pub async fn release_fields(
         };
 
         let request = resource_kind.api_request("patch", namespace, Some(name));
-        if (send_patch(api, request, JSON_PATCH, &patch, false).await).is_ok() {
+        if (send_patch(api, request, JSON_PATCH, &patch).await).is_ok() {
             return;
         }
     }

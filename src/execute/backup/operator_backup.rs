@@ -83,7 +83,6 @@ impl OperatorBackupRunner<'_> {
             resource,
             self.job_client.namespace,
             object,
-            false,
         )
         .await
     }
@@ -97,7 +96,6 @@ impl OperatorBackupRunner<'_> {
             self.job_client.namespace,
             name,
             uid,
-            false,
         )
         .await
         {
@@ -243,21 +241,19 @@ impl OperatorBackupRunner<'_> {
 
     async fn request_on_demand_backup(
         &self,
+        api: &Api,
         object: &Value,
-        dry_run: bool,
     ) -> Result<Value, ChangeFailure> {
         let operations = json!([
             {"op": "test", "path": "/metadata/uid", "value": metadata_field(object, "uid")},
             {"op": "add", "path": "/spec/schedule/onDemand", "value": self.timestamp_digits},
         ]);
-        let JobClient { api, namespace, .. } = self.job_client;
         apply_json_patch(
             api,
             self.backup_resource_kind,
-            namespace,
+            self.job_client.namespace,
             self.backup_request.name,
             &operations,
-            dry_run,
         )
         .await
     }
@@ -265,14 +261,16 @@ impl OperatorBackupRunner<'_> {
     /// Whether the installed CRD has the field `spec.schedule.onDemand`. This is tested by setting
     /// the field in a dry run: the API server drops fields that it does not know.
     async fn supports_on_demand(&self, object: &Value) -> bool {
-        let patched = self.request_on_demand_backup(object, true).await;
+        let api = self.job_client.api.dry_run();
+        let patched = self.request_on_demand_backup(&api, object).await;
         patched
             .is_ok_and(|patched| patched["spec"]["schedule"]["onDemand"] == self.timestamp_digits)
     }
 
     async fn start_on_demand_backup(&self, object: &Value) -> Result<String, JobError> {
         let earlier_jobs = self.job_client.list_jobs_owned_by(object).await?;
-        self.request_on_demand_backup(object, false).await?;
+        self.request_on_demand_backup(self.job_client.api, object)
+            .await?;
         self.job_client
             .wait_for_new_job(self.backup_resource_kind, object, &earlier_jobs)
             .await

@@ -28,7 +28,6 @@ impl StepExecutor<'_> {
         &self,
         snapshot: &Snapshot,
         request: BootstrapPodRequest,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let BootstrapPodRequest {
             ordinal,
@@ -45,11 +44,11 @@ impl StepExecutor<'_> {
         ) {
             Ok(pod) => pod,
             // The trial start comes first, and refuses for the same reason.
-            Err(_) if dry_run => return Ok(()),
+            Err(_) if self.api.is_dry_run() => return Ok(()),
             Err(why) => return Err(ChangeFailure::Rejected(why.to_string())),
         };
 
-        match create_object(self.api, ResourceKind::Pods, &set.namespace, &pod, dry_run).await {
+        match create_object(self.api, ResourceKind::Pods, &set.namespace, &pod).await {
             Err(ChangeFailure::AlreadyExists) => {
                 let name = bootstrap_pod_name(ordinal);
                 let found =
@@ -103,7 +102,6 @@ impl StepExecutor<'_> {
             &snapshot.target.namespace,
             &name,
             uid,
-            false,
         )
         .await
     }

@@ -63,7 +63,7 @@ async fn edit_config_maps(
         (config.prefer_members_as_donors()).map_err(ChangeFailure::Rejected)?
     };
     for edit in &edits {
-        edit_object(api, snapshot, set, edit, false).await?;
+        edit_object(api, snapshot, set, edit).await?;
     }
     Ok(())
 }

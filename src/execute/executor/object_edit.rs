@@ -31,14 +31,13 @@ pub(crate) async fn edit_object(
     snapshot: &Snapshot,
     set: &Workload,
     edit: &ObjectEdit,
-    dry_run: bool,
 ) -> Result<bool, ChangeFailure> {
     let (kind, before) = read_edited_object(api, snapshot, set, &edit.object).await?;
     let after = edit
         .applied_to(&before)
         .ok_or_else(|| ChangeFailure::Rejected(ChangeFailure::Conflict.to_string()))?;
     if before != after {
-        patch_if_unchanged(api, kind, &before, &after, dry_run).await?;
+        patch_if_unchanged(api, kind, &before, &after).await?;
     }
     Ok(before != after)
 }

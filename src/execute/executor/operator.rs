@@ -26,18 +26,17 @@ impl StepExecutor<'_> {
         &self,
         snapshot: &Snapshot,
         replicas: u32,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let view = mariadb_object(snapshot).ok_or(ChangeFailure::NotFound)?;
         let change = |spec: &mut Value| {
             // In a dry run, the earlier step that moves the primary has not been carried out.
             let is_primary_removed = |primary: Ordinal| primary.number() >= replicas;
-            if dry_run && view.spec.primary_index.is_some_and(is_primary_removed) {
+            if self.api.is_dry_run() && view.spec.primary_index.is_some_and(is_primary_removed) {
                 spec::set_operator_primary(spec, view.spec.mode, 0)?;
             }
             spec::set_operator_replicas(spec, view.spec.mode, replicas)
         };
-        self.edit_mariadb_spec(snapshot, change, dry_run).await
+        self.edit_mariadb_spec(snapshot, change).await
     }
 
     /// The operator runs a switchover as long as spec and status name different primaries, and that
@@ -46,7 +45,6 @@ impl StepExecutor<'_> {
         &self,
         snapshot: &Snapshot,
         primary: Ordinal,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let view = mariadb_object(snapshot).ok_or(ChangeFailure::NotFound)?;
         let status = json!({
@@ -54,7 +52,7 @@ impl StepExecutor<'_> {
             "currentPrimaryPodIndex": primary.number(),
             "currentPrimaryFailingSince": null,
         });
-        patch_mariadb_status(self.api, view, &status, dry_run).await?;
+        patch_mariadb_status(self.api, view, &status).await?;
 
         // An interrupted scale-out may have added the new primary.
         let replicas = view.spec.replicas.max(primary.number() + 1);
@@ -62,18 +60,17 @@ impl StepExecutor<'_> {
             spec::set_operator_replicas(spec, view.spec.mode, replicas)?;
             spec::set_operator_primary(spec, view.spec.mode, primary.number())
         };
-        self.edit_mariadb_spec(snapshot, change, dry_run).await
+        self.edit_mariadb_spec(snapshot, change).await
     }
 
     pub(super) async fn set_operator_storage_size(
         &self,
         snapshot: &Snapshot,
         size: &Quantity,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let change = |spec: &mut Value| spec::raise_operator_storage_size(spec, size);
-        self.edit_mariadb_spec(snapshot, change, dry_run).await?;
-        if !dry_run {
+        self.edit_mariadb_spec(snapshot, change).await?;
+        if !self.api.is_dry_run() {
             self.wait_until_recreated(snapshot.target_workload()).await;
         }
         Ok(())

@@ -34,7 +34,6 @@ impl StepExecutor<'_> {
         &self,
         snapshot: &Snapshot,
         ordinals: &[Ordinal],
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         for ordinal in ordinals {
             let Some((pod, grace)) = snapshot
@@ -51,7 +50,6 @@ impl StepExecutor<'_> {
                 &pod.name,
                 &pod.uid,
                 grace,
-                dry_run,
             )
             .await
             {
@@ -74,7 +72,6 @@ impl StepExecutor<'_> {
                 &pod.name,
                 &pod.uid,
                 Some(SHORT_GRACE_SECONDS),
-                false,
             )
         });
         // A failure only costs time: the next step deletes the pods that remain, and reports errors.
@@ -86,7 +83,6 @@ impl StepExecutor<'_> {
         &self,
         snapshot: &Snapshot,
         ordinal: Ordinal,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let pod = member_pod(snapshot, ordinal).ok_or(ChangeFailure::NotFound)?;
 
@@ -97,12 +93,9 @@ impl StepExecutor<'_> {
                 pod.name
             )))
         };
-        tokio::time::timeout(
-            FENCE_TIMEOUT,
-            self.delete_and_wait(snapshot, pod, Some(1), dry_run),
-        )
-        .await
-        .unwrap_or_else(unconfirmed)
+        tokio::time::timeout(FENCE_TIMEOUT, self.delete_and_wait(snapshot, pod, Some(1)))
+            .await
+            .unwrap_or_else(unconfirmed)
     }
 
     /// Stops a member's server, and keeps it stopped. The pod is deleted but held by a finalizer,
@@ -111,13 +104,12 @@ impl StepExecutor<'_> {
         &self,
         snapshot: &Snapshot,
         ordinal: Ordinal,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let pod = member_pod(snapshot, ordinal).ok_or(ChangeFailure::NotFound)?;
 
         if pod.deletion_timestamp.is_some() && !pod.has_replacement_blocking_finalizer {
             // The next pod is held instead, which a dry run cannot test yet.
-            return if dry_run {
+            return if self.api.is_dry_run() {
                 Ok(())
             } else {
                 Err(ChangeFailure::Conflict)
@@ -125,15 +117,12 @@ impl StepExecutor<'_> {
         }
 
         if !pod.has_replacement_blocking_finalizer {
-            self.edit_finalizers(
-                snapshot,
-                pod,
-                |names| names.push(json!(BLOCK_REPLACEMENT_FINALIZER)),
-                dry_run,
-            )
+            self.edit_finalizers(snapshot, pod, |names| {
+                names.push(json!(BLOCK_REPLACEMENT_FINALIZER))
+            })
             .await?;
         }
-        self.delete_and_wait(snapshot, pod, None, dry_run).await
+        self.delete_and_wait(snapshot, pod, None).await
     }
 
     /// Checks that the server has ended in a deleted pod that is held by a finalizer. Fails with
@@ -161,19 +150,15 @@ impl StepExecutor<'_> {
         &self,
         snapshot: &Snapshot,
         ordinal: Ordinal,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let Some(pod) = member_pod(snapshot, ordinal) else {
             return Ok(());
         };
 
         match self
-            .edit_finalizers(
-                snapshot,
-                pod,
-                |names| names.retain(|name| name != BLOCK_REPLACEMENT_FINALIZER),
-                dry_run,
-            )
+            .edit_finalizers(snapshot, pod, |names| {
+                names.retain(|name| name != BLOCK_REPLACEMENT_FINALIZER)
+            })
             .await
         {
             Ok(()) | Err(ChangeFailure::NotFound) => Ok(()),
@@ -185,7 +170,6 @@ impl StepExecutor<'_> {
         &self,
         snapshot: &Snapshot,
         ordinal: Ordinal,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let set = snapshot.workload_of(ordinal);
         let (template, revision) = (
@@ -193,7 +177,7 @@ impl StepExecutor<'_> {
             snapshot.revision_of(ordinal),
         );
         let pod = build_member_pod(set, &template, &revision.name, ordinal);
-        match create_object(self.api, ResourceKind::Pods, &set.namespace, &pod, dry_run).await {
+        match create_object(self.api, ResourceKind::Pods, &set.namespace, &pod).await {
             // A dry run reports this after admission.
             Ok(_) | Err(ChangeFailure::AlreadyExists) => Ok(()),
             Err(failure) => Err(failure),
@@ -205,7 +189,6 @@ impl StepExecutor<'_> {
         snapshot: &Snapshot,
         pod: &Pod,
         change: impl FnOnce(&mut Vec<Value>),
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let namespace = &snapshot.target.namespace;
         let current = read_object(self.api, ResourceKind::Pods, namespace, &pod.name).await?;
@@ -227,7 +210,6 @@ impl StepExecutor<'_> {
             namespace,
             &pod.name,
             &operations,
-            dry_run,
         )
         .await
         .map(drop)
@@ -240,7 +222,6 @@ impl StepExecutor<'_> {
         snapshot: &Snapshot,
         pod: &Pod,
         grace: Option<u32>,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let namespace = &snapshot.target.namespace;
         match delete_with_grace_period(
@@ -250,7 +231,6 @@ impl StepExecutor<'_> {
             &pod.name,
             &pod.uid,
             grace,
-            dry_run,
         )
         .await
         {
@@ -258,7 +238,7 @@ impl StepExecutor<'_> {
             Err(failure) => return Err(failure),
         }
 
-        if dry_run {
+        if self.api.is_dry_run() {
             return Ok(());
         }
 
@@ -299,23 +279,14 @@ impl StepExecutor<'_> {
         &self,
         snapshot: &Snapshot,
         ordinal: Ordinal,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let pod = member_pod(snapshot, ordinal).ok_or(ChangeFailure::NotFound)?;
 
-        match evict_pod(
-            self.api,
-            &snapshot.target.namespace,
-            &pod.name,
-            &pod.uid,
-            dry_run,
-        )
-        .await
-        {
+        match evict_pod(self.api, &snapshot.target.namespace, &pod.name, &pod.uid).await {
             // In a dry run, a budget that refuses now may allow the eviction when it is this pod's
             // turn.
             Err(ChangeFailure::NotFound) => Ok(()),
-            Err(ChangeFailure::Busy(_)) if dry_run => Ok(()),
+            Err(ChangeFailure::Busy(_)) if self.api.is_dry_run() => Ok(()),
             evicted => evicted,
         }
     }

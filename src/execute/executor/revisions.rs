@@ -17,13 +17,12 @@ impl StepExecutor<'_> {
         &self,
         set: &Workload,
         revision: &Revision,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let change = |spec: &mut Value| {
             let template = set.template_of(revision, &spec["template"]);
             set_field(spec, "template", template)
         };
-        self.edit_workload(set, change, dry_run).await.map(drop)
+        self.edit_workload(set, change).await.map(drop)
     }
 }
 

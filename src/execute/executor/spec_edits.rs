@@ -20,7 +20,6 @@ impl StepExecutor<'_> {
         &self,
         snapshot: &Snapshot,
         to: OrdinalRange,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let set = snapshot.workload_of(to.first);
         let rollout = snapshot.held_rollout(set);
@@ -30,7 +29,7 @@ impl StepExecutor<'_> {
             }
             spec::set_ordinal_range(spec, &self.original_spec, set.ordinal_range(), to)
         };
-        let stored = self.edit_workload(set, change, dry_run).await?;
+        let stored = self.edit_workload(set, change).await?;
 
         // API servers before 1.27 ignore the field without an error (safety B6). No pod exists yet
         // when `ordinals.start` changes.
@@ -49,11 +48,10 @@ impl StepExecutor<'_> {
         &self,
         set: &Workload,
         deletes_pvcs: bool,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let path = "persistentVolumeClaimRetentionPolicy/whenScaled";
         let value = json!(if deletes_pvcs { "Delete" } else { "Retain" });
-        self.edit_workload(set, |spec| spec::set_field(spec, path, value), dry_run)
+        self.edit_workload(set, |spec| spec::set_field(spec, path, value))
             .await
             .map(drop)
     }
@@ -65,11 +63,10 @@ impl StepExecutor<'_> {
         snapshot: &Snapshot,
         from: &RolloutSettings,
         to: &RolloutSettings,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         if to.operator_update_strategy.is_some() {
             let change = |spec: &mut Value| spec::set_operator_rollout(spec, from, to);
-            self.edit_mariadb_spec(snapshot, change, dry_run).await?;
+            self.edit_mariadb_spec(snapshot, change).await?;
             // A suspended operator does not pass the partition on.
             if is_operator_active(snapshot) {
                 return Ok(());
@@ -87,25 +84,22 @@ impl StepExecutor<'_> {
             }
             spec::set_stateful_set_rollout(spec, server, &self.original_spec, from, to)
         };
-        self.edit_workload(set, change, dry_run).await.map(drop)
+        self.edit_workload(set, change).await.map(drop)
     }
 
     pub(super) async fn set_operator_controls(
         &self,
         snapshot: &Snapshot,
         to: &OperatorControls,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let view = snapshot.mariadb_object().ok_or(ChangeFailure::NotFound)?;
         if OperatorControls::from_mariadb_object(view) == *to {
             return Ok(());
         }
 
-        self.edit_mariadb_spec(
-            snapshot,
-            |spec| spec::set_operator_controls(spec, &view.spec, to),
-            dry_run,
-        )
+        self.edit_mariadb_spec(snapshot, |spec| {
+            spec::set_operator_controls(spec, &view.spec, to)
+        })
         .await
     }
 
@@ -115,7 +109,6 @@ impl StepExecutor<'_> {
         &self,
         set: &Workload,
         change: impl FnOnce(&mut Value) -> SpecEditResult,
-        dry_run: bool,
     ) -> Result<Value, ChangeFailure> {
         let observed = ObservedSpecVersion {
             namespace: &set.namespace,
@@ -123,7 +116,7 @@ impl StepExecutor<'_> {
             uid: &set.uid,
             generation: set.generation,
         };
-        edit_spec(self.api, set.kind.into(), observed, change, dry_run).await
+        edit_spec(self.api, set.kind.into(), observed, change).await
     }
 
     /// Changes the spec of the `MariaDB` object. Fails if the current spec is no longer the one in
@@ -132,7 +125,6 @@ impl StepExecutor<'_> {
         &self,
         snapshot: &Snapshot,
         change: impl FnOnce(&mut Value) -> SpecEditResult,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let view = snapshot.mariadb_object().ok_or(ChangeFailure::NotFound)?;
 
@@ -147,7 +139,6 @@ impl StepExecutor<'_> {
             ResourceKind::MariaDbs(view.api_group),
             observed,
             change,
-            dry_run,
         )
         .await
         .map(drop)

@@ -29,7 +29,6 @@ impl StepExecutor<'_> {
         &self,
         snapshot: &Snapshot,
         ordinals: &[Ordinal],
-        dry_run: bool,
     ) -> Result<StateFileResults, ChangeFailure> {
         let set = snapshot.target_workload();
         let helpers: Result<Vec<Helper>, _> = ordinals
@@ -46,7 +45,7 @@ impl StepExecutor<'_> {
             .collect();
         let helpers = helpers.map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
 
-        let Some(runner) = self.prepare_helpers(set, &helpers, dry_run).await? else {
+        let Some(runner) = self.prepare_helpers(set, &helpers).await? else {
             return Ok(StateFileResults::default());
         };
 
@@ -76,9 +75,8 @@ impl StepExecutor<'_> {
         &self,
         snapshot: &Snapshot,
         ordinals: &[Ordinal],
-        dry_run: bool,
     ) -> Result<BTreeMap<Ordinal, StoppedGrastate>, ChangeFailure> {
-        let state_files = self.read_state_files(snapshot, ordinals, dry_run).await?;
+        let state_files = self.read_state_files(snapshot, ordinals).await?;
         if let Some((pod, why)) = state_files.unread_pods_and_reasons.into_values().next() {
             return Err(ChangeFailure::Rejected(format!(
                 "the files of {pod} could not be read: {why}"
@@ -92,7 +90,6 @@ impl StepExecutor<'_> {
         &self,
         snapshot: &Snapshot,
         datadirs: &BTreeMap<Ordinal, String>,
-        dry_run: bool,
     ) -> Result<BTreeMap<Ordinal, RecoveredPosition>, ChangeFailure> {
         let set = snapshot.target_workload();
         let helper = |(ordinal, datadir): (&Ordinal, &String)| {
@@ -110,7 +107,7 @@ impl StepExecutor<'_> {
             .collect::<Result<Vec<Helper>, _>>()
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
 
-        match self.prepare_helpers(set, &helpers, dry_run).await? {
+        match self.prepare_helpers(set, &helpers).await? {
             Some(runner) => Ok(runner.recover_positions(&helpers, snapshot).await),
             None => Ok(BTreeMap::new()),
         }
@@ -122,18 +119,13 @@ impl StepExecutor<'_> {
         ordinal: Ordinal,
         datadir: &str,
         change: &GrastateChange,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let helper = self
             .helper_builder(set)
             .write_grastate_helper(ordinal, None, datadir, change);
-        self.change_file(
-            set,
-            (ordinal, "grastate.dat"),
-            helper,
-            |log| confirm_grastate_written(log, change),
-            dry_run,
-        )
+        self.change_file(set, (ordinal, "grastate.dat"), helper, |log| {
+            confirm_grastate_written(log, change)
+        })
         .await
     }
 
@@ -142,7 +134,6 @@ impl StepExecutor<'_> {
         snapshot: &Snapshot,
         ordinal: Ordinal,
         path: &str,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let set = snapshot.workload_of(ordinal);
         let helper = self.helper_builder(set).remove_file_helper(
@@ -150,7 +141,7 @@ impl StepExecutor<'_> {
             scheduled_pod(snapshot, ordinal),
             path,
         );
-        self.change_file(set, (ordinal, path), helper, confirm_file_removed, dry_run)
+        self.change_file(set, (ordinal, path), helper, confirm_file_removed)
             .await
     }
 
@@ -159,7 +150,6 @@ impl StepExecutor<'_> {
         set: &Workload,
         bootstrap_node: BootstrapNode,
         datadir: &str,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let BootstrapNode {
             ordinal,
@@ -173,7 +163,6 @@ impl StepExecutor<'_> {
             (ordinal, "gvwstate.dat"),
             helper,
             confirm_gvwstate_written,
-            dry_run,
         )
         .await
     }
@@ -183,7 +172,6 @@ impl StepExecutor<'_> {
         snapshot: &Snapshot,
         ordinal: Ordinal,
         datadir: &str,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let set = snapshot.workload_of(ordinal);
         let helper = self.helper_builder(set).reset_position_helper(
@@ -192,7 +180,7 @@ impl StepExecutor<'_> {
             datadir,
         );
         let confirm = |log: &str| confirm_grastate_written(log, &GrastateChange::reset());
-        self.change_file(set, (ordinal, "grastate.dat"), helper, confirm, dry_run)
+        self.change_file(set, (ordinal, "grastate.dat"), helper, confirm)
             .await
     }
 
@@ -202,11 +190,10 @@ impl StepExecutor<'_> {
         (ordinal, file): (Ordinal, &str),
         helper: Result<Helper, PodTemplateError>,
         confirm: impl FnOnce(&str) -> Result<(), HelperLogError>,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let helper = helper.map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
         let Some(runner) = self
-            .prepare_helpers(set, std::slice::from_ref(&helper), dry_run)
+            .prepare_helpers(set, std::slice::from_ref(&helper))
             .await?
         else {
             return Ok(());

@@ -21,7 +21,6 @@ impl StepExecutor<'_> {
         ordinal: Ordinal,
         datadir: &str,
         reads: &[Ordinal],
-        dry_run: bool,
     ) -> Result<Option<BootstrapTestResult>, ChangeFailure> {
         let set = snapshot.workload_of(ordinal);
         // It mounts no data, so it may run elsewhere.
@@ -34,17 +33,17 @@ impl StepExecutor<'_> {
         };
 
         let Some(runner) = self
-            .prepare_helpers(set, std::slice::from_ref(&trial_helper), dry_run)
+            .prepare_helpers(set, std::slice::from_ref(&trial_helper))
             .await?
         else {
-            return Box::pin(self.read_state_files(snapshot, reads, true))
+            return Box::pin(self.read_state_files(snapshot, reads))
                 .await
                 .map(|_| None);
         };
 
         let (trial, state_files) = tokio::join!(
             runner.test_bootstrap_option(&trial_helper),
-            Box::pin(self.read_state_files(snapshot, reads, false))
+            Box::pin(self.read_state_files(snapshot, reads))
         );
         let trial = trial.map_err(|error| match error.missing_permission() {
             Some(permission) => ChangeFailure::Forbidden(permission.to_owned()),
@@ -70,14 +69,13 @@ impl StepExecutor<'_> {
         set: &Workload,
         image: &str,
         provider: Option<&str>,
-        dry_run: bool,
     ) -> Result<Option<ImageTestResult>, ChangeFailure> {
         let helper = self
             .helper_builder(set)
             .image_test_helper(image, provider)
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
         let Some(runner) = self
-            .prepare_helpers(set, std::slice::from_ref(&helper), dry_run)
+            .prepare_helpers(set, std::slice::from_ref(&helper))
             .await?
         else {
             return Ok(None);

@@ -112,7 +112,6 @@ impl<'a> HelperRunner<'a> {
             self.namespace,
             &created_job.name,
             &created_job.uid,
-            false,
         )
         .await;
         matches!(deleted, Ok(()) | Err(ChangeFailure::NotFound))
@@ -166,7 +165,6 @@ impl<'a> HelperRunner<'a> {
             ResourceKind::Jobs,
             self.namespace,
             &helper.job_manifest,
-            false,
         )
         .await;
         if !matches!(created, Ok(_) | Err(ChangeFailure::OutcomeUnknown(_))) {
@@ -291,7 +289,6 @@ impl<'a> HelperRunner<'a> {
                         self.namespace,
                         &created_job.name,
                         &created_job.uid,
-                        false,
                     )
                     .await
                     {

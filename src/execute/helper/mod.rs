@@ -128,24 +128,23 @@ impl<'a> HelperRunner<'a> {
         &self,
         helpers: &[Helper],
     ) -> BTreeMap<Ordinal, ChangeFailure> {
+        let api = &self.api.dry_run();
         let dry_runs = helpers.iter().map(|helper| async {
             let dry_run = async {
                 let pod = create_object(
-                    self.api,
+                    api,
                     ResourceKind::Pods,
                     self.namespace,
                     &helper.pod_manifest(),
-                    true,
                 )
                 .await?;
                 check_admitted_pod(helper, &pod)
                     .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
                 match create_object(
-                    self.api,
+                    api,
                     ResourceKind::Jobs,
                     self.namespace,
                     &helper.job_manifest,
-                    true,
                 )
                 .await
                 {

@@ -31,7 +31,7 @@ pub async fn find_obstacle_to_next_pod(
     };
     let namespace = &snapshot.target.namespace;
     let (dry_run, quotas, limit_ranges) = Box::pin(join3(
-        create_object(api, Pods, namespace, &pod, true),
+        create_object(&api.dry_run(), Pods, namespace, &pod),
         read_all_objects(api, Quotas, namespace),
         read_all_objects(api, LimitRanges, namespace),
     ))

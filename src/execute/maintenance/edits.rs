@@ -55,9 +55,9 @@ impl HeldMember<'_> {
 
     pub(super) async fn edit(&self, edit: &ObjectEdit) -> Result<(), ChangeFailure> {
         let (api, set) = (self.executor.api, self.sources.set);
-        if edit_object(api, self.snapshot, set, edit, self.dry_run).await?
+        if edit_object(api, self.snapshot, set, edit).await?
             && edit.object == EditedObject::MariaDb
-            && !self.dry_run
+            && !self.is_dry_run()
             && mariadb_object(self.snapshot).is_some_and(|it| !it.spec.is_suspended)
         {
             for _ in 0..MAX_OPERATOR_POLLS {
@@ -79,6 +79,6 @@ impl HeldMember<'_> {
         let (kind, before) = self.read(&EditedObject::Workload).await?;
         let mut after = before.clone();
         after["spec"]["template"] = template.clone();
-        patch_if_unchanged(self.executor.api, kind, &before, &after, self.dry_run).await
+        patch_if_unchanged(self.executor.api, kind, &before, &after).await
     }
 }

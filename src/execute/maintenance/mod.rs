@@ -39,7 +39,6 @@ struct HeldMember<'a> {
     node: Option<&'a str>,
     sources: PodSources<'a>,
     run_id: &'a str,
-    dry_run: bool,
 }
 
 impl StepExecutor<'_> {
@@ -48,7 +47,6 @@ impl StepExecutor<'_> {
         snapshot: &Snapshot,
         (ordinal, node): (Ordinal, Option<&str>),
         work: &Maintenance,
-        dry_run: bool,
     ) -> Result<ActionResults, ChangeFailure> {
         let repair = match &self.operation_details {
             Some(Task::RepairStart(repair)) => Some(repair),
@@ -79,11 +77,10 @@ impl StepExecutor<'_> {
             snapshot,
             ordinal,
             node,
-            dry_run,
             sources: read_pod_sources(self.api, snapshot, ordinal).await?,
             run_id: repair.map_or("none", |it| &it.run_id),
         };
-        if !dry_run && !matches!(work, Maintenance::Move(..)) {
+        if !self.api.is_dry_run() && !matches!(work, Maintenance::Move(..)) {
             member
                 .runner()
                 .remove_abandoned_job(&member.helper(Purpose::Server)?)
@@ -110,12 +107,12 @@ impl StepExecutor<'_> {
             Maintenance::RemoveHelper => return Ok(ActionResults::default()),
             Maintenance::Revert(remedy) => return Box::pin(member.revert(remedy)).await,
             Maintenance::SetPasswords(_) | Maintenance::AddPasswordsOfPods => {
+                let api = &self.api.for_reading_pods();
                 let change = match work {
                     Maintenance::SetPasswords(change) => change.clone(),
-                    _ => Box::pin(read_accounts_of_pods(self.api, snapshot)).await?,
+                    _ => Box::pin(read_accounts_of_pods(api, snapshot)).await?,
                 };
-                let declared =
-                    Box::pin(DeclaredPasswords::read(self.api, snapshot, &change)).await?;
+                let declared = Box::pin(DeclaredPasswords::read(api, snapshot, &change)).await?;
                 let setting = member.set_passwords(&declared, &diagnoser);
                 (
                     Box::pin(setting).await,
@@ -156,7 +153,7 @@ impl StepExecutor<'_> {
         // Another attempt would fail too, so the operation undoes its changes and ends.
         match result {
             Err(error @ (ChangeFailure::Rejected(_) | ChangeFailure::SqlError { .. }))
-                if !dry_run =>
+                if !self.api.is_dry_run() =>
             {
                 Ok(results_with_diagnosis(Diagnosis {
                     cause: format!("{failure_prefix}: {error}"),
@@ -169,6 +166,10 @@ impl StepExecutor<'_> {
 }
 
 impl HeldMember<'_> {
+    fn is_dry_run(&self) -> bool {
+        self.executor.api.is_dry_run()
+    }
+
     /// If the image is older than the data, a server of the data's own series sets them (safety D4).
     async fn set_passwords(
         &self,
@@ -248,7 +249,7 @@ impl HeldMember<'_> {
         match remedy {
             Remedy::Edit(edit) => self.edit(edit).await?,
             Remedy::RollBack { to, .. } => self.set_template(to).await?,
-            Remedy::Shell if self.dry_run => {}
+            Remedy::Shell if self.is_dry_run() => {}
             Remedy::Shell => {
                 self.runner()
                     .start_lasting_pod(&self.helper(Purpose::Shell)?)

@@ -99,11 +99,11 @@ impl HeldMember<'_> {
         {
             // Until it is stopped, the member itself uses the quota.
             Some((_, ChangeFailure::Rejected(why)))
-                if self.dry_run && why.contains("exceeded quota") => {}
+                if self.is_dry_run() && why.contains("exceeded quota") => {}
             Some((_, rejection)) => return Err(rejection),
             None => {}
         }
-        if self.dry_run {
+        if self.is_dry_run() {
             return Ok(ActionResults::default());
         }
 

@@ -129,10 +129,7 @@ impl OperationRunner<'_> {
 
             let executor = self.step_executor(handle);
             let _ = self
-                .run_with_heartbeat(
-                    handle,
-                    Box::pin(executor.execute(&step.action, snapshot, false)),
-                )
+                .run_with_heartbeat(handle, Box::pin(executor.execute(&step.action, snapshot)))
                 .await?;
         }
         Ok(())

@@ -162,7 +162,7 @@ impl GitOpsControl<'_> {
         let tried = match found {
             Ok(definition) => {
                 let patch = definition.pause_patch(pause, &self.cluster_id())?;
-                patch_definition(self.api, &pause.owner, &patch, true).await
+                patch_definition(&self.api.dry_run(), &pause.owner, &patch).await
             }
             Err(failure) => Err(failure.clone()),
         };
@@ -188,7 +188,7 @@ impl GitOpsControl<'_> {
             let Some(patch) = next_patch(&definition).await else {
                 return Ok(definition);
             };
-            match patch_definition(self.api, owner, &patch, false).await {
+            match patch_definition(self.api, owner, &patch).await {
                 Ok(()) | Err(ChangeFailure::Conflict | ChangeFailure::OutcomeUnknown(_)) => {}
                 Err(failure) => return Err(failure),
             }
@@ -492,7 +492,6 @@ impl GitOpsControl<'_> {
             &self.target.namespace,
             &object.name,
             &patch,
-            false,
         )
         .await?;
         Ok(true)

@@ -370,7 +370,6 @@ impl<'a> JournalHandle<'a> {
                     ResourceKind::ConfigMaps,
                     namespace,
                     &new_config_map(self.target, &data),
-                    false,
                 )
                 .await
             }
@@ -451,7 +450,6 @@ async fn write_unlocked_keys(
         ResourceKind::ConfigMaps,
         &target.namespace,
         &new_config_map(target, &data),
-        false,
     )
     .await
     .map(drop)

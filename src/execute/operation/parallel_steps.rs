@@ -37,7 +37,7 @@ impl OperationRunner<'_> {
         let actions = join_all(
             steps
                 .iter()
-                .map(|step| Box::pin(executor.execute(&step.action, snapshot, false))),
+                .map(|step| Box::pin(executor.execute(&step.action, snapshot))),
         );
         let outcomes = self.run_with_heartbeat(handle, actions).await?;
         state.last_step_at = Instant::now();

@@ -72,7 +72,7 @@ pub async fn start_stateful_set(api: &Api, set: &Target, replicas: u32) -> Resul
             {"op": "test", "path": "/spec/replicas", "value": 0},
             {"op": "replace", "path": "/spec/replicas", "value": replicas},
         ]);
-        apply_json_patch(api, kind, namespace, name, &patch, false).await
+        apply_json_patch(api, kind, namespace, name, &patch).await
     };
 
     scale_up.await.map(drop).map_err(|cause| {

@@ -353,7 +353,7 @@ impl OperationPreparer<'_> {
     ) -> Option<Refusal> {
         let (action, saved_tables) = (ready.image_test()?, Cell::default());
         let executor = self.executor(workload_json, ready, &saved_tables);
-        let results = Box::pin(executor.execute(&action, &ready.snapshot, false)).await;
+        let results = Box::pin(executor.execute(&action, &ready.snapshot)).await;
         ready.record_image_test(&action, &results.ok()?)
     }
 
@@ -366,13 +366,16 @@ impl OperationPreparer<'_> {
         ready: &PreparedOperation,
     ) -> Vec<Option<Result<(), ChangeFailure>>> {
         let saved_tables = Cell::default();
-        let executor = self.executor(workload_json, ready, &saved_tables);
+        let executor = StepExecutor {
+            api: &self.api.dry_run(),
+            ..self.executor(workload_json, ready, &saved_tables)
+        };
         let mut results = Vec::new();
         for step in &ready.plan.steps {
             let is_testable = step.action.properties().supports_dry_run;
             results.push(if is_testable {
                 Some(
-                    Box::pin(executor.execute(&step.action, &ready.snapshot, true))
+                    Box::pin(executor.execute(&step.action, &ready.snapshot))
                         .await
                         .map(drop),
                 )
@@ -383,7 +386,7 @@ impl OperationPreparer<'_> {
 
         if let Some(later_action) = ready.future_bootstrap_pod_action() {
             results.push(Some(
-                Box::pin(executor.execute(&later_action, &ready.snapshot, true))
+                Box::pin(executor.execute(&later_action, &ready.snapshot))
                     .await
                     .map(drop),
             ));

@@ -135,10 +135,7 @@ impl OperationRunner<'_> {
             .filter(|step| matches!(step.action, Action::FencePod { .. }));
         let fencing = async {
             match fence_step {
-                Some(step) => executor
-                    .execute(&step.action, snapshot, false)
-                    .await
-                    .map(drop),
+                Some(step) => executor.execute(&step.action, snapshot).await.map(drop),
                 None => Ok(()),
             }
         };
@@ -200,7 +197,6 @@ impl OperationRunner<'_> {
                 &services,
                 primary_move.role_label.as_ref(),
                 (primary_move.from, primary_move.to),
-                false,
             )
             .await?;
 
@@ -433,7 +429,6 @@ impl PrimaryMoveConnections {
             &primary_move.primary_service_names,
             primary_move.role_label.as_ref(),
             (primary_move.from, primary_move.to),
-            false,
         );
         let is_repointed = if self
             .repoint_statements

@@ -99,7 +99,7 @@ impl OperationRunner<'_> {
                 let executor = self.step_executor(handle);
                 let interruptible_action = async {
                     tokio::select! {
-                        outcome = executor.execute(&step.action, snapshot, false) => Some(outcome),
+                        outcome = executor.execute(&step.action, snapshot) => Some(outcome),
                         () = self.wait_for_interrupt(), if step.action.is_interruptible() => None,
                     }
                 };

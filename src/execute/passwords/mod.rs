@@ -48,10 +48,9 @@ impl StepExecutor<'_> {
         snapshot: &Snapshot,
         change: &AccountChange,
         work: &PasswordWork,
-        dry_run: bool,
     ) -> Result<ActionResults, ChangeFailure> {
         let (PasswordWork::Rotate(rotation) | PasswordWork::CancelRotation(rotation)) = work else {
-            return if dry_run {
+            return if self.api.is_dry_run() {
                 Ok(ActionResults::default())
             } else {
                 Box::pin(self.set_declared_passwords(snapshot, change)).await
@@ -77,7 +76,7 @@ impl StepExecutor<'_> {
             Some(_) => secrets::read_operator_copy(self.api, snapshot, change).await?,
             None => None,
         };
-        if !dry_run {
+        if !self.api.is_dry_run() {
             if let Some(member) = snapshot
                 .desired_ordinals()
                 .find(|it| new_password.is_some() && !can_administer(snapshot, *it))
@@ -106,8 +105,8 @@ impl StepExecutor<'_> {
         }
         if let Some(password) = new_password {
             let changed = secrets::rotated(snapshot, &secret, rotation, change, &password);
-            patch_if_unchanged(self.api, ResourceKind::Secrets, &secret, &changed, dry_run).await?;
-            if let Some(copy) = operator_copy.filter(|_| !dry_run) {
+            patch_if_unchanged(self.api, ResourceKind::Secrets, &secret, &changed).await?;
+            if let Some(copy) = operator_copy.filter(|_| !self.api.is_dry_run()) {
                 copy.update(self.api, &password).await?;
             }
         }
@@ -376,15 +375,9 @@ impl StepExecutor<'_> {
             last_timestamp: Some(Time(now)),
             ..Default::default()
         });
-        create_object(
-            self.api,
-            ResourceKind::Events,
-            &set.namespace,
-            &event,
-            false,
-        )
-        .await
-        .map(drop)
+        create_object(self.api, ResourceKind::Events, &set.namespace, &event)
+            .await
+            .map(drop)
     }
 }
 

@@ -23,7 +23,7 @@ pub async fn find_pause_obstacles(
     for user in objects {
         if let Some((operator, patch)) = snapshot.operator().zip(pause_patch(user)) {
             let kind = ResourceKind::Users(operator.api_group);
-            match patch_user(api, kind, user, &patch, true).await {
+            match patch_user(&api.dry_run(), kind, user, &patch).await {
                 Ok(()) | Err(ChangeFailure::Conflict | ChangeFailure::NotFound) => {}
                 Err(failure) => {
                     obstacles.insert(account_name(user).to_owned(), failure.into());
@@ -72,7 +72,7 @@ async fn patch_users(
             && users.contains(account_name(&user))
             && let Some(patch) = patch_for(&user)
         {
-            patch_user(api, kind, &user, &patch, false).await?;
+            patch_user(api, kind, &user, &patch).await?;
         }
     }
     Ok(())
@@ -83,9 +83,8 @@ async fn patch_user(
     kind: ResourceKind,
     user: &Value,
     patch: &Value,
-    dry_run: bool,
 ) -> Result<(), ChangeFailure> {
     let mut changed = user.clone();
     json_patch::merge(&mut changed, patch);
-    patch_if_unchanged(api, kind, user, &changed, dry_run).await
+    patch_if_unchanged(api, kind, user, &changed).await
 }

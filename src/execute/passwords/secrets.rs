@@ -72,7 +72,7 @@ impl OperatorCopy {
     pub async fn update(&self, api: &Api, password: &SecretText) -> Result<(), ChangeFailure> {
         let mut changed = self.secret.clone();
         changed["data"][&self.key] = json!(STANDARD.encode(password.reveal()));
-        patch_if_unchanged(api, ResourceKind::Secrets, &self.secret, &changed, false).await
+        patch_if_unchanged(api, ResourceKind::Secrets, &self.secret, &changed).await
     }
 }
 
@@ -110,7 +110,7 @@ pub(super) async fn read_operator_copy(
         }
         secret => secret?,
     };
-    patch_if_unchanged(api, ResourceKind::Secrets, &secret, &secret, true).await?;
+    patch_if_unchanged(&api.dry_run(), ResourceKind::Secrets, &secret, &secret).await?;
     let key = object["spec"]["rootPasswordSecretKeyRef"]["key"]
         .as_str()
         .filter(|it| secret["data"][it].is_string());
@@ -164,7 +164,7 @@ pub(super) async fn inform_operator(
             WATCH_PAUSED_ANNOTATION,
         ) {
             changed["metadata"]["labels"][watch_label(snapshot)] = json!("");
-            patch_if_unchanged(api, ResourceKind::Secrets, &secret, &changed, false).await?;
+            patch_if_unchanged(api, ResourceKind::Secrets, &secret, &changed).await?;
         }
     }
     Ok(())

@@ -28,16 +28,15 @@ impl StepExecutor<'_> {
         &self,
         snapshot: &Snapshot,
         ordinals: &[Ordinal],
-        dry_run: bool,
     ) -> Result<ActionResults, ChangeFailure> {
         let set = snapshot.target_workload();
         let plan =
             plan_volume_inspections(self.api, snapshot, self.helper_builder(set), ordinals).await;
-        let runner = match self.prepare_helpers(set, &plan.helpers, dry_run).await {
+        let runner = match self.prepare_helpers(set, &plan.helpers).await {
             Ok(Some(runner)) => runner,
             // `get jobs` is optional here: without it, the Jobs of an earlier run are not waited
             // for.
-            Err(ChangeFailure::Forbidden(_)) if !dry_run => {
+            Err(ChangeFailure::Forbidden(_)) if !self.api.is_dry_run() => {
                 HelperRunner::new(self.api, &set.namespace, self.clock, self.poll_interval)
             }
             other => return other.map(|_| ActionResults::default()),
@@ -57,7 +56,6 @@ impl StepExecutor<'_> {
         namespace: &str,
         (name, uid): (&str, &str),
         (from, to): (&str, &str),
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let path = "/spec/resources/requests/storage";
         let operations = json!([
@@ -65,16 +63,9 @@ impl StepExecutor<'_> {
             {"op": "test", "path": path, "value": from},
             {"op": "replace", "path": path, "value": to},
         ]);
-        apply_json_patch(
-            self.api,
-            ResourceKind::Claims,
-            namespace,
-            name,
-            &operations,
-            dry_run,
-        )
-        .await
-        .map(drop)
+        apply_json_patch(self.api, ResourceKind::Claims, namespace, name, &operations)
+            .await
+            .map(drop)
     }
 }
 

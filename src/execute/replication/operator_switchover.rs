@@ -37,18 +37,15 @@ impl StepExecutor<'_> {
         &self,
         snapshot: &Snapshot,
         to: Ordinal,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let view = snapshot.mariadb_object().ok_or(ChangeFailure::NotFound)?;
         let is_galera = view.spec.mode == ClusterMode::Galera;
         let request_move = || {
-            self.edit_mariadb_spec(
-                snapshot,
-                |spec| spec::set_operator_primary(spec, view.spec.mode, to.number()),
-                dry_run,
-            )
+            self.edit_mariadb_spec(snapshot, |spec| {
+                spec::set_operator_primary(spec, view.spec.mode, to.number())
+            })
         };
-        if is_galera || dry_run {
+        if is_galera || self.api.is_dry_run() {
             return request_move().await;
         }
 
@@ -79,7 +76,6 @@ impl StepExecutor<'_> {
                 &[format!("{}-primary", view.name)],
                 None,
                 (from, to),
-                false,
             )
             .await
             .ok();

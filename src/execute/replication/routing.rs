@@ -28,10 +28,9 @@ impl StepExecutor<'_> {
         services: &[String],
         label: Option<&RoleLabel>,
         (from, to): (Ordinal, Ordinal),
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         for change in pending_label_changes(snapshot, label, from, to) {
-            match self.change_role_label(snapshot, &change, dry_run).await {
+            match self.change_role_label(snapshot, &change).await {
                 // A failover has deleted that pod, and its label with it.
                 Err(ChangeFailure::NotFound | ChangeFailure::Conflict)
                     if change.ordinal == from => {}
@@ -67,7 +66,6 @@ impl StepExecutor<'_> {
                     &snapshot.target.namespace,
                     &service.name,
                     &changes.into(),
-                    dry_run,
                 )
                 .await?;
             }
@@ -81,7 +79,6 @@ impl StepExecutor<'_> {
         snapshot: &Snapshot,
         ordinal: Ordinal,
         labels: &BTreeMap<String, String>,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let member = snapshot.members.get(&ordinal);
         let pod = member
@@ -97,23 +94,15 @@ impl StepExecutor<'_> {
             .collect();
 
         let namespace = &snapshot.target.namespace;
-        apply_json_patch(
-            self.api,
-            ResourceKind::Pods,
-            namespace,
-            &pod.name,
-            &changes,
-            dry_run,
-        )
-        .await
-        .map(drop)
+        apply_json_patch(self.api, ResourceKind::Pods, namespace, &pod.name, &changes)
+            .await
+            .map(drop)
     }
 
     async fn change_role_label(
         &self,
         snapshot: &Snapshot,
         change: &RoleLabelChange,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let pod = member_pod(snapshot, change.ordinal).ok_or(ChangeFailure::NotFound)?;
 
@@ -137,7 +126,6 @@ impl StepExecutor<'_> {
             &snapshot.target.namespace,
             &pod.name,
             &changes.into(),
-            dry_run,
         )
         .await
         .map(drop)

@@ -42,7 +42,6 @@ impl StepExecutor<'_> {
         ordinal: Ordinal,
         like: Ordinal,
         mark: &str,
-        dry_run: bool,
     ) -> Result<BTreeMap<String, String>, ChangeFailure> {
         let set = snapshot.workload_of(ordinal);
         let namespace = &set.namespace;
@@ -64,32 +63,25 @@ impl StepExecutor<'_> {
                 build_claim_manifest(self.workload_json, template, &pod, &model_claim, mark)
                     .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
             let name = format!("{template}-{pod}");
-            let stored = match create_object(
-                self.api,
-                ResourceKind::Claims,
-                namespace,
-                &new_claim,
-                dry_run,
-            )
-            .await
-            {
-                // A PVC that existed before is deleted first.
-                Err(ChangeFailure::AlreadyExists) if dry_run => continue,
-                Err(ChangeFailure::AlreadyExists) => {
-                    let found =
-                        read_object(self.api, ResourceKind::Claims, namespace, &name).await?;
-                    if found["metadata"]["annotations"][CREATED_BY_ANNOTATION] != mark {
-                        let message = format!(
-                            "there is a PVC {name} that did not exist when this operation began"
-                        );
-                        return Err(ChangeFailure::Rejected(message));
+            let stored =
+                match create_object(self.api, ResourceKind::Claims, namespace, &new_claim).await {
+                    // A PVC that existed before is deleted first.
+                    Err(ChangeFailure::AlreadyExists) if self.api.is_dry_run() => continue,
+                    Err(ChangeFailure::AlreadyExists) => {
+                        let found =
+                            read_object(self.api, ResourceKind::Claims, namespace, &name).await?;
+                        if found["metadata"]["annotations"][CREATED_BY_ANNOTATION] != mark {
+                            let message = format!(
+                                "there is a PVC {name} that did not exist when this operation began"
+                            );
+                            return Err(ChangeFailure::Rejected(message));
+                        }
+                        found
                     }
-                    found
-                }
-                stored => stored?,
-            };
+                    stored => stored?,
+                };
 
-            if dry_run {
+            if self.api.is_dry_run() {
                 continue;
             }
             let uid = stored["metadata"]["uid"].as_str();
@@ -111,7 +103,6 @@ impl StepExecutor<'_> {
         ordinal: Ordinal,
         donor: Ordinal,
         datadir: &str,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let set = snapshot.workload_of(ordinal);
         let seed_donor = self.seed_donor(snapshot, donor, datadir)?;
@@ -120,8 +111,7 @@ impl StepExecutor<'_> {
             .new_member_seeding_helper(ordinal, datadir, seed_donor.role)
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
 
-        self.copy_to_helper(snapshot, &seed_donor, &helper, dry_run)
-            .await
+        self.copy_to_helper(snapshot, &seed_donor, &helper).await
     }
 
     /// Copies the data of `donor` into a staging directory on the volume of the replica `ordinal`.
@@ -133,7 +123,6 @@ impl StepExecutor<'_> {
         ordinal: Ordinal,
         donor: Ordinal,
         (datadir, operation_id): (&str, &str),
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let set = snapshot.workload_of(ordinal);
         let seed_donor = self.seed_donor(snapshot, donor, datadir)?;
@@ -153,8 +142,7 @@ impl StepExecutor<'_> {
             helper.set_image(source.image_by_digest().unwrap_or(&source.image));
         }
 
-        self.copy_to_helper(snapshot, &seed_donor, &helper, dry_run)
-            .await
+        self.copy_to_helper(snapshot, &seed_donor, &helper).await
     }
 
     fn seed_donor<'a>(
@@ -199,11 +187,10 @@ impl StepExecutor<'_> {
         snapshot: &Snapshot,
         seed_donor: &SeedDonor<'_>,
         helper: &Helper,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let set = snapshot.target_workload();
         let Some(runner) = self
-            .prepare_helpers(set, std::slice::from_ref(helper), dry_run)
+            .prepare_helpers(set, std::slice::from_ref(helper))
             .await?
         else {
             return Ok(());
@@ -247,7 +234,6 @@ impl StepExecutor<'_> {
         ordinal: Ordinal,
         datadir: &str,
         task: ReseedTask<'_>,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let set = snapshot.workload_of(ordinal);
         let helper = self
@@ -255,12 +241,12 @@ impl StepExecutor<'_> {
             .reseed_helper(ordinal, scheduled_pod(snapshot, ordinal), datadir, task)
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
 
-        if !matches!(task, ReseedTask::Discard) && !dry_run {
+        if !matches!(task, ReseedTask::Discard) && !self.api.is_dry_run() {
             self.ensure_held_pod_stopped(snapshot, ordinal).await?;
         }
 
         let Some(runner) = self
-            .prepare_helpers(set, std::slice::from_ref(&helper), dry_run)
+            .prepare_helpers(set, std::slice::from_ref(&helper))
             .await?
         else {
             return Ok(());

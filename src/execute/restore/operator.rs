@@ -24,11 +24,10 @@ impl OperatorRestore<'_> {
     pub async fn validate(&self, object: &Value) -> Result<(), JobError> {
         let JobClient { api, namespace, .. } = self.job_client;
         create_object(
-            api,
+            &api.dry_run(),
             ResourceKind::Restores(self.group),
             namespace,
             object,
-            true,
         )
         .await?;
         Ok(())
@@ -61,13 +60,13 @@ impl OperatorRestore<'_> {
         })?;
 
         for run in superseded {
-            match delete_object(api, resource, namespace, &run.name, &run.uid, false).await {
+            match delete_object(api, resource, namespace, &run.name, &run.uid).await {
                 Ok(()) | Err(ChangeFailure::NotFound) => {}
                 Err(denied) => return Err(denied.into()),
             }
         }
 
-        let object = create_object(api, resource, namespace, object, false).await?;
+        let object = create_object(api, resource, namespace, object).await?;
         let job = self
             .job_client
             .wait_for_new_job(resource, &object, &[])
@@ -76,7 +75,7 @@ impl OperatorRestore<'_> {
             // A restore that has not started must not replace data at some later time.
             let name = metadata_field(&object, "name");
             let uid = metadata_field(&object, "uid");
-            delete_object(api, resource, namespace, name, uid, false).await?;
+            delete_object(api, resource, namespace, name, uid).await?;
         }
         self.job_client
             .wait_for_job_success(&job?, &mut report_progress)

@@ -64,13 +64,11 @@ impl StepExecutor<'_> {
         snapshot: &Snapshot,
         volumes: &RestoreVolumes,
         action: &PhysicalRestoreAction,
-        dry_run: bool,
     ) -> Result<(), ChangeFailure> {
         let step = PhysicalRestoreStep {
             executor: self,
             snapshot,
             volumes,
-            dry_run,
         };
 
         if !matches!(action, PhysicalRestoreAction::DeleteTemporaryPvcs { .. }) {
@@ -119,7 +117,6 @@ struct PhysicalRestoreStep<'a> {
     executor: &'a StepExecutor<'a>,
     snapshot: &'a Snapshot,
     volumes: &'a RestoreVolumes,
-    dry_run: bool,
 }
 
 impl PhysicalRestoreStep<'_> {
@@ -144,12 +141,11 @@ impl PhysicalRestoreStep<'_> {
             .prepare_helpers(
                 self.snapshot.target_workload(),
                 std::slice::from_ref(&helper),
-                self.dry_run,
             )
             .await?;
 
         let deletion = async {
-            while !self.dry_run && self.delete_pvc(&name).await? {
+            while !self.executor.api.is_dry_run() && self.delete_pvc(&name).await? {
                 sleep(self.executor.poll_interval).await;
             }
             Ok::<_, ChangeFailure>(())
@@ -520,7 +516,6 @@ impl PhysicalRestoreStep<'_> {
             .prepare_helpers(
                 self.snapshot.target_workload(),
                 std::slice::from_ref(helper),
-                self.dry_run,
             )
             .await?;
         let Some(pods) = pods.map(|pods| pods.with_removal_wait_skipped(false)) else {
@@ -614,7 +609,7 @@ impl PhysicalRestoreStep<'_> {
     /// Creates a PVC, unless an earlier attempt has created it already. The PVC has no owner
     /// reference, because it may hold old data that must outlive the StatefulSet.
     async fn create_pvc(&self, name: &str, spec: Value) -> Result<(), ChangeFailure> {
-        if self.dry_run
+        if self.executor.api.is_dry_run()
             && let Err(why) = ensure_volume_can_be_had(self.executor.api, &spec).await
         {
             let count = self.volumes.data_pvc_names.len() + 1;
@@ -630,7 +625,6 @@ impl PhysicalRestoreStep<'_> {
             ResourceKind::Claims,
             &self.snapshot.target.namespace,
             &claim,
-            self.dry_run,
         )
         .await
         {
@@ -653,15 +647,7 @@ impl PhysicalRestoreStep<'_> {
                     "there is a PVC {name} that this restore did not create"
                 ))
             })?;
-            delete_object(
-                api,
-                ResourceKind::Claims,
-                namespace,
-                name,
-                uid,
-                self.dry_run,
-            )
-            .await
+            delete_object(api, ResourceKind::Claims, namespace, name, uid).await
         };
 
         match deletion.await {

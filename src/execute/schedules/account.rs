@@ -112,14 +112,7 @@ pub async fn renew_login(
     let (namespace, secret) = (&snapshot.target.namespace, &login.secret);
     let path = format!("/data/{}", secret.key);
     let patch = json!([{"op": "replace", "path": path, "value": password}]);
-    let patching = apply_json_patch(
-        api,
-        ResourceKind::Secrets,
-        namespace,
-        &secret.name,
-        &patch,
-        false,
-    );
+    let patching = apply_json_patch(api, ResourceKind::Secrets, namespace, &secret.name, &patch);
     patching.await.map(drop)
 }
 

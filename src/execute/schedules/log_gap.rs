@@ -19,7 +19,7 @@ pub async fn restart_log_copies(
     let start = async {
         let cron_job = read_object(api, ResourceKind::CronJobs, namespace, schedule).await?;
         let job = job_without_retention(&cron_job, &name);
-        create_object(api, ResourceKind::Jobs, namespace, &job, false).await
+        create_object(api, ResourceKind::Jobs, namespace, &job).await
     };
     Some(match start.await {
         Ok(_) => format!("The Job {name} is making a backup, which the new binary logs continue."),

@@ -105,15 +105,28 @@ impl ScheduleObjects<'_> {
         Ok(())
     }
 
-    /// Applies the changes in order, and stops at the first that fails. With `dry_run`, the API
-    /// server only validates them.
-    pub async fn apply(
+    /// Asks the API server whether it would accept the changes.
+    pub async fn validate(
         &self,
         changes: &[ScheduleObjectChange],
-        dry_run: bool,
     ) -> Result<(), ScheduleChangeError> {
+        let api = &self.job_client.api.dry_run();
+        let job_client = JobClient {
+            api,
+            ..self.job_client
+        };
+        ScheduleObjects {
+            job_client,
+            ..*self
+        }
+        .apply(changes)
+        .await
+    }
+
+    /// Applies the changes in order, and stops at the first that fails.
+    pub async fn apply(&self, changes: &[ScheduleObjectChange]) -> Result<(), ScheduleChangeError> {
         for change in changes {
-            let applied = self.apply_change(change, dry_run).await;
+            let applied = self.apply_change(change).await;
             applied.map_err(|cause| ScheduleChangeError {
                 verb: change.verb(),
                 object: object_reference(change.object()),
@@ -124,11 +137,7 @@ impl ScheduleObjects<'_> {
         Ok(())
     }
 
-    async fn apply_change(
-        &self,
-        change: &ScheduleObjectChange,
-        dry_run: bool,
-    ) -> Result<(), ChangeFailure> {
+    async fn apply_change(&self, change: &ScheduleObjectChange) -> Result<(), ChangeFailure> {
         let JobClient { api, namespace, .. } = self.job_client;
         let resource = self.resource_of(change.object());
         let name = metadata_field(change.object(), "name");
@@ -142,7 +151,6 @@ impl ScheduleObjects<'_> {
                 namespace,
                 name,
                 metadata_field(existing, "uid"),
-                dry_run,
             )
             .await
             {
@@ -155,29 +163,25 @@ impl ScheduleObjects<'_> {
             ScheduleObjectChange::Delete(_) => Ok(()),
             ScheduleObjectChange::Update { existing, wanted } => {
                 let operations = build_update_patch(existing, wanted);
-                apply_json_patch(api, resource, namespace, name, &operations, dry_run)
+                apply_json_patch(api, resource, namespace, name, &operations)
                     .await
                     .map(drop)
             }
             ScheduleObjectChange::Create(wanted) | ScheduleObjectChange::Replace { wanted, .. } => {
-                self.create_when_name_is_free(wanted, dry_run).await
+                self.create_when_name_is_free(wanted).await
             }
         }
     }
 
     /// Creates an object, and retries while its name is taken. An old object of that name may exist
     /// for a moment after its owner was deleted.
-    async fn create_when_name_is_free(
-        &self,
-        object: &Value,
-        dry_run: bool,
-    ) -> Result<(), ChangeFailure> {
+    async fn create_when_name_is_free(&self, object: &Value) -> Result<(), ChangeFailure> {
         let JobClient { api, namespace, .. } = self.job_client;
         let started_at = Instant::now();
         loop {
-            match create_object(api, self.resource_of(object), namespace, object, dry_run).await {
+            match create_object(api, self.resource_of(object), namespace, object).await {
                 // Admission has accepted it, and the deletion before it was a dry run, too.
-                Err(ChangeFailure::AlreadyExists) if dry_run => return Ok(()),
+                Err(ChangeFailure::AlreadyExists) if api.is_dry_run() => return Ok(()),
                 Err(ChangeFailure::AlreadyExists)
                     if started_at.elapsed() < GARBAGE_COLLECTION_TIMEOUT =>
                 {
@@ -241,7 +245,6 @@ impl ScheduleObjects<'_> {
             ResourceKind::Jobs,
             namespace,
             &job_from_cron_job(&cron_job, &job),
-            false,
         )
         .await?;
 

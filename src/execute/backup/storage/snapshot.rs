@@ -129,7 +129,7 @@ impl<'a> PendingVolumeSnapshot<'a> {
         datadir: &str,
         mut report_progress: impl FnMut(&str),
     ) -> Result<BackupDescription, VolumeSnapshotError> {
-        self.create_object(claim, true).await?;
+        self.create_object(&self.api.dry_run(), claim).await?;
         let omissions = task.notes_on_unreplicated_rows().await;
 
         let script =
@@ -144,7 +144,7 @@ impl<'a> PendingVolumeSnapshot<'a> {
             let backup = block_commits(task, &mut connection).await?;
             sync().await?;
             self.incomplete_snapshot_uid
-                .replace(self.create_object(claim, false).await?);
+                .replace(self.create_object(self.api, claim).await?);
             let mut errors = PersistentErrorDetector::new(ERROR_TIMEOUT_WHILE_LOCKED);
             loop {
                 let object = self.read_object().await?;
@@ -183,8 +183,8 @@ impl<'a> PendingVolumeSnapshot<'a> {
     /// Creates the VolumeSnapshot, and returns its uid.
     async fn create_object(
         &self,
+        api: &Api,
         claim: &str,
-        dry_run: bool,
     ) -> Result<Option<String>, VolumeSnapshotError> {
         let mut object = json!({
             "apiVersion": "snapshot.storage.k8s.io/v1", "kind": "VolumeSnapshot",
@@ -196,11 +196,10 @@ impl<'a> PendingVolumeSnapshot<'a> {
         }
 
         let created = create_object(
-            self.api,
+            api,
             ResourceKind::VolumeSnapshots,
             self.api.namespace(),
             &object,
-            dry_run,
         )
         .await
         .map_err(explain_missing_snapshot_api)?;
@@ -278,7 +277,6 @@ impl<'a> PendingVolumeSnapshot<'a> {
                 self.api.namespace(),
                 self.name,
                 &uid,
-                false,
             )
             .await;
         }
@@ -532,7 +530,6 @@ impl Storage for SnapshotStorage<'_> {
             namespace,
             name,
             uid,
-            false,
         )
         .await
         {

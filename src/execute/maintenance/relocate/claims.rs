@@ -22,7 +22,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub(super) struct ClaimBinder<'a> {
     pub api: &'a Api,
     pub namespace: &'a str,
-    pub dry_run: bool,
 }
 
 /// The manifest of a PVC keeps them, and they cannot be changed. A PVC that names its volume is not
@@ -83,7 +82,7 @@ impl ClaimBinder<'_> {
 
     pub async fn create(&self, metadata: &Value, spec: &Value) -> Result<(), ChangeFailure> {
         let claim = json!({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": metadata, "spec": spec});
-        match create_object(self.api, Claims, self.namespace, &claim, self.dry_run).await {
+        match create_object(self.api, Claims, self.namespace, &claim).await {
             Ok(_) | Err(ChangeFailure::AlreadyExists) => Ok(()),
             Err(error) => Err(error),
         }
@@ -91,7 +90,7 @@ impl ClaimBinder<'_> {
 
     pub async fn delete(&self, claim: &Value) -> Result<(), ChangeFailure> {
         let [name, uid] = ["name", "uid"].map(|it| claim["metadata"][it].as_str().unwrap_or(""));
-        delete_object(self.api, Claims, self.namespace, name, uid, self.dry_run).await?;
+        delete_object(self.api, Claims, self.namespace, name, uid).await?;
         self.await_claim(name, "a pod still uses it", |it| {
             it["metadata"]["uid"] != uid
         })
@@ -105,7 +104,7 @@ impl ClaimBinder<'_> {
         is_done: impl Fn(&Value) -> bool,
     ) -> Result<(), ChangeFailure> {
         let deadline = Instant::now() + CONTROLLER_TIMEOUT;
-        while !self.dry_run && !is_done(&self.read(name).await?) {
+        while !self.api.is_dry_run() && !is_done(&self.read(name).await?) {
             if Instant::now() > deadline {
                 return Err(ChangeFailure::Rejected(format!("PVC {name}: {otherwise}")));
             }
@@ -134,7 +133,7 @@ impl ClaimBinder<'_> {
         value: Value,
     ) -> Result<(), ChangeFailure> {
         let patch = json!([{"op": "add", "path": format!("/spec/{field}"), "value": value}]);
-        apply_json_patch(self.api, Volumes, "", &binding.volume, &patch, self.dry_run)
+        apply_json_patch(self.api, Volumes, "", &binding.volume, &patch)
             .await
             .map(drop)
     }

@@ -90,9 +90,8 @@ pub async fn read_move_facts(
         if request.keeps_name(snapshot, name) {
             request.binding = Some(
                 ClaimBinder {
-                    api,
+                    api: &api.dry_run(),
                     namespace,
-                    dry_run: true,
                 }
                 .read_binding(name)
                 .await?,
@@ -147,7 +146,7 @@ impl Mover<'_> {
             MoveStep::Prepare => Box::pin(self.prepare()).await,
             MoveStep::Copy => Box::pin(self.copy()).await,
             MoveStep::Switch(witness) => return Box::pin(self.switch(witness)).await,
-            MoveStep::Release | MoveStep::Discard { .. } if self.member.dry_run => {
+            MoveStep::Release | MoveStep::Discard { .. } if self.member.is_dry_run() => {
                 Ok(ActionResults::default())
             }
             MoveStep::Release => {
@@ -179,7 +178,7 @@ impl Mover<'_> {
     /// Makes the operation return to the old files.
     fn give_up(&self, error: ChangeFailure) -> Result<ActionResults, ChangeFailure> {
         match error {
-            error if self.member.dry_run => Err(error),
+            error if self.member.is_dry_run() => Err(error),
             ChangeFailure::OutcomeUnknown(why) => Ok(results_with_move(MoveResult::Failed(why))),
             error => Ok(results_with_move(MoveResult::Failed(error.to_string()))),
         }
@@ -193,7 +192,6 @@ impl Mover<'_> {
         ClaimBinder {
             api: self.api(),
             namespace: &self.member.sources.set.namespace,
-            dry_run: self.member.dry_run,
         }
     }
 
@@ -277,7 +275,7 @@ impl Mover<'_> {
             revisions: Vec::new(),
         };
         self.remove_helper().await?;
-        if !self.member.dry_run {
+        if !self.member.is_dry_run() {
             self.ensure_no_pod_mounts_new_claim().await?;
         }
         Box::pin(
@@ -292,12 +290,9 @@ impl Mover<'_> {
 
     async fn remove_helper(&self) -> Result<(), ChangeFailure> {
         let HeldMember {
-            sources,
-            ordinal,
-            dry_run,
-            ..
+            sources, ordinal, ..
         } = self.member;
-        if !dry_run {
+        if !self.member.is_dry_run() {
             let builder = HelperBuilder {
                 set: sources.set,
                 pod_template: sources.template(),

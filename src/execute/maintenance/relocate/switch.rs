@@ -21,7 +21,7 @@ impl Mover<'_> {
         workload: &Value,
     ) -> Result<(), ChangeFailure> {
         self.ensure_source_is_intact()?;
-        if self.member.dry_run {
+        if self.member.is_dry_run() {
             return Ok(());
         }
         let is_current = match &witness.lock_session {
@@ -70,13 +70,15 @@ impl Mover<'_> {
             {
                 continue;
             }
-            let is_empty =
-                match FrozenServer::connect(self.api(), &PodRef::for_member(snapshot, *member))
-                    .await
-                {
-                    Ok(mut server) => server.has_user_tables().await == Ok(false),
-                    Err(_) => false,
-                };
+            let is_empty = match FrozenServer::connect(
+                &self.api().for_reading_pods(),
+                &PodRef::for_member(snapshot, *member),
+            )
+            .await
+            {
+                Ok(mut server) => server.has_user_tables().await == Ok(false),
+                Err(_) => false,
+            };
             if !is_empty {
                 return false;
             }
@@ -103,7 +105,7 @@ impl Mover<'_> {
             });
             marks.push((&left.name, annotations));
         }
-        for (name, annotations) in marks.iter().filter(|_| !self.member.dry_run) {
+        for (name, annotations) in marks.iter().filter(|_| !self.member.is_dry_run()) {
             match self.binder().annotate(name, annotations).await {
                 Err(ChangeFailure::NotFound) if *name != claim => {}
                 result => result?,
@@ -117,7 +119,7 @@ impl Mover<'_> {
         &self,
         witness: &CopyWitness,
     ) -> Result<ActionResults, ChangeFailure> {
-        let (binder, dry_run) = (self.binder(), self.member.dry_run);
+        let (binder, dry_run) = (self.binder(), self.member.is_dry_run());
         match &self.plan.switch {
             VolumeSwitch::Edit(edit) => {
                 let copy_check = Box::pin(self.ensure_copy_is_unchanged(witness)).await;
@@ -163,7 +165,6 @@ impl Mover<'_> {
                     self.member.sources.set.kind.into(),
                     &before,
                     &after,
-                    dry_run,
                 )
                 .await
                 {

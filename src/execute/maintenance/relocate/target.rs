@@ -46,7 +46,7 @@ impl Mover<'_> {
         &self,
         witness: &CopyWitness,
     ) -> Result<(), ChangeFailure> {
-        if self.member.dry_run {
+        if self.member.is_dry_run() {
             return Ok(());
         }
         let pods = self.read_pods_of_new_claim().await?;

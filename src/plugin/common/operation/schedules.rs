@@ -89,7 +89,7 @@ pub(super) async fn refresh(
         };
         let refreshing = async {
             let plan = plan_refresh(&name, &snapshot, &objects.read_existing().await?)?;
-            Ok::<_, Failure>(objects.apply(&plan.changes, false).await?)
+            Ok::<_, Failure>(objects.apply(&plan.changes).await?)
         };
         remarks.push(match refreshing.await {
             Ok(()) => format!(

@@ -121,7 +121,7 @@ async fn change_schedule(
         .await?;
     }
     if args.write.dry_run == DryRun::Server {
-        objects.apply(&plan.changes, true).await?;
+        objects.validate(&plan.changes).await?;
     }
     let logins = match args.refresh {
         true => Some(StoredLogins::check(&api, &snapshot).await),
@@ -168,7 +168,7 @@ async fn change_schedule(
     }
 
     // Do a dry run first, so that a rejected change does not leave half of a schedule.
-    objects.apply(&plan.changes, true).await?;
+    objects.validate(&plan.changes).await?;
     if let Some(account) = plan.new_account() {
         let created = create_account(&api, &snapshot, account).await;
         created.map_err(|cause| {
@@ -176,7 +176,7 @@ async fn change_schedule(
                 .with_detail(&format!("the account {} was not created", account.user))
         })?;
     }
-    objects.apply(&plan.changes, false).await?;
+    objects.apply(&plan.changes).await?;
     if let Some((login, renewal)) = &renewal {
         let renewed = renew_login(&api, &snapshot, login, renewal).await;
         renewed.map_err(|cause| {
