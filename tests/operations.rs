@@ -15,6 +15,7 @@ use crate::support::world::{ClusterEngine, SharedWorld, SimCluster, World};
 
 mod canary;
 mod cuts;
+mod dry_run;
 mod failover;
 mod gitops;
 mod grace;

@@ -88,7 +88,7 @@ impl NewOperation {
     }
 
     pub fn decide_next(&self, snapshot: &Snapshot) -> Result<Decision, Why> {
-        crate::decide_operation(self.goal, &self.task, snapshot, &self.memo)
+        crate::lifecycle::decide::decide_operation(self.goal, &self.task, snapshot, &self.memo)
     }
 
     fn guard_refusal(&self, snapshot: &Snapshot) -> Option<Refusal> {

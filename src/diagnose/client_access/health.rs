@@ -20,7 +20,7 @@ use super::denial::explain_denial;
 use super::login::{LoginAttempt, accepts_running_values, explain_rejection};
 use super::route::find_route;
 use super::services::ClusterServices;
-use super::{ClientContext, Remedy, check_client};
+use super::{ClientCheck, ClientContext, Remedy, check_client};
 use crate::check::{AuditFinding, Check, CheckOutcome};
 use crate::finding::Finding;
 use crate::finding::NextCommand;
@@ -93,7 +93,7 @@ pub(crate) fn application_findings(snapshot: &Snapshot) -> Vec<Finding> {
             .map(|it| ClientDiagnosis::new(snapshot, it)),
     );
     // With max_password_errors, a wrong password keeps blocking the other clients.
-    clients.sort_by_key(|it| it.has_passed("password"));
+    clients.sort_by_key(|it| it.has_passed(ClientCheck::Password));
     for finding in clients.iter().filter_map(ClientDiagnosis::finding) {
         if finding.rule == &CLIENT_LOGIN {
             of_logins.retain(|it| !it.next_commands.is_empty());
@@ -154,7 +154,9 @@ fn check_declared_passwords(snapshot: &Snapshot) -> Option<Finding> {
                 it.signs.denial.as_ref() == Some(denial) && it.facts.settings.known().is_some()
             });
             let is_no_typo = match client {
-                Some(client) => !ClientDiagnosis::new(snapshot, client).has_passed("password"),
+                Some(client) => {
+                    !ClientDiagnosis::new(snapshot, client).has_passed(ClientCheck::Password)
+                }
                 None => {
                     survey
                         .denials
@@ -222,10 +224,11 @@ impl<'a> ClientDiagnosis<'a> {
         }
     }
 
-    fn has_passed(&self, name: &str) -> bool {
-        self.checks
-            .iter()
-            .any(|it| it.name == name && matches!(it.result, Ok(CheckOutcome::Passed(_))))
+    fn has_passed(&self, check: ClientCheck) -> bool {
+        matches!(
+            check.outcome_in(&self.checks),
+            Some(CheckOutcome::Passed(_))
+        )
     }
 
     fn arrives_here(&self) -> bool {
@@ -242,9 +245,9 @@ impl<'a> ClientDiagnosis<'a> {
             .context
             .as_ref()
             .and_then(|it| it.settings.text(SettingField::User).ok());
-        self.has_passed("password")
-            || self.has_passed("database")
-            || self.has_passed("account") && user != Some("root")
+        self.has_passed(ClientCheck::Password)
+            || self.has_passed(ClientCheck::Database)
+            || self.has_passed(ClientCheck::Account) && user != Some("root")
     }
 
     /// Weaker signs than a login, which count only for a client that logs an error.
@@ -319,13 +322,13 @@ impl<'a> ClientDiagnosis<'a> {
     }
 
     /// Whether the client behaves as it would with a fault in this check.
-    fn is_witnessed(&self, check: &str) -> bool {
+    fn is_witnessed(&self, check: ClientCheck) -> bool {
         let signs = &self.client.signs;
         match check {
-            "settings" => signs.is_failing,
-            "database" if signs.is_database_denied => self.arrives_here(),
+            ClientCheck::Settings => signs.is_failing,
+            ClientCheck::Database if signs.is_database_denied => self.arrives_here(),
             // Open connections outlive a change of the Service, and new ones fail.
-            "service"
+            ClientCheck::Service
                 if self
                     .context
                     .as_ref()
@@ -333,14 +336,19 @@ impl<'a> ClientDiagnosis<'a> {
             {
                 true
             }
-            "service" => !self.is_connected() || signs.is_failing || signs.logged_error.is_some(),
-            "account" | "limits" | "tls" | "database" => {
+            ClientCheck::Service => {
+                !self.is_connected() || signs.is_failing || signs.logged_error.is_some()
+            }
+            ClientCheck::Account
+            | ClientCheck::Limits
+            | ClientCheck::Tls
+            | ClientCheck::Database => {
                 self.is_refused()
                     || self.arrives_here() && (signs.is_turned_away || signs.is_failing)
             }
-            "password" => self.is_refused(),
+            ClientCheck::Password => self.is_refused(),
             // During a rotation, the old password still works.
-            "pods" => {
+            ClientCheck::Pods => {
                 self.is_refused()
                     && (signs.is_still_denied
                         || !self.is_connected() && !self.has_valid_old_password())
@@ -354,7 +362,10 @@ impl<'a> ClientDiagnosis<'a> {
         if !self.arrives_here() && !self.has_login_here() && !self.seems_meant_for_here() {
             return None;
         }
-        let witnessed = self.checks.iter().filter(|it| self.is_witnessed(it.name));
+        let witnessed = self
+            .checks
+            .iter()
+            .filter(|check| ClientCheck::of(check).is_some_and(|kind| self.is_witnessed(kind)));
         let fault = witnessed
             .flat_map(|it| &it.result)
             .find(|it| matches!(it, CheckOutcome::Found(_)));
@@ -397,7 +408,7 @@ impl<'a> ClientDiagnosis<'a> {
         let has_crashed_at_link =
             signs.is_failing && signs.logged_error == Some(ConnectionError::ServiceLink);
         if has_crashed_at_link
-            && self.has_passed("service")
+            && self.has_passed(ClientCheck::Service)
             && let Some(fault) = self
                 .context
                 .as_ref()
@@ -411,8 +422,9 @@ impl<'a> ClientDiagnosis<'a> {
             && !self.is_connected();
         let gap = self.checks.iter().find_map(|check| {
             let why = check.result.as_ref().err()?;
-            let is_likely_cause = match check.name {
-                "service" | "policies" => {
+            let kind = ClientCheck::of(check)?;
+            let is_likely_cause = match kind {
+                ClientCheck::Service | ClientCheck::Policies => {
                     self.cannot_reach_server()
                         && !matches!(why, Why::Forbidden(_))
                         && !self
@@ -421,14 +433,17 @@ impl<'a> ClientDiagnosis<'a> {
                             .is_some_and(ClientContext::names_other_server)
                 }
                 // The denials may be from before the password was corrected.
-                "tls" => {
+                ClientCheck::Tls => {
                     is_refused_now
                         && (signs.denial.is_none() || signs.is_still_denied || signs.is_failing)
                 }
-                "account" | "password" | "limits" | "database" => is_refused_now,
+                ClientCheck::Account
+                | ClientCheck::Password
+                | ClientCheck::Limits
+                | ClientCheck::Database => is_refused_now,
                 _ => false,
             };
-            is_likely_cause.then_some((check.name, why))
+            is_likely_cause.then_some((kind, why))
         });
         // Scanners try root, and so do people in a pod of their own.
         let has_account = signs
@@ -452,7 +467,7 @@ impl<'a> ClientDiagnosis<'a> {
             return Some(remedy.for_fault(Finding::new(&CLIENT_FAILS, summary)));
         }
         let (summary, description) = match (gap, &signs.denial) {
-            (Some(("tls", why)), _) => (
+            (Some((ClientCheck::Tls, why)), _) => (
                 format!("{client} cannot connect; {why}"),
                 "Turn TLS on in the settings of the application.",
             ),
@@ -471,7 +486,7 @@ impl<'a> ClientDiagnosis<'a> {
             _ => return None,
         };
         let remedy = gap
-            .filter(|(check, _)| *check == "service")
+            .filter(|(check, _)| *check == ClientCheck::Service)
             .and_then(|_| self.replace_unknown_service());
         let remedy =
             remedy.unwrap_or_else(|| Remedy::new(description, [NextCommand::kubectl(&logs)]));
@@ -482,7 +497,7 @@ impl<'a> ClientDiagnosis<'a> {
     fn replace_unknown_service(&self) -> Option<Remedy> {
         let is_unknown = self.client.signs.logged_error == Some(ConnectionError::UnknownHost);
         let context = self.context.as_ref().filter(|_| {
-            is_unknown && (self.has_passed("password") || self.seems_meant_for_here())
+            is_unknown && (self.has_passed(ClientCheck::Password) || self.seems_meant_for_here())
         })?;
         context
             .use_cluster_dns()

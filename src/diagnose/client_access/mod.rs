@@ -49,6 +49,56 @@ impl<'a> ClientContext<'a> {
     }
 }
 
+/// The checks of a client, in the order of the steps of a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClientCheck {
+    Settings,
+    Listener,
+    Service,
+    Policies,
+    Account,
+    Password,
+    Limits,
+    Tls,
+    Database,
+    Pods,
+}
+
+impl ClientCheck {
+    /// Each with its name in the output.
+    const NAMES: [(Self, &'static str); 10] = [
+        (Self::Settings, "settings"),
+        (Self::Listener, "listener"),
+        (Self::Service, "service"),
+        (Self::Policies, "policies"),
+        (Self::Account, "account"),
+        (Self::Password, "password"),
+        (Self::Limits, "limits"),
+        (Self::Tls, "tls"),
+        (Self::Database, "database"),
+        (Self::Pods, "pods"),
+    ];
+
+    const fn name(self) -> &'static str {
+        Self::NAMES[self as usize].1
+    }
+
+    fn of(check: &Check) -> Option<Self> {
+        let mut names = Self::NAMES.into_iter();
+        names.find_map(|(kind, name)| (name == check.name).then_some(kind))
+    }
+
+    fn outcome_in(self, checks: &[Check]) -> Option<&CheckOutcome> {
+        let check = checks.iter().find(|check| Self::of(check) == Some(self))?;
+        check.result.as_ref().ok()
+    }
+
+    #[must_use]
+    pub fn has_fault_in(self, checks: &[Check]) -> bool {
+        matches!(self.outcome_in(checks), Some(CheckOutcome::Found(_)))
+    }
+}
+
 /// The checks, in the order in which their faults have to be repaired. The restart of an outdated
 /// pod is last, because the server has to accept the new values first.
 #[must_use]
@@ -67,10 +117,13 @@ fn check_on_route(
     facts: &ClientFacts,
     find_route: fn(&ClientContext) -> route::ClientRoute,
 ) -> Vec<Check> {
-    let check = |(name, result)| Check { name, result };
+    let check = |(check, result): (ClientCheck, _)| Check {
+        name: check.name(),
+        result,
+    };
     let context = match ClientContext::new(snapshot, facts) {
         Ok(context) => context,
-        Err(why) => return vec![check(("settings", Err(why)))],
+        Err(why) => return vec![check((ClientCheck::Settings, Err(why)))],
     };
     let route = find_route(&context);
     let attempts = LoginAttempt::all(&context, &route);
@@ -88,9 +141,12 @@ fn check_on_route(
     });
 
     [
-        ("settings", Ok(variables::check_declared(&context))),
         (
-            "listener",
+            ClientCheck::Settings,
+            Ok(variables::check_declared(&context)),
+        ),
+        (
+            ClientCheck::Listener,
             combine_results(
                 route
                     .members
@@ -98,9 +154,9 @@ fn check_on_route(
                     .map(|it| route::check_listener(&context, *it)),
             ),
         ),
-        ("service", route.result.clone()),
+        (ClientCheck::Service, route.result.clone()),
         (
-            "policies",
+            ClientCheck::Policies,
             combine_results(
                 route
                     .members
@@ -108,12 +164,12 @@ fn check_on_route(
                     .map(|it| policies::check_policies(&context, *it)),
             ),
         ),
-        ("account", on_all(login::check_account)),
-        ("password", password),
-        ("limits", on_all(login::check_limits)),
-        ("tls", on_all(login::check_tls)),
-        ("database", on_all(login::check_database)),
-        ("pods", variables::check_running(&context)),
+        (ClientCheck::Account, on_all(login::check_account)),
+        (ClientCheck::Password, password),
+        (ClientCheck::Limits, on_all(login::check_limits)),
+        (ClientCheck::Tls, on_all(login::check_tls)),
+        (ClientCheck::Database, on_all(login::check_database)),
+        (ClientCheck::Pods, variables::check_running(&context)),
     ]
     .map(check)
     .to_vec()

@@ -4,6 +4,7 @@ use model::client_access::ClientFacts;
 use model::client_access::ClientKind;
 use model::cluster::snapshot::Snapshot;
 
+use super::ClientCheck;
 use super::route::ClientRoute;
 use super::{ClientContext, check_on_route};
 use crate::check::{Check, CheckOutcome};
@@ -15,13 +16,6 @@ pub struct ClientSwitch {
     pub obstacles: Vec<String>,
     pub notes: Vec<String>,
     pub commands: Vec<NextCommand>,
-}
-
-#[must_use]
-pub fn has_fault(checks: &[Check], name: &str) -> bool {
-    checks
-        .iter()
-        .any(|it| it.name == name && matches!(it.result, Ok(CheckOutcome::Found(_))))
 }
 
 /// `on_source` are the client's checks on the source. It reaches no Service of another Kubernetes cluster.
@@ -41,12 +35,14 @@ pub fn plan_switch(
     };
     let mut gap = None;
     for check in check_on_route(target, facts, to_writers) {
+        let kind = ClientCheck::of(&check);
+        let is_on_source = kind.is_some_and(|kind| kind.has_fault_in(on_source));
         match check.result {
-            Ok(CheckOutcome::Found(faults)) if !has_fault(on_source, check.name) => {
+            Ok(CheckOutcome::Found(faults)) if !is_on_source => {
                 for fault in faults {
                     let finding = fault.finding;
                     // A new installation usually has passwords of its own.
-                    if check.name == "password" {
+                    if kind == Some(ClientCheck::Password) {
                         switch.notes.push(format!(
                             "{}. {}",
                             finding.summary,

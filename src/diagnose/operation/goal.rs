@@ -76,92 +76,305 @@ pub enum GoalEffect {
     ChangesPvcs,
 }
 
-impl Goal {
-    /// All that a new goal has to state. Most other properties follow from its effect.
-    const fn command_and_effect(self) -> (&'static str, GoalEffect) {
-        match self {
-            Self::Stop => ("stop", GoalEffect::StopsCluster),
-            Self::Start => ("start", GoalEffect::BootstrapsCluster),
-            Self::Recover => ("galera recover", GoalEffect::BootstrapsCluster),
-            Self::Rebuild => ("rebuild", GoalEffect::StopsOrStartsPods),
-            Self::Bootstrap => ("galera bootstrap", GoalEffect::BootstrapsCluster),
-            Self::Scale => ("scale", GoalEffect::StopsOrStartsPods),
-            Self::Suspend => ("suspend", GoalEffect::ChangesOperatorSettings),
-            Self::Unsuspend => ("unsuspend", GoalEffect::ChangesOperatorSettings),
-            Self::Upgrade => ("upgrade", GoalEffect::StopsOrStartsPods),
-            Self::Restart => ("restart", GoalEffect::StopsOrStartsPods),
-            Self::Switchover => ("switchover", GoalEffect::MovesPrimary),
-            Self::Failover => ("failover", GoalEffect::MovesPrimary),
-            Self::LogicalRestore => ("restore", GoalEffect::ReplacesDatabases),
-            Self::PhysicalRestore => ("restore", GoalEffect::BootstrapsCluster),
-            Self::PrunePvcs => ("pvc prune", GoalEffect::ChangesPvcs),
-            Self::ExpandPvcs => ("pvc expand", GoalEffect::ChangesPvcs),
-            Self::MovePvc => ("pvc move", GoalEffect::StopsOrStartsPods),
-            Self::Repair => ("repair", GoalEffect::StopsOrStartsPods),
-            Self::ResetPassword => ("password reset", GoalEffect::StopsOrStartsPods),
-            Self::RotatePassword => ("password rotate", GoalEffect::StopsOrStartsPods),
-            Self::Configure => ("config set", GoalEffect::StopsOrStartsPods),
+/// What an operation reads in addition to the usual snapshot.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ExtraFacts {
+    None,
+    /// The pod of a Galera arbitrator, to name it in a refusal.
+    Arbitrator,
+    /// The Galera members in other workloads, while none of its own is Primary.
+    OutsideMembers,
+    StorageToDelete,
+    StorageToExpand,
+}
+
+/// What shared code knows of a [`Goal`]: one row of [`Goal::kind`].
+#[derive(Clone, Copy, Debug)]
+pub struct Kind {
+    /// The subcommand as the user types it.
+    pub command: &'static str,
+    /// The command as an order, with `{}` for its subject.
+    order: &'static str,
+    /// It decides the checks before the first step, and the methods of [`Goal`].
+    pub effect: GoalEffect,
+    /// The command that a plan names as its way back.
+    pub opposite_command: Option<&'static str>,
+    /// Otherwise, what a plan says about the way back. `None`: that follows from its steps.
+    pub way_back: Option<&'static str>,
+    /// The advice for a user who tries to abort it after it has become irreversible.
+    pub instead_of_abort: &'static str,
+    pub also_reads: ExtraFacts,
+    /// Whether it decides from what the servers report.
+    pub needs_exec: bool,
+    /// Whether it cannot go on while the cluster is down.
+    pub needs_running_cluster: bool,
+    /// Whether it is refused for a Deployment or a bare pod.
+    pub needs_stateful_set: bool,
+    /// Whether it is refused for a Deployment whose rollouts are paused.
+    pub needs_active_deployment: bool,
+    /// Whether it works on single servers, however the others are.
+    pub is_maintenance: bool,
+    /// Whether clients cannot write until it is done. It may end another operation, and checks the
+    /// cluster only once before each step, because a hung server delays every check.
+    pub is_urgent: bool,
+    /// Whether it is the cure for a server that an unfinished restart or start waits for.
+    pub repairs_start: bool,
+    /// Whether it starts what `stop` has stopped.
+    pub starts_stopped_cluster: bool,
+    /// Whether it reads the data directories to find the bootstrap node.
+    pub elects_bootstrap_node: bool,
+    /// Whether it replaces the pods one at a time, each on its own data.
+    pub replaces_pods_in_turn: bool,
+    /// Whether it gives one member a copy of the data of another.
+    pub replaces_member_data: bool,
+    /// Whether it gives all members the files of a backup.
+    pub replaces_data_directories: bool,
+    /// Whether it rolls out an image. All other operations keep the revision of each member.
+    pub changes_image: bool,
+    /// Whether its purpose is another number of members.
+    pub changes_member_count: bool,
+    /// Whether its purpose is to delete PVCs.
+    pub deletes_pvcs: bool,
+    /// Whether it may replace pods while a canary is held.
+    pub runs_in_held_rollout: bool,
+    /// Whether the stored logins have to be checked afterwards.
+    pub may_change_accounts: bool,
+    /// Whether the backup schedules have to be refreshed afterwards.
+    pub affects_schedules: bool,
+}
+
+impl Kind {
+    const fn new(command: &'static str, order: &'static str, effect: GoalEffect) -> Self {
+        Self {
+            command,
+            order,
+            effect,
+            opposite_command: None,
+            way_back: None,
+            instead_of_abort: "complete it",
+            also_reads: ExtraFacts::None,
+            needs_exec: true,
+            needs_running_cluster: false,
+            needs_stateful_set: false,
+            needs_active_deployment: false,
+            is_maintenance: false,
+            is_urgent: false,
+            repairs_start: false,
+            starts_stopped_cluster: false,
+            elects_bootstrap_node: false,
+            replaces_pods_in_turn: false,
+            replaces_member_data: false,
+            replaces_data_directories: false,
+            changes_image: false,
+            changes_member_count: false,
+            deletes_pvcs: false,
+            runs_in_held_rollout: false,
+            may_change_accounts: false,
+            affects_schedules: false,
         }
     }
+}
 
+impl Goal {
+    /// The table of all kinds of operations.
     #[must_use]
-    pub const fn requires_running_cluster(self) -> bool {
-        matches!(
-            self,
-            Self::Restart
-                | Self::Configure
-                | Self::Upgrade
-                | Self::Scale
-                | Self::Rebuild
-                | Self::Switchover
-                | Self::LogicalRestore
-        )
-    }
+    pub const fn kind(self) -> Kind {
+        use GoalEffect::*;
+        const STOP_AFTERWARDS: &str = "complete it, then stop the cluster";
 
-    /// Whether this is the cure for a server that an unfinished restart or start waits for.
-    #[must_use]
-    pub const fn repairs_start(self) -> bool {
-        matches!(self, Self::Repair | Self::ResetPassword)
+        match self {
+            Self::Stop => Kind {
+                opposite_command: Some("start"),
+                instead_of_abort: "complete it, then start the cluster",
+                also_reads: ExtraFacts::Arbitrator,
+                ..Kind::new("stop", "Stop {}", StopsCluster)
+            },
+            Self::Start => Kind {
+                opposite_command: Some("stop"),
+                instead_of_abort: STOP_AFTERWARDS,
+                also_reads: ExtraFacts::OutsideMembers,
+                starts_stopped_cluster: true,
+                ..Kind::new("start", "Start {}", BootstrapsCluster)
+            },
+            Self::Recover => Kind {
+                instead_of_abort: STOP_AFTERWARDS,
+                also_reads: ExtraFacts::OutsideMembers,
+                elects_bootstrap_node: true,
+                needs_stateful_set: true,
+                ..Kind::new("galera recover", "Recover {}", BootstrapsCluster)
+            },
+            Self::Bootstrap => Kind {
+                instead_of_abort: STOP_AFTERWARDS,
+                also_reads: ExtraFacts::OutsideMembers,
+                elects_bootstrap_node: true,
+                needs_stateful_set: true,
+                ..Kind::new("galera bootstrap", "Bootstrap {}", BootstrapsCluster)
+            },
+            Self::Rebuild => Kind {
+                way_back: Some("None: the old data of the member is deleted."),
+                instead_of_abort: "complete it, so that the member has complete data again",
+                needs_running_cluster: true,
+                needs_stateful_set: true,
+                replaces_member_data: true,
+                runs_in_held_rollout: true,
+                ..Kind::new("rebuild", "Rebuild {}", StopsOrStartsPods)
+            },
+            Self::Scale => Kind {
+                instead_of_abort: "complete it, then scale back",
+                needs_running_cluster: true,
+                needs_stateful_set: true,
+                changes_member_count: true,
+                affects_schedules: true,
+                ..Kind::new("scale", "Scale {}", StopsOrStartsPods)
+            },
+            Self::Suspend => Kind {
+                opposite_command: Some("unsuspend"),
+                instead_of_abort: "run the opposite command",
+                needs_exec: false,
+                ..Kind::new("suspend", "Suspend {}", ChangesOperatorSettings)
+            },
+            Self::Unsuspend => Kind {
+                opposite_command: Some("suspend"),
+                instead_of_abort: "run the opposite command",
+                ..Kind::new("unsuspend", "Unsuspend {}", ChangesOperatorSettings)
+            },
+            Self::Upgrade => Kind {
+                instead_of_abort: "undo or complete it",
+                needs_running_cluster: true,
+                needs_active_deployment: true,
+                replaces_pods_in_turn: true,
+                changes_image: true,
+                affects_schedules: true,
+                ..Kind::new("upgrade", "Upgrade {}", StopsOrStartsPods)
+            },
+            Self::Restart => Kind {
+                way_back: Some("None is needed: the servers start on the same data."),
+                needs_running_cluster: true,
+                needs_active_deployment: true,
+                replaces_pods_in_turn: true,
+                runs_in_held_rollout: true,
+                ..Kind::new("restart", "Restart {}", StopsOrStartsPods)
+            },
+            Self::Switchover => Kind {
+                needs_running_cluster: true,
+                affects_schedules: true,
+                ..Kind::new("switchover", "Switchover {}", MovesPrimary)
+            },
+            Self::Failover => Kind {
+                way_back: Some("None: the old primary can only return as a replica."),
+                is_urgent: true,
+                ..Kind::new("failover", "Failover {}", MovesPrimary)
+            },
+            Self::LogicalRestore => Kind {
+                needs_running_cluster: true,
+                may_change_accounts: true,
+                ..Kind::new("restore", "Restore {}", ReplacesDatabases)
+            },
+            Self::PhysicalRestore => Kind {
+                way_back: Some("Restore the archive of the old data, which stays on new PVCs."),
+                instead_of_abort: "complete it, then restore the archive of the old data",
+                needs_active_deployment: true,
+                replaces_data_directories: true,
+                may_change_accounts: true,
+                affects_schedules: true,
+                ..Kind::new("restore", "Restore {}", BootstrapsCluster)
+            },
+            Self::PrunePvcs => Kind {
+                way_back: Some("None after a PVC is deleted."),
+                also_reads: ExtraFacts::StorageToDelete,
+                deletes_pvcs: true,
+                ..Kind::new("pvc prune", "Prune the PVCs of {}", ChangesPvcs)
+            },
+            Self::ExpandPvcs => Kind {
+                way_back: Some("None: a volume cannot shrink."),
+                also_reads: ExtraFacts::StorageToExpand,
+                needs_exec: false,
+                ..Kind::new("pvc expand", "Expand the PVCs of {}", ChangesPvcs)
+            },
+            Self::MovePvc => Kind {
+                is_maintenance: true,
+                needs_active_deployment: true,
+                affects_schedules: true,
+                ..Kind::new("pvc move", "Move the PVCs of {}", StopsOrStartsPods)
+            },
+            Self::Repair => Kind {
+                is_maintenance: true,
+                repairs_start: true,
+                needs_active_deployment: true,
+                affects_schedules: true,
+                ..Kind::new("repair", "Repair {}", StopsOrStartsPods)
+            },
+            Self::ResetPassword => Kind {
+                is_maintenance: true,
+                repairs_start: true,
+                may_change_accounts: true,
+                ..Kind::new(
+                    "password reset",
+                    "Reset the password of {}",
+                    StopsOrStartsPods,
+                )
+            },
+            Self::RotatePassword => Kind {
+                is_maintenance: true,
+                may_change_accounts: true,
+                ..Kind::new(
+                    "password rotate",
+                    "Rotate the password of {}",
+                    StopsOrStartsPods,
+                )
+            },
+            Self::Configure => Kind {
+                needs_running_cluster: true,
+                needs_active_deployment: true,
+                replaces_pods_in_turn: true,
+                ..Kind::new("config set", "Change the settings of {}", StopsOrStartsPods)
+            },
+        }
     }
+}
 
-    /// The subcommand as the user types it.
+impl Goal {
     #[must_use]
     pub const fn command_name(self) -> &'static str {
-        self.command_and_effect().0
+        self.kind().command
     }
 
     /// The command as an order, such as `Expand the PVCs of db`.
     #[must_use]
     pub fn describe_on(self, subject: &str) -> String {
-        let command = self.command_name();
-        let order = match command.split_once(' ') {
-            Some(("pvc", verb)) => format!("{verb} the PVCs of {subject}"),
-            Some(("password", verb)) => format!("{verb} the password of {subject}"),
-            Some(("config", _)) => format!("change the settings of {subject}"),
-            Some((_, verb)) => format!("{verb} {subject}"),
-            None => format!("{command} {subject}"),
-        };
-        order[..1].to_uppercase() + &order[1..]
-    }
-
-    /// The advice for a user who tries to abort the operation after it has become irreversible.
-    #[must_use]
-    pub const fn advice_instead_of_abort(self) -> &'static str {
-        match self {
-            Self::Stop => "complete it, then start the cluster",
-            Self::Start | Self::Recover | Self::Bootstrap => "complete it, then stop the cluster",
-            Self::Suspend | Self::Unsuspend => "run the opposite command",
-            Self::PhysicalRestore => "complete it, then restore the archive of the old data",
-            Self::Scale => "complete it, then scale back",
-            Self::Rebuild => "complete it, so that the member has complete data again",
-            Self::Upgrade => "undo or complete it",
-            _ => "complete it",
-        }
+        self.kind().order.replacen("{}", subject, 1)
     }
 
     #[must_use]
     pub const fn effect(self) -> GoalEffect {
-        self.command_and_effect().1
+        self.kind().effect
+    }
+
+    #[must_use]
+    pub const fn stops_cluster(self) -> bool {
+        matches!(self.effect(), GoalEffect::StopsCluster)
+    }
+
+    #[must_use]
+    pub const fn replaces_databases(self) -> bool {
+        matches!(self.effect(), GoalEffect::ReplacesDatabases)
+    }
+
+    #[must_use]
+    pub const fn restores_backup(self) -> bool {
+        self.replaces_databases() || self.kind().replaces_data_directories
+    }
+
+    /// Whether it stops or starts all workloads of the cluster, unless that is a Galera cluster.
+    #[must_use]
+    pub const fn stops_or_starts_all(self) -> bool {
+        self.stops_cluster() || self.kind().starts_stopped_cluster
+    }
+
+    /// Whether all releases can read it in the history of a journal. A new goal is declared last.
+    #[must_use]
+    pub const fn is_known_to_all_releases(self) -> bool {
+        self as u8 <= Self::ExpandPvcs as u8
     }
 
     /// Whether mariadb-operator is suspended until the end of the operation.
@@ -201,7 +414,7 @@ impl Goal {
             GoalEffect::StopsOrStartsPods
                 | GoalEffect::MovesPrimary
                 | GoalEffect::ReplacesDatabases
-        ) || matches!(self, Self::PrunePvcs)
+        ) || self.kind().deletes_pvcs
     }
 
     /// Whether the operation bootstraps the cluster.
@@ -220,32 +433,11 @@ impl Goal {
         )
     }
 
-    /// Whether the data directories are read to find the bootstrap node.
-    #[must_use]
-    pub const fn elects_bootstrap_node(self) -> bool {
-        matches!(self, Self::Recover | Self::Bootstrap)
-    }
-
     /// Whether the operation must read the volumes before it can plan its steps and ask the user to
     /// confirm them.
     #[must_use]
     pub const fn plans_after_reading_volumes(self) -> bool {
-        self.elects_bootstrap_node() || matches!(self, Self::PrunePvcs) || self.is_maintenance()
-    }
-
-    /// Whether the operation decides from what the servers report.
-    #[must_use]
-    pub const fn requires_exec(self) -> bool {
-        !matches!(self, Self::Suspend | Self::ExpandPvcs)
-    }
-
-    /// Whether the operation works on single servers, however the others are.
-    #[must_use]
-    pub const fn is_maintenance(self) -> bool {
-        matches!(
-            self,
-            Self::Repair | Self::ResetPassword | Self::RotatePassword | Self::MovePvc
-        )
+        self.kind().elects_bootstrap_node || self.kind().deletes_pvcs || self.kind().is_maintenance
     }
 
     /// Whether the cluster must be observed twice, several seconds apart, before the operation's
@@ -256,42 +448,16 @@ impl Goal {
     pub fn needs_delayed_second_observation(self, snapshot: &Snapshot) -> bool {
         match self.effect() {
             GoalEffect::StopsCluster => Topology::from_snapshot(snapshot) == Topology::Galera,
-            GoalEffect::StopsOrStartsPods if self.replaces_pods_in_turn() => {
+            GoalEffect::StopsOrStartsPods if self.kind().replaces_pods_in_turn => {
                 Topology::from_snapshot(snapshot) == Topology::Galera
             }
-            GoalEffect::StopsOrStartsPods => !self.is_maintenance(),
+            GoalEffect::StopsOrStartsPods => !self.kind().is_maintenance,
             GoalEffect::MovesPrimary | GoalEffect::ReplacesDatabases => {
                 !self.can_skip_delay_between_observations(snapshot)
             }
             GoalEffect::ChangesOperatorSettings => self == Self::Unsuspend,
             GoalEffect::BootstrapsCluster | GoalEffect::ChangesPvcs => false,
         }
-    }
-
-    #[must_use]
-    pub const fn may_change_accounts(self) -> bool {
-        matches!(
-            self,
-            Self::LogicalRestore
-                | Self::PhysicalRestore
-                | Self::ResetPassword
-                | Self::RotatePassword
-        )
-    }
-
-    #[must_use]
-    pub const fn replaces_pods_in_turn(self) -> bool {
-        matches!(self, Self::Restart | Self::Upgrade | Self::Configure)
-    }
-
-    /// Whether clients cannot write until the operation is done, as in a failover.
-    ///
-    /// An urgent operation observes the cluster only once before each of its steps, because a hung
-    /// server delays every observation by the pod timeout. That one observation still tests whether
-    /// the primary responds.
-    #[must_use]
-    pub fn is_urgent(self) -> bool {
-        self == Self::Failover
     }
 
     /// Whether the operation may observe the cluster twice in a row without waiting in between. It
@@ -304,7 +470,8 @@ impl Goal {
             self.effect(),
             GoalEffect::MovesPrimary | GoalEffect::ReplacesDatabases
         );
-        self.is_urgent() || by_positions && Topology::from_snapshot(snapshot) != Topology::Galera
+        self.kind().is_urgent
+            || by_positions && Topology::from_snapshot(snapshot) != Topology::Galera
     }
 
     /// Whether the operation applies only to Galera clusters.
@@ -313,6 +480,6 @@ impl Goal {
         matches!(
             self.effect(),
             GoalEffect::StopsCluster | GoalEffect::BootstrapsCluster
-        ) || matches!(self, Self::Rebuild)
+        ) || self.kind().replaces_member_data
     }
 }

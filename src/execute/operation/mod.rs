@@ -23,7 +23,7 @@ use api::process::presence::SleepDetector;
 use diagnose::galera::component::has_arbitrator;
 use diagnose::galera::signs::has_signs_of_galera;
 use diagnose::helper::bootstrap_pod::bootstrap_pod_name;
-use diagnose::operation::goal::Goal;
+use diagnose::operation::goal::{ExtraFacts, Goal};
 use diagnose::progress::describe_stall;
 use diagnose::progress::transfer::describe_running_sst;
 use diagnose::volumes::missing_claims::missing_claims;
@@ -41,7 +41,6 @@ use plan::lifecycle::events::{OperationEnd, OperationEvent, StopPoint};
 use plan::lifecycle::journal::Operation;
 use plan::lifecycle::pacing::check_interval_after;
 use plan::lifecycle::step_numbers::StepCounter;
-use plan::lifecycle::task::Task;
 use plan::replication::primary_move::needs_binlog_start_position;
 
 use crate::executor::handover::SavedTables;
@@ -82,11 +81,13 @@ pub async fn take_cluster_snapshot(
     bootstrap_node: Option<Ordinal>,
 ) -> Result<Snapshot, Failure> {
     let observe_options = ObserveOptions {
-        is_hurried: observe_options.is_hurried || goal.is_urgent() || goal.elects_bootstrap_node(),
+        is_hurried: observe_options.is_hurried
+            || goal.kind().is_urgent
+            || goal.kind().elects_bootstrap_node,
         ..observe_options
     };
     // `stop` and `start` act on all StatefulSets, except with Galera.
-    let may_span = matches!(goal, Goal::Stop | Goal::Start) && bootstrap_node.is_none();
+    let may_span = goal.stops_or_starts_all() && bootstrap_node.is_none();
     let mut snapshot = if goal.spans_stateful_sets() || may_span {
         observe::observe_cluster(api, target, observe_options).await?
     } else {
@@ -97,7 +98,7 @@ pub async fn take_cluster_snapshot(
     }
     observe::add_claim_nodes(api, &mut snapshot, observe_options).await;
     if !missing_claims(&snapshot).is_empty()
-        || (goal == Goal::Start && snapshot.is_scaled_to_zero())
+        || (goal.kind().starts_stopped_cluster && snapshot.is_scaled_to_zero())
     {
         observe::add_reserved_volumes(api, &mut snapshot, observe_options.pod_timeout).await;
     }
@@ -145,14 +146,20 @@ pub async fn take_snapshot_for_goal(
     ))
     .await?;
 
-    match goal {
-        Goal::Stop if has_arbitrator(&snapshot) => {
+    let is_without_galera = || {
+        !snapshot.target_workload().is_stateful_set()
+            || (bootstrap_node.is_none()
+                && !snapshot.members.is_empty()
+                && Topology::from_snapshot(&snapshot) != Topology::Galera)
+    };
+    match goal.kind().also_reads {
+        ExtraFacts::Arbitrator if has_arbitrator(&snapshot) => {
             let outside =
                 observe::observe_members_outside_stateful_set(api, target, observe_options);
             // It only names the arbitrator in a refusal.
             *snapshot.members_outside_stateful_set = Box::pin(outside).await.unwrap_or_default();
         }
-        Goal::PrunePvcs => {
+        ExtraFacts::StorageToDelete => {
             Box::pin(observe::storage::add_storage_for_deletion(
                 api,
                 &mut snapshot,
@@ -160,23 +167,16 @@ pub async fn take_snapshot_for_goal(
             ))
             .await;
         }
-        Goal::ExpandPvcs => {
+        ExtraFacts::StorageToExpand => {
             Box::pin(observe::storage::add_storage_for_expansion(
                 api,
                 &mut snapshot,
             ))
             .await;
         }
-        Goal::Start
-            if !snapshot.target_workload().is_stateful_set()
-                || (bootstrap_node.is_none()
-                    && !snapshot.members.is_empty()
-                    && Topology::from_snapshot(&snapshot) != Topology::Galera) => {}
-        Goal::Start | Goal::Recover | Goal::Bootstrap
-            if GaleraComponents::from_snapshot(&snapshot)
-                .primary_components()
-                .next()
-                .is_none() =>
+        ExtraFacts::OutsideMembers
+            if !(goal.kind().starts_stopped_cluster && is_without_galera())
+                && !GaleraComponents::from_snapshot(&snapshot).has_primary() =>
         {
             *snapshot.members_outside_stateful_set = Box::pin(
                 observe::observe_members_outside_stateful_set(api, target, observe_options),
@@ -301,7 +301,7 @@ impl OperationRunner<'_> {
                 let required = operation
                     .required_snapshots_for_cluster(&snapshot, state.has_waited_for_joiner);
                 // After a bootstrap, the delay also shows whether the cluster stays up.
-                let may_read = operation.goal.replaces_pods_in_turn();
+                let may_read = operation.goal.kind().replaces_pods_in_turn;
                 let done = (ObservationConclusion::Done, required, may_read);
                 if !self.is_confirmed(state, &snapshot, done).await {
                     return Ok(());
@@ -399,8 +399,8 @@ impl OperationRunner<'_> {
 
         let required_checks =
             operation.required_snapshots_for_step(step, snapshot, state.has_waited_for_joiner);
-        let may_read =
-            operation.goal.replaces_pods_in_turn() || operation.goal.elects_bootstrap_node();
+        let may_read = operation.goal.kind().replaces_pods_in_turn
+            || operation.goal.kind().elects_bootstrap_node;
         let run = (
             ObservationConclusion::RunStep(step.id.clone()),
             required_checks,
@@ -494,14 +494,9 @@ impl OperationRunner<'_> {
     ) -> Result<Option<Snapshot>, OperationEnd> {
         // While no client can write, a hanging server must not use up the whole time limit. The
         // servers that are needed have just responded.
-        let failed_primary = if let Task::Switchover(switchover) = &operation.task {
-            switchover
-                .failed_primary
-                .as_ref()
-                .filter(|_| switchover.is_failover_before_promotion())
-        } else {
-            None
-        };
+        let failed_primary = (operation.task.as_switchover())
+            .filter(|switchover| switchover.is_failover_before_promotion())
+            .and_then(|failover| failover.failed_primary.as_ref());
         let pod_timeout = if failed_primary.is_some() {
             self.observe_options.pod_timeout / 3
         } else {

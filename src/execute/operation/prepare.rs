@@ -14,7 +14,7 @@ use api::writes::ChangeFailure;
 use api::{Api, PodRef};
 use diagnose::backup::operator_restore::running_restore_refusal;
 use diagnose::evidence::exit::ensure_exec_is_permitted;
-use diagnose::operation::goal::{Goal, GoalEffect};
+use diagnose::operation::goal::GoalEffect;
 use diagnose::passwords::with_reset_hint;
 use diagnose::recover::are_probes_denied;
 use diagnose::refusal::Refusal;
@@ -120,7 +120,7 @@ impl OperationPreparer<'_> {
                 beginning,
                 Ok(BeginDecision::Begin(..) | BeginDecision::NothingToDo(_))
             );
-            if is_blocked && goal.requires_exec() {
+            if is_blocked && goal.kind().needs_exec {
                 ensure_exec_is_permitted(snapshot)
                     .map_err(|it| it.with_detail("nothing was changed"))?;
             }
@@ -147,7 +147,7 @@ impl OperationPreparer<'_> {
 
         let replaced = match unfinished {
             Some(operation) => Some((self.target.name.clone(), operation.clone())),
-            None if goal.is_urgent() => Box::pin(find_peer_operation(handle, peers)).await?,
+            None if goal.kind().is_urgent => Box::pin(find_peer_operation(handle, peers)).await?,
             None => None,
         };
         let intent = self.intent.replacing(replaced.as_ref(), journal, &snapshot);
@@ -156,7 +156,7 @@ impl OperationPreparer<'_> {
         if matches!(beginning, BeginDecision::Begin(..)) {
             let delay = self.pace.settle;
             if goal.needs_delayed_second_observation(&snapshot)
-                && !(goal.replaces_pods_in_turn()
+                && !(goal.kind().replaces_pods_in_turn
                     && is_view_intact(self.api, &snapshot, delay).await)
             {
                 if delay.as_secs() > 0 {
@@ -166,7 +166,7 @@ impl OperationPreparer<'_> {
                 }
                 tokio::time::sleep(delay).await;
             }
-            if !goal.is_urgent() {
+            if !goal.kind().is_urgent {
                 snapshot =
                     take_snapshot_for_goal(goal, self.api, self.target, self.observe_options, None)
                         .await?;
@@ -180,7 +180,7 @@ impl OperationPreparer<'_> {
                 .await;
             }
             beginning = begin(&intent, &snapshot)?;
-            if goal == Goal::Upgrade {
+            if goal.kind().changes_image {
                 let limit = self.observe_options.pod_timeout;
                 Box::pin(add_backups(self.api, &mut snapshot, limit)).await;
             }
@@ -191,7 +191,8 @@ impl OperationPreparer<'_> {
         if let OperationPreview::ReadyToConfirm(ready) = &mut prospect {
             let mut services = ready.snapshot.objects.services.known_items();
             // A `User` object often comes with the application, from another repository.
-            let may_change_users = matches!(goal, Goal::ResetPassword | Goal::RotatePassword)
+            let may_change_users = goal.kind().may_change_accounts
+                && !goal.restores_backup()
                 && ready.snapshot.operator().is_some();
             if custody.gitops_owner.is_some()
                 || may_change_users

@@ -369,7 +369,7 @@ impl OperationRunner<'_> {
         let operation = handle.journal.current_operation.as_ref();
         let has_failed_slowly = matches!(error, ChangeFailure::Rejected(_))
             && state.last_step_duration >= self.stall_timeout
-            && operation.is_some_and(|it| !it.goal.elects_bootstrap_node());
+            && operation.is_some_and(|it| !it.goal.kind().elects_bootstrap_node);
         // Connections and helper pods end during a sleep. Deciding again is what a resume would do.
         if (self.sleep_detector.has_slept() || (should_retry && !has_failed_slowly))
             && state.step_id_and_attempt_count.1 < MAX_STEP_ATTEMPTS

@@ -9,6 +9,7 @@ use tokio::sync::Semaphore;
 
 use api::Api;
 use api::lookup::workloads::{ListedWorkloads, list_pods_of, list_workloads};
+use api::objects::{ByNamespace, OwnedPod};
 use api::objects::{NamespaceScope, PodFilter, list_pods};
 use diagnose::MissingFact;
 use diagnose::pvc::removed_replicas::may_have_removed_replicas;
@@ -18,6 +19,7 @@ use model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
 use model::failure::Failure;
 use model::kubernetes::Workload;
 use model::names::Target;
+use model::operator::MariaDbObject;
 
 use super::members::{apply_samples, member_node_names, observe_members, owned_pods};
 use super::witnesses;
@@ -139,34 +141,13 @@ pub async fn observe_clusters(
     .await
 }
 
-/// Observes the clusters that match both `filter` and `is_selected`. Callers box the returned
-/// future, because it is large.
-async fn observe_matching_clusters(
+/// A snapshot of each workload with its pods. `listed` are those of all StatefulSets, by namespace.
+async fn initial_snapshots(
     api: &Api,
-    filter: ClusterFilter<'_>,
+    sets: &[Workload],
+    mut listed: ByNamespace<OwnedPod>,
     observe_options: ObserveOptions,
-    is_selected: impl Fn(&Snapshot) -> bool,
-    mut on_cluster: impl FnMut(&Snapshot),
-) -> Result<Fleet, Failure> {
-    let ClusterFilter {
-        scope,
-        selector,
-        include_without_stateful_set,
-        include_journals,
-    } = filter;
-
-    let extras = OptionalObjectRequests::spawn(api, scope);
-    let managers = manager::MariaDbListRequests::spawn(api, scope, include_without_stateful_set);
-    let needed = try_join(
-        list_workloads(api, scope, selector),
-        list_pods(api, scope, &PodFilter::AnyStatefulSet),
-    );
-    let (workloads, mut listed) = needed.await?;
-    let mut unlisted = unlisted_kinds(&workloads);
-    let sets = workloads.found;
-
-    let has_several = sets.len() > 1;
-    let owners = manager::owner_groups(&sets);
+) -> Result<Vec<Snapshot>, Failure> {
     let mut snapshots: Vec<Snapshot> = Vec::with_capacity(sets.len());
     // No label tells the pods of these workloads from those of all other applications.
     let (stateful_sets, others): (Vec<_>, Vec<_>) =
@@ -191,6 +172,83 @@ async fn observe_matching_clusters(
             observe_options.clock.now(),
         ));
     }
+    Ok(snapshots)
+}
+
+/// Joins the snapshots of workloads that form one cluster.
+async fn join_peers(
+    api: &Api,
+    possible_peers: Vec<Snapshot>,
+    is_selected: impl Fn(&Snapshot) -> bool,
+    observe_options: ObserveOptions,
+    permits: &Semaphore,
+) -> Vec<Snapshot> {
+    let mut joined = group_into_clusters(possible_peers);
+    joined.retain(is_selected);
+    let inquiries = joined
+        .iter_mut()
+        .map(|it| witnesses::add_testimonies(api, it, observe_options, Some(permits)));
+    join_all(inquiries).await;
+    joined
+}
+
+/// `are_all` is whether there is no other cluster.
+async fn observe_without_stateful_set(
+    api: &Api,
+    objects: Vec<MariaDbObject>,
+    are_all: bool,
+    observe_options: ObserveOptions,
+) -> Vec<ClusterWithoutStatefulSet> {
+    let observed_at = observe_options.clock.now();
+    let mut clusters: Vec<ClusterWithoutStatefulSet> = objects
+        .into_iter()
+        .map(|mariadb_object| ClusterWithoutStatefulSet {
+            observed_at,
+            mariadb_object,
+            failing_job_containers: Vec::new(),
+        })
+        .collect();
+    if let ([only], true) = (&mut clusters[..], are_all) {
+        only.failing_job_containers = jobs::find_failing_jobs(
+            api,
+            &only.mariadb_object,
+            observed_at,
+            observe_options.pod_timeout,
+        )
+        .await;
+    }
+    clusters
+}
+
+/// Observes the clusters that match both `filter` and `is_selected`. Callers box the returned
+/// future, because it is large.
+async fn observe_matching_clusters(
+    api: &Api,
+    filter: ClusterFilter<'_>,
+    observe_options: ObserveOptions,
+    is_selected: impl Fn(&Snapshot) -> bool,
+    mut on_cluster: impl FnMut(&Snapshot),
+) -> Result<Fleet, Failure> {
+    let ClusterFilter {
+        scope,
+        selector,
+        include_without_stateful_set,
+        include_journals,
+    } = filter;
+
+    let extras = OptionalObjectRequests::spawn(api, scope);
+    let managers = manager::MariaDbListRequests::spawn(api, scope, include_without_stateful_set);
+    let needed = try_join(
+        list_workloads(api, scope, selector),
+        list_pods(api, scope, &PodFilter::AnyStatefulSet),
+    );
+    let (workloads, listed) = needed.await?;
+    let mut unlisted = unlisted_kinds(&workloads);
+    let sets = workloads.found;
+
+    let has_several = sets.len() > 1;
+    let owners = manager::owner_groups(&sets);
+    let mut snapshots = initial_snapshots(api, &sets, listed, observe_options).await?;
 
     let all_targets: BTreeSet<Target> = snapshots
         .iter()
@@ -299,12 +357,7 @@ async fn observe_matching_clusters(
             clusters.push(snapshot);
         }
     }
-    let mut joined = group_into_clusters(possible_peers);
-    joined.retain(&is_selected);
-    let inquiries = joined
-        .iter_mut()
-        .map(|it| witnesses::add_testimonies(api, it, observe_options, Some(&permits)));
-    join_all(inquiries).await;
+    let joined = join_peers(api, possible_peers, &is_selected, observe_options, &permits).await;
     joined.iter().for_each(&mut on_cluster);
     clusters.extend(joined);
     clusters.sort_by(|a, b| a.target.cmp(&b.target));
@@ -323,25 +376,9 @@ async fn observe_matching_clusters(
         pod: None,
         why,
     }));
-    let observed_at = observe_options.clock.now();
-    let mut clusters_without_stateful_set: Vec<ClusterWithoutStatefulSet> = managers
-        .objects_without_stateful_set(&all_targets)
-        .into_iter()
-        .map(|mariadb_object| ClusterWithoutStatefulSet {
-            observed_at,
-            mariadb_object,
-            failing_job_containers: Vec::new(),
-        })
-        .collect();
-    if let ([only], true) = (&mut clusters_without_stateful_set[..], clusters.is_empty()) {
-        only.failing_job_containers = jobs::find_failing_jobs(
-            api,
-            &only.mariadb_object,
-            observed_at,
-            observe_options.pod_timeout,
-        )
-        .await;
-    }
+    let objects = managers.objects_without_stateful_set(&all_targets);
+    let clusters_without_stateful_set =
+        observe_without_stateful_set(api, objects, clusters.is_empty(), observe_options).await;
     Ok(Fleet {
         clusters,
         clusters_without_stateful_set,

@@ -205,11 +205,8 @@ pub async fn inherit_restore(api: &Api, journal: &mut Value) -> Result<(), Failu
             started,
             memo,
         } = parse_journal_key(journal, key).ok()??;
-        matches!(goal, Goal::LogicalRestore | Goal::PhysicalRestore).then_some((
-            key,
-            started,
-            memo.data_locations,
-        ))
+        goal.restores_backup()
+            .then_some((key, started, memo.data_locations))
     });
     let metadata = &journal["metadata"];
     let (Some((key, started, volumes)), Some(namespace), Some(name)) = (

@@ -1,17 +1,17 @@
 //! What clients notice of a plan, by the effects of its steps.
 
-use diagnose::operation::goal::Goal;
+use diagnose::operation::goal::GoalEffect;
 use diagnose::replication::errant::find_replication_primary;
 use model::cluster::member_lookup::responding_server;
 use model::cluster::writer_service::{selected_pod, writer_services};
 use model::names::Ordinal;
 
-use super::Outlook;
+use super::Briefer;
 use crate::decision::action::Action;
 use crate::decision::effect::Effect;
 use crate::guards::Impact;
 
-impl Outlook<'_> {
+impl Briefer<'_> {
     pub(super) fn describe_clients(&self) -> String {
         let snapshot = self.snapshot;
         let impact = Impact::of_steps(snapshot, &self.plan.steps, &[]);
@@ -29,13 +29,15 @@ impl Outlook<'_> {
             _ => serving.iter().all(is_removed),
         };
         if stops_all {
-            let until = match self.goal {
-                Goal::Stop if !self.is_aborting => "until the servers are started again",
+            let until = match self.goal.effect() {
+                GoalEffect::StopsCluster if !self.is_aborting => {
+                    "until the servers are started again"
+                }
                 _ if self.holds_traffic() => "until you have checked the data, and resume",
                 _ if self.has_bootstrap_pod() => {
                     "until a member has started; later they reconnect once"
                 }
-                _ if self.goal.elects_bootstrap_node() && !self.is_aborting => {
+                _ if self.goal.kind().elects_bootstrap_node && !self.is_aborting => {
                     "until a member is bootstrapped"
                 }
                 _ if starts_server && serving.len() == 1 => "while the server restarts",
@@ -64,7 +66,7 @@ impl Outlook<'_> {
             )
         });
 
-        let writes = if self.goal == Goal::Failover || !serving.iter().any(is_writer) {
+        let writes = if self.goal.kind().is_urgent || !serving.iter().any(is_writer) {
             match (promotes, allows_writes) {
                 (true, _) => "They cannot write until the promotion.",
                 (false, true) => "They cannot write until the primary is made writable.",

@@ -5,16 +5,19 @@
 mod clients;
 mod phases;
 
+use std::ops::Deref;
+
 use diagnose::operation::goal::Goal;
 use model::cluster::snapshot::Snapshot;
 use model::cluster::topology::Topology;
 use model::names::Ordinal;
 
 use crate::decision::action::Action;
-use crate::decision::{Note, Plan, StepId, Weight};
+use crate::decision::{Note, Plan, Weight};
 use crate::lifecycle::journal::Operation;
 use crate::lifecycle::preview::PreparedOperation;
 use crate::lifecycle::task::Task;
+use crate::procedure::Outlook;
 
 pub use phases::Phase;
 
@@ -27,45 +30,59 @@ pub struct Briefing {
     pub phases: Vec<Phase>,
 }
 
-/// The remaining steps of an operation, with what is needed to describe them.
-struct Outlook<'a> {
-    goal: Goal,
+/// Writes the briefing of one plan.
+struct Briefer<'a> {
+    outlook: Outlook<'a>,
     task: &'a Task,
-    is_aborting: bool,
-    snapshot: &'a Snapshot,
-    plan: &'a Plan,
+}
+
+impl<'a> Deref for Briefer<'a> {
+    type Target = Outlook<'a>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.outlook
+    }
 }
 
 impl PreparedOperation {
     #[must_use]
     pub fn briefing(&self) -> Briefing {
-        let outlook = Outlook {
-            goal: self.goal,
-            task: &self.task,
-            is_aborting: false,
-            snapshot: &self.snapshot,
-            plan: &self.plan,
-        };
-        outlook.briefing()
+        Briefer::new(self.goal, &self.task, false, &self.snapshot, &self.plan).briefing()
     }
 }
 
 impl Operation {
     #[must_use]
     pub fn briefing(&self, snapshot: &Snapshot, plan: &Plan) -> Briefing {
-        let outlook = Outlook {
-            goal: self.goal,
-            task: &self.task,
-            is_aborting: self.is_aborting,
-            snapshot,
-            plan,
-        };
-        outlook.briefing()
+        Briefer::new(self.goal, &self.task, self.is_aborting, snapshot, plan).briefing()
     }
 }
 
-impl Outlook<'_> {
+impl<'a> Briefer<'a> {
+    fn new(
+        goal: Goal,
+        task: &'a Task,
+        is_aborting: bool,
+        snapshot: &'a Snapshot,
+        plan: &'a Plan,
+    ) -> Self {
+        let elected = plan.steps.iter().find_map(|step| match &step.action {
+            Action::RecordBootstrapNode { bootstrap_node } => Some(*bootstrap_node),
+            _ => None,
+        });
+        let bootstrap_node = elected.or(task.bootstrap_node()).map(|node| node.ordinal);
+        let outlook = Outlook {
+            goal,
+            is_aborting,
+            snapshot,
+            plan,
+            bootstrap_node,
+        };
+        Self { outlook, task }
+    }
+
     fn briefing(&self) -> Briefing {
+        let wording = self.task.wording(self);
         let answer = |weight| {
             let notes = self.plan.notes.iter().filter(|note| note.weight == weight);
             let text = notes.cloned().collect::<Vec<Note>>().join(" ");
@@ -73,13 +90,17 @@ impl Outlook<'_> {
         };
         let losses = self.plan.possible_data_losses.iter();
         let mut data = Vec::from_iter(losses.map(|loss| format!("LOST: {}.", loss.0)));
-        data.extend(answer(Weight::Data).or_else(|| self.describe_data()));
+        data.extend(
+            answer(Weight::Data)
+                .or(wording.data)
+                .or_else(|| self.describe_data()),
+        );
 
         Briefing {
-            title: self.title(),
+            title: self.title(wording.title),
             clients: answer(Weight::Clients).unwrap_or_else(|| self.describe_clients()),
             data: data.join(" "),
-            undo: answer(Weight::Undo).unwrap_or_else(|| self.describe_way_back()),
+            undo: answer(Weight::Undo).unwrap_or_else(|| self.describe_way_back(wording.way_back)),
             phases: self.phases(),
         }
     }
@@ -92,57 +113,19 @@ impl Outlook<'_> {
         list_names(&self.snapshot.pod_names(members))
     }
 
-    fn bootstrap_node(&self) -> Option<Ordinal> {
-        let elected = self.actions().find_map(|action| match action {
-            Action::RecordBootstrapNode { bootstrap_node } => Some(bootstrap_node.ordinal),
-            _ => None,
-        });
-        elected.or_else(|| Some(self.task.bootstrap_node()?.ordinal))
-    }
-
-    fn title(&self) -> String {
-        let snapshot = self.snapshot;
-        let (name, command) = (&snapshot.target.name, self.goal.command_name());
-        let subject = (self.task.target_ordinal()).map_or_else(|| name.clone(), |pod| pod.name());
-        if self.is_aborting {
-            return match self.task {
-                Task::UndoUpgrade(_) => format!("Cancel the undo, and keep the upgrade of {name}"),
-                _ => format!("Revert the {command} of {subject}"),
-            };
-        }
-        if let Some(count) = self.task.desired_member_count() {
-            return format!(
-                "Scale {name} from {} to {count}",
-                snapshot.target_workload().replicas
-            );
-        }
-        match (self.task, self.bootstrap_node()) {
-            (Task::Upgrade(upgrade), _) => upgrade.title(snapshot),
-            (Task::Configure(change), _) => change.title(name),
-            (Task::UndoUpgrade(undo), _) => format!("Return {name} to {}", undo.rollout.to.image),
-            (Task::Switchover(switchover), _) => {
-                let [from, to] = [switchover.from, switchover.to].map(|pod| pod.name());
-                match self.goal {
-                    Goal::Failover => {
-                        format!("Promote {to}, because the primary {from} has failed")
-                    }
-                    _ if from == to => format!("Make {to} the only primary of {name}"),
-                    _ => format!("Move the writes of {name} from {from} to {to}"),
-                }
-            }
-            (Task::Recover(_), None) => {
-                format!("Recover {name}: read the members first, and ask again before a bootstrap")
-            }
-            (Task::Recover(_), Some(node)) if self.goal == Goal::Bootstrap => {
-                format!("Bootstrap {name} from {}, as you chose", node.name())
-            }
-            (Task::Recover(_), Some(node)) => {
-                format!(
-                    "Bootstrap {name} from {}, which has the newest data",
-                    node.name()
-                )
-            }
-            _ => self.goal.describe_on(&subject),
+    fn title(&self, own_title: Option<String>) -> String {
+        let (name, command) = (&self.snapshot.target.name, self.goal.command_name());
+        let traits = self.task.traits();
+        let subject = (traits.target_ordinal).map_or_else(|| name.clone(), Ordinal::name);
+        if self.is_aborting && traits.is_undo {
+            format!("Cancel the undo, and keep the {command} of {name}")
+        } else if self.is_aborting {
+            format!("Revert the {command} of {subject}")
+        } else if let Some(count) = traits.desired_member_count {
+            let present = self.snapshot.target_workload().replicas;
+            format!("Scale {name} from {present} to {count}")
+        } else {
+            own_title.unwrap_or_else(|| self.goal.describe_on(&subject))
         }
     }
 
@@ -160,76 +143,42 @@ impl Outlook<'_> {
             }
         }
 
-        Some(match self.goal {
-            Goal::LogicalRestore if self.is_aborting => "The former tables return.".to_owned(),
-            Goal::LogicalRestore => "Tables are replaced by those of the backup.".to_owned(),
-            Goal::PhysicalRestore if !self.is_aborting => {
-                "All databases are replaced by those of the backup. Newer rows stay only in the archive.".to_owned()
-            }
-            _ if !replaced.is_empty() => format!(
-                "The data of {} is replaced by a copy from another server.{}",
-                self.pod_list(replaced),
-                if self.plan.possible_data_losses.is_empty() {
-                    " No row is known to exist only there."
-                } else {
-                    ""
-                }
-            ),
-            _ if !deleted.is_empty() => format!("PVC {}: deleted.", list_names(&deleted)),
-            Goal::Bootstrap if self.bootstrap_node().is_none() && !self.is_aborting => {
-                "Not known yet: the next plan names what is lost.".to_owned()
-            }
-            _ if self.plan.possible_data_losses.is_empty() => "No row is lost.".to_owned(),
-            _ => return None,
-        })
+        let loses_nothing = self.plan.possible_data_losses.is_empty();
+        if !replaced.is_empty() {
+            let pods = self.pod_list(replaced);
+            let comfort = if loses_nothing {
+                " No row is known to exist only there."
+            } else {
+                ""
+            };
+            Some(format!(
+                "The data of {pods} is replaced by a copy from another server.{comfort}"
+            ))
+        } else if !deleted.is_empty() {
+            Some(format!("PVC {}: deleted.", list_names(&deleted)))
+        } else {
+            loses_nothing.then(|| "No row is lost.".to_owned())
+        }
     }
 
-    fn describe_way_back(&self) -> String {
-        let snapshot = self.snapshot;
-        let name = &snapshot.target.name;
-        let run = |words: String| format!("`kubectl mariadb {words}`");
-        let restore_of = |file| format!("Restore {file}, which has what was replaced.");
-        let has_step = |id| self.plan.steps.iter().any(|step| step.id == id);
-        let is_irreversible = self.plan.steps.iter().any(|step| step.is_irreversible);
-
-        match (self.goal, self.task) {
-            _ if self.is_aborting => "Run the command again.".to_owned(),
-            (Goal::Stop, _) => run(format!("start {name}")),
-            (Goal::Start, _) => run(format!("stop {name}")),
-            (Goal::Suspend, _) => run(format!("unsuspend {name}")),
-            (Goal::Unsuspend, _) => run(format!("suspend {name}")),
-            (Goal::Scale, _) => {
-                let replicas = snapshot.target_workload().replicas;
-                run(format!("scale {name} --replicas {replicas}"))
-            }
-            (_, Task::Upgrade(_)) => run(format!("upgrade {name} --undo")),
-            (_, Task::UndoUpgrade(_)) => "Upgrade again.".to_owned(),
-            (Goal::Restart, _) => "None is needed: the servers start on the same data.".to_owned(),
-            (Goal::Failover, _) => "None: the old primary can only return as a replica.".to_owned(),
-            (_, Task::Switchover(switchover)) if switchover.from != switchover.to => {
-                run(format!("switchover {name} --to {}", switchover.from.name()))
-            }
-            (_, Task::StagedRestore(restore)) if has_step(StepId::SaveReplacedTables) => {
-                restore_of(&restore.pre_restore_dump_path)
-            }
-            (_, Task::InPlaceRestore(restore)) => restore_of(&restore.pre_restore_dump_path),
-            (_, Task::StagedRestore(_)) if has_step(StepId::StageBackup) => {
-                "Nothing is replaced: drop what was created.".to_owned()
-            }
-            (Goal::PhysicalRestore, _) => {
-                "Restore the archive of the old data, which stays on new PVCs.".to_owned()
-            }
-            (Goal::Rebuild, _) => "None: the old data of the member is deleted.".to_owned(),
-            (Goal::PrunePvcs, _) => "None after a PVC is deleted.".to_owned(),
-            (Goal::ExpandPvcs, _) => "None: a volume cannot shrink.".to_owned(),
-            (Goal::Recover | Goal::Bootstrap, _) if is_irreversible => {
-                "None after the bootstrap.".to_owned()
-            }
-            _ if is_irreversible => "None once the marked phase has begun.".to_owned(),
-            _ => format!(
-                "Only while it is unfinished: {}",
-                run(format!("operation abort {name}"))
-            ),
+    fn describe_way_back(&self, own_way_back: Option<String>) -> String {
+        let name = &self.snapshot.target.name;
+        let (kind, traits) = (self.goal.kind(), self.task.traits());
+        if self.is_aborting {
+            "Run the command again.".to_owned()
+        } else if let Some(text) = own_way_back.or(kind.way_back.map(str::to_owned)) {
+            text
+        } else if let Some(opposite) = kind.opposite_command {
+            format!("`kubectl mariadb {opposite} {name}`")
+        } else if traits.desired_member_count.is_some() {
+            let replicas = self.snapshot.target_workload().replicas;
+            format!("`kubectl mariadb scale {name} --replicas {replicas}`")
+        } else if traits.has_undo {
+            format!("`kubectl mariadb {} {name} --undo`", kind.command)
+        } else if self.is_irreversible() {
+            "None once the marked phase has begun.".to_owned()
+        } else {
+            format!("Only while it is unfinished: `kubectl mariadb operation abort {name}`")
         }
     }
 

@@ -3,7 +3,7 @@
 use diagnose::operation::goal::{Goal, GoalEffect};
 use model::names::Ordinal;
 
-use super::{Outlook, list_names};
+use super::{Briefer, list_names};
 use crate::decision::action::Action;
 use crate::decision::maintenance::Maintenance;
 use crate::decision::physical_restore::PhysicalRestoreAction;
@@ -30,7 +30,7 @@ struct Group<'a> {
     steps: Vec<&'a Step>,
 }
 
-impl Outlook<'_> {
+impl Briefer<'_> {
     pub(super) fn phases(&self) -> Vec<Phase> {
         let steps = &self.plan.steps;
         let mut labels = Vec::from_iter((0..steps.len()).map(|index| self.label(index)));
@@ -111,10 +111,14 @@ impl Outlook<'_> {
                 Some(own_label(step))
             }
             (StepId::Replace(pod), _) => named("replace {}", vec![pod.clone()]),
-            (StepId::Restart(member), _) if goal == Goal::Rebuild && self.is_galera() => of(
-                "restart {}, which copies the data from another member",
-                member,
-            ),
+            (StepId::Restart(member), _)
+                if goal.kind().replaces_member_data && self.is_galera() =>
+            {
+                of(
+                    "restart {}, which copies the data from another member",
+                    member,
+                )
+            }
             (StepId::Restart(member), _) => of("restart {}", member),
             (StepId::CreatePvcs(_), _) if goal == Goal::MovePvc => Some(own_label(step)),
             (StepId::Add(member) | StepId::Seed(member) | StepId::CreatePvcs(member), _) => {
@@ -122,19 +126,23 @@ impl Outlook<'_> {
             }
             (StepId::Start(_) | StepId::Stop(_), _) if !is_stateful_set => Some(own_label(step)),
             (StepId::Start(members), _) => {
-                let form = if goal == Goal::Scale {
+                let form = if goal.kind().changes_member_count {
                     "add {}"
                 } else {
                     "start {}"
                 };
                 named(form, members.iter().copied().map(Ordinal::name).collect())
             }
-            (StepId::Stop(member), _) if goal == Goal::Scale => of("remove {}", member),
+            (StepId::Stop(member), _) if goal.kind().changes_member_count => {
+                of("remove {}", member)
+            }
             (StepId::Stop(member), _) => of("stop {}", member),
-            (StepId::Remove(pod), _) if goal == Goal::Scale => {
+            (StepId::Remove(pod), _) if goal.kind().changes_member_count => {
                 named("remove {}", vec![pod.clone()])
             }
-            (StepId::ResumeOperator, _) if goal == Goal::Scale => Some(own_label(step)),
+            (StepId::ResumeOperator, _) if goal.kind().changes_member_count => {
+                Some(own_label(step))
+            }
             (_, Action::RequestOperatorSwitchover { to }) => of("make {} the primary", to),
             (_, Action::BeginPrimaryMove { primary_move }) if !moves_primary => {
                 of("make {} the primary", &primary_move.to)
@@ -166,7 +174,7 @@ fn is_visible(action: &Action, goal: Goal) -> bool {
         | Action::RepointServices { .. }
         | Action::PromoteReplica { .. }
         | Action::DrainConnections { .. } => goal.effect() == GoalEffect::MovesPrimary,
-        Action::UpgradeSystemTables { .. } => goal != Goal::Upgrade,
+        Action::UpgradeSystemTables { .. } => !goal.kind().changes_image,
         Action::EditObject { is_hold, .. } => !is_hold,
         Action::Maintain { work, .. } => **work != Maintenance::RemoveHelper,
         Action::PhysicalRestoreStep { action, .. } => matches!(

@@ -73,7 +73,8 @@ pub(crate) fn run_shared_preflight_checks(
             return None;
         }
         let restarts_peers = request.only_scales
-            || (matches!(request.goal, Goal::Restart | Goal::Configure)
+            || (request.goal.kind().replaces_pods_in_turn
+                && !request.goal.kind().changes_image
                 && request.target_ordinal.is_none());
         let mut peers = snapshot
             .with_each_peer_as_target()
@@ -176,7 +177,7 @@ fn refuse_unsuitable_stateful_set(
             format!("the {} {name} is being deleted", set.kind),
         ));
     }
-    let is_only_member = goal.is_maintenance() && snapshot.desired_member_count() == 1;
+    let is_only_member = goal.kind().is_maintenance && snapshot.desired_member_count() == 1;
     if !set.pod_layout.bootstrap_settings.is_empty() && !is_only_member {
         return Some(
             Refusal::new(
@@ -205,22 +206,22 @@ fn refuse_unsuitable_stateful_set(
     }
 
     // No pod is removed, so nothing can be lost.
-    if request.only_scales && goal == Goal::Start {
+    if request.only_scales && goal.kind().starts_stopped_cluster {
         return None;
     }
 
     // A replica can keep mariadb-operator from finishing a rollout. It then has to be rebuilt, and
     // gets the newest revision.
-    let may_block_rollout = goal == Goal::Rebuild
+    let may_block_rollout = goal.kind().replaces_member_data
         && manager::declared_cluster_mode(snapshot) == Some(ClusterMode::Replication);
     let is_held = snapshot.held_rollout(set).is_some();
-    let can_run_in_rollout = match goal {
-        Goal::Upgrade | Goal::Recover | Goal::Bootstrap => true,
-        Goal::Restart | Goal::Rebuild => is_held || may_block_rollout,
-        _ if goal == Goal::PhysicalRestore || request.only_scales => {
-            !is_held && set.update_strategy == UNPARTITIONED_ROLLING_UPDATE
-        }
-        _ => goal.is_maintenance(),
+    let kind = goal.kind();
+    let can_run_in_rollout = if kind.runs_in_held_rollout {
+        is_held || may_block_rollout
+    } else if kind.replaces_data_directories || request.only_scales {
+        !is_held && set.update_strategy == UNPARTITIONED_ROLLING_UPDATE
+    } else {
+        kind.changes_image || kind.elects_bootstrap_node || kind.is_maintenance
     };
     if is_rolling_out(snapshot) && !can_run_in_rollout {
         // Completing the rollout would delete data that is on no volume.
@@ -235,7 +236,7 @@ fn refuse_unsuitable_stateful_set(
 /// Refuses an operation whose helper pods mount PVCs, if the data is elsewhere.
 fn refuse_without_pvcs(request: &PreflightRequest, snapshot: &Snapshot) -> Option<Refusal> {
     let goal = request.goal;
-    if request.only_scales || goal.is_maintenance() || goal.replaces_pods_in_turn() {
+    if request.only_scales || goal.kind().is_maintenance || goal.kind().replaces_pods_in_turn {
         return None;
     }
     let range = snapshot.ordinal_range();
@@ -259,7 +260,7 @@ fn refuse_without_pvcs(request: &PreflightRequest, snapshot: &Snapshot) -> Optio
     let refusal = Refusal::new(&rules::NO_CLAIM, summary)
         .with_evidence([format!("{} is on: {}", folder.path, folder.medium)]);
     // A single server has no other member to be compared with before it starts again.
-    Some(if goal == Goal::Stop && range.replicas == 1 {
+    Some(if goal.stops_cluster() && range.replicas == 1 {
         refusal.with_command(SpecChange::Scale(0).of_stateful_set(name))
     } else {
         refusal

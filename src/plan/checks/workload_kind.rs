@@ -2,7 +2,6 @@
 
 use diagnose::finding::{NextCommand, Verb};
 use diagnose::manager::rollout::is_rolling_out;
-use diagnose::operation::goal::Goal;
 use diagnose::refusal::Refusal;
 use diagnose::rules::{kubernetes, operations as rules};
 use diagnose::verdict::compute_verdict;
@@ -35,7 +34,7 @@ pub(super) fn refuse_for_workload_kind(
         kubernetes::SERVERS_DIVERGE.code,
     ];
     let mut findings = compute_verdict(snapshot).findings.into_iter();
-    let completes_rollout = (goal == Goal::Upgrade || goal.is_maintenance())
+    let completes_rollout = (goal.kind().changes_image || goal.kind().is_maintenance)
         && set.has_stalled_rollout()
         && snapshot.do_pods_share_data();
     if let Some(finding) = findings.find(|it| several_servers.contains(&it.rule.code))
@@ -44,54 +43,46 @@ pub(super) fn refuse_for_workload_kind(
         return Some(Refusal::from_finding(&finding));
     }
 
-    match goal {
-        Goal::Scale if set.replicas == 0 => Some(
+    let kind = goal.kind();
+    if kind.changes_member_count && set.replicas == 0 {
+        Some(
             refuse(format!(
                 "the Deployment {name} is stopped, and can run only one server"
             ))
             .suggest_plugin_command(&format!("start {name}")),
-        ),
-        Goal::Scale if request.desired_member_count == Some(0) => None,
-        _ if set.replicas > 1
-            || matches!(
-                goal,
-                Goal::Scale | Goal::Rebuild | Goal::Recover | Goal::Bootstrap
-            ) =>
-        {
-            let summary = format!(
-                "`{verb}` needs a lasting name and a volume for each of several servers, which the Deployment {name} cannot give"
-            );
-            Some(
-                refuse(summary)
-                    .with_evidence([
-                        "for several servers: restore a backup into a StatefulSet".to_owned()
-                    ])
-                    .suggest(Verb::CreateBackup, name),
-            )
-        }
-        Goal::Restart
-        | Goal::Configure
-        | Goal::Upgrade
-        | Goal::PhysicalRestore
-        | Goal::Repair
-        | Goal::MovePvc
-            if set.is_paused && snapshot.folder_lost_with_pod(set.first_ordinal()).is_none() =>
-        {
-            let resume = NextCommand::merge_into_spec(set, serde_json::json!({"paused": false}));
-            Some(
-                refuse(format!(
-                    "the Deployment {name} is paused, so Kubernetes would not replace its pod"
-                ))
-                .with_evidence(is_rolling_out(snapshot).then(|| {
-                    format!(
-                        "its template has changed: resuming replaces the pod by one of {}",
-                        set.pod_layout.image
-                    )
-                }))
-                .with_command(resume)
-                .suggest_plugin_command(&request.command_line),
-            )
-        }
-        _ => None,
+        )
+    } else if request.desired_member_count == Some(0) {
+        None
+    } else if set.replicas > 1 || kind.needs_stateful_set {
+        let summary = format!(
+            "`{verb}` needs a lasting name and a volume for each of several servers, which the Deployment {name} cannot give"
+        );
+        Some(
+            refuse(summary)
+                .with_evidence([
+                    "for several servers: restore a backup into a StatefulSet".to_owned()
+                ])
+                .suggest(Verb::CreateBackup, name),
+        )
+    } else if kind.needs_active_deployment
+        && set.is_paused
+        && snapshot.folder_lost_with_pod(set.first_ordinal()).is_none()
+    {
+        let resume = NextCommand::merge_into_spec(set, serde_json::json!({"paused": false}));
+        Some(
+            refuse(format!(
+                "the Deployment {name} is paused, so Kubernetes would not replace its pod"
+            ))
+            .with_evidence(is_rolling_out(snapshot).then(|| {
+                format!(
+                    "its template has changed: resuming replaces the pod by one of {}",
+                    set.pod_layout.image
+                )
+            }))
+            .with_command(resume)
+            .suggest_plugin_command(&request.command_line),
+        )
+    } else {
+        None
     }
 }

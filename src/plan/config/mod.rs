@@ -29,8 +29,11 @@ use crate::decision::action_results::ActionResults;
 use crate::decision::memo::Memo;
 use crate::decision::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
 use crate::decision::{Decision, Note, StartedStep, Step};
-use crate::procedure::{OperationSummary, PreflightQuery, Procedure};
-use crate::rolling::restart::RestartProcedure;
+use crate::procedure::{
+    GivenUp, Leftovers, NewSettings, OperationSummary, Outlook, PreflightQuery, Procedure, Traits,
+    Wording,
+};
+use crate::rolling::restart::{OldPod, RestartProcedure};
 
 /// A Galera member may need a second attempt.
 const MAX_FAILED_STARTS: u32 = 2;
@@ -143,36 +146,30 @@ impl SettingsChange {
             && (!awaits_operator || (self.revert.is_some() && has_waited))
     }
 
-    /// For a revert: the pods that may have started with the change. An empty uid stands for a pod
-    /// that needs no further restart, but perhaps its role.
+    /// For a revert: the pods that may have started with the change.
     fn pods_to_restart_again(
         &self,
         snapshot: &Snapshot,
         restart: &RestartProcedure,
-    ) -> BTreeMap<Ordinal, String> {
-        let uids = restart.old_pod_uids.iter().filter_map(|(member, old_uid)| {
+    ) -> BTreeMap<Ordinal, OldPod> {
+        let uids = restart.old_pod_uids.iter().filter_map(|(member, old_pod)| {
             let set = snapshot.workload_of(*member);
             let Some(pod) =
                 member_pod(snapshot, *member).filter(|pod| pod.deletion_timestamp.is_none())
             else {
-                return Some((*member, String::new()));
+                return Some((*member, OldPod::Gone));
             };
-            let is_replaced = pod.uid != *old_uid;
+            let is_replaced = !old_pod.is(pod);
             let needs_restart = if self.changed_templates.contains(&set.name) {
                 pod.revision.as_ref() != Some(&set.update_revision)
             } else {
                 (is_replaced && self.needs_start) || failed_start(snapshot, *member).is_some()
             };
-            (needs_restart || is_replaced).then(|| {
-                (
-                    *member,
-                    if needs_restart {
-                        pod.uid.clone()
-                    } else {
-                        String::new()
-                    },
-                )
-            })
+            if needs_restart {
+                Some((*member, OldPod::Uid(pod.uid.clone())))
+            } else {
+                is_replaced.then_some((*member, OldPod::Gone))
+            }
         });
         uids.collect()
     }
@@ -188,13 +185,13 @@ impl SettingsChange {
             .old_pod_uids
             .clone()
             .into_iter()
-            .find(|(member, uid)| {
-                member_pod(snapshot, *member).is_some_and(|pod| pod.uid == *uid)
+            .find(|(member, old_pod)| {
+                member_pod(snapshot, *member).is_some_and(|pod| old_pod.is(pod))
                     && responding_server(snapshot, *member).is_none()
             });
-        if let (Some((member, uid)), Some(_)) = (broken, &self.revert) {
+        if let (Some((member, old_pod)), Some(_)) = (broken, &self.revert) {
             restart.requested_pod = Some(member);
-            restart.old_pod_uids = [(member, uid)].into();
+            restart.old_pod_uids = [(member, old_pod)].into();
         }
         Some(restart)
     }
@@ -276,6 +273,34 @@ impl Procedure for SettingsChange {
         })
     }
 
+    fn traits(&self) -> Traits<'_> {
+        Traits {
+            tolerates_network_partition: self.restart.is_none() || self.stage == Stage::Finish,
+            interrupts_writes: self
+                .restart
+                .as_ref()
+                .is_some_and(|restart| restart.traits().interrupts_writes),
+            measures_pod_termination: self.restart.is_some() && self.revert.is_none(),
+            new_settings: Some(NewSettings {
+                assignments: &self.assignments,
+                options: &self.options,
+                needs_rehearsal: self.needs_rehearsal,
+            }),
+            ..Traits::default()
+        }
+    }
+
+    fn wording(&self, outlook: &Outlook<'_>) -> Wording {
+        Wording {
+            title: Some(self.title(&outlook.snapshot.target.name)),
+            ..Wording::default()
+        }
+    }
+
+    fn leftovers(&self, given_up: &GivenUp<'_>) -> Leftovers {
+        Leftovers::with_commands(self.manual_commands(given_up.snapshot))
+    }
+
     fn plan_abort(&self, snapshot: &Snapshot, memo: &Memo, _: &[StartedStep]) -> Decision {
         let mut reverting = self.clone();
         reverting.begin_revert(None);
@@ -336,8 +361,8 @@ impl Procedure for SettingsChange {
             return;
         };
         restart.record_observations(snapshot);
-        let failure = restart.old_pod_uids.iter().find_map(|(member, old_uid)| {
-            member_pod(snapshot, *member).filter(|pod| pod.uid != *old_uid)?;
+        let failure = restart.old_pod_uids.iter().find_map(|(member, old_pod)| {
+            member_pod(snapshot, *member).filter(|pod| !old_pod.is(pod))?;
             failed_start(snapshot, *member)
         });
         if self.stage == Stage::Restart && failure.is_some() {
@@ -376,10 +401,6 @@ impl Procedure for SettingsChange {
         }
     }
 
-    fn tolerates_network_partition(&self) -> bool {
-        self.restart.is_none() || self.stage == Stage::Finish
-    }
-
     fn verify_stable_between_snapshots(
         &self,
         first: &Snapshot,
@@ -415,16 +436,6 @@ impl Procedure for SettingsChange {
         self.restart
             .as_ref()?
             .blocked_writes_warning(snapshot, started)
-    }
-
-    fn interrupts_writes(&self) -> bool {
-        self.restart
-            .as_ref()
-            .is_some_and(Procedure::interrupts_writes)
-    }
-
-    fn measures_pod_termination(&self) -> bool {
-        self.restart.is_some() && self.revert.is_none()
     }
 
     fn preflight_queries(&self, snapshot: &Snapshot) -> Vec<PreflightQuery> {

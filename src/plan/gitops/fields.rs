@@ -51,7 +51,7 @@ pub fn written_fields<'a>(
         collector.add_action(action);
     }
     for field in &mut collector.fields {
-        field.leaves_failed_primary = goal == Goal::Failover && field.role == FieldRole::Primary;
+        field.leaves_failed_primary = goal.kind().is_urgent && field.role == FieldRole::Primary;
     }
     collector.fields
 }

@@ -28,7 +28,7 @@ impl CompletedChanges<'_> {
         let mut fields = written_fields(self.goal, self.snapshot, self.actions.iter().copied());
         fields.retain(|field| match field.role {
             FieldRole::Image | FieldRole::Primary => true,
-            FieldRole::Replicas => self.goal == Goal::Scale,
+            FieldRole::Replicas => self.goal.kind().changes_member_count,
             FieldRole::Selector => !self.has_moved_services_back(),
             FieldRole::Size(_) => !self.is_from_claim_template(field),
             FieldRole::Repair(_) | FieldRole::DataMount { .. } => {

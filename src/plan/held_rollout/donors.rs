@@ -67,10 +67,10 @@ pub(crate) fn steer_donors_step(
     decision: &Decision,
 ) -> Option<Step> {
     let expects_join = match decision {
-        Decision::Wait { .. } => goal.stops_or_starts_pods() && goal != Goal::Upgrade,
+        Decision::Wait { .. } => goal.stops_or_starts_pods() && !goal.kind().changes_image,
         Decision::Proceed(plan) if plan.steps.first()?.is_emergency => return None,
         // A member that crash-loops can request its SST at any moment.
-        Decision::Proceed(_) => goal == Goal::Rebuild,
+        Decision::Proceed(_) => goal.kind().replaces_member_data,
         Decision::Done | Decision::Refuse(_) => false,
     };
     let mut unwanted = BTreeSet::new();

@@ -6,7 +6,6 @@ use diagnose::rules::operations as rules;
 use model::cluster::snapshot::Snapshot;
 
 use diagnose::manager::is_mariadb_object_readable;
-use diagnose::operation::goal::Goal;
 
 use super::journal::Operation;
 use super::task::Task;
@@ -28,7 +27,7 @@ pub(crate) fn plan_operation_abort(snapshot: &Snapshot, operation: &Operation) -
 
     // Another client that has changed the range has taken over. A physical restore is the
     // exception: a new range does not bring replaced data back.
-    let is_still_in_control = *goal == Goal::PhysicalRestore
+    let is_still_in_control = goal.kind().replaces_data_directories
         || range_changes_to_revert(memo, started_steps, snapshot.ordinal_range()).is_some();
     if !operation.can_abort() && is_still_in_control {
         return Decision::Refuse(irreversible_refusal(snapshot, operation));
@@ -60,7 +59,7 @@ pub(crate) fn drop_unavailable_commands(
 ) -> Refusal {
     let abort_refusal = match plan_operation_abort(snapshot, operation) {
         Decision::Refuse(abort_refusal)
-            if operation.goal == Goal::Scale
+            if operation.goal.kind().changes_member_count
                 && abort_refusal.rule.code == rules::IRREVERSIBLE.code =>
         {
             abort_refusal
@@ -94,7 +93,7 @@ fn irreversible_refusal(snapshot: &Snapshot, operation: &Operation) -> Refusal {
         .iter()
         .find(|step| step.is_irreversible)
         .map_or_else(String::new, |step| operation.describe_step(&step.id));
-    let alternative = operation.goal.advice_instead_of_abort();
+    let alternative = operation.goal.kind().instead_of_abort;
 
     let refusal = Refusal::new(
         &rules::IRREVERSIBLE,
@@ -103,9 +102,10 @@ fn irreversible_refusal(snapshot: &Snapshot, operation: &Operation) -> Refusal {
             operation.goal.command_name()
         ),
     );
-    let refusal = match &operation.task {
-        Task::Upgrade(_) => refusal.suggest_plugin_command(&format!("upgrade {name} --undo")),
-        _ => refusal,
+    let refusal = if operation.task.traits().has_undo {
+        refusal.suggest_plugin_command(&format!("{} {name} --undo", operation.goal.command_name()))
+    } else {
+        refusal
     };
     refusal
         .with_evidence([format!("begun: {irreversible_step}")])

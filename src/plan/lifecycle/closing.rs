@@ -16,7 +16,6 @@ use diagnose::replication::errant::find_replication_primary;
 use diagnose::rules::primary::REPLICATION_BROKEN;
 
 use super::journal::Operation;
-use super::task::Task;
 use crate::decision::Step;
 use crate::decision::action::Action;
 use crate::operator_settings;
@@ -58,7 +57,7 @@ impl Operation {
         snapshot: &Snapshot,
         stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
-        if self.goal.elects_bootstrap_node() && self.task.bootstrap_node().is_none() {
+        if self.goal.kind().elects_bootstrap_node && self.task.bootstrap_node().is_none() {
             return OperationSummary::new(format!(
                 "{} is running: its members have formed a primary component by themselves, and all \
                  are Synced. No member was bootstrapped by this command.",
@@ -67,7 +66,7 @@ impl Operation {
         }
 
         let mut summary = self.task.completion_summary(snapshot, stop_record);
-        if self.goal.repairs_start()
+        if self.goal.kind().repairs_start
             && stop_record.is_some()
             && !self.task.has_missed_goal(snapshot)
         {
@@ -86,7 +85,7 @@ impl Operation {
     #[must_use]
     pub fn is_ended_by(&self, refusal: &Refusal) -> bool {
         self.has_changed_nothing()
-            || matches!(&self.task, Task::UndoUpgrade(undo) if undo.has_withdrawn())
+            || self.task.traits().has_withdrawn
             || (refusal.rule == &REPLICATION_BROKEN && self.task.primary_move().is_none())
     }
 
@@ -103,7 +102,7 @@ impl Operation {
             .filter(|action| action.properties().counts_as_cluster_change)
             .all(|action| matches!(action, Action::SetOperatorSettings { .. }));
         let is_before_election =
-            self.goal.elects_bootstrap_node() && self.task.bootstrap_node().is_none();
+            self.goal.kind().elects_bootstrap_node && self.task.bootstrap_node().is_none();
         let is_plain_procedure = self.suspends_operator_around_procedure();
         let has_no_work = (self.goal.suspends_operator() || is_plain_procedure)
             && (has_only_suspended || is_before_election);

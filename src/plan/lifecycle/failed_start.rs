@@ -3,7 +3,6 @@
 use diagnose::age::seconds_since;
 use diagnose::evidence::start_fault::{logged_failure, upgrade_to_rejoin};
 use diagnose::finding::{NextCommand, Verb};
-use diagnose::operation::goal::Goal;
 use diagnose::passwords::reset_command;
 use diagnose::refusal::Refusal;
 use diagnose::rules::operations as rules;
@@ -16,7 +15,6 @@ use model::names::Ordinal;
 use model::start_failure::{LoggedFailureCause, log_message_suffix, redact_log_line};
 
 use super::journal::Operation;
-use super::task::Task;
 use crate::decision::StepId;
 
 /// After this many failures of a probe or a container, the next attempt is not awaited.
@@ -60,7 +58,7 @@ impl Operation {
                 let refusal = Refusal::new(&RESTORE_INCOMPLETE, summary);
                 let advice =
                     "repeat `restore --method physical`, from the backup or from the old data";
-                if matches!(self.task, Task::StartServers(_)) && !self.is_aborting {
+                if self.task.traits().only_starts_servers && !self.is_aborting {
                     return Some(
                         refusal
                             .with_evidence([advice.to_owned()])
@@ -84,7 +82,7 @@ impl Operation {
                 return Some(refusal.suggest(Verb::GiveUp, name).with_command(upgrade));
             }
             if fault.contains("Access denied for user 'root'")
-                && self.yields_to_repair()
+                && self.task.traits().yields_to_repair
                 && !self.is_aborting
             {
                 return Some(refusal.with_command(reset_command(snapshot, "root")));
@@ -117,7 +115,7 @@ impl Operation {
             .pod
             .as_ref()
             .filter(|it| it.is_ready && it.deletion_timestamp.is_none())?;
-        let is_final = matches!(self.task, Task::StartServers(_))
+        let is_final = self.task.traits().only_starts_servers
             && !self.is_aborting
             && !self.task.tolerates_failed_start(ordinal)
             && seconds_since(snapshot.taken_at, pod.created_at) >= SETUP_SECS;
@@ -133,33 +131,29 @@ impl Operation {
     /// Whether the operation needs this pod to become Ready, and will not itself remove it.
     fn awaits_pod(&self, snapshot: &Snapshot, ordinal: Ordinal, pod: &Pod) -> bool {
         let set = snapshot.workload_of(ordinal);
-        let is_needed = match self.goal {
-            _ if self.task.tolerates_failed_start(ordinal) => false,
-            _ if !set.is_stateful_set() => {
-                let is_to_be_reverted = self.is_aborting
-                    && self
-                        .as_upgrade()
-                        .is_some_and(|it| it.from.image != set.pod_layout.image);
-                set.includes_ordinal(ordinal)
-                    && set.observed_generation >= set.generation
-                    && pod.revision.as_ref() == Some(&set.update_revision)
-                    && !is_to_be_reverted
-            }
+        let (kind, traits) = (self.goal.kind(), self.task.traits());
+        let is_among_first = |count| ordinal.number() < set.start_ordinal + count;
+        let is_needed = if self.task.tolerates_failed_start(ordinal) {
+            false
+        } else if !set.is_stateful_set() {
+            let is_to_be_reverted = self.is_aborting
+                && (self.task.as_upgrade())
+                    .is_some_and(|upgrade| upgrade.from.image != set.pod_layout.image);
+            set.includes_ordinal(ordinal)
+                && set.observed_generation >= set.generation
+                && pod.revision.as_ref() == Some(&set.update_revision)
+                && !is_to_be_reverted
+        } else if kind.changes_image && self.is_aborting {
             // An abort replaces the pods that have the new image, and removes those that were added.
-            Goal::Upgrade if self.is_aborting => {
-                pod.revision.as_ref() == Some(&set.current_revision)
-            }
-            Goal::Scale if self.is_aborting => {
-                ordinal.number() < set.start_ordinal + self.memo.original_ordinal_range.replicas
-            }
-            Goal::Upgrade => pod.revision.as_ref() == Some(&set.update_revision),
-            Goal::Restart | Goal::Rebuild => {
-                self.target_ordinal().is_none_or(|target| target == ordinal)
-            }
-            _ => self
-                .task
-                .desired_member_count()
-                .is_none_or(|count| ordinal.number() < set.start_ordinal + count),
+            pod.revision.as_ref() == Some(&set.current_revision)
+        } else if kind.changes_member_count && self.is_aborting {
+            is_among_first(self.memo.original_ordinal_range.replicas)
+        } else if kind.changes_image {
+            pod.revision.as_ref() == Some(&set.update_revision)
+        } else if let (Some(target), false) = (traits.target_ordinal, kind.elects_bootstrap_node) {
+            target == ordinal
+        } else {
+            traits.desired_member_count.is_none_or(is_among_first)
         };
         is_needed
             && !pod.is_ready
@@ -169,9 +163,9 @@ impl Operation {
 
     /// Whether the pod starts on its own data beside healthy members. In other operations, a start
     /// may fail until another member is up, or until the data has arrived.
-    const fn expects_plain_start(&self) -> bool {
-        self.goal.replaces_pods_in_turn()
-            || (matches!(self.task, Task::StartServers(_))
+    fn expects_plain_start(&self) -> bool {
+        self.goal.kind().replaces_pods_in_turn
+            || (self.task.traits().only_starts_servers
                 && self.memo.original_ordinal_range.replicas == 1)
     }
 

@@ -7,8 +7,7 @@ use serde_json::json;
 
 use diagnose::advice::SpecChange;
 use diagnose::finding::{NextCommand, Verb};
-use diagnose::helper::{BootstrapTestResult, GrastateChange};
-use diagnose::manager::rollout::RolloutSettings;
+use diagnose::helper::BootstrapTestResult;
 use diagnose::refusal::Refusal;
 use diagnose::rules::operations as rules;
 use diagnose::volumes::pod_loss::{commands_to_keep_volumes, doomed_claims};
@@ -24,22 +23,15 @@ use model::names::Ordinal;
 
 use diagnose::helper::bootstrap_pod::bootstrap_pod_name;
 use diagnose::manager;
-use diagnose::operation::goal::Goal;
-use sql::statement::session::end_sessions_sql;
 
 use super::journal::{Journal, Operation};
 use super::other_volume::PresentData;
-use super::task::Task;
-use crate::decision::StepId;
 use crate::decision::action::Action;
 use crate::galera::bootstrap_sequence::ordinals_joining_bootstrap_pod;
 use crate::galera::client_route::commands_to_move_services_back;
 use crate::galera::init_containers::requires_template_change;
 use crate::galera::progress::RecoveryProgress;
-use crate::hold::{is_hold_requested, release_command};
-use crate::rebuild::replica::ReplicaRebuild;
-use crate::restore::in_place::InPlaceRestore;
-use crate::restore::logical::swap_script::hiding::manual_reveal_sql;
+use crate::procedure::{GivenUp, Leftovers, describe_field, plugin_command};
 use crate::restore::server_to_load_into;
 
 /// What the user needs after abandoning an operation with `--give-up`: the current state of the
@@ -58,7 +50,7 @@ pub struct ManualCompletion {
 /// until an abort has failed, unless no server could run one.
 #[must_use]
 pub fn refusal_to_give_up(snapshot: &Snapshot, operation: &Operation) -> Option<Refusal> {
-    let is_swapping = matches!(&operation.task, Task::StagedRestore(it) if it.is_swapping)
+    let is_swapping = operation.is_swapping_tables()
         && !matches!(operation.other_volume_refusal(snapshot), Ok(Some(_)));
     (is_swapping && !operation.is_aborting && server_to_load_into(snapshot).is_ok()).then(|| {
         let summary = "the restore is in the middle of its swap, so tables may reject clients";
@@ -87,14 +79,11 @@ pub fn plan_manual_completion(snapshot: &Snapshot, journal: Option<&Journal>) ->
             .map(|(ordinal, member)| describe_pod(snapshot, *ordinal, member)),
     );
 
-    // The warning of an in-place restore is left out: it names commands that `--give-up` replaces.
-    let is_not_in_place_restore =
-        |operation: &&Operation| !matches!(operation.task, Task::InPlaceRestore(_));
-    state_lines.extend(
-        operation
-            .filter(is_not_in_place_restore)
-            .and_then(|operation| operation.blocked_writes_warning(snapshot)),
-    );
+    if let Some(operation) = operation
+        && !operation.leftovers(snapshot, true).replaces_write_warning
+    {
+        state_lines.extend(operation.blocked_writes_warning(snapshot));
+    }
 
     // The later commands may remove the last pod of a PVC that is being deleted.
     let members = Vec::from_iter(snapshot.members.keys().copied());
@@ -167,11 +156,15 @@ pub(crate) fn commands_to_complete(
     builder.commands
 }
 
-fn first_change_of_upgrade(operation: &Operation) -> Option<(&RolloutSettings, &RolloutSettings)> {
-    operation.as_upgrade()?;
-    let steps = operation.started_steps.iter();
-    let mut changes = steps.filter(|step| step.id != StepId::PauseRollout);
-    changes.find_map(|step| step.action.old_and_new_rollout())
+impl Operation {
+    fn leftovers(&self, snapshot: &Snapshot, is_same_data: bool) -> Leftovers {
+        self.task.leftovers(&GivenUp {
+            snapshot,
+            memo: &self.memo,
+            started_steps: &self.started_steps,
+            is_same_data,
+        })
+    }
 }
 
 fn describe_current_spec(snapshot: &Snapshot) -> Vec<String> {
@@ -192,113 +185,55 @@ const fn when_scaled_policy(deletes_pvcs: bool) -> &'static str {
 fn describe_changes(snapshot: &Snapshot, operation: &Operation) -> Vec<String> {
     let set = snapshot.target_workload();
     let original_range = operation.memo.original_ordinal_range;
-    let describe_field = |name: &str, now: String, before: String| {
-        if now == before {
-            format!("{name}: {now}, as before")
-        } else {
-            format!("{name}: {now}; before: {before}")
-        }
-    };
     let mut lines = vec![
         describe_field(
             "replicas",
-            set.replicas.to_string(),
-            original_range.replicas.to_string(),
+            &set.replicas.to_string(),
+            &original_range.replicas.to_string(),
         ),
         describe_field(
             "ordinals.start",
-            set.start_ordinal.to_string(),
-            original_range.start().to_string(),
+            &set.start_ordinal.to_string(),
+            &original_range.start().to_string(),
         ),
         describe_field(
             "whenScaled",
-            when_scaled_policy(set.deletes_claims_when_scaled).to_owned(),
-            when_scaled_policy(operation.memo.was_pvc_retention_delete).to_owned(),
+            when_scaled_policy(set.deletes_claims_when_scaled),
+            when_scaled_policy(operation.memo.was_pvc_retention_delete),
         ),
     ];
+    lines.extend(operation.leftovers(snapshot, true).state_lines);
+    let steps = operation.started_steps.iter();
+    let changes = steps.filter(|step| !step.undoes_earlier_step);
+    lines.extend(changes.filter_map(|step| describe_state_file_change(&step.action, snapshot)));
+    lines
+}
 
-    if let Some((from, to)) = first_change_of_upgrade(operation) {
-        let partition = RolloutSettings::from_snapshot(snapshot)
-            .map_or_else(|| "none".to_owned(), |now| now.partition.to_string());
-        lines.push(describe_field(
-            "image",
-            set.pod_layout.image.clone(),
-            from.image.clone(),
-        ));
-        lines.push(describe_field(
-            "partition",
-            partition,
-            from.partition.to_string(),
-        ));
-        lines.push(format!("image that was to be rolled out: {}", to.image));
-    }
-
-    if let Task::InPlaceRestore(restoring) = &operation.task
-        && restoring.is_partly_loaded()
-    {
-        lines.push(format!(
-            "databases {}: may be incomplete; before: as in {}",
-            restoring.format_database_names(),
-            restoring.pre_restore_dump_path
-        ));
-    }
-    if let Task::RepairStart(repair) = &operation.task {
-        lines.push(format!(
-            "files that were set aside, if any: .kubectl-mariadb-repair/{} on the volume",
-            repair.run_id
-        ));
-    }
-    if let Task::MovePvc(moving) = &operation.task {
-        lines.push(moving.describe_leftovers());
-    }
-    if let Task::StagedRestore(restore) = &operation.task {
-        lines.extend(restore.describe_leftovers());
-    }
-    if let Task::PhysicalRestore(replacing) = &operation.task {
-        if replacing.may_be_partly_replaced() {
-            let partial = "data directories: may be partly replaced, so start no server on them";
-            lines.push(partial.to_owned());
-        }
-        if replacing.has_disabled_events() {
-            let events = "scheduled events that were enabled in the backup: disabled, with \
-                          originator 0 in SHOW EVENTS; for each, run ALTER DEFINER = ITS_DEFINER \
-                          EVENT NAME ENABLE on one writable server";
-            lines.push(events.to_owned());
-        }
-        lines.extend(operation.task.final_remarks(snapshot));
-        lines.extend(replacing.describe_staging_pvc());
-    }
-
-    let describe_grastate = |state: &Option<Grastate>| {
-        state.as_ref().map_or_else(
-            || "none".to_owned(),
-            |state| {
-                let seqno = state
-                    .seqno
-                    .map_or_else(|| "-1".to_owned(), |seqno| seqno.to_string());
-                format!(
-                    "{}:{seqno}, safe_to_bootstrap {}",
-                    state.uuid,
-                    u8::from(state.safe_to_bootstrap == Some(true))
-                )
-            },
-        )
-    };
-    lines.extend(operation.started_steps.iter().filter(|step| !step.undoes_earlier_step).filter_map(|step| match &step.action {
-        Action::WriteGrastate { ordinal, change: GrastateChange { before, after }, .. } => {
-            Some(format!("grastate.dat of {}: written as {}; before: {}", snapshot.pod_name(*ordinal), describe_grastate(after), describe_grastate(before)))
-        }
-        Action::ReplaceDataWithCopy { ordinal, .. } if matches!(&operation.task, Task::RebuildReplica(rebuild) if !rebuild.is_data_replaced) => Some(format!(
-            "data of {}: being replaced by a copy; no server can start on it until it is rebuilt",
+fn describe_state_file_change(action: &Action, snapshot: &Snapshot) -> Option<String> {
+    match action {
+        Action::WriteGrastate {
+            ordinal, change, ..
+        } => Some(format!(
+            "grastate.dat of {}: written as {}; before: {}",
+            snapshot.pod_name(*ordinal),
+            describe_grastate(change.after.as_ref()),
+            describe_grastate(change.before.as_ref())
+        )),
+        Action::InvalidateGaleraPosition { ordinal, .. } => Some(format!(
+            "data of {}: marked as not to be trusted, so that its next start takes an SST",
             snapshot.pod_name(*ordinal)
         )),
-        Action::InvalidateGaleraPosition { ordinal, .. } => {
-            Some(format!("data of {}: marked as not to be trusted, so that its next start takes an SST", snapshot.pod_name(*ordinal)))
-        }
         _ => None,
-    }));
+    }
+}
 
-    lines
+fn describe_grastate(state: Option<&Grastate>) -> String {
+    let Some(state) = state else {
+        return "none".to_owned();
+    };
+    let seqno = (state.seqno).map_or_else(|| "-1".to_owned(), |seqno| seqno.to_string());
+    let is_safe = u8::from(state.safe_to_bootstrap == Some(true));
+    format!("{}:{seqno}, safe_to_bootstrap {is_safe}", state.uuid)
 }
 
 fn describe_pod(snapshot: &Snapshot, ordinal: Ordinal, member: &Member) -> String {
@@ -338,9 +273,7 @@ struct ManualCommandList<'a> {
 
 impl ManualCommandList<'_> {
     fn push_plugin_command(&mut self, arguments: &[&str]) {
-        self.commands.push(NextCommand::Plugin(
-            arguments.iter().map(|word| (*word).to_owned()).collect(),
-        ));
+        self.commands.push(plugin_command(arguments));
     }
 
     fn push_change(&mut self, change: SpecChange) {
@@ -368,41 +301,12 @@ impl ManualCommandList<'_> {
         let snapshot = self.snapshot;
         let operation = journal.and_then(|it| it.current_operation.as_ref());
         let has_stop_record = journal.is_some_and(|journal| journal.valid_stop_record().is_some());
-        match operation.map(|operation| {
-            (
-                &operation.task,
-                operation.memo.original_ordinal_range.replicas.to_string(),
-            )
-        }) {
-            Some((Task::PhysicalRestore(replacing), members))
-                if replacing.may_be_partly_replaced() && is_same_data =>
-            {
-                let until = replacing
-                    .restore_point
-                    .replay_binlogs_until
-                    .map(|time| format!("--to-time={time}"));
-                let mut words = vec![
-                    "restore",
-                    &snapshot.target.name,
-                    "--method",
-                    "physical",
-                    "--from",
-                    &replacing.restore_point.backup_location,
-                    "--replicas",
-                    &members,
-                ];
-                words.extend(until.as_deref());
-                self.push_plugin_command(&words);
-            }
-            Some((Task::StopServers(_) | Task::StartServers(_), _)) => {
-                let is_down = snapshot.desired_member_count() == 0;
-                let stopped = snapshot.workloads().filter(|set| set.replicas == 0);
-                for set in stopped.take(if is_down { 1 } else { usize::MAX }) {
-                    self.push_plugin_command(&["start", &set.name]);
-                }
-            }
-            _ if operation.is_some_and(|it| it.goal.is_maintenance()) => {}
-            _ => self.push_commands_to_start_members(operation, has_stop_record),
+        match operation
+            .and_then(|operation| operation.leftovers(snapshot, is_same_data).start_commands)
+        {
+            Some(commands) => self.commands.extend(commands),
+            None if operation.is_some_and(|operation| operation.goal.kind().is_maintenance) => {}
+            None => self.push_commands_to_start_members(operation, has_stop_record),
         }
         if let Some(operation) = operation {
             self.push_command_to_restore_writes(operation);
@@ -430,11 +334,9 @@ impl ManualCommandList<'_> {
         );
         let is_galera = match Topology::from_snapshot(snapshot) {
             Topology::Galera => true,
-            Topology::Unknown { .. } => operation.is_none_or(|operation| match &operation.task {
-                Task::PhysicalRestore(replacing) => replacing.is_galera(),
-                Task::StagedRestore(restore) => restore.is_galera,
-                Task::InPlaceRestore(restore) => restore.originally_writable_servers.len() > 1,
-                _ => operation.goal.is_galera_only(),
+            Topology::Unknown { .. } => operation.is_none_or(|operation| {
+                let restore = operation.task.traits().restore;
+                restore.map_or(operation.goal.is_galera_only(), |restore| restore.is_galera)
             }),
             _ => false,
         };
@@ -507,7 +409,7 @@ impl ManualCommandList<'_> {
         }
 
         if current_range != original_range
-            && !operation.is_some_and(|operation| operation.goal == Goal::Scale)
+            && !operation.is_some_and(|operation| operation.goal.kind().changes_member_count)
         {
             self.push_ordinal_range_patch(original_range);
         }
@@ -537,40 +439,12 @@ impl ManualCommandList<'_> {
         }
     }
 
-    fn push_in_place_commands(&mut self, restore: &InPlaceRestore) {
-        let name = self.snapshot.target.name.as_str();
-        let pods = self
-            .snapshot
-            .pod_names(restore.servers_still_read_only(self.snapshot));
-        let on_each =
-            |sql: &str| Vec::from_iter(pods.iter().map(|it| NextCommand::sql_write(name, it, sql)));
-
-        if restore.stops_privileged_writers {
-            self.commands.extend(on_each("SET GLOBAL tx_read_only=OFF"));
-        }
-        let saved = restore.pre_restore_dump.as_ref();
-        if restore.is_partly_loaded() && saved.is_some_and(|it| it.file_info.is_some()) {
-            self.push_plugin_command(&["restore", name, "--from", &restore.pre_restore_dump_path]);
-        }
-        self.commands.extend(on_each("SET GLOBAL read_only=OFF"));
-        if restore.stops_privileged_writers {
-            self.commands.extend(on_each(&end_sessions_sql("TRUE")));
-        }
-    }
-
     /// Adds the commands that finish the operation's own work, and restore changed settings other
     /// than `replicas` and `ordinals.start`.
     fn push_commands_to_restore_settings(&mut self, operation: &Operation) {
         let snapshot = self.snapshot;
         let set = self.snapshot.target_workload();
         let name = snapshot.target.name.as_str();
-
-        if let Task::UndoUpgrade(undo) = &operation.task {
-            self.commands.extend(undo.manual_commands(snapshot));
-        } else if let Some(upgrade) = first_change_of_upgrade(operation).and(operation.as_upgrade())
-        {
-            self.push_plugin_command(&["upgrade", name, "--image", &upgrade.to.image]);
-        }
 
         if let Some(progress) = operation.task.bootstrap_progress() {
             self.commands
@@ -581,38 +455,8 @@ impl ManualCommandList<'_> {
             self.commands
                 .push(NextCommand::sql_write(name, &member.name(), resync));
         }
-        for hold in operation.task.server_holds() {
-            self.commands.extend(hold.manual_release(snapshot));
-        }
-        match &operation.task {
-            Task::Rebuild(rebuild) => {
-                self.push_plugin_command(&["rebuild", &snapshot.pod_name(rebuild.ordinal)]);
-            }
-            Task::Configure(change) => self.commands.extend(change.manual_commands(snapshot)),
-            Task::MovePvc(moving) => self.commands.extend(moving.manual_release(snapshot)),
-            Task::RebuildReplica(renewed) => self.push_rebuild_commands(renewed, operation),
-            Task::InPlaceRestore(restoring) => self.push_in_place_commands(restoring),
-            Task::StagedRestore(restore) => {
-                if restore.is_swapping && restore.is_galera {
-                    let reveal = manual_reveal_sql(&restore.job.scope);
-                    self.push_plugin_command(&["sql", name, "--write", "-e", &reveal]);
-                }
-                let query = format!(
-                    "SHOW DATABASES LIKE '{}%'",
-                    restore.job.scope.control_database
-                );
-                self.push_plugin_command(&["sql", name, "-e", &query]);
-            }
-            Task::Scale(scale) => {
-                self.push_plugin_command(&[
-                    "scale",
-                    name,
-                    "--replicas",
-                    &scale.desired_replicas.to_string(),
-                ]);
-            }
-            _ => {}
-        }
+        self.commands
+            .extend(operation.leftovers(snapshot, true).commands);
 
         if operation.memo.was_pvc_retention_delete && !set.deletes_claims_when_scaled {
             self.push_change(SpecChange::Merge(
@@ -627,30 +471,6 @@ impl ManualCommandList<'_> {
             && manager::operator_settings(snapshot).is_some_and(|now| now.is_suspended)
         {
             self.push_plugin_command(&["unsuspend", name]);
-        }
-    }
-}
-
-impl ManualCommandList<'_> {
-    /// Adds the commands that finish an interrupted replica rebuild. They remove the finalizer that
-    /// keeps the pod from restarting. The finalizer stays if the pod's data may be only partly
-    /// replaced.
-    fn push_rebuild_commands(&mut self, rebuild: &ReplicaRebuild, operation: &Operation) {
-        let pod = self.snapshot.pod_name(rebuild.ordinal);
-        let is_replacing_data = !rebuild.lost_pvc_uids.is_empty()
-            || operation
-                .started_steps
-                .iter()
-                .any(|step| matches!(step.action, Action::ReplaceDataWithCopy { .. }));
-
-        if is_hold_requested(self.snapshot, rebuild.ordinal)
-            && (rebuild.is_data_replaced || !is_replacing_data)
-        {
-            self.commands
-                .push(release_command(self.snapshot, rebuild.ordinal));
-        }
-        if !rebuild.is_data_replaced {
-            self.push_plugin_command(&["rebuild", &pod]);
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use diagnose::galera::signs::has_signs_of_galera;
 use diagnose::passwords::limited_account::refuse_unconverted_upgrade;
+use diagnose::refusal::Refusal;
 use diagnose::refusal::loss_token::DataLossToken;
 use diagnose::verdict::replaced_volumes::check_start_on_new_volumes;
 use diagnose::volumes::pod_loss::unmovable_refusal;
@@ -179,7 +180,7 @@ impl Intent {
             }
             // It starts the servers itself, and takes over the stop record.
             (Self::PhysicalRestore(_), Task::StartServers(_)) => true,
-            _ if self.goal().repairs_start() => unfinished.yields_to_repair(),
+            _ if self.goal().kind().repairs_start => unfinished.task.traits().yields_to_repair,
             (Self::Failover(_), Task::Switchover(old)) => old.is_failover_before_promotion(),
             _ => false,
         };
@@ -189,7 +190,7 @@ impl Intent {
             || self.goal() == unfinished.goal
             || unfinished.lock_holder.is_none();
         (unfinished.goal.is_preemptible() && has_priority)
-            || (self.goal() == Goal::Failover && unfinished.yields_to_failover())
+            || (self.goal().kind().is_urgent && unfinished.yields_to_failover())
             || unfinished.can_be_suspended_for(self.goal())
             || (supersedes && unfinished.lock_holder.is_none() && !unfinished.is_aborting)
     }
@@ -206,7 +207,7 @@ impl Intent {
         let mut intent = self.clone();
         if let Self::Upgrade(request) = &mut intent {
             request.attempted_version =
-                unfinished.and_then(|(_, it)| it.as_upgrade()?.newest_version());
+                unfinished.and_then(|(_, it)| it.task.as_upgrade()?.newest_version());
             if journal.stateful_set_uid == snapshot.target_workload().uid {
                 request.last_change = journal.last_image_change();
                 request.has_settings_to_restore = journal.paused_upgrade().is_some();
@@ -242,80 +243,65 @@ impl Intent {
         stop_record: Option<&ClusterStopRecord>,
     ) -> Result<BeginDecision<Task>, Why> {
         let goal = self.goal();
-        if let Self::RepairStart(request) = self
-            && let Some(refusal) = request.referral()
-        {
-            return Ok(BeginDecision::Refuse(refusal.clone()));
-        }
-        if let Self::MovePvc(request) = self
-            && let Some(refusal) = request
-                .refusal
-                .clone()
-                .or_else(|| unmovable_refusal(snapshot))
-        {
+        let refusal = self.own_refusal(snapshot).or_else(|| {
+            let request = self.preflight_request(snapshot, stop_record);
+            preflight::run_shared_preflight_checks(&request, snapshot, controllers)
+        });
+        if let Some(refusal) = refusal {
             return Ok(BeginDecision::Refuse(refusal));
         }
+
+        let decision = self.begin_procedure(snapshot, controllers, stop_record)?;
+        // Staging changes no setting that the operator would revert.
+        let is_staged = matches!(decision, BeginDecision::Begin(_, Task::StagedRestore(_)));
+        Ok(decision.map_memo(|memo| {
+            let memo = with_facts_for_goal(memo, goal, snapshot);
+            if goal.suspends_operator() && !is_staged {
+                operator_settings::with_operator_settings(snapshot, memo)
+            } else {
+                memo
+            }
+        }))
+    }
+
+    /// A refusal that says more than those of the shared checks, and so comes before them.
+    fn own_refusal(&self, snapshot: &Snapshot) -> Option<Refusal> {
+        match self {
+            Self::RepairStart(request) => request.referral().cloned(),
+            Self::MovePvc(request) => {
+                (request.refusal.clone()).or_else(|| unmovable_refusal(snapshot))
+            }
+            _ => None,
+        }
+    }
+
+    fn preflight_request(
+        &self,
+        snapshot: &Snapshot,
+        stop_record: Option<&ClusterStopRecord>,
+    ) -> PreflightRequest {
         let member_count_from_user = match self {
             Self::Recover(request) => request.member_count_from_user,
             Self::PhysicalRestore(request) => request.member_count,
             Self::Start(replicas) => *replicas,
             _ => None,
         };
-        let command_line = self.command_line(&snapshot.target.name);
-        let preflight_request = PreflightRequest {
-            goal,
+        let keeps_pods = match self {
+            Self::RepairTables(_) => true,
+            Self::Configure(request) => !request.restarts_pods(snapshot),
+            Self::ChangePasswords(request) => request.keeps_pods(),
+            _ => false,
+        };
+        PreflightRequest {
+            goal: self.goal(),
             target_ordinal: self.target_ordinal(),
             desired_member_count: self.desired_members(),
             member_count_from_user,
-
-            only_scales: matches!(goal, Goal::Stop | Goal::Start)
+            only_scales: self.goal().stops_or_starts_all()
                 && !has_signs_of_galera(snapshot, stop_record),
-            keeps_pods: matches!(self, Self::RepairTables(_))
-                || matches!(self, Self::Configure(request) if !request.restarts_pods(snapshot))
-                || matches!(self, Self::ChangePasswords(request) if request.keeps_pods()),
-            command_line,
-        };
-
-        if let Some(refusal) =
-            preflight::run_shared_preflight_checks(&preflight_request, snapshot, controllers)
-        {
-            return Ok(BeginDecision::Refuse(refusal));
+            keeps_pods,
+            command_line: self.command_line(&snapshot.target.name),
         }
-
-        let mut decision = self.begin_procedure(snapshot, controllers, stop_record)?;
-        if let (Self::Upgrade(request), BeginDecision::Begin(..)) = (self, &decision)
-            && let Some(image) = &request.image
-            && let Some(refusal) = refuse_unconverted_upgrade(snapshot, image)
-        {
-            return Ok(BeginDecision::Refuse(refusal));
-        }
-        if goal != Goal::Upgrade {
-            decision = decision.map_memo(|memo| memo.with_revisions(snapshot));
-        }
-        if goal == Goal::Scale {
-            decision = decision.map_memo(|memo| Memo {
-                replicas_without_own_data: replicas_without_own_data(snapshot),
-                ..memo
-            });
-        }
-        if matches!(goal, Goal::LogicalRestore | Goal::PhysicalRestore) {
-            decision = decision.map_memo(|memo| Memo {
-                data_locations: DataLocation::of_members(
-                    snapshot,
-                    memo.original_ordinal_range,
-                    goal == Goal::PhysicalRestore,
-                    None,
-                ),
-                ..memo
-            });
-        }
-        // Staging changes no setting that the operator would revert.
-        let is_staged = matches!(decision, BeginDecision::Begin(_, Task::StagedRestore(_)));
-        Ok(if goal.suspends_operator() && !is_staged {
-            decision.map_memo(|memo| operator_settings::with_operator_settings(snapshot, memo))
-        } else {
-            decision
-        })
     }
 
     fn begin_procedure(
@@ -376,16 +362,7 @@ impl Intent {
                 },
             },
             Self::Scale(request) => begin_scale_task(request, snapshot)?,
-            Self::Upgrade(request) => {
-                match max_scale::upgrade_refusal(snapshot, request.image.as_deref()) {
-                    Some(refusal) => BeginDecision::Refuse(refusal),
-                    None if is_undo_request(request, snapshot) => {
-                        begin_undo(request, snapshot)?.map(|undo| Task::UndoUpgrade(Box::new(undo)))
-                    }
-                    None => upgrade::begin_upgrade(request, snapshot)?
-                        .map(|upgrade| Task::Upgrade(Box::new(upgrade))),
-                }
-            }
+            Self::Upgrade(request) => begin_upgrade_task(request, snapshot)?,
             Self::Restart(only) => restart::begin_restart(*only, snapshot)?.map(Task::Restart),
             Self::Switchover(request) => switchover::begin_switchover(request, snapshot)?
                 .map(|switchover| Task::Switchover(Box::new(switchover))),
@@ -421,6 +398,43 @@ impl Intent {
             }
         })
     }
+}
+
+/// Adds what later snapshots no longer show.
+fn with_facts_for_goal(mut memo: Memo, goal: Goal, snapshot: &Snapshot) -> Memo {
+    let kind = goal.kind();
+    if !kind.changes_image {
+        memo = memo.with_revisions(snapshot);
+    }
+    if kind.changes_member_count {
+        memo.replicas_without_own_data = replicas_without_own_data(snapshot);
+    }
+    if goal.restores_backup() {
+        let (range, by_template) = (memo.original_ordinal_range, kind.replaces_data_directories);
+        memo.data_locations = DataLocation::of_members(snapshot, range, by_template, None);
+    }
+    memo
+}
+
+fn begin_upgrade_task(
+    request: &upgrade::UpgradeRequest,
+    snapshot: &Snapshot,
+) -> Result<BeginDecision<Task>, Why> {
+    let image = request.image.as_deref();
+    if let Some(refusal) = max_scale::upgrade_refusal(snapshot, image) {
+        return Ok(BeginDecision::Refuse(refusal));
+    }
+    let decision = if is_undo_request(request, snapshot) {
+        begin_undo(request, snapshot)?.map(|undo| Task::UndoUpgrade(Box::new(undo)))
+    } else {
+        upgrade::begin_upgrade(request, snapshot)?.map(|upgrade| Task::Upgrade(Box::new(upgrade)))
+    };
+    if let (BeginDecision::Begin(..), Some(image)) = (&decision, image)
+        && let Some(refusal) = refuse_unconverted_upgrade(snapshot, image)
+    {
+        return Ok(BeginDecision::Refuse(refusal));
+    }
+    Ok(decision)
 }
 
 fn begin_scale_task(

@@ -4,8 +4,6 @@
 //! The journal is also the lock: each step begins with a write to it, which fails if another client
 //! has written since (safety E1).
 
-use std::collections::BTreeSet;
-
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -30,7 +28,8 @@ use crate::held_rollout::donors::resync_step;
 use crate::operator::failover::operator_remark;
 use crate::procedure::Procedure;
 use crate::rolling::termination;
-use crate::upgrade::{ImageChange, Upgrade};
+use crate::upgrade::ImageChange;
+use crate::upgrade::history::{UpgradeRecord, merge_image_changes};
 
 /// The maximum number of finished operations in the history.
 pub(crate) const HISTORY_LIMIT: usize = 10;
@@ -130,21 +129,17 @@ impl Operation {
     /// The pod that the operation targets, if the command names a single pod.
     #[must_use]
     pub fn target_ordinal(&self) -> Option<Ordinal> {
-        self.task.target_ordinal()
+        self.task.traits().target_ordinal
     }
 
-    pub(super) fn as_upgrade(&self) -> Option<&Upgrade> {
-        match &self.task {
-            Task::Upgrade(upgrade) => Some(upgrade),
-            Task::UndoUpgrade(undo) => Some(&undo.rollout),
-            _ => None,
-        }
+    pub(super) fn is_swapping_tables(&self) -> bool {
+        (self.task.traits().restore).is_some_and(|restore| restore.is_swapping)
     }
 
     fn image_change(&self) -> Option<ImageChange> {
         let mut steps = self.started_steps.iter();
         let has_begun = steps.any(|step| step.action.old_and_new_rollout().is_some());
-        (self.as_upgrade()?.image_change()).filter(|_| has_begun && !self.is_aborting)
+        (self.task.as_upgrade()?.image_change()).filter(|_| has_begun && !self.is_aborting)
     }
 
     /// Whether this is the procedure for a plain StatefulSet, which knows nothing of the suspended
@@ -190,13 +185,13 @@ impl Operation {
     /// Whether the operation is a switchover or a failover, or is in the middle of one.
     #[must_use]
     pub fn moves_primary(&self) -> bool {
-        matches!(self.task, Task::Switchover(_)) || self.task.primary_move().is_some()
+        self.goal.effect() == GoalEffect::MovesPrimary || self.task.primary_move().is_some()
     }
 
     /// Whether clients cannot write during a part of the operation.
     #[must_use]
     pub fn interrupts_writes(&self) -> bool {
-        self.task.interrupts_writes()
+        self.task.traits().interrupts_writes || self.task.primary_move().is_some()
     }
 
     /// Returns the steps that let clients write again if the operation is interrupted.
@@ -214,7 +209,7 @@ impl Operation {
             self.task.record_abort();
         }
         self.task.record_observations(snapshot);
-        let has_new_termination = self.task.measures_pod_termination()
+        let has_new_termination = self.task.traits().measures_pod_termination
             && termination::record_terminations(&mut self.memo.pod_terminations, snapshot);
         let has_found_rollout = self.record_forgotten_rollout(snapshot);
         self.record_bound_volumes(snapshot)
@@ -236,10 +231,8 @@ impl Operation {
     #[must_use]
     pub fn final_remarks(&self, snapshot: &Snapshot) -> Vec<String> {
         let task_remarks = self.task.final_remarks(snapshot);
-        let operator_remark = match &self.task {
-            Task::Switchover(failover) => operator_remark(snapshot, &self.memo, failover),
-            _ => None,
-        };
+        let operator_remark = (self.task.as_switchover())
+            .and_then(|failover| operator_remark(snapshot, &self.memo, failover));
         termination::pod_shutdown_time_remark(&self.memo)
             .into_iter()
             .chain(task_remarks)
@@ -284,27 +277,16 @@ impl Operation {
         self.goal.effect() == GoalEffect::StopsOrStartsPods && !may_be_promoting
     }
 
-    /// Whether a command that repairs a failed start may end this operation.
-    #[must_use]
-    pub(crate) fn yields_to_repair(&self) -> bool {
-        match &self.task {
-            Task::Restart(restart) => restart.primary_move().is_none(),
-            // The stop record stays, so that another `start` does the rest.
-            Task::StartServers(_) => true,
-            _ => false,
-        }
-    }
-
     /// Whether an operation with `goal` may run first. Only its own journal can complete or revert half a
     /// restore, so that must not be given up. A cluster that is down runs no step of it.
     #[must_use]
     pub(crate) fn can_be_suspended_for(&self, goal: Goal) -> bool {
-        let is_swapping = matches!(&self.task, Task::StagedRestore(it) if it.is_swapping);
-        self.goal == Goal::LogicalRestore
+        let is_unheld = self.lock_holder.is_none();
+        self.goal.replaces_databases()
             && match goal {
                 Goal::Start | Goal::Recover | Goal::Bootstrap => true,
-                Goal::Repair => self.lock_holder.is_none(),
-                Goal::Rebuild => is_swapping && self.lock_holder.is_none(),
+                Goal::Repair => is_unheld,
+                Goal::Rebuild => is_unheld && self.is_swapping_tables(),
                 _ => false,
             }
     }
@@ -422,30 +404,13 @@ pub struct FinishedOperation {
     pub outcome: Outcome,
     #[serde(rename = "steps")]
     pub step_count: u32,
-    /// The original update strategy of mariadb-operator, to be restored when the rollout completes.
-    /// Set only for an upgrade that paused at a partition.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[serde(rename = "strategy")]
-    pub update_strategy_to_restore: Option<String>,
     /// Whether the operation was ended by `--give-up`. Its `outcome` is then stored as `aborted`,
     /// so that older versions of the plugin can read the journal.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[serde(rename = "givenUp")]
     pub was_given_up: bool,
-    /// Whether the StatefulSet originally had no `updateStrategy.rollingUpdate`. Set only for an
-    /// upgrade that paused at a partition, in a cluster without an operator.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[serde(rename = "noRollingUpdate")]
-    pub lacked_rolling_update_field: bool,
-    /// Whether an upgrade has left the Galera recovery of mariadb-operator disabled.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub has_disabled_operator_recovery: bool,
-    /// The members that an upgrade has left as the preferred donors.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub preferred_donors: BTreeSet<Ordinal>,
-    /// For an upgrade that has set an image, and was not reverted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub image_change: Option<ImageChange>,
+    #[serde(flatten)]
+    pub upgrade: UpgradeRecord,
 }
 
 impl FinishedOperation {
@@ -517,75 +482,36 @@ impl Journal {
                 .get_or_insert_with(|| strategy.clone());
         }
 
-        let last_upgrade = self.paused_upgrade();
+        let paused = (self.paused_upgrade())
+            .map_or_else(UpgradeRecord::default, |past| past.upgrade.clone());
+        memo.original_spec_details.omits_rolling_update |= paused.lacked_rolling_update_field
+            || replaced.is_some_and(|old| old.memo.original_spec_details.omits_rolling_update);
         if let Some(upgrade) = task.as_upgrade_mut() {
-            upgrade.has_disabled_operator_recovery = last_upgrade
-                .is_some_and(|past| past.has_disabled_operator_recovery)
-                || (replaced.and_then(Operation::as_upgrade))
-                    .is_some_and(|replaced| replaced.has_disabled_operator_recovery);
-            upgrade.preferred_donors = (replaced.and_then(Operation::as_upgrade))
-                .map(|replaced| &replaced.preferred_donors)
-                .or_else(|| Some(&last_upgrade?.preferred_donors))
-                .cloned()
-                .unwrap_or_default();
-        }
-        memo.original_spec_details.omits_rolling_update |=
-            last_upgrade.is_some_and(|past| past.lacked_rolling_update_field)
-                || self.current_operation.as_ref().is_some_and(|operation| {
-                    operation.memo.original_spec_details.omits_rolling_update
-                });
-
-        let finished_upgrade_strategy =
-            last_upgrade.and_then(|past| past.update_strategy_to_restore.clone());
-        // An unfinished upgrade that this operation replaces has not restored the strategy either.
-        let replaced_upgrade_strategy = self.current_operation.as_ref().and_then(|operation| {
-            operation
-                .as_upgrade()?
-                .original_operator_update_strategy
-                .clone()
-        });
-
-        if let (Some(upgrade), Some(strategy)) = (
-            task.as_upgrade_mut(),
-            replaced_upgrade_strategy.or(finished_upgrade_strategy),
-        ) {
-            if upgrade.to.partition == 0 {
-                upgrade.to.operator_update_strategy = Some(strategy.clone());
-            }
-            upgrade.original_operator_update_strategy = Some(strategy);
+            upgrade.inherit_settings(&paused, replaced.and_then(|old| old.task.as_upgrade()));
         }
     }
 
     /// The last upgrade, if it has left settings that the next one has to restore.
     pub(crate) fn paused_upgrade(&self) -> Option<&FinishedOperation> {
-        let last_upgrade = self.history.iter().find(|past| past.goal == Goal::Upgrade);
-        last_upgrade.filter(|past| {
-            past.update_strategy_to_restore.is_some()
-                || past.lacked_rolling_update_field
-                || past.has_disabled_operator_recovery
-                || !past.preferred_donors.is_empty()
-        })
+        let last_upgrade = self
+            .history
+            .iter()
+            .find(|past| past.goal.kind().changes_image);
+        last_upgrade.filter(|past| past.upgrade.has_settings_to_restore())
     }
 
-    /// The last change of the image. If it has followed upgrades that were not completed, it begins
-    /// where the first of them began.
+    /// The change of the image that `upgrade --undo` would take back.
     #[must_use]
     pub(crate) fn last_image_change(&self) -> Option<ImageChange> {
         let current = self.current_operation.iter();
         let current = current.filter_map(|operation| Some((operation.image_change()?, false)));
-        let past = self
-            .history
-            .iter()
-            .filter_map(|past| Some((past.image_change.clone()?, past.outcome == Outcome::Done)));
-        let mut changes = current.chain(past);
-        let (mut last, _) = changes.next()?;
-        for (earlier, was_completed) in changes {
-            if was_completed || earlier.is_undo || earlier.to != last.from {
-                break;
-            }
-            (last.from, last.from_series) = (earlier.from, earlier.from_series);
-        }
-        Some(last)
+        let past = self.history.iter().filter_map(|past| {
+            Some((
+                past.upgrade.image_change.clone()?,
+                past.outcome == Outcome::Done,
+            ))
+        });
+        merge_image_changes(current.chain(past))
     }
 
     /// Whether an operation with `goal` may still begin, although it was planned when the journal
@@ -594,7 +520,7 @@ impl Journal {
     pub fn can_still_begin(&self, goal: Goal, earlier: &Self) -> bool {
         self.current_operation.as_ref().is_none_or(|operation| {
             operation.goal.is_preemptible()
-                || (goal == Goal::Failover && operation.yields_to_failover())
+                || (goal.kind().is_urgent && operation.yields_to_failover())
                 || operation.can_be_suspended_for(goal)
         }) && self.history == earlier.history
     }
@@ -607,7 +533,7 @@ impl Journal {
         let last_upgrade = self
             .history
             .first()
-            .filter(|past| past.goal == Goal::Upgrade && past.outcome == Outcome::Done);
+            .filter(|past| past.goal.kind().changes_image && past.outcome == Outcome::Done);
         has_partition
             && set.current_revision != set.update_revision
             && last_upgrade.is_some()
@@ -617,7 +543,9 @@ impl Journal {
     /// Records what the last snapshot of a completed operation proves.
     pub fn record_completion(&mut self, snapshot: &Snapshot) {
         let scale = self.current_operation.as_ref();
-        if let Some(scale) = scale.filter(|it| it.goal == Goal::Scale && !it.is_aborting) {
+        if let Some(scale) =
+            scale.filter(|it| it.goal.kind().changes_member_count && !it.is_aborting)
+        {
             let harmless = &scale.memo.replicas_without_own_data;
             self.removed_replicas = record_removed_replicas(snapshot, harmless);
         }
@@ -661,49 +589,20 @@ impl Journal {
         };
 
         // The user has gone back to this cluster, or has replaced all its data.
-        let ends_move = match (operation.goal, outcome) {
-            (Goal::Start | Goal::PhysicalRestore, Outcome::Done) => true,
-            (Goal::Stop, Outcome::Aborted) => operation.is_aborting,
+        let goal = operation.goal;
+        let ends_move = match outcome {
+            Outcome::Done => {
+                goal.kind().starts_stopped_cluster || goal.kind().replaces_data_directories
+            }
+            Outcome::Aborted => goal.stops_cluster() && operation.is_aborting,
             _ => false,
         };
         if ends_move {
             self.move_record = None;
         }
 
-        let step_count = u32::try_from(operation.started_steps.len()).unwrap_or(u32::MAX);
-        let paused_upgrade = operation.as_upgrade().filter(|upgrade| {
-            upgrade.to.partition > 0
-                || outcome == Outcome::Replaced
-                || (upgrade.is_undo && outcome != Outcome::Done)
-        });
-        let lacked_rolling_update_field =
-            paused_upgrade.is_some() && operation.memo.original_spec_details.omits_rolling_update;
-        let update_strategy_to_restore =
-            paused_upgrade.and_then(|upgrade| upgrade.original_operator_update_strategy.clone());
-        let goal = operation.goal;
-        let is_new_goal = goal.is_maintenance() || goal == Goal::Configure;
-        let ended_by = ended_by.to_owned();
-        let started_at = operation.started_at;
-        let past = FinishedOperation {
-            goal: if is_new_goal { Goal::Restart } else { goal },
-            command: is_new_goal.then(|| goal.command_name().to_owned()),
-            ended_by,
-            started_at,
-            ended_at: at,
-            outcome,
-            step_count,
-            update_strategy_to_restore,
-            was_given_up: false,
-            lacked_rolling_update_field,
-            has_disabled_operator_recovery: (operation.as_upgrade())
-                .is_some_and(|upgrade| upgrade.has_disabled_operator_recovery),
-            preferred_donors: (operation.as_upgrade())
-                .map(|upgrade| upgrade.preferred_donors.clone())
-                .unwrap_or_default(),
-            image_change: operation.image_change(),
-        };
-
-        self.history.insert(0, past);
+        self.history
+            .insert(0, operation.finished(outcome, ended_by, at));
         // A canary can be held during any number of other operations.
         let paused_upgrade = self.paused_upgrade().cloned();
         self.history.truncate(HISTORY_LIMIT);
@@ -746,6 +645,30 @@ impl Journal {
 }
 
 impl Operation {
+    /// Its entry in the history.
+    fn finished(&self, outcome: Outcome, ended_by: &str, at: Timestamp) -> FinishedOperation {
+        let upgrade = self.task.as_upgrade().map(|upgrade| UpgradeRecord {
+            image_change: self.image_change(),
+            ..upgrade.record(
+                &self.memo,
+                outcome == Outcome::Done,
+                outcome == Outcome::Replaced,
+            )
+        });
+        let is_known = self.goal.is_known_to_all_releases();
+        FinishedOperation {
+            goal: if is_known { self.goal } else { Goal::Restart },
+            command: (!is_known).then(|| self.goal.command_name().to_owned()),
+            ended_by: ended_by.to_owned(),
+            started_at: self.started_at,
+            ended_at: at,
+            outcome,
+            step_count: u32::try_from(self.started_steps.len()).unwrap_or(u32::MAX),
+            was_given_up: false,
+            upgrade: upgrade.unwrap_or_default(),
+        }
+    }
+
     /// Discards the elected bootstrap node and the data that was read to elect it. If the operation
     /// is a `start`, it becomes a recovery.
     pub(crate) fn discard_election(&mut self, now: Timestamp) {
@@ -792,7 +715,7 @@ impl Operation {
             } => {
                 self.memo.desynced_members.remove(ordinal);
             }
-            Action::UpgradeSystemTables { ordinal } if self.goal != Goal::Upgrade => {
+            Action::UpgradeSystemTables { ordinal } if !self.goal.kind().changes_image => {
                 self.memo.converted_members.insert(*ordinal);
             }
             Action::RecordStop { .. } | Action::RemoveStopRecord => {

@@ -2,6 +2,7 @@
 
 pub(crate) mod abort;
 mod closing;
+pub(crate) mod decide;
 pub mod events;
 mod failed_start;
 pub mod give_up;

@@ -1,7 +1,6 @@
 //! Keeps an unfinished restore, and its abort, away from data for which it was not confirmed.
 
 use diagnose::finding::Verb;
-use diagnose::operation::goal::Goal;
 use diagnose::refusal::Refusal;
 use diagnose::rules::operations::CHANGED_OUTSIDE;
 use diagnose::volumes::data_location::DataLocation;
@@ -86,7 +85,7 @@ impl Operation {
     /// # Errors
     /// The PVCs cannot be read at the moment.
     fn identify_data(&self, snapshot: &Snapshot) -> Result<PresentData, Why> {
-        if !self.is_restore() {
+        if !self.goal.restores_backup() {
             return Ok(PresentData::Same);
         }
         let (name, original) = (&snapshot.target.name, &self.memo.data_locations);
@@ -122,7 +121,7 @@ impl Operation {
                 .filter(|it| !self.replaces_lost_volume(snapshot, it)),
         );
         let can_start_over =
-            older.is_empty() && (self.goal == Goal::PhysicalRestore || self.can_abort());
+            older.is_empty() && (self.goal.kind().replaces_data_directories || self.can_abort());
         if !has_original && !can_start_over {
             let [before, now] = [original, &present]
                 .map(|it| Vec::from_iter(it.iter().map(ToString::to_string)).join(", "));
@@ -136,7 +135,7 @@ impl Operation {
             // A variable that was the pod's name may have another definition by now.
             let new_doubt = |it| {
                 now.doubt_about(it)
-                    .filter(|_| self.goal == Goal::LogicalRestore)
+                    .filter(|_| self.goal.replaces_databases())
             };
             match matching
                 .map(|it| it.doubt_about(now).or_else(|| new_doubt(it)))
@@ -155,7 +154,7 @@ impl Operation {
             self.memo.data_locations = DataLocation::of_members(
                 snapshot,
                 self.memo.original_ordinal_range,
-                self.goal == Goal::PhysicalRestore,
+                self.goal.kind().replaces_data_directories,
                 self.memo.data_locations.first(),
             );
             self.require_new_archive();
@@ -164,7 +163,7 @@ impl Operation {
 
     /// Adapts a restore to a workload that was created again, whose generations count from 1.
     pub fn adopt_new_workload(&mut self) {
-        if self.is_restore() && self.memo.data_locations.is_empty() {
+        if self.goal.restores_backup() && self.memo.data_locations.is_empty() {
             self.memo.data_locations.push(DataLocation::UNRECORDED);
         }
         self.require_new_archive();
@@ -174,10 +173,6 @@ impl Operation {
         if let Some(generation) = &mut self.memo.volume_read_results.generation_when_read {
             *generation = 0;
         }
-    }
-
-    const fn is_restore(&self) -> bool {
-        matches!(self.goal, Goal::LogicalRestore | Goal::PhysicalRestore)
     }
 
     /// Records the volumes of a restore that began without any. Returns whether there are some now.
@@ -199,7 +194,7 @@ impl Operation {
     }
 
     fn present_locations(&self, snapshot: &Snapshot) -> Vec<DataLocation> {
-        let by_template = self.goal == Goal::PhysicalRestore && self.can_abort();
+        let by_template = self.goal.kind().replaces_data_directories && self.can_abort();
         DataLocation::of_members(
             snapshot,
             self.memo.original_ordinal_range,
@@ -211,7 +206,10 @@ impl Operation {
     /// Whether the server that gets the dump, or a member of its Galera component, has run since the
     /// restore began.
     fn loads_into_original_server(&self, snapshot: &Snapshot, present: &[DataLocation]) -> bool {
-        let (Goal::LogicalRestore, Ok(target)) = (self.goal, server_to_load_into(snapshot)) else {
+        let (true, Ok(target)) = (
+            self.goal.replaces_databases(),
+            server_to_load_into(snapshot),
+        ) else {
             return false;
         };
         let galera = GaleraComponents::from_snapshot(snapshot);
@@ -302,7 +300,7 @@ mod tests {
 
     fn begun_on(snapshot: &Snapshot) -> Operation {
         let mut operation = begin_test_operation(&Intent::Stop, &healthy_galera()).into_operation();
-        operation.goal = Goal::LogicalRestore;
+        operation.goal = diagnose::operation::goal::Goal::LogicalRestore;
         operation.memo.data_locations =
             DataLocation::of_members(snapshot, snapshot.ordinal_range(), false, None);
         operation

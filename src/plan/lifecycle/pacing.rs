@@ -13,15 +13,14 @@ use diagnose::operation::goal::Goal;
 
 use super::abort::{drop_unavailable_commands, plan_operation_abort};
 use super::journal::Operation;
-use super::task::Task;
 use crate::checks::gates::is_member_joining;
-use crate::decide_operation;
 use crate::decision::action::{Action, PrimaryMove, RequiredSnapshots};
 use crate::decision::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
 use crate::decision::{Decision, Plan, Step};
 use crate::guards::{Impact, Objection, Scope, announce_series_changes, find_objections};
 use crate::held_rollout::donors::steer_donors_step;
 use crate::held_rollout::{keep_revisions, members_to_convert};
+use crate::lifecycle::decide::decide_operation;
 use crate::lifecycle::pod_admission::find_creation_failure;
 use crate::operator::failover::complete_galera_switchover_step;
 use crate::replication::primary_move::WRITE_OUTAGE_TIMEOUT;
@@ -67,7 +66,7 @@ impl Operation {
     #[must_use]
     pub fn expects_further_plan(&self) -> bool {
         self.goal.plans_after_reading_volumes()
-            || matches!(self.task, Task::UndoUpgrade(_))
+            || self.task.traits().expects_further_plan
             || self
                 .task
                 .bootstrap_progress()
@@ -205,7 +204,8 @@ impl Operation {
 
     /// A copy or a bootstrap between two series leaves servers with the older system tables.
     fn conversion_steps(&self, snapshot: &Snapshot) -> Vec<Step> {
-        let brings_data = self.goal == Goal::Rebuild || self.goal.elects_bootstrap_node();
+        let brings_data =
+            self.goal.kind().replaces_member_data || self.goal.kind().elects_bootstrap_node;
         let has_two_series =
             self.memo.held_rollout.is_some() || !self.confirmed_plan.series_changes.is_empty();
         if !(brings_data && has_two_series) {
@@ -242,7 +242,7 @@ impl Operation {
         let bootstraps = self.goal.bootstraps_cluster();
         match step.action.properties().required_snapshots {
             _ if step.is_emergency
-                || self.goal.is_urgent()
+                || self.goal.kind().is_urgent
                 || (bootstraps && snapshot.is_scaled_to_zero()) =>
             {
                 RequiredSnapshots::One
@@ -287,8 +287,8 @@ impl Operation {
             .count();
 
         if has_waited_for_joiner
-            || (responding_count < 2 && self.goal != Goal::PrunePvcs)
-            || self.task.tolerates_network_partition()
+            || (responding_count < 2 && !self.goal.kind().deletes_pvcs)
+            || self.task.traits().tolerates_network_partition
             || self.goal.can_skip_delay_between_observations(snapshot)
         {
             RequiredSnapshots::TwoConsecutive
@@ -323,7 +323,7 @@ impl Operation {
     /// without the unreadable files.
     #[must_use]
     pub const fn can_skip_unreadable_files(&self, attempts: u32) -> bool {
-        self.goal.elects_bootstrap_node() && attempts >= MAX_READ_ATTEMPTS
+        self.goal.kind().elects_bootstrap_node && attempts >= MAX_READ_ATTEMPTS
     }
 
     /// Whether a server may still turn read-only because of the last step. The statement may be
@@ -353,7 +353,7 @@ impl Operation {
             // An interrupted promotion may have ended the replication already, so it is only
             // repeated.
             Action::RepointServices { .. } | Action::PromoteReplica { .. } => {
-                self.goal.is_urgent()
+                self.goal.kind().is_urgent
                     && !primary_move.has_begun_promotion
                     && responding_server(snapshot, primary_move.from).is_none()
             }

@@ -16,7 +16,6 @@ use diagnose::operation::goal::{Goal, GoalEffect};
 
 use super::journal::{Journal, LockHolder, Operation};
 use super::task::Task;
-use crate::decide_operation;
 use crate::decision::action::Action;
 use crate::decision::action_results::ActionResults;
 use crate::decision::begin_decision::BeginDecision;
@@ -24,6 +23,7 @@ use crate::decision::memo::Memo;
 use crate::decision::{Decision, Note, Plan};
 use crate::guards::announce_series_changes;
 use crate::guards::{Impact, Objection, Scope, find_objections};
+use crate::lifecycle::decide::decide_operation;
 
 /// What a new operation would do, before the user is asked and anything is changed.
 pub enum OperationPreview {
@@ -141,7 +141,7 @@ impl PreparedOperation {
     #[must_use]
     pub fn impact(&self) -> Impact<'_> {
         let mut impact = Impact::of_steps(&self.snapshot, &self.plan.steps, &[]);
-        impact.effects.extend(self.task.later_effects());
+        impact.effects.extend(self.task.traits().later_effects);
         impact
     }
 
@@ -208,7 +208,8 @@ impl PreparedOperation {
             .task
             .bootstrap_node()
             .map_or(self.memo.original_ordinal_range.first, |node| node.ordinal);
-        let is_required = (matches!(self.task, Task::Stop(_)) || self.goal.elects_bootstrap_node())
+        let is_required = (matches!(self.task, Task::Stop(_))
+            || self.goal.kind().elects_bootstrap_node)
             && self.memo.original_ordinal_range.replicas > 1;
 
         is_required.then_some(Action::CreateBootstrapPod {

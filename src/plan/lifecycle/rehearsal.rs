@@ -7,7 +7,6 @@ use diagnose::finding::Verb;
 use diagnose::helper::rehearsal::{RehearsalOutcome, RehearsalRequest};
 use diagnose::manager::edit_options_command;
 use diagnose::manager::has_operator;
-use diagnose::operation::goal::Goal;
 use diagnose::refusal::Refusal;
 use diagnose::rules::operations as rules;
 use model::cluster::member_lookup::responding_server;
@@ -22,7 +21,6 @@ use model::version::{Version, image_repository};
 use crate::guards::{Objection, REHEARSAL, judge_pod_passwords};
 
 use super::preview::PreparedOperation;
-use super::task::Task;
 
 /// After this time, ConfigMaps and Secrets may have changed since the start of a canary.
 const CANARY_VALIDITY_SECONDS: i64 = 3600;
@@ -38,8 +36,8 @@ pub fn starts_to_rehearse(prepared: &PreparedOperation) -> Vec<RehearsalRequest<
     let snapshot = &prepared.snapshot;
     let mut ordinals = BTreeSet::from_iter(prepared.impact().interrupted());
     let mut new_options = &[][..];
-    if let Task::Configure(change) = &prepared.task {
-        new_options = &change.options;
+    if let Some(change) = prepared.task.traits().new_settings {
+        new_options = change.options;
         if change.needs_rehearsal {
             ordinals.extend(snapshot.desired_ordinals());
         }
@@ -57,7 +55,7 @@ pub fn starts_to_rehearse(prepared: &PreparedOperation) -> Vec<RehearsalRequest<
     };
 
     let first_and_last = snapshot.workloads().flat_map(|set| {
-        let has_canary = prepared.goal == Goal::Upgrade
+        let has_canary = prepared.goal.kind().changes_image
             && !prepared.has_unread_passwords
             && new_image.is_none_or(|image| image == set.pod_layout.image)
             && snapshot.member_pods().any(|pod| {
@@ -77,7 +75,7 @@ pub fn starts_to_rehearse(prepared: &PreparedOperation) -> Vec<RehearsalRequest<
 
 /// The image that an upgrade sets.
 pub(super) fn new_image(prepared: &PreparedOperation) -> Option<&str> {
-    if prepared.goal != Goal::Upgrade {
+    if !prepared.goal.kind().changes_image {
         return None;
     }
     let mut steps = prepared.plan.steps.iter().rev();
@@ -90,7 +88,7 @@ pub fn restarted_servers(prepared: &PreparedOperation) -> BTreeSet<Ordinal> {
     let mut members = BTreeSet::from_iter(prepared.impact().interrupted());
     members.retain(|it| {
         REHEARSAL.applies_to(prepared.goal)
-            && !prepared.goal.is_urgent()
+            && !prepared.goal.kind().is_urgent
             && responding_server(&prepared.snapshot, *it).is_some()
     });
     members

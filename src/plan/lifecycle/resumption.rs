@@ -115,7 +115,7 @@ impl Operation {
             },
             Decision::Done => Ok(Plan::default()),
             Decision::Wait { .. }
-                if was_stopped_by_other && self.goal.requires_running_cluster() =>
+                if was_stopped_by_other && self.goal.kind().needs_running_cluster =>
             {
                 let (name, verb) = (&snapshot.target.name, self.goal.command_name());
                 let summary =
@@ -175,7 +175,7 @@ impl Operation {
 
         if is_recovery_before_bootstrap && (has_generation_changed || has_range_changed) {
             self.discard_election(snapshot.taken_at);
-        } else if self.goal == Goal::Scale
+        } else if self.goal.kind().changes_member_count
             && (has_generation_changed || are_volume_results_outdated)
         {
             memo.volume_read_results = VolumeReadResults::default();
@@ -206,7 +206,7 @@ impl Operation {
             memo.expected_ordinal_ranges = vec![set.ordinal_range()];
             self.task.forget_state_files();
             memo.is_stop_record_current = false;
-            if self.goal == Goal::Scale {
+            if self.goal.kind().changes_member_count {
                 memo.volume_read_results = VolumeReadResults::default();
             }
         }
@@ -245,13 +245,13 @@ pub fn unfinished_operation_refusal(
     let refusal = refusal.suggest(Verb::Resume, name);
     let refusal = if operation.can_abort() {
         refusal.suggest(Verb::Abort, name)
-    } else if matches!(operation.task, Task::Upgrade(_)) {
-        refusal.suggest_plugin_command(&format!("upgrade {name} --undo"))
+    } else if operation.task.traits().has_undo {
+        refusal.suggest_plugin_command(&format!("{} {name} --undo", operation.goal.command_name()))
     } else {
         refusal
     };
     // Half a restore would look healthy afterwards.
-    if operation.goal == Goal::LogicalRestore {
+    if operation.goal.replaces_databases() {
         return refusal;
     }
     refusal.suggest(Verb::GiveUp, name)

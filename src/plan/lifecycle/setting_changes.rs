@@ -14,7 +14,6 @@ use sql::quote::shell_join;
 
 use super::preview::PreparedOperation;
 use super::rehearsal::new_image;
-use super::task::Task;
 use crate::decision::Note;
 
 /// The settings of the servers that an operation restarts.
@@ -67,7 +66,7 @@ impl RestartedServers {
         next_values: &BTreeMap<String, String>,
     ) -> Option<String> {
         // A canary returns to the values that all other members have.
-        if matches!(prepared.task, Task::UndoUpgrade(_)) {
+        if prepared.task.traits().is_undo {
             return None;
         }
         let settings = self.0.get(&member)?.known()?;
@@ -88,7 +87,7 @@ impl RestartedServers {
 
 /// Whether the change is the purpose of the operation.
 fn is_requested(prepared: &PreparedOperation, change: &SettingChange) -> bool {
-    let Task::Configure(task) = &prepared.task else {
+    let Some(task) = prepared.task.traits().new_settings else {
         return false;
     };
     let mut names = task

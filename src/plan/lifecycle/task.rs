@@ -6,14 +6,20 @@ use serde::{Deserialize, Serialize};
 
 use diagnose::galera::stop_record::BootstrapNode;
 use diagnose::helper::BootstrapTestResult;
+use diagnose::operation::goal::Goal;
+use model::cluster::snapshot::Snapshot;
+use model::fact::Why;
 
 use crate::config::SettingsChange;
+use crate::decision::Decision;
+use crate::decision::memo::Memo;
 use crate::galera::progress::BootstrapProgress;
 use crate::galera::recover::RecoverProcedure;
 use crate::galera::start::StartProcedure;
 use crate::galera::stop::StopProcedure;
-use crate::hold::ServerHold;
+use crate::operator::failover::decide_failover_around_operator;
 use crate::operator::scale::OperatorScale;
+use crate::operator::scale::suspended::decide_suspended_scale;
 use crate::operator::suspension::{SuspendOperator, UnsuspendOperator};
 use crate::passwords::PasswordChange;
 use crate::procedure::Procedure;
@@ -131,11 +137,37 @@ impl Task {
     }
 
     #[must_use]
-    pub(crate) fn server_holds(&self) -> Vec<&ServerHold> {
+    pub(super) fn as_upgrade(&self) -> Option<&Upgrade> {
         match self {
-            Self::RepairStart(repair) => vec![&repair.hold],
-            Self::ChangePasswords(change) => change.holds().collect(),
-            _ => Vec::new(),
+            Self::Upgrade(upgrade) => Some(upgrade),
+            Self::UndoUpgrade(undo) => Some(&undo.rollout),
+            _ => None,
+        }
+    }
+
+    #[must_use]
+    pub fn as_switchover(&self) -> Option<&Switchover> {
+        match self {
+            Self::Switchover(switchover) => Some(switchover),
+            _ => None,
+        }
+    }
+
+    /// The decision of a procedure that suspends mariadb-operator only for a part of its steps.
+    pub(crate) fn decide_with_own_suspension(
+        &self,
+        goal: Goal,
+        snapshot: &Snapshot,
+        memo: &Memo,
+    ) -> Option<Result<Decision, Why>> {
+        match self {
+            Self::Switchover(failover) if goal == Goal::Failover => {
+                Some(decide_failover_around_operator(snapshot, memo, failover))
+            }
+            Self::Scale(scale) if memo.original_operator_settings.is_some() => {
+                Some(decide_suspended_scale(snapshot, memo, scale))
+            }
+            _ => None,
         }
     }
 

@@ -33,7 +33,7 @@ use crate::decision::passwords::{AccountChange, PasswordWork, Rotation};
 use crate::decision::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
 use crate::decision::{Decision, Note, StartedStep, Step, StepId};
 use crate::hold::{ServerHold, lacks_primary_component};
-use crate::procedure::{OperationSummary, Procedure};
+use crate::procedure::{GivenUp, Leftovers, OperationSummary, Procedure, Traits};
 use crate::repair::is_login_denied;
 use crate::repair::running::can_administer;
 
@@ -201,6 +201,25 @@ impl Procedure for PasswordChange {
         Ok(decision)
     }
 
+    fn traits(&self) -> Traits<'_> {
+        Traits {
+            later_effects: self
+                .locked_out
+                .iter()
+                .map(|it| Effect::Holds(it.ordinal))
+                .collect(),
+            tolerates_network_partition: true,
+            ..Traits::default()
+        }
+    }
+
+    fn leftovers(&self, given_up: &GivenUp<'_>) -> Leftovers {
+        let commands = self
+            .holds()
+            .flat_map(|hold| hold.manual_release(given_up.snapshot));
+        Leftovers::with_commands(commands.collect())
+    }
+
     fn completion_summary(
         &self,
         snapshot: &Snapshot,
@@ -243,13 +262,6 @@ impl Procedure for PasswordChange {
         }
     }
 
-    fn later_effects(&self) -> Vec<Effect> {
-        self.locked_out
-            .iter()
-            .map(|it| Effect::Holds(it.ordinal))
-            .collect()
-    }
-
     fn has_missed_goal(&self, _: &Snapshot) -> bool {
         !self.unconfirmed.is_empty()
     }
@@ -280,10 +292,6 @@ impl Procedure for PasswordChange {
     ) -> OperationSummary {
         OperationSummary::new("The operation has ended, and holds no server. A declared password that was already set stays valid.".to_owned())
             .suggest_plugin_command(&format!("password check {}", snapshot.target.name))
-    }
-
-    fn tolerates_network_partition(&self) -> bool {
-        true
     }
 
     fn tolerates_failed_start(&self, member: Ordinal) -> bool {

@@ -1,6 +1,7 @@
 //! The trait that each kind of operation implements. Default methods cover everything that is not
 //! special about a kind, such as reverting its steps ([`undo`]).
 
+mod description;
 pub(crate) mod stop_all;
 pub(crate) mod undo;
 
@@ -13,8 +14,6 @@ use model::fact::Why;
 use model::kubernetes::disruption::DisruptionBudget;
 use model::names::Ordinal;
 
-use crate::decision::effect::Effect;
-
 use crate::decision::action::{Action, PrimaryMove};
 use crate::decision::action_results::ActionResults;
 use crate::decision::memo::Memo;
@@ -22,6 +21,9 @@ use crate::decision::{Decision, StartedStep, Step};
 use diagnose::evidence::wait_reason::WaitReason;
 use diagnose::galera::stop_record::ClusterStopRecord;
 use undo::{plan_revert, scale_to_existing_pods_step};
+
+pub use description::{GivenUp, Leftovers, NewSettings, Outlook, RestoreTraits, Traits, Wording};
+pub(crate) use description::{describe_field, plugin_command};
 
 /// The decision logic of one kind of operation, such as a restart or a switchover. The implementing
 /// type holds the state that the journal stores for the operation.
@@ -40,6 +42,21 @@ pub trait Procedure {
         snapshot: &Snapshot,
         stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary;
+
+    /// What the engine has to know of the operation in its present state.
+    fn traits(&self) -> Traits<'_> {
+        Traits::default()
+    }
+
+    /// The answers at the top of a plan, as far as they do not follow from its goal and steps.
+    fn wording(&self, _outlook: &Outlook<'_>) -> Wording {
+        Wording::default()
+    }
+
+    /// What stays if the user gives the operation up, and how to finish it by hand.
+    fn leftovers(&self, _given_up: &GivenUp<'_>) -> Leftovers {
+        Leftovers::default()
+    }
 
     /// The summary to print after an abort. Override this if there is more to say than
     /// `default_summary`.
@@ -77,12 +94,6 @@ pub trait Procedure {
         _why: Option<&str>,
     ) -> Option<PvcOperationReport> {
         None
-    }
-
-    /// Whether the remaining steps are safe even during an undetected network partition. If so, the
-    /// two snapshots before each step need no delay between them.
-    fn tolerates_network_partition(&self) -> bool {
-        false
     }
 
     /// Whether the operation can end although this member does not start.
@@ -148,35 +159,9 @@ pub trait Procedure {
             .no_writable_server_warning(snapshot, started_steps)
     }
 
-    /// Whether clients cannot write during a part of the operation.
-    fn interrupts_writes(&self) -> bool {
-        self.primary_move().is_some()
-    }
-
     /// The move of the primary role that is in progress, if any.
     fn primary_move(&self) -> Option<&PrimaryMove> {
         None
-    }
-
-    /// Whether the operation should measure how long pods take to stop. Operations that replace
-    /// pods one by one use this to predict the time for the remaining pods.
-    fn measures_pod_termination(&self) -> bool {
-        false
-    }
-
-    /// The pod that the operation targets, if it targets a single one.
-    fn target_ordinal(&self) -> Option<Ordinal> {
-        None
-    }
-
-    /// The desired number of members, if the operation scales the cluster.
-    fn desired_member_count(&self) -> Option<u32> {
-        None
-    }
-
-    /// The effects of steps that may follow the first plan. The guards judge them with it.
-    fn later_effects(&self) -> Vec<Effect> {
-        Vec::new()
     }
 
     /// The extra queries that this operation needs before its first step, in addition to the usual

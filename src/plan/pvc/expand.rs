@@ -33,7 +33,7 @@ use crate::decision::action_results::ActionResults;
 use crate::decision::begin_decision::BeginDecision;
 use crate::decision::memo::Memo;
 use crate::decision::{Decision, Note, Plan, StartedStep, Step, StepId};
-use crate::procedure::{OperationSummary, Procedure};
+use crate::procedure::{OperationSummary, Procedure, Traits};
 use diagnose::galera::stop_record::ClusterStopRecord;
 use diagnose::manager::rollout::is_rolling_out;
 use diagnose::manager::storage::operator_sets_volume_size;
@@ -360,6 +360,15 @@ impl Procedure for ExpandProcedure {
         })
     }
 
+    fn traits(&self) -> Traits<'_> {
+        Traits {
+            // A network partition cannot make an expansion unsafe, because it does not
+            // depend on the state of the servers.
+            tolerates_network_partition: true,
+            ..Traits::default()
+        }
+    }
+
     fn completion_summary(
         &self,
         snapshot: &Snapshot,
@@ -385,12 +394,6 @@ impl Procedure for ExpandProcedure {
         _default_summary: OperationSummary,
     ) -> OperationSummary {
         self.completion_summary(snapshot, None)
-    }
-
-    /// Returns `true`: a network partition cannot make an expansion unsafe, because it does not
-    /// depend on the state of the servers.
-    fn tolerates_network_partition(&self) -> bool {
-        true
     }
 
     fn record_observations(&mut self, snapshot: &Snapshot) {

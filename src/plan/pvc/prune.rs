@@ -36,7 +36,7 @@ use crate::decision::begin_decision::BeginDecision;
 use crate::decision::memo::Memo;
 use crate::decision::waiting::wait_decision;
 use crate::decision::{Decision, Note, Plan, StartedStep, Step, StepId};
-use crate::procedure::{OperationSummary, Procedure};
+use crate::procedure::{OperationSummary, Procedure, Traits};
 
 /// How long a PVC may take to disappear. One that no pod mounts is gone within a second.
 const PVC_DELETION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -473,6 +473,13 @@ impl Procedure for PruneProcedure {
         })
     }
 
+    fn traits(&self) -> Traits<'_> {
+        Traits {
+            tolerates_network_partition: self.has_begun_deletion || self.deletes_no_data(),
+            ..Traits::default()
+        }
+    }
+
     fn completion_summary(
         &self,
         snapshot: &Snapshot,
@@ -501,10 +508,6 @@ impl Procedure for PruneProcedure {
         _default_summary: OperationSummary,
     ) -> OperationSummary {
         self.completion_summary(snapshot, None)
-    }
-
-    fn tolerates_network_partition(&self) -> bool {
-        self.has_begun_deletion || self.deletes_no_data()
     }
 
     fn verify_stable_between_snapshots(

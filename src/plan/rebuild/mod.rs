@@ -51,7 +51,9 @@ use crate::decision::waiting::{CONVERGENCE_TIMEOUT, MEMBER_JOIN_TIMEOUT, wait_de
 use crate::decision::{Decision, Note, Plan, Step};
 use crate::held_rollout::continue_rollout_step;
 use crate::held_rollout::donors::{donors_of_newer_series, newer_donor_refusal};
-use crate::procedure::{OperationSummary, PreflightQuery, Procedure};
+use crate::procedure::{
+    GivenUp, Leftovers, OperationSummary, PreflightQuery, Procedure, Traits, plugin_command,
+};
 
 pub use donor::{donors_using_sst_account, sst_login_refusal};
 
@@ -210,6 +212,18 @@ impl Procedure for GaleraRebuild {
         decide_galera_rebuild(snapshot, memo, self)
     }
 
+    fn traits(&self) -> Traits<'_> {
+        Traits {
+            target_ordinal: Some(self.ordinal),
+            ..Traits::default()
+        }
+    }
+
+    fn leftovers(&self, given_up: &GivenUp<'_>) -> Leftovers {
+        let pod = given_up.snapshot.pod_name(self.ordinal);
+        Leftovers::with_commands(vec![plugin_command(&["rebuild", &pod])])
+    }
+
     fn completion_summary(
         &self,
         snapshot: &Snapshot,
@@ -220,10 +234,6 @@ impl Procedure for GaleraRebuild {
         OperationSummary::new(format!(
             "{pod} has taken an SST, and is Synced in the primary component of {name}."
         ))
-    }
-
-    fn target_ordinal(&self) -> Option<Ordinal> {
-        Some(self.ordinal)
     }
 
     fn preflight_queries(&self, _snapshot: &Snapshot) -> Vec<PreflightQuery> {

@@ -33,8 +33,9 @@ use crate::decision::waiting::{PlanningBlocker, wait_decision};
 use crate::decision::{Decision, Note, Plan, StartedStep, Step, StepId};
 use crate::held_rollout::continue_rollout_step;
 use crate::held_rollout::donors::newer_donor_refusal;
+use crate::hold::release_command;
 use crate::hold::{hold_step, is_held, is_hold_requested, release_step};
-use crate::procedure::{OperationSummary, Procedure};
+use crate::procedure::{GivenUp, Leftovers, OperationSummary, Procedure, Traits, plugin_command};
 use crate::rebuild::replica_checks::{
     copy_obstacle_refusal, find_primary_for_rebuild, missing_binary_log_refusal, require_donor,
     writable_replica_refusal,
@@ -274,6 +275,41 @@ impl Procedure for ReplicaRebuild {
         decide_replica_rebuild(snapshot, self)
     }
 
+    fn traits(&self) -> Traits<'_> {
+        Traits {
+            target_ordinal: Some(self.ordinal),
+            ..Traits::default()
+        }
+    }
+
+    /// The finalizer that keeps the pod from restarting stays if its data may be only partly replaced.
+    fn leftovers(&self, given_up: &GivenUp<'_>) -> Leftovers {
+        let snapshot = given_up.snapshot;
+        let pod = snapshot.pod_name(self.ordinal);
+        let mut leftovers = Leftovers::default();
+        let mut is_replacing_data = !self.lost_pvc_uids.is_empty();
+        for step in given_up.started_steps {
+            if let Action::ReplaceDataWithCopy { .. } = step.action {
+                is_replacing_data = true;
+                if !self.is_data_replaced && !step.undoes_earlier_step {
+                    leftovers.state_lines.push(format!("data of {pod}: being replaced by a copy; no server can start on it until it is rebuilt"));
+                }
+            }
+        }
+
+        if is_hold_requested(snapshot, self.ordinal)
+            && (self.is_data_replaced || !is_replacing_data)
+        {
+            leftovers
+                .commands
+                .push(release_command(snapshot, self.ordinal));
+        }
+        if !self.is_data_replaced {
+            leftovers.commands.push(plugin_command(&["rebuild", &pod]));
+        }
+        leftovers
+    }
+
     fn completion_summary(
         &self,
         snapshot: &Snapshot,
@@ -304,10 +340,6 @@ impl Procedure for ReplicaRebuild {
     fn record_observations(&mut self, snapshot: &Snapshot) {
         self.pod_labels_to_restore
             .refresh_from_current_pods(snapshot);
-    }
-
-    fn target_ordinal(&self) -> Option<Ordinal> {
-        Some(self.ordinal)
     }
 
     fn record_result(&mut self, action: &Action, _results: &ActionResults, _aborting: bool) {

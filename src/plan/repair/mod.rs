@@ -33,7 +33,7 @@ use crate::decision::memo::Memo;
 use crate::decision::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
 use crate::decision::{Decision, Note, StartedStep, Step, StepId};
 use crate::hold::{ServerHold, lacks_primary_component};
-use crate::procedure::{OperationSummary, Procedure};
+use crate::procedure::{GivenUp, Leftovers, OperationSummary, Procedure, Traits};
 use crate::upgrade::planner::upgrade_system_tables_step;
 
 /// A configuration for another product can have dozens of unknown options.
@@ -326,6 +326,25 @@ impl Procedure for StartRepair {
         Ok(decision)
     }
 
+    fn traits(&self) -> Traits<'_> {
+        Traits {
+            tolerates_network_partition: true,
+            ..Traits::default()
+        }
+    }
+
+    fn leftovers(&self, given_up: &GivenUp<'_>) -> Leftovers {
+        let set_aside = format!(
+            "files that were set aside, if any: .kubectl-mariadb-repair/{} on the volume",
+            self.run_id
+        );
+        Leftovers {
+            state_lines: vec![set_aside],
+            commands: self.hold.manual_release(given_up.snapshot),
+            ..Leftovers::default()
+        }
+    }
+
     fn completion_summary(
         &self,
         snapshot: &Snapshot,
@@ -391,10 +410,6 @@ impl Procedure for StartRepair {
                 .suggest(Verb::Resume, name)
                 .suggest(Verb::GiveUp, name),
         )
-    }
-
-    fn tolerates_network_partition(&self) -> bool {
-        true
     }
 
     fn tolerates_failed_start(&self, _: Ordinal) -> bool {

@@ -21,7 +21,7 @@ use crate::decision::action_results::ActionResults;
 use crate::decision::begin_decision::BeginDecision;
 use crate::decision::memo::Memo;
 use crate::decision::{Decision, Note, Step, StepId};
-use crate::procedure::{OperationSummary, Procedure};
+use crate::procedure::{OperationSummary, Procedure, Traits};
 use crate::upgrade::planner::upgrade_system_tables_step;
 
 #[derive(Clone, Debug, Default)]
@@ -155,6 +155,13 @@ impl Procedure for TableRepair {
         Ok(decision)
     }
 
+    fn traits(&self) -> Traits<'_> {
+        Traits {
+            tolerates_network_partition: true,
+            ..Traits::default()
+        }
+    }
+
     fn completion_summary(
         &self,
         snapshot: &Snapshot,
@@ -183,10 +190,6 @@ impl Procedure for TableRepair {
 
     fn final_remarks(&self, _: &Snapshot) -> Vec<String> {
         self.remarks.clone()
-    }
-
-    fn tolerates_network_partition(&self) -> bool {
-        true
     }
 
     fn record_result(&mut self, action: &Action, results: &ActionResults, _: bool) {

@@ -24,6 +24,7 @@ use model::failure::Failure;
 use model::names::Ordinal;
 use model::version::Version;
 
+use crate::procedure::{Outlook, Wording};
 use crate::restore::logical::job::{RestoreInputs, RestoreJob};
 use crate::restore::logical::space::SpaceShortage;
 
@@ -299,4 +300,18 @@ fn no_space_refusal(snapshot: &Snapshot, shortage: &SpaceShortage) -> Refusal {
         "pvc expand {name} --size {}Gi",
         shortage.sufficient_gibibytes()
     ))
+}
+
+/// `saved_data` is the file that gets what is replaced.
+fn logical_restore_wording(outlook: &Outlook<'_>, saved_data: Option<&str>) -> Wording {
+    let data = if outlook.is_aborting {
+        "The former tables return."
+    } else {
+        "Tables are replaced by those of the backup."
+    };
+    Wording {
+        title: None,
+        data: Some(data.to_owned()),
+        way_back: saved_data.map(|file| format!("Restore {file}, which has what was replaced.")),
+    }
 }

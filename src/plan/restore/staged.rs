@@ -14,9 +14,14 @@ use crate::decision::memo::Memo;
 use crate::decision::staged_restore::{RestoreStep, RestoreStepResult};
 use crate::decision::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
 use crate::decision::{Decision, Note, StartedStep, Step, StepId, StepText};
-use crate::procedure::{OperationSummary, Procedure};
+use crate::procedure::{
+    GivenUp, Leftovers, OperationSummary, Outlook, Procedure, RestoreTraits, Traits, Wording,
+    plugin_command,
+};
 use crate::restore::logical::job::{RestoreInputs, RestoreJob};
 use crate::restore::logical::swap_script::hiding::HIDING_NOTE;
+use crate::restore::logical::swap_script::hiding::manual_reveal_sql;
+use crate::restore::logical_restore_wording;
 
 use super::{RestoreRequest, describe_backup, server_to_load_into};
 
@@ -285,6 +290,47 @@ impl Procedure for StagedRestore {
         })
     }
 
+    fn traits(&self) -> Traits<'_> {
+        Traits {
+            // A network partition cannot make a staged restore unsafe, because no step
+            // depends on which members can reach each other.
+            tolerates_network_partition: true,
+            restore: Some(RestoreTraits {
+                source: &self.job.dump_path,
+                saved_data: &self.pre_restore_dump_path,
+                is_galera: self.is_galera,
+                is_swapping: self.is_swapping,
+            }),
+            ..Traits::default()
+        }
+    }
+
+    fn wording(&self, outlook: &Outlook<'_>) -> Wording {
+        let saves_tables = outlook.has_step(&StepId::SaveReplacedTables);
+        let mut wording =
+            logical_restore_wording(outlook, saves_tables.then_some(&self.pre_restore_dump_path));
+        if !saves_tables && outlook.has_step(&StepId::StageBackup) {
+            wording.way_back = Some("Nothing is replaced: drop what was created.".to_owned());
+        }
+        wording
+    }
+
+    fn leftovers(&self, given_up: &GivenUp<'_>) -> Leftovers {
+        let (name, scope) = (&given_up.snapshot.target.name, &self.job.scope);
+        let mut commands = Vec::new();
+        if self.is_swapping && self.is_galera {
+            let reveal = manual_reveal_sql(scope);
+            commands.push(plugin_command(&["sql", name, "--write", "-e", &reveal]));
+        }
+        let query = format!("SHOW DATABASES LIKE '{}%'", scope.control_database);
+        commands.push(plugin_command(&["sql", name, "-e", &query]));
+        Leftovers {
+            state_lines: Vec::from_iter(self.describe_leftovers()),
+            commands,
+            ..Leftovers::default()
+        }
+    }
+
     fn plan_abort(
         &self,
         snapshot: &Snapshot,
@@ -324,12 +370,6 @@ impl Procedure for StagedRestore {
         Some(format!(
             "the server rejects the backup: {rejection}; {state}{remarks}"
         ))
-    }
-
-    /// Returns `true`: a network partition cannot make a staged restore unsafe, because no step
-    /// depends on which members can reach each other.
-    fn tolerates_network_partition(&self) -> bool {
-        true
     }
 
     fn abort_summary(

@@ -40,8 +40,42 @@ use crate::decision::memo::Memo;
 use crate::decision::waiting::wait_decision;
 use crate::decision::{Decision, Note, Plan, StartedStep, Step, StepId};
 use crate::operator_settings::wait_for_operator_object;
-use crate::procedure::{OperationSummary, PreflightQuery, Procedure};
+use crate::procedure::{OperationSummary, PreflightQuery, Procedure, Traits};
 use crate::rolling::recreate::{decide_around_recreation, strategy_clause};
+
+/// The pod of a member before its restart. The journal stores the uid, or an empty text.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+pub enum OldPod {
+    Uid(String),
+    /// The member needs no further restart, but perhaps its role.
+    Gone,
+}
+
+impl OldPod {
+    pub(crate) fn is(&self, pod: &Pod) -> bool {
+        matches!(self, Self::Uid(uid) if *uid == pod.uid)
+    }
+}
+
+impl From<String> for OldPod {
+    fn from(uid: String) -> Self {
+        if uid.is_empty() {
+            Self::Gone
+        } else {
+            Self::Uid(uid)
+        }
+    }
+}
+
+impl From<OldPod> for String {
+    fn from(pod: OldPod) -> Self {
+        match pod {
+            OldPod::Uid(uid) => uid,
+            OldPod::Gone => Self::new(),
+        }
+    }
+}
 
 /// The state of a rolling restart, as the journal stores it. Holds only what cannot be read from
 /// the cluster later.
@@ -50,7 +84,7 @@ use crate::rolling::recreate::{decide_around_recreation, strategy_clause};
 pub struct RestartProcedure {
     /// The uid of each pod that is to be replaced.
     #[serde(rename = "pods")]
-    pub old_pod_uids: BTreeMap<Ordinal, String>,
+    pub old_pod_uids: BTreeMap<Ordinal, OldPod>,
     /// The single pod that the user asked to restart, or `None` to restart all pods.
     #[serde(rename = "only")]
     pub requested_pod: Option<Ordinal>,
@@ -82,10 +116,10 @@ impl RestartProcedure {
     /// did that, perhaps for a switchover.
     fn primary_to_make_writable(&self, snapshot: &Snapshot) -> Option<RestartedPrimary> {
         let primary = self.originally_writable_primary(snapshot)?;
-        let old_uid = self.old_pod_uids.get(&primary.0)?;
+        let old_pod = self.old_pod_uids.get(&primary.0)?;
         let pod = member_pod(snapshot, primary.0);
 
-        pod.is_none_or(|pod| pod.uid != *old_uid || pod.deletion_timestamp.is_some())
+        pod.is_none_or(|pod| !old_pod.is(pod) || pod.deletion_timestamp.is_some())
             .then_some(primary)
     }
 
@@ -119,10 +153,12 @@ pub(crate) fn begin_restart(
 
     let is_requested =
         |ordinal: &Ordinal| requested_pod.is_none_or(|named_pod| named_pod == *ordinal);
-    let old_pod_uids: BTreeMap<Ordinal, String> = snapshot
+    let old_pod_uids: BTreeMap<Ordinal, OldPod> = snapshot
         .expected_members()
         .filter(|(ordinal, _)| is_requested(ordinal))
-        .filter_map(|(ordinal, member)| Some((ordinal, member.pod.as_ref()?.uid.clone())))
+        .filter_map(|(ordinal, member)| {
+            Some((ordinal, OldPod::Uid(member.pod.as_ref()?.uid.clone())))
+        })
         .collect();
     if old_pod_uids.is_empty() {
         let subject =
@@ -132,7 +168,7 @@ pub(crate) fn begin_restart(
         )));
     }
 
-    let broken_pods = requested_pod_if_broken(snapshot, &old_pod_uids, requested_pod);
+    let broken_pods = requested_pod_if_broken(snapshot, old_pod_uids.keys(), requested_pod);
     let topology = match topology_with_primary_down(snapshot, &broken_pods) {
         Some(topology) => topology,
         None => match ExpectedTopology::from_snapshot(snapshot, "restart", &broken_pods) {
@@ -195,9 +231,9 @@ pub fn refuse_overlapping_budgets(
 
 /// Returns the pod that the user asked to restart if it is broken, and otherwise an empty set. A
 /// pod is broken if its server does not respond or cannot start.
-fn requested_pod_if_broken(
+fn requested_pod_if_broken<'a>(
     snapshot: &Snapshot,
-    old_pod_uids: &BTreeMap<Ordinal, String>,
+    members: impl Iterator<Item = &'a Ordinal>,
     named_pod: Option<Ordinal>,
 ) -> BTreeSet<Ordinal> {
     let is_broken = |ordinal: &Ordinal| {
@@ -205,8 +241,7 @@ fn requested_pod_if_broken(
         member.server.as_result().is_err() || permanent_start_failure(snapshot, *ordinal).is_some()
     };
 
-    old_pod_uids
-        .keys()
+    members
         .copied()
         .filter(|ordinal| named_pod == Some(*ordinal) && is_broken(ordinal))
         .collect()
@@ -276,6 +311,18 @@ impl Procedure for RestartProcedure {
         ))
     }
 
+    fn traits(&self) -> Traits<'_> {
+        Traits {
+            interrupts_writes: self.topology.primary().is_some()
+                || self.writable_standalone_server.is_some()
+                || !self.pod_labels_to_restore.is_empty(),
+            measures_pod_termination: true,
+            target_ordinal: self.requested_pod,
+            yields_to_repair: true,
+            ..Traits::default()
+        }
+    }
+
     fn completion_summary(
         &self,
         snapshot: &Snapshot,
@@ -343,12 +390,6 @@ impl Procedure for RestartProcedure {
             .or_else(|| self.pod_labels_to_restore.missing_labels_warning(snapshot))
     }
 
-    fn interrupts_writes(&self) -> bool {
-        self.topology.primary().is_some()
-            || self.writable_standalone_server.is_some()
-            || !self.pod_labels_to_restore.is_empty()
-    }
-
     fn record_observations(&mut self, snapshot: &Snapshot) {
         self.pod_labels_to_restore
             .refresh_from_current_pods(snapshot);
@@ -377,14 +418,6 @@ impl Procedure for RestartProcedure {
         } else {
             self.topology.verify_stable_between(first, second)
         }
-    }
-
-    fn measures_pod_termination(&self) -> bool {
-        true
-    }
-
-    fn target_ordinal(&self) -> Option<Ordinal> {
-        self.requested_pod
     }
 
     fn preflight_queries(&self, _snapshot: &Snapshot) -> Vec<PreflightQuery> {
@@ -429,14 +462,7 @@ fn decide_restart(
     }
 
     let pending_pods = pods_to_restart(snapshot, restart);
-    let broken_pods = requested_pod_if_broken(
-        snapshot,
-        &pending_pods
-            .iter()
-            .map(|ordinal| (*ordinal, String::new()))
-            .collect(),
-        restart.requested_pod,
-    );
+    let broken_pods = requested_pod_if_broken(snapshot, pending_pods.iter(), restart.requested_pod);
     let is_restarted = |ordinal: &Ordinal| {
         restart.old_pod_uids.contains_key(ordinal) && !pending_pods.contains(ordinal)
     };
@@ -540,9 +566,8 @@ fn decide_restart(
 
 /// The pods that were not replaced yet: the highest ordinal first, and the primary last.
 fn pods_to_restart(snapshot: &Snapshot, restart: &RestartProcedure) -> Vec<Ordinal> {
-    let is_old_pod = |(ordinal, uid): &(&Ordinal, &String)| {
-        let pod: Option<&Pod> = member_pod(snapshot, **ordinal);
-        pod.is_some_and(|pod| pod.uid == **uid)
+    let is_old_pod = |(ordinal, old_pod): &(&Ordinal, &OldPod)| {
+        member_pod(snapshot, **ordinal).is_some_and(|pod| old_pod.is(pod))
     };
 
     let mut pending_pods: Vec<Ordinal> = restart

@@ -52,7 +52,7 @@ use crate::decision::{Decision, StartedStep, Step};
 use crate::galera::bootstrap_sequence::second_cluster_refusal;
 use crate::galera::stop::retention_policy_changed_refusal;
 use crate::procedure::undo::scale_to_existing_pods_step;
-use crate::procedure::{OperationSummary, Procedure};
+use crate::procedure::{GivenUp, Leftovers, OperationSummary, Procedure, Traits, plugin_command};
 
 use health::{ensure_members_healthy, members_with_range};
 use steps::{format_member_count, unhealthy_cluster_refusal, with_pvc_retention_steps};
@@ -223,6 +223,21 @@ impl Procedure for ScaleProcedure {
         decide_scale(snapshot, memo, self)
     }
 
+    fn traits(&self) -> Traits<'_> {
+        Traits {
+            desired_member_count: Some(self.desired_replicas),
+            ..Traits::default()
+        }
+    }
+
+    fn leftovers(&self, given_up: &GivenUp<'_>) -> Leftovers {
+        let (name, count) = (
+            &given_up.snapshot.target.name,
+            self.desired_replicas.to_string(),
+        );
+        Leftovers::with_commands(vec![plugin_command(&["scale", name, "--replicas", &count])])
+    }
+
     fn completion_summary(
         &self,
         snapshot: &Snapshot,
@@ -262,10 +277,6 @@ impl Procedure for ScaleProcedure {
             abort::range_without_unscheduled_pod(snapshot, memo),
         )
         .filter(|_| !is_operator_active(snapshot))
-    }
-
-    fn desired_member_count(&self) -> Option<u32> {
-        Some(self.desired_replicas)
     }
 
     fn record_step_start(&mut self, step: &Step, _at: Timestamp) {

@@ -8,3 +8,22 @@ mod steps;
 pub mod stop;
 #[cfg(test)]
 mod tests;
+
+use model::cluster::snapshot::Snapshot;
+
+use crate::procedure::{Leftovers, plugin_command};
+
+/// After `--give-up`, `start` does the rest. If all workloads are stopped, one command starts them all.
+fn leftovers(snapshot: &Snapshot) -> Leftovers {
+    let is_down = snapshot.desired_member_count() == 0;
+    let stopped = snapshot.workloads().filter(|set| set.replicas == 0);
+    let stopped = stopped.take(if is_down { 1 } else { usize::MAX });
+    Leftovers {
+        start_commands: Some(
+            stopped
+                .map(|set| plugin_command(&["start", &set.name]))
+                .collect(),
+        ),
+        ..Leftovers::default()
+    }
+}

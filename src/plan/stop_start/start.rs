@@ -35,7 +35,7 @@ use crate::decision::{Decision, Note, StartedStep, Step, StepId};
 use crate::galera::start::{changed_image_refusal, missing_stop_record_refusal};
 use crate::operator_settings::revert_operator_settings_steps;
 use crate::procedure::stop_all::wait_until_stopped;
-use crate::procedure::{OperationSummary, Procedure};
+use crate::procedure::{GivenUp, Leftovers, OperationSummary, Procedure, Traits};
 
 /// The state of the operation, as the journal stores it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -372,6 +372,20 @@ impl Procedure for StartServers {
         Ok(decision)
     }
 
+    fn traits(&self) -> Traits<'_> {
+        Traits {
+            tolerates_network_partition: true,
+            // The stop record stays, so that another `start` does the rest.
+            yields_to_repair: true,
+            only_starts_servers: true,
+            ..Traits::default()
+        }
+    }
+
+    fn leftovers(&self, given_up: &GivenUp<'_>) -> Leftovers {
+        super::leftovers(given_up.snapshot)
+    }
+
     fn completion_summary(
         &self,
         snapshot: &Snapshot,
@@ -441,10 +455,6 @@ impl Procedure for StartServers {
 
     fn tolerates_failed_start(&self, member: Ordinal) -> bool {
         self.servers.roles.faulty_servers.contains(&member)
-    }
-
-    fn tolerates_network_partition(&self) -> bool {
-        true
     }
 
     /// Servers that start late do no harm, and the primary may be one of them.

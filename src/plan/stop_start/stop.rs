@@ -27,7 +27,7 @@ use crate::decision::memo::Memo;
 use crate::decision::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
 use crate::decision::{Decision, Note, StartedStep, Step, StepId};
 use crate::operator_settings::{revert_operator_settings_steps, wait_for_operator_object};
-use crate::procedure::{OperationSummary, PreflightQuery, Procedure};
+use crate::procedure::{GivenUp, Leftovers, OperationSummary, PreflightQuery, Procedure, Traits};
 use crate::replication::primary_move::broken_replica::start_hook_warning;
 use crate::rolling::pod_labels::PodLabelsToRestore;
 
@@ -239,6 +239,18 @@ impl Procedure for StopServers {
         Ok(decision)
     }
 
+    fn traits(&self) -> Traits<'_> {
+        Traits {
+            tolerates_network_partition: true,
+            interrupts_writes: self.writes_blocked_at.is_some() && !self.has_begun_scaling,
+            ..Traits::default()
+        }
+    }
+
+    fn leftovers(&self, given_up: &GivenUp<'_>) -> Leftovers {
+        super::leftovers(given_up.snapshot)
+    }
+
     fn completion_summary(
         &self,
         snapshot: &Snapshot,
@@ -274,17 +286,9 @@ impl Procedure for StopServers {
         self.servers.roles.faulty_servers.contains(&member)
     }
 
-    fn tolerates_network_partition(&self) -> bool {
-        true
-    }
-
     /// A part of the servers would be of no use, and might lack the primary.
     fn revert_after_timeout(&self, _: &Snapshot, _: &Memo, _: &[StartedStep]) -> Option<Step> {
         None
-    }
-
-    fn interrupts_writes(&self) -> bool {
-        self.writes_blocked_at.is_some() && !self.has_begun_scaling
     }
 
     fn steps_to_restore_writes(&self, snapshot: &Snapshot, _: &[StartedStep]) -> Vec<Step> {

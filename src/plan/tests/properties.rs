@@ -11,12 +11,12 @@ use model::names::Ordinal;
 use model::testing::NO_OTHER_CONTROLLERS;
 use model::testing::noon;
 
-use crate::decide_operation;
 use crate::decision::Decision;
 use crate::decision::action::Action;
 use crate::decision::action_results::ActionResults;
 use crate::decision::begin_decision::BeginDecision;
 use crate::lifecycle::abort::plan_operation_abort;
+use crate::lifecycle::decide::decide_operation;
 use crate::lifecycle::journal::Operation;
 use crate::testing::{NewOperation, default_intent};
 

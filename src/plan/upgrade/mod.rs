@@ -8,6 +8,7 @@
 mod abort;
 mod canary_settings;
 mod external_changes;
+pub mod history;
 pub(crate) mod planner;
 mod pods;
 mod request;
@@ -41,7 +42,10 @@ use crate::decision::begin_decision::BeginDecision;
 use crate::decision::memo::Memo;
 use crate::decision::{Decision, StartedStep, Step, StepId};
 use crate::operator_settings::wait_for_operator_object;
-use crate::procedure::{OperationSummary, PreflightQuery, Procedure};
+use crate::procedure::{
+    GivenUp, Leftovers, OperationSummary, Outlook, PreflightQuery, Procedure, Traits, Wording,
+    describe_field, plugin_command,
+};
 use crate::rolling::pod_labels::PodLabelsToRestore;
 use crate::rolling::recreate::decide_around_recreation;
 use crate::rolling::restarted_primary::{
@@ -128,7 +132,7 @@ pub struct Upgrade {
 
 impl Upgrade {
     /// Which pods get which image, and how many keep theirs.
-    pub(crate) fn title(&self, snapshot: &Snapshot) -> String {
+    fn title(&self, snapshot: &Snapshot) -> String {
         let (name, image) = (&snapshot.target.name, &self.to.image);
         let from = (self.oldest_version()).map_or_else(String::new, |it| format!(" from {it}"));
         let range = snapshot.target_workload().ordinal_range();
@@ -434,6 +438,46 @@ impl Procedure for Upgrade {
         ))
     }
 
+    fn traits(&self) -> Traits<'_> {
+        Traits {
+            interrupts_writes: self.topology.primary().is_some()
+                || self.writable_standalone_server.is_some()
+                || !self.pod_labels_to_restore.is_empty(),
+            measures_pod_termination: true,
+            has_undo: true,
+            ..Traits::default()
+        }
+    }
+
+    fn wording(&self, outlook: &Outlook<'_>) -> Wording {
+        Wording {
+            title: Some(self.title(outlook.snapshot)),
+            ..Wording::default()
+        }
+    }
+
+    fn leftovers(&self, given_up: &GivenUp<'_>) -> Leftovers {
+        let snapshot = given_up.snapshot;
+        let steps = given_up.started_steps.iter();
+        let mut changes = steps.filter(|step| step.id != StepId::PauseRollout);
+        let Some((from, to)) = changes.find_map(|step| step.action.old_and_new_rollout()) else {
+            return Leftovers::default();
+        };
+        let image = &snapshot.target_workload().pod_layout.image;
+        let partition = RolloutSettings::from_snapshot(snapshot)
+            .map_or_else(|| "none".to_owned(), |now| now.partition.to_string());
+        let again = ["upgrade", &snapshot.target.name, "--image", &self.to.image];
+        Leftovers {
+            state_lines: vec![
+                describe_field("image", image, &from.image),
+                describe_field("partition", &partition, &from.partition.to_string()),
+                format!("image that was to be rolled out: {}", to.image),
+            ],
+            commands: vec![plugin_command(&again)],
+            ..Leftovers::default()
+        }
+    }
+
     fn completion_summary(
         &self,
         snapshot: &Snapshot,
@@ -517,12 +561,6 @@ impl Procedure for Upgrade {
             .or_else(|| self.pod_labels_to_restore.missing_labels_warning(snapshot))
     }
 
-    fn interrupts_writes(&self) -> bool {
-        self.topology.primary().is_some()
-            || self.writable_standalone_server.is_some()
-            || !self.pod_labels_to_restore.is_empty()
-    }
-
     fn record_observations(&mut self, snapshot: &Snapshot) {
         self.pod_labels_to_restore
             .refresh_from_current_pods(snapshot);
@@ -601,10 +639,6 @@ impl Procedure for Upgrade {
 
     fn primary_move(&self) -> Option<&PrimaryMove> {
         self.primary_move.as_ref()
-    }
-
-    fn measures_pod_termination(&self) -> bool {
-        true
     }
 
     fn preflight_queries(&self, _snapshot: &Snapshot) -> Vec<PreflightQuery> {

@@ -97,15 +97,15 @@ fn would_resume_wait_forever(context: &VerdictContext, findings: &[Finding]) -> 
     {
         return true;
     }
-    let replaces_pods = goal == Goal::Stop || goal.replaces_pods_in_turn();
+    let replaces_pods = goal.stops_cluster() || goal.kind().replaces_pods_in_turn;
 
     findings.iter().any(|finding| match *finding.rule {
         galera::NO_PRIMARY | galera::ALL_DOWN => {
-            goal.requires_running_cluster() || goal == Goal::Stop
+            goal.kind().needs_running_cluster || goal.stops_cluster()
         }
-        kubernetes::SCALED_TO_ZERO => goal.requires_running_cluster(),
+        kubernetes::SCALED_TO_ZERO => goal.kind().needs_running_cluster,
         kubernetes::CRASH_LOOP => {
-            goal == Goal::Stop && context.responding_servers().next().is_none()
+            goal.stops_cluster() && context.responding_servers().next().is_none()
         }
         kubernetes::UNSCHEDULABLE => replaces_pods && super::has_plugin_command(finding),
         kubernetes::SERVER_HANGS

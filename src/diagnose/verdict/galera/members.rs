@@ -83,68 +83,12 @@ fn responding_member_findings(context: &VerdictContext) -> Vec<Finding> {
     let mut report = |rule: &'static Rule,
                       phrases: [&'static str; 2],
                       is_affected: &dyn Fn(&GaleraState) -> bool| {
-        let names = context.pod_names(
-            responding_members(context)
-                .filter(|(_, galera)| is_affected(galera))
-                .map(|(ordinal, _)| ordinal),
-        );
-        if let Some(first) = names.first() {
-            let finding = Finding::new(
-                rule,
-                format!(
-                    "{} {}",
-                    join_with_and(&names),
-                    singular_or_plural(&names, phrases[0], phrases[1])
-                ),
-            );
-            let finding = with_member_evidence(
-                context,
-                finding,
-                "wsrep_cluster_status, wsrep_local_state_comment",
-                |_, galera| {
-                    Some(format!(
-                        "{}, {}",
-                        cluster_status_name(&galera.status),
-                        galera.status.state_comment
-                    ))
-                },
-            );
-            let finding = match rule.code {
-                code if code == rule::STATE_DIFFERS.code => with_member_evidence(
-                    context,
-                    finding,
-                    "local and cluster state UUID",
-                    |_, galera| {
-                        is_affected(galera).then(|| {
-                            format!(
-                                "{}, {}",
-                                galera.status.local_state_uuid, galera.status.cluster_state_uuid
-                            )
-                        })
-                    },
-                ),
-                code if code == rule::NOT_ACCEPTING.code => with_member_evidence(
-                    context,
-                    finding,
-                    "wsrep_ready, wsrep_connected",
-                    |_, galera| {
-                        is_affected(galera).then(|| {
-                            format!(
-                                "{}, {}",
-                                on_off(galera.status.is_ready),
-                                on_off(galera.status.is_connected)
-                            )
-                        })
-                    },
-                ),
-                _ => finding,
-            };
-            findings.push(
-                finding
-                    .suggest_kubectl(&format!("logs {first} --tail=50"))
-                    .with_pods(names),
-            );
-        }
+        findings.extend(affected_members_finding(
+            context,
+            rule,
+            phrases,
+            is_affected,
+        ));
     };
 
     let has_joined = |galera: &GaleraState| {
@@ -225,30 +169,102 @@ fn responding_member_findings(context: &VerdictContext) -> Vec<Finding> {
         },
     );
 
+    findings.extend(without_galera_finding(context));
+    findings
+}
+
+/// `phrases` say what is wrong with one member, and with several.
+fn affected_members_finding(
+    context: &VerdictContext,
+    rule: &'static Rule,
+    phrases: [&'static str; 2],
+    is_affected: &dyn Fn(&GaleraState) -> bool,
+) -> Option<Finding> {
+    let names = context.pod_names(
+        responding_members(context)
+            .filter(|(_, galera)| is_affected(galera))
+            .map(|(ordinal, _)| ordinal),
+    );
+    let first = names.first()?;
+    let finding = Finding::new(
+        rule,
+        format!(
+            "{} {}",
+            join_with_and(&names),
+            singular_or_plural(&names, phrases[0], phrases[1])
+        ),
+    );
+    let finding = with_member_evidence(
+        context,
+        finding,
+        "wsrep_cluster_status, wsrep_local_state_comment",
+        |_, galera| {
+            Some(format!(
+                "{}, {}",
+                cluster_status_name(&galera.status),
+                galera.status.state_comment
+            ))
+        },
+    );
+    let finding = match rule.code {
+        code if code == rule::STATE_DIFFERS.code => with_member_evidence(
+            context,
+            finding,
+            "local and cluster state UUID",
+            |_, galera| {
+                is_affected(galera).then(|| {
+                    format!(
+                        "{}, {}",
+                        galera.status.local_state_uuid, galera.status.cluster_state_uuid
+                    )
+                })
+            },
+        ),
+        code if code == rule::NOT_ACCEPTING.code => with_member_evidence(
+            context,
+            finding,
+            "wsrep_ready, wsrep_connected",
+            |_, galera| {
+                is_affected(galera).then(|| {
+                    format!(
+                        "{}, {}",
+                        on_off(galera.status.is_ready),
+                        on_off(galera.status.is_connected)
+                    )
+                })
+            },
+        ),
+        _ => finding,
+    };
+    Some(
+        finding
+            .suggest_kubectl(&format!("logs {first} --tail=50"))
+            .with_pods(names),
+    )
+}
+
+fn without_galera_finding(context: &VerdictContext) -> Option<Finding> {
     let without_galera = context.pod_names(
         context
             .responding_servers()
             .filter(|(_, server)| server.galera.is_none())
             .map(|(ordinal, _)| ordinal),
     );
-    if let Some(first) = without_galera.first() {
-        let summary = format!(
-            "{} {} without Galera, although other servers are a Galera cluster",
-            join_with_and(&without_galera),
-            singular_or_plural(&without_galera, "runs", "run")
-        );
-        let finding = Finding::new(&rule::WITHOUT_GALERA, summary).with_evidence(
-            format!("wsrep_on, wsrep_provider on {first}"),
-            "off or none",
-        );
-        findings.push(
-            finding
-                .suggest_kubectl(&format!("logs {first} --tail=50"))
-                .with_pods(without_galera),
-        );
-    }
-
-    findings
+    let first = without_galera.first()?;
+    let summary = format!(
+        "{} {} without Galera, although other servers are a Galera cluster",
+        join_with_and(&without_galera),
+        singular_or_plural(&without_galera, "runs", "run")
+    );
+    let finding = Finding::new(&rule::WITHOUT_GALERA, summary).with_evidence(
+        format!("wsrep_on, wsrep_provider on {first}"),
+        "off or none",
+    );
+    Some(
+        finding
+            .suggest_kubectl(&format!("logs {first} --tail=50"))
+            .with_pods(without_galera),
+    )
 }
 
 const fn on_off(is_on: bool) -> &'static str {

@@ -22,6 +22,7 @@ use diagnose::galera::bootstrap_election::outside::{BootstrapNodeState, LastPrim
 use diagnose::galera::bootstrap_election::{Election, elect_from_files};
 use diagnose::helper::GrastateChange;
 use diagnose::manager::declared_member_count;
+use diagnose::operation::goal::Goal;
 use diagnose::recover::{
     RecoveryStrategy, are_all_members_synced, are_probes_denied, choose_recovery_strategy,
     choose_strategy_with, is_about_diverged_members, plan_grastate_changes,
@@ -57,7 +58,7 @@ use crate::decision::{Decision, StartedStep, Step, StepId};
 use crate::galera::init_containers;
 use crate::galera::scaled_to_zero::pvcs_outside_range;
 use crate::operator_settings;
-use crate::procedure::{OperationSummary, Procedure};
+use crate::procedure::{OperationSummary, Outlook, Procedure, Traits, Wording};
 
 pub(crate) fn begin_recovery(
     request: &RecoveryRequest,
@@ -202,6 +203,39 @@ impl Procedure for RecoverProcedure {
         Ok(super::arbitrator::hold_bootstrap(snapshot, decision))
     }
 
+    fn traits(&self) -> Traits<'_> {
+        Traits {
+            target_ordinal: self
+                .progress
+                .recovery
+                .bootstrap_choice
+                .as_ref()
+                .map(|choice| choice.ordinal),
+            ..Traits::default()
+        }
+    }
+
+    fn wording(&self, outlook: &Outlook<'_>) -> Wording {
+        let name = &outlook.snapshot.target.name;
+        let is_chosen = outlook.goal == Goal::Bootstrap;
+        let title = match outlook.bootstrap_node.map(Ordinal::name) {
+            None => {
+                format!("Recover {name}: read the members first, and ask again before a bootstrap")
+            }
+            Some(node) if is_chosen => format!("Bootstrap {name} from {node}, as you chose"),
+            Some(node) => format!("Bootstrap {name} from {node}, which has the newest data"),
+        };
+        let is_loss_unknown = is_chosen && outlook.bootstrap_node.is_none() && !outlook.is_aborting;
+        Wording {
+            title: Some(title),
+            data: is_loss_unknown
+                .then(|| "Not known yet: the next plan names what is lost.".to_owned()),
+            way_back: outlook
+                .is_irreversible()
+                .then(|| "None after the bootstrap.".to_owned()),
+        }
+    }
+
     fn final_remarks(&self, snapshot: &Snapshot) -> Vec<String> {
         let record = &self.progress.recovery.members_outside_stateful_set;
         Vec::from_iter(super::arbitrator::missing_vote_remark(snapshot, record))
@@ -222,14 +256,6 @@ impl Procedure for RecoverProcedure {
         started_steps: &[StartedStep],
     ) -> Decision {
         plan_bootstrap_abort(snapshot, memo, &self.progress, started_steps)
-    }
-
-    fn target_ordinal(&self) -> Option<Ordinal> {
-        self.progress
-            .recovery
-            .bootstrap_choice
-            .as_ref()
-            .map(|choice| choice.ordinal)
     }
 
     fn record_step_start(&mut self, step: &Step, _at: Timestamp) {

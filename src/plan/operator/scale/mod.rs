@@ -35,7 +35,7 @@ use crate::decision::waiting::{
 };
 use crate::decision::{Decision, Plan, StartedStep, Step, StepId};
 use crate::operator_settings;
-use crate::procedure::{OperationSummary, Procedure};
+use crate::procedure::{OperationSummary, Procedure, Traits};
 use crate::scale::steps::format_member_count;
 use crate::scale::{ScaleRequest, completion};
 use diagnose::advice::SpecChange;
@@ -80,6 +80,13 @@ pub struct OperatorScale {
 impl Procedure for OperatorScale {
     fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
         decide_operator_scale(snapshot, memo, self)
+    }
+
+    fn traits(&self) -> Traits<'_> {
+        Traits {
+            desired_member_count: Some(self.desired_replicas),
+            ..Traits::default()
+        }
     }
 
     fn completion_summary(
@@ -139,10 +146,6 @@ impl Procedure for OperatorScale {
     ) -> Option<Step> {
         abort::cancel_unapplied_scale_step(snapshot, memo, self)
             .filter(|_| !started_steps.is_empty())
-    }
-
-    fn desired_member_count(&self) -> Option<u32> {
-        Some(self.desired_replicas)
     }
 
     fn record_step_start(&mut self, step: &Step, _at: Timestamp) {

@@ -1,6 +1,6 @@
 use super::*;
-use crate::decide_operation;
 use crate::lifecycle::abort::plan_operation_abort;
+use crate::lifecycle::decide::decide_operation;
 use crate::lifecycle::intent::Intent;
 use crate::lifecycle::journal::Operation;
 use crate::lifecycle::task::Task;

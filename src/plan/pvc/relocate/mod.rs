@@ -35,7 +35,7 @@ use crate::decision::waiting::MEMBER_JOIN_TIMEOUT;
 use crate::decision::waiting::wait_decision;
 use crate::decision::{Decision, Note, StartedStep, Step, StepId};
 use crate::procedure::stop_all::wait_until_stopped;
-use crate::procedure::{OperationSummary, Procedure};
+use crate::procedure::{GivenUp, Leftovers, OperationSummary, Procedure, Traits};
 use crate::repair::is_login_denied;
 
 /// The name of the `GET_LOCK` by which the session with the global read lock is found.
@@ -474,6 +474,22 @@ impl Procedure for MoveProcedure {
         })
     }
 
+    fn traits(&self) -> Traits<'_> {
+        Traits {
+            tolerates_network_partition: true,
+            interrupts_writes: true,
+            ..Traits::default()
+        }
+    }
+
+    fn leftovers(&self, given_up: &GivenUp<'_>) -> Leftovers {
+        Leftovers {
+            state_lines: vec![self.describe_leftovers()],
+            commands: Vec::from_iter(self.manual_release(given_up.snapshot)),
+            ..Leftovers::default()
+        }
+    }
+
     fn plan_abort(&self, snapshot: &Snapshot, memo: &Memo, _: &[StartedStep]) -> Decision {
         match self.stage {
             Stage::Switching(_) if self.failure.is_none() => self.decide_move(snapshot),
@@ -604,20 +620,12 @@ let also = if old.spec[ATTRIBUTES] == new.spec[ATTRIBUTES] { String::new() } els
         remarks
     }
 
-    fn tolerates_network_partition(&self) -> bool {
-        true
-    }
-
     fn tolerates_failed_start(&self, _: Ordinal) -> bool {
         true
     }
 
     fn revert_after_timeout(&self, _: &Snapshot, _: &Memo, _: &[StartedStep]) -> Option<Step> {
         None
-    }
-
-    fn interrupts_writes(&self) -> bool {
-        true
     }
 
     fn steps_to_restore_writes(

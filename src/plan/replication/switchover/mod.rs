@@ -52,7 +52,7 @@ use crate::decision::action_results::ActionResults;
 use crate::decision::memo::Memo;
 use crate::decision::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
 use crate::decision::{Decision, Note, StartedStep, Step};
-use crate::procedure::{OperationSummary, PreflightQuery, Procedure};
+use crate::procedure::{OperationSummary, Outlook, PreflightQuery, Procedure, Wording};
 pub(crate) use begin::begin_switchover;
 use begin::resolve_requested_pod;
 use refusals::{no_primary_refusal, promotion_refusal};
@@ -344,6 +344,25 @@ impl Procedure for Switchover {
             Some(failed) => failover::decide_failover(snapshot, self, failed),
             None => decide_switchover(snapshot, self)
                 .map(|decision| galera::with_drain_step(snapshot, self, decision)),
+        }
+    }
+
+    fn wording(&self, outlook: &Outlook<'_>) -> Wording {
+        let name = &outlook.snapshot.target.name;
+        let [from, to] = [self.from, self.to].map(Ordinal::name);
+        let mut way_back = None;
+        let title = if outlook.goal == Goal::Failover {
+            format!("Promote {to}, because the primary {from} has failed")
+        } else if from == to {
+            format!("Make {to} the only primary of {name}")
+        } else {
+            way_back = Some(format!("`kubectl mariadb switchover {name} --to {from}`"));
+            format!("Move the writes of {name} from {from} to {to}")
+        };
+        Wording {
+            title: Some(title),
+            data: None,
+            way_back,
         }
     }
 

@@ -2,10 +2,12 @@
 
 use jiff::Timestamp;
 
+use diagnose::finding::NextCommand;
 use diagnose::galera::stop_record::ClusterStopRecord;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 use model::names::Ordinal;
+use sql::statement::session::end_sessions_sql;
 
 use crate::decision::action::Action;
 use crate::decision::action_results::ActionResults;
@@ -13,9 +15,13 @@ use crate::decision::memo::Memo;
 use crate::decision::staged_restore::RestoreStepResult;
 use crate::decision::{Decision, StartedStep, Step};
 use crate::procedure::undo::plan_revert;
-use crate::procedure::{OperationSummary, PreflightQuery, Procedure};
+use crate::procedure::{
+    GivenUp, Leftovers, OperationSummary, Outlook, PreflightQuery, Procedure, RestoreTraits,
+    Traits, Wording, plugin_command,
+};
 use crate::restore::logical::job::RestoreJob;
 use crate::restore::logical::write_counts::OTHER_WRITER_ERROR;
+use crate::restore::logical_restore_wording;
 
 use crate::restore::describe_backup;
 
@@ -38,6 +44,60 @@ impl Procedure for InPlaceRestore {
             }
         }
         Ok(decision)
+    }
+
+    fn traits(&self) -> Traits<'_> {
+        Traits {
+            interrupts_writes: true,
+            restore: Some(RestoreTraits {
+                source: &self.dump_path,
+                saved_data: &self.pre_restore_dump_path,
+                is_galera: self.originally_writable_servers.len() > 1,
+                is_swapping: false,
+            }),
+            ..Traits::default()
+        }
+    }
+
+    fn wording(&self, outlook: &Outlook<'_>) -> Wording {
+        logical_restore_wording(outlook, Some(&self.pre_restore_dump_path))
+    }
+
+    fn leftovers(&self, given_up: &GivenUp<'_>) -> Leftovers {
+        let (snapshot, saved_path) = (given_up.snapshot, &self.pre_restore_dump_path);
+        let name = snapshot.target.name.as_str();
+        let pods = snapshot.pod_names(self.servers_still_read_only(snapshot));
+        let on_each = |sql: &str| {
+            Vec::from_iter(
+                pods.iter()
+                    .map(|pod| NextCommand::sql_write(name, pod, sql)),
+            )
+        };
+
+        let (mut state_lines, mut commands) = (Vec::new(), Vec::new());
+        if self.stops_privileged_writers {
+            commands.extend(on_each("SET GLOBAL tx_read_only=OFF"));
+        }
+        if self.is_partly_loaded() {
+            let databases = self.format_database_names();
+            state_lines.push(format!(
+                "databases {databases}: may be incomplete; before: as in {saved_path}"
+            ));
+            if (self.pre_restore_dump.as_ref()).is_some_and(|saved| saved.file_info.is_some()) {
+                commands.push(plugin_command(&["restore", name, "--from", saved_path]));
+            }
+        }
+        commands.extend(on_each("SET GLOBAL read_only=OFF"));
+        if self.stops_privileged_writers {
+            commands.extend(on_each(&end_sessions_sql("TRUE")));
+        }
+        // The warning names commands that `--give-up` replaces.
+        Leftovers {
+            state_lines,
+            replaces_write_warning: true,
+            start_commands: None,
+            commands,
+        }
     }
 
     fn failure_message(&self) -> Option<String> {
@@ -114,10 +174,6 @@ impl Procedure for InPlaceRestore {
         _started_steps: &[StartedStep],
     ) -> Option<String> {
         read_only_warning(snapshot, self)
-    }
-
-    fn interrupts_writes(&self) -> bool {
-        true
     }
 
     fn preflight_queries(&self, _snapshot: &Snapshot) -> Vec<PreflightQuery> {

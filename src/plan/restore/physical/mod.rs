@@ -41,7 +41,10 @@ use crate::galera::bootstrap_sequence::check_changes_during_bootstrap;
 use crate::galera::progress::BootstrapProgress;
 use crate::galera::trial_start;
 use crate::procedure::stop_all::{stop_servers_steps, wait_for_free_volume, wait_until_stopped};
-use crate::procedure::{OperationSummary, Procedure};
+use crate::procedure::{
+    GivenUp, Leftovers, OperationSummary, Outlook, Procedure, RestoreTraits, Traits, Wording,
+    plugin_command,
+};
 
 use crate::decision::physical_restore::{PhysicalRestoreAction, RestorePoint, RestoreVolumes};
 pub use begin::PhysicalRestoreRequest;
@@ -359,6 +362,55 @@ impl Procedure for PhysicalRestore {
         .concat();
         let notes = self.plan_notes(snapshot).into_iter().map(Note::warning);
         Ok(Decision::take_with_notes(steps, notes.collect()))
+    }
+
+    fn traits(&self) -> Traits<'_> {
+        Traits {
+            restore: Some(RestoreTraits {
+                source: &self.restore_point.backup_location,
+                saved_data: "PVCs of this namespace",
+                is_galera: self.is_galera(),
+                is_swapping: false,
+            }),
+            ..Traits::default()
+        }
+    }
+
+    fn wording(&self, outlook: &Outlook<'_>) -> Wording {
+        let data = "All databases are replaced by those of the backup. Newer rows stay only in the archive.";
+        Wording {
+            data: (!outlook.is_aborting).then(|| data.to_owned()),
+            ..Wording::default()
+        }
+    }
+
+    fn leftovers(&self, given_up: &GivenUp<'_>) -> Leftovers {
+        let snapshot = given_up.snapshot;
+        let mut leftovers = Leftovers::default();
+        let lines = &mut leftovers.state_lines;
+        if self.may_be_partly_replaced() {
+            let partial = "data directories: may be partly replaced, so start no server on them";
+            lines.push(partial.to_owned());
+        }
+        if self.has_disabled_events() {
+            let events = "scheduled events that were enabled in the backup: disabled, with \
+                          originator 0 in SHOW EVENTS; for each, run ALTER DEFINER = ITS_DEFINER \
+                          EVENT NAME ENABLE on one writable server";
+            lines.push(events.to_owned());
+        }
+        lines.extend(self.final_remarks(snapshot));
+        lines.extend(self.describe_staging_pvc());
+
+        if self.may_be_partly_replaced() && given_up.is_same_data {
+            let point = &self.restore_point;
+            let members = given_up.memo.original_ordinal_range.replicas.to_string();
+            let until = (point.replay_binlogs_until).map(|time| format!("--to-time={time}"));
+            let mut words = vec!["restore", &snapshot.target.name, "--method", "physical"];
+            words.extend(["--from", &point.backup_location, "--replicas", &members]);
+            words.extend(until.as_deref());
+            leftovers.start_commands = Some(vec![plugin_command(&words)]);
+        }
+        leftovers
     }
 
     fn completion_summary(

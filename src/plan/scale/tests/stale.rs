@@ -19,10 +19,10 @@ use super::{
     aborting_after, claims_mut, next_plan, scale_to, scale_to_five_with, step_ids, try_begin_scale,
     with_leftover_volumes,
 };
-use crate::decide_operation;
 use crate::decision::action::Action;
 use crate::decision::{Decision, Step, StepId};
 use crate::lifecycle::abort::drop_unavailable_commands;
+use crate::lifecycle::decide::decide_operation;
 use crate::lifecycle::journal::Operation;
 use crate::scale::galera_volumes::{
     RunningGaleraMembers, VolumeComparison, compare_volume, delete_claim_step,

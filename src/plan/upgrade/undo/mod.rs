@@ -31,7 +31,9 @@ use crate::decision::action_results::ActionResults;
 use crate::decision::memo::Memo;
 use crate::decision::{Decision, StartedStep, Step};
 use crate::hold::{is_held, is_hold_requested, release_command};
-use crate::procedure::{OperationSummary, PreflightQuery, Procedure};
+use crate::procedure::{
+    GivenUp, Leftovers, OperationSummary, Outlook, PreflightQuery, Procedure, Traits, Wording,
+};
 use crate::rebuild::replica::ReplicaRebuild;
 use crate::rebuild::replica_checks::replica_loss_token;
 
@@ -224,12 +226,12 @@ impl UndoUpgrade {
     }
 
     /// Whether it has found that it cannot go on, and has released the pods as they were.
-    pub(crate) fn has_withdrawn(&self) -> bool {
+    fn has_withdrawn(&self) -> bool {
         self.obstacle.is_some() && self.rollout.from.image != self.rollout.to.image
     }
 
     /// The commands that finish the work after `--give-up`. No pod is released to the old image.
-    pub(crate) fn manual_commands(&self, snapshot: &Snapshot) -> Vec<NextCommand> {
+    fn manual_commands(&self, snapshot: &Snapshot) -> Vec<NextCommand> {
         let has_new_image = snapshot.target_workload().pod_layout.image != self.rollout.to.image;
         let is_safe = |canary: &&Canary| has_new_image || canary.newer_pod_since.is_none();
         let mut commands: Vec<NextCommand> = (self.canaries.iter().filter(is_safe))
@@ -247,6 +249,33 @@ impl Procedure for UndoUpgrade {
         match self.decide_about_canaries(snapshot, memo) {
             Some(decision) => Ok(decision),
             None => self.rollout.decide(snapshot, memo),
+        }
+    }
+
+    fn traits(&self) -> Traits<'_> {
+        Traits {
+            interrupts_writes: self.rollout.traits().interrupts_writes,
+            measures_pod_termination: self.canaries.is_empty(),
+            expects_further_plan: true,
+            is_undo: true,
+            has_withdrawn: self.has_withdrawn(),
+            ..Traits::default()
+        }
+    }
+
+    fn wording(&self, outlook: &Outlook<'_>) -> Wording {
+        let name = &outlook.snapshot.target.name;
+        Wording {
+            title: Some(format!("Return {name} to {}", self.rollout.to.image)),
+            data: None,
+            way_back: Some("Upgrade again.".to_owned()),
+        }
+    }
+
+    fn leftovers(&self, given_up: &GivenUp<'_>) -> Leftovers {
+        Leftovers {
+            commands: self.manual_commands(given_up.snapshot),
+            ..self.rollout.leftovers(given_up)
         }
     }
 
@@ -385,16 +414,8 @@ impl Procedure for UndoUpgrade {
         self.rollout.blocked_writes_warning(snapshot, started)
     }
 
-    fn interrupts_writes(&self) -> bool {
-        self.rollout.interrupts_writes()
-    }
-
     fn primary_move(&self) -> Option<&PrimaryMove> {
         self.rollout.primary_move()
-    }
-
-    fn measures_pod_termination(&self) -> bool {
-        self.canaries.is_empty()
     }
 
     fn preflight_queries(&self, snapshot: &Snapshot) -> Vec<PreflightQuery> {

@@ -43,9 +43,10 @@ pub fn begin_cluster_operation(
         (args.target.as_ref(), args.write),
         context,
         async |context, api, target| {
-            let target = match intent {
-                Intent::Stop | Intent::Start(_) => observe::find_stop_target(api, target).await,
-                _ => target.clone(),
+            let target = if intent.goal().stops_or_starts_all() {
+                observe::find_stop_target(api, target).await
+            } else {
+                target.clone()
             };
             begin_operation(context, api, &target, intent, args.gitops_paused).await
         },

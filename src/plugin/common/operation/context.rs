@@ -15,16 +15,13 @@ use api::process::deadline::Deadline;
 use api::process::presence::{SessionFile, SleepDetector, outlive_terminal};
 use api::process::{Pace, Process, SignalListener, run_async, run_until_interrupted};
 use api::secret::with_password_from_secret;
-use diagnose::operation::goal::Goal;
 use execute::executor::server::MAX_READ_ONLY_DELAY;
-use execute::lease::end_permanent_pauses;
 use execute::operation::journal::JournalHandle;
 use execute::operation::{OperationRunner, take_cluster_snapshot};
 use model::cluster::snapshot::Snapshot;
 use model::failure::{Exit, Failure, FailureKind};
 use model::kubernetes::target_name::TargetName;
-use model::names::{Ordinal, Target};
-use model::passwords::CredentialRole;
+use model::names::Target;
 use observe::ObserveOptions;
 use plan::decision::Plan;
 use plan::decision::memo::PausedBy;
@@ -34,11 +31,10 @@ use plan::lifecycle::step_numbers::StepCounter;
 use plan::lifecycle::task::Task;
 use plan::replication::switchover::outcome::describe_writable_servers;
 
+use super::aftercare::finish_completed;
 use super::gitops::GitOpsSteps;
-use crate::common::backup::errant::save_errant_to_file;
 use crate::common::cluster::select_target_to_change;
 use crate::common::context::CommandContext;
-use crate::common::stored_logins::StoredLogins;
 use crate::flags::global::OutputFormat;
 use crate::flags::write::ChangeFlags;
 use crate::output::Printer;
@@ -384,44 +380,13 @@ async fn run_steps(
                 let Some(operation) = current.filter(|it| it.expects_further_plan()) else {
                     break OperationEnd::PlanChanged(plan, snapshot);
                 };
-                let messages = &mut messages.with_progress_from(Some(operation));
+                let mut messages = messages.with_progress_from(Some(operation));
                 messages.briefing = operation.briefing(&snapshot, &plan);
-                if operation.memo.gitops.is_some() {
-                    messages.pauses = GitOpsSteps::new(context, api, messages.target)
-                        .plan_midway(&snapshot, &plan, &handle.journal)
-                        .await?;
+                let confirming =
+                    confirm_further_plan(context, api, &mut messages, handle, (&plan, &snapshot));
+                if let Some(output) = Box::pin(confirming).await? {
+                    return Ok(output);
                 }
-                let question = messages.continuation_question(&plan);
-                if let Some(output) = confirm_plan(context, messages, &plan, &question)
-                    .await
-                    .transpose()
-                {
-                    handle.abort_if_preemptible().await;
-                    if output.is_err() || messages.goal.is_preemptible() {
-                        return output;
-                    }
-                    let started_step_ids = handle
-                        .journal
-                        .current_operation
-                        .iter()
-                        .flat_map(|operation| &operation.started_steps)
-                        .map(|step| step.id.to_string());
-                    return Ok(
-                        messages.declined_midway_output(&started_step_ids.collect::<Vec<_>>())
-                    );
-                }
-
-                let holder = context.own_lock_identity.clone();
-                let lock_write = handle.write(|journal| {
-                    if let Some(operation) = &mut journal.current_operation {
-                        operation.lock_holder = Some(holder.clone());
-                        operation.confirmed_plan.clone_from(&plan);
-                    }
-                });
-                if let Err(why) = lock_write.await {
-                    return messages.lock_not_acquired_output(why);
-                }
-                Box::pin(pause_gitops(context, api, messages, handle)).await?;
             }
             end => break end,
         }
@@ -438,53 +403,8 @@ async fn run_steps(
         announce_leftover_file(&operation.task, context.printer);
     }
     if let OperationEnd::Done { snapshot, remarks } = &mut end {
-        if handle.journal.suspended_operation.is_some() {
-            remarks.push(format!(
-                "A restore is unfinished, and tables may be incomplete or reject clients: run \
-                 `operation resume {}` now.",
-                messages.target.name
-            ));
-        }
-        if operation.is_aborting && operation.goal == Goal::Stop {
-            for remark in Box::pin(end_permanent_pauses(api, snapshot)).await {
-                context.printer.print_progress(&remark);
-            }
-        }
-        remarks.extend(
-            Box::pin(super::schedules::refresh(
-                context,
-                api,
-                operation.goal,
-                snapshot,
-            ))
-            .await,
-        );
-        if operation.goal.may_change_accounts() {
-            let mut logins = StoredLogins::check(api, snapshot).await;
-            // `restore` goes on to admit the application of mariadb-operator.
-            if snapshot.operator().is_some() && operation.goal.command_name() == "restore" {
-                let credentials = &mut logins.checked.credentials;
-                credentials
-                    .retain(|checked| checked.credential.role != CredentialRole::Application);
-            }
-            remarks.extend(Box::pin(logins.renew_and_describe(&context.flags)).await);
-        }
-        remarks.extend(Box::pin(super::manifest::manifest_remarks(api, operation, snapshot)).await);
-    }
-    if let (OperationEnd::Done { snapshot, remarks }, Task::Switchover(switchover)) =
-        (&mut end, &operation.task)
-        && switchover.has_old_primary_diverged(snapshot)
-        && !operation.is_aborting
-    {
-        remarks.push(
-            Box::pin(save_errant_transactions(
-                context.observe_options,
-                api,
-                snapshot,
-                (switchover.from, switchover.to),
-            ))
-            .await,
-        );
+        let finishing = finish_completed(context, api, &handle.journal, operation, snapshot);
+        remarks.extend(Box::pin(finishing).await);
     }
 
     if let Some(output) = messages
@@ -547,44 +467,56 @@ async fn describe_writability_after_operation(
     }
 }
 
-/// Saves the transactions that only the old primary has after a failover, and returns a note for
-/// the user. An error is only reported in that note, because the failover itself has succeeded.
-async fn save_errant_transactions(
-    observe_options: ObserveOptions,
+/// Has the user confirm the plan that follows from what the operation has read, and takes the lock
+/// again. Returns the output if the command ends here.
+async fn confirm_further_plan(
+    context: &mut OperationContext<'_>,
     api: &Api,
-    snapshot: &mut Snapshot,
-    old_and_new_primary: (Ordinal, Ordinal),
-) -> String {
-    let pod = snapshot.pod_name(old_and_new_primary.0);
-    let file = format!(
-        "{pod}-errant-{}.sql",
-        observe_options.clock.now().strftime("%Y%m%dT%H%M%SZ")
-    );
-
-    match save_errant_to_file(
-        api,
-        snapshot,
-        observe_options,
-        old_and_new_primary,
-        Path::new(&file),
-    )
-    .await
-    {
-        Ok(saved) => saved.summary(),
-        Err(failure) => format!(
-            "Run `kubectl mariadb backup errant {pod} --to {file}` before the rebuild: {}.",
-            failure.message
-        ),
+    messages: &mut OperationMessages<'_>,
+    handle: &mut JournalHandle<'_>,
+    (plan, snapshot): (&Plan, &Snapshot),
+) -> Result<Option<OperationOutput>, Failure> {
+    let current = handle.current_or_last_operation();
+    if current.is_some_and(|operation| operation.memo.gitops.is_some()) {
+        messages.pauses = GitOpsSteps::new(context, api, messages.target)
+            .plan_midway(snapshot, plan, &handle.journal)
+            .await?;
     }
+    let question = messages.continuation_question(plan);
+    if let Some(output) = confirm_plan(context, messages, plan, &question)
+        .await
+        .transpose()
+    {
+        handle.abort_if_preemptible().await;
+        if output.is_err() || messages.goal.is_preemptible() {
+            return output.map(Some);
+        }
+        let started_step_ids = (handle.journal.current_operation.iter())
+            .flat_map(|operation| &operation.started_steps)
+            .map(|step| step.id.to_string());
+        return Ok(Some(
+            messages.declined_midway_output(&Vec::from_iter(started_step_ids)),
+        ));
+    }
+
+    let holder = context.own_lock_identity.clone();
+    let lock_write = handle.write(|journal| {
+        if let Some(operation) = &mut journal.current_operation {
+            operation.lock_holder = Some(holder.clone());
+            operation.confirmed_plan.clone_from(plan);
+        }
+    });
+    if let Err(why) = lock_write.await {
+        return messages.lock_not_acquired_output(why).map(Some);
+    }
+    Box::pin(pause_gitops(context, api, messages, handle)).await?;
+    Ok(None)
 }
 
 /// Names the temporary file that the command which began a restore has left. Its name is no proof, so it is not deleted.
 fn announce_leftover_file(task: &Task, printer: &mut Printer) {
-    let file = match task {
-        Task::StagedRestore(it) => &it.job.dump_path,
-        Task::InPlaceRestore(it) => &it.dump_path,
-        Task::PhysicalRestore(it) => &it.restore_point.backup_location,
-        _ => return,
+    let Some(file) = task.traits().restore.map(|restore| restore.source) else {
+        return;
     };
     if [".copy-", ".dump-"].iter().any(|it| file.contains(it)) && Path::new(file).exists() {
         printer.print_progress(&format!(

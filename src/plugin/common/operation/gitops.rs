@@ -151,7 +151,7 @@ impl<'a, 'b> GitOpsSteps<'a, 'b> {
         command_line: &str,
     ) -> Option<OperationOutput> {
         if !pauses.record.rollout_holds.is_empty()
-            && (goal.replaces_pods_in_turn() || goal == Goal::Repair)
+            && (goal.kind().replaces_pods_in_turn || goal == Goal::Repair)
         {
             let refusal = Refusal::new(
                 &UNFINISHED,
@@ -201,7 +201,7 @@ impl<'a, 'b> GitOpsSteps<'a, 'b> {
         };
         let mut later_count = pauses.pending.len() + operation.confirmed_plan.steps.len();
         // The heartbeat is renewed between two waits.
-        let limit = if operation.goal.is_urgent() {
+        let limit = if operation.goal.kind().is_urgent {
             Duration::ZERO
         } else {
             self.control.pace.silence / 3

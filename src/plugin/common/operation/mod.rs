@@ -1,5 +1,6 @@
 //! Runs an operation for a verb: plan, confirmation, steps and result.
 
+mod aftercare;
 pub mod begin;
 pub mod context;
 pub mod gitops;

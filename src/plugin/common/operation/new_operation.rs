@@ -1,5 +1,6 @@
 //! Plans a new operation, has it confirmed, and takes the lock.
 
+use std::ops::ControlFlow;
 use std::time::Instant;
 
 use serde_json::Value;
@@ -26,7 +27,7 @@ use plan::decision::waiting::MEMBER_JOIN_TIMEOUT;
 use plan::lifecycle::events::{JournalWriteError, OperationEvent};
 use plan::lifecycle::intent::Intent;
 use plan::lifecycle::journal::Outcome;
-use plan::lifecycle::preview::OperationPreview;
+use plan::lifecycle::preview::{OperationPreview, PreparedOperation};
 use plan::lifecycle::task::Task;
 use plan::lifecycle::wait_times::WaitTimes;
 
@@ -43,6 +44,15 @@ use crate::output::progress::with_spinner;
 /// 25.10.4), so one attempt is often not enough.
 const MAX_VALIDATION_ATTEMPTS: u32 = 3;
 
+/// A plan that has passed its checks, with what was read for it.
+struct ValidatedPlan<'a> {
+    workload_json: Value,
+    handle: JournalHandle<'a>,
+    prepared: Box<PreparedOperation>,
+    /// One for each step. Empty with `--dry-run=client`.
+    dry_run_results: Vec<Option<Result<(), ChangeFailure>>>,
+}
+
 /// Prepares a new operation, asks for confirmation, and carries it out.
 pub async fn begin_operation(
     context: &mut OperationContext<'_>,
@@ -51,8 +61,6 @@ pub async fn begin_operation(
     intent: &Intent,
     is_gitops_paused: bool,
 ) -> Result<OperationOutput, Failure> {
-    let clock = context.process.clock;
-    let pace = context.process.pace;
     if is_gitops_paused {
         context.paused_by = PausedBy::User;
         context
@@ -60,6 +68,66 @@ pub async fn begin_operation(
             .repeat_gitops_flag(intent.goal().command_name(), "--gitops-paused");
     }
     let messages = OperationMessages::from_intent(target, intent, context.flags.clone());
+
+    let signals = context.process.signals;
+    let validating = Box::pin(validate_plan(context, api, &messages, intent));
+    let validation = run_until_interrupted(signals, validating).await;
+    let mut validated = match validation.map_err(add_nothing_changed_note)? {
+        ControlFlow::Continue(validated) => validated,
+        ControlFlow::Break(output) => return Ok(output),
+    };
+
+    let mut messages = messages.with_task(&validated.prepared.task);
+    if let Some(output) = Box::pin(present_plan(
+        context,
+        api,
+        &mut messages,
+        intent,
+        &mut validated,
+    ))
+    .await?
+    {
+        return Ok(output);
+    }
+    let ValidatedPlan {
+        workload_json,
+        mut handle,
+        mut prepared,
+        ..
+    } = validated;
+    Box::pin(prepare_servers(context, api, &mut prepared))
+        .await
+        .map_err(add_nothing_changed_note)?;
+
+    let locking = take_lock(
+        context,
+        api,
+        &messages,
+        intent,
+        (&workload_json, &mut handle),
+        *prepared,
+    );
+    if let Some(output) = Box::pin(locking).await? {
+        return Ok(output);
+    }
+    Box::pin(run_confirmed_operation(
+        context,
+        api,
+        &messages,
+        &workload_json,
+        &mut handle,
+    ))
+    .await
+}
+
+/// Plans the operation, and tries its steps and its image. Breaks if there is nothing to confirm.
+async fn validate_plan<'a>(
+    context: &mut OperationContext<'_>,
+    api: &'a Api,
+    messages: &OperationMessages<'a>,
+    intent: &Intent,
+) -> Result<ControlFlow<OperationOutput, ValidatedPlan<'a>>, Failure> {
+    let (target, clock, pace) = (messages.target, context.process.clock, context.process.pace);
     let mut preparation = OperationPreparer {
         api,
         target,
@@ -69,192 +137,217 @@ pub async fn begin_operation(
         paused_by: context.paused_by,
         has_wait_timed_out: false,
     };
+    let (began, dry_run) = (Instant::now(), context.change_flags.dry_run);
 
-    let signals = context.process.signals;
-    let is_dry_run = context.change_flags.dry_run != DryRun::None;
-    let began = Instant::now();
-    let mut validation_count = 0;
-    let prepare_and_validate = async {
-        loop {
-            let set_json = read_workload_json(api, target).await?;
-            let mut handle = JournalHandle::read(
-                api,
-                target,
-                context.own_lock_identity.clone(),
-                clock,
-                pace.patience,
-            )
-            .await?;
-            Box::pin(disregard_dead_client(
-                context,
-                &messages,
-                &mut handle,
-                intent,
-            ))
-            .await?;
-            let prepared = match prepare_when_ready(context, &mut preparation, &set_json, &handle)
-                .await?
-            {
-                OperationPreview::Wait { why, limit, .. } if is_dry_run => {
-                    return Ok(Err(messages.dry_run_wait_output(&why, limit)));
-                }
-                OperationPreview::Wait { why, .. } => {
-                    return Ok(Err(messages.wait_timed_out_output(&why, began.elapsed())));
-                }
-                OperationPreview::NothingToDo(_) | OperationPreview::GoalAlreadyReached { .. }
-                    if intent.goal() == Goal::Start
-                        && !is_dry_run
-                        && let Some(moved) = handle.journal.move_record.clone()
-                        && set_json["metadata"]["uid"] == moved.workload_uid =>
-                {
-                    return Ok(Err(forget_move(&messages, &mut handle, &moved).await?));
-                }
-                OperationPreview::NothingToDo(why) => {
-                    return Ok(Err(messages.nothing_to_do_output(why)));
-                }
-                OperationPreview::GoalAlreadyReached {
-                    task,
-                    ends_current_operation,
-                } => {
-                    if ends_current_operation && !is_dry_run {
-                        handle.abort_if_preemptible().await;
-                    }
-                    return Ok(Err(messages.with_task(&task).goal_already_reached_output()));
-                }
-                OperationPreview::Refused(refusal) => {
-                    return Ok(Err(messages.refusal_output(&refusal, false)));
-                }
-                OperationPreview::ReadyToConfirm(prepared) => prepared,
-            };
-
-            let dry_run_results = match context.change_flags.dry_run {
-                DryRun::Client => Vec::new(),
-                DryRun::None | DryRun::Server => {
-                    preparation.dry_run_steps(&set_json, &prepared).await
-                }
-            };
-            validation_count += 1;
-            let have_objects_changed = dry_run_results.iter().flatten().any(|result| {
-                matches!(
-                    result,
-                    Err(ChangeFailure::Conflict | ChangeFailure::NotFound)
-                )
-            });
-            if validation_count == MAX_VALIDATION_ATTEMPTS || !have_objects_changed {
-                return Ok(Ok((set_json, handle, prepared, dry_run_results)));
+    let mut attempt = 0;
+    let mut validated = loop {
+        let workload_json = read_workload_json(api, target).await?;
+        let identity = context.own_lock_identity.clone();
+        let mut handle = JournalHandle::read(api, target, identity, clock, pace.patience).await?;
+        Box::pin(disregard_dead_client(
+            context,
+            messages,
+            &mut handle,
+            intent,
+        ))
+        .await?;
+        let preview =
+            prepare_when_ready(context, &mut preparation, &workload_json, &handle).await?;
+        let prepared = match preview {
+            OperationPreview::ReadyToConfirm(prepared) => prepared,
+            OperationPreview::Wait { why, limit, .. } if dry_run != DryRun::None => {
+                return Ok(ControlFlow::Break(
+                    messages.dry_run_wait_output(&why, limit),
+                ));
             }
+            OperationPreview::Wait { why, .. } => {
+                return Ok(ControlFlow::Break(
+                    messages.wait_timed_out_output(&why, began.elapsed()),
+                ));
+            }
+            OperationPreview::NothingToDo(_) | OperationPreview::GoalAlreadyReached { .. }
+                if dry_run == DryRun::None
+                    && let Some(moved) = move_to_forget(messages.goal, &handle, &workload_json) =>
+            {
+                return Ok(ControlFlow::Break(
+                    forget_move(messages, &mut handle, &moved).await?,
+                ));
+            }
+            OperationPreview::NothingToDo(why) => {
+                return Ok(ControlFlow::Break(messages.nothing_to_do_output(why)));
+            }
+            OperationPreview::GoalAlreadyReached {
+                task,
+                ends_current_operation,
+            } => {
+                if ends_current_operation && dry_run == DryRun::None {
+                    handle.abort_if_preemptible().await;
+                }
+                return Ok(ControlFlow::Break(
+                    messages.with_task(&task).goal_already_reached_output(),
+                ));
+            }
+            OperationPreview::Refused(refusal) => {
+                return Ok(ControlFlow::Break(messages.refusal_output(&refusal, false)));
+            }
+        };
+
+        let dry_run_results = match dry_run {
+            DryRun::Client => Vec::new(),
+            DryRun::None | DryRun::Server => {
+                preparation.dry_run_steps(&workload_json, &prepared).await
+            }
+        };
+        attempt += 1;
+        let have_objects_changed = (dry_run_results.iter().flatten()).any(|result| {
+            matches!(
+                result,
+                Err(ChangeFailure::Conflict | ChangeFailure::NotFound)
+            )
+        });
+        if attempt == MAX_VALIDATION_ATTEMPTS || !have_objects_changed {
+            break ValidatedPlan {
+                workload_json,
+                handle,
+                prepared,
+                dry_run_results,
+            };
         }
     };
 
-    let (set_json, mut held, mut prepared, dry_run_results) =
-        match run_until_interrupted(signals, prepare_and_validate)
-            .await
-            .map_err(add_nothing_changed_note)?
-        {
-            Ok(validated) => validated,
-            Err(output) => return Ok(output),
-        };
-
-    if !is_dry_run
-        && prepared.image_test().is_some()
-        && dry_run_results.iter().flatten().all(Result::is_ok)
-    {
-        let testing = async { Ok(preparation.test_image(&set_json, &mut prepared).await) };
+    let is_accepted = (validated.dry_run_results.iter().flatten()).all(Result::is_ok);
+    if dry_run == DryRun::None && is_accepted && validated.prepared.image_test().is_some() {
+        let testing = preparation.test_image(&validated.workload_json, &mut validated.prepared);
         let testing = with_spinner(context.process.terminal, "checking the image", testing);
-        let refusal = run_until_interrupted(signals, Box::pin(testing)).await;
-        if let Some(refusal) = refusal.map_err(add_nothing_changed_note)? {
-            return Ok(messages.refusal_output(&refusal, false));
+        if let Some(refusal) = Box::pin(testing).await {
+            return Ok(ControlFlow::Break(messages.refusal_output(&refusal, false)));
         }
     }
+    Ok(ControlFlow::Continue(validated))
+}
+
+/// Shows the plan, asks, and rehearses. Returns the output if the command ends here.
+async fn present_plan(
+    context: &mut OperationContext<'_>,
+    api: &Api,
+    messages: &mut OperationMessages<'_>,
+    intent: &Intent,
+    validated: &mut ValidatedPlan<'_>,
+) -> Result<Option<OperationOutput>, Failure> {
+    let ValidatedPlan {
+        workload_json,
+        handle,
+        prepared,
+        dry_run_results,
+    } = validated;
+    let (goal, target) = (prepared.goal, messages.target);
 
     let note = Box::pin(super::schedules::plan_note(
         context,
         api,
-        prepared.goal,
+        goal,
         &prepared.snapshot,
     ))
     .await;
     prepared.plan.notes.extend(note.map(Note::detail));
-    let moved = held.journal.move_record.as_ref().filter(|it| {
-        prepared.goal == Goal::Start && it.workload_uid == prepared.snapshot.target_workload().uid
-    });
-    prepared.plan.notes.extend(moved.map(|it| {
-        let new = &it.description;
+    let moved = move_to_forget(goal, handle, workload_json);
+    prepared.plan.notes.extend(moved.map(|moved| {
+        let new = &moved.description;
         Note::data(format!(
             "It has moved to {new}. This old copy lacks all that was written there."
         ))
     }));
-    let servers = read_restarted_servers(context, api, &prepared).await;
-    let notes = servers.plan_notes(&prepared);
+    let servers = read_restarted_servers(context, api, prepared).await;
+    let notes = servers.plan_notes(prepared);
     prepared.plan.notes.extend(notes);
-    let mut messages = messages.with_task(&prepared.task);
     messages.briefing = prepared.briefing();
-    let mut gitops = GitOpsSteps::new(context, api, target);
-    messages.pauses = gitops
-        .plan(
-            &prepared.snapshot,
-            &prepared.plan,
-            (prepared.goal, &prepared.memo),
-            &held.journal,
-        )
-        .await?;
-    if let Some(output) = gitops.refuse_unpausable(
-        &messages.pauses,
-        intent.goal(),
-        &intent.command_line(&target.name),
-    ) {
-        return Ok(output);
+
+    let (plan, mut gitops) = (&prepared.plan, GitOpsSteps::new(context, api, target));
+    let pausing = gitops.plan(
+        &prepared.snapshot,
+        plan,
+        (goal, &prepared.memo),
+        &handle.journal,
+    );
+    messages.pauses = pausing.await?;
+    let command_line = intent.command_line(&target.name);
+    if let Some(output) = gitops.refuse_unpausable(&messages.pauses, intent.goal(), &command_line) {
+        return Ok(Some(output));
     }
+
     match context.change_flags.dry_run {
         DryRun::None => {}
-        DryRun::Client => return Ok(messages.dry_run_output(&prepared.plan, None)),
-        DryRun::Server => {
-            return Ok(messages.dry_run_output(&prepared.plan, Some(&dry_run_results)));
-        }
+        DryRun::Client => return Ok(Some(messages.dry_run_output(plan, None))),
+        DryRun::Server => return Ok(Some(messages.dry_run_output(plan, Some(dry_run_results)))),
     }
-    if let Some(failure) = messages.first_rejection(&dry_run_results) {
-        return messages.rejected_plan_output(failure, &prepared.plan, &dry_run_results);
+    if let Some(failure) = messages.first_rejection(dry_run_results) {
+        return messages
+            .rejected_plan_output(failure, plan, dry_run_results)
+            .map(Some);
     }
-    let confirming = confirm_and_rehearse(context, api, &messages, intent, &prepared, &servers);
-    if let Some(output) = Box::pin(confirming).await? {
-        return Ok(output);
-    }
+    Box::pin(confirm_and_rehearse(
+        context, api, messages, intent, prepared, &servers,
+    ))
+    .await
+}
 
-    Box::pin(prepare_shutdown(context, api, &prepared))
-        .await
-        .map_err(add_nothing_changed_note)?;
-
+/// The work between the confirmation and the lock.
+async fn prepare_servers(
+    context: &mut OperationContext<'_>,
+    api: &Api,
+    prepared: &mut PreparedOperation,
+) -> Result<(), Failure> {
+    Box::pin(prepare_shutdown(context, api, prepared)).await?;
     let recording = async {
         record_absent_users(api, &prepared.snapshot, &mut prepared.task).await;
         Ok(())
     };
-    run_until_interrupted(context.process.signals, Box::pin(recording))
-        .await
-        .map_err(add_nothing_changed_note)?;
+    run_until_interrupted(context.process.signals, Box::pin(recording)).await
+}
 
+/// Writes the operation into the journal. Returns the output if another client is in the way.
+async fn take_lock(
+    context: &mut OperationContext<'_>,
+    api: &Api,
+    messages: &OperationMessages<'_>,
+    intent: &Intent,
+    (workload_json, handle): (&Value, &mut JournalHandle<'_>),
+    prepared: PreparedOperation,
+) -> Result<Option<OperationOutput>, Failure> {
     // The question and the rehearsal may have taken long.
     if let Some(refusal) = refuse_during_operator_restore(api, &prepared).await? {
-        return Ok(messages.refusal_output(&refusal, false));
+        return Ok(Some(messages.refusal_output(&refusal, false)));
     }
 
     let peers = prepared.snapshot.peer_workloads().to_vec();
-    let operation = prepared.into_operation(context.own_lock_identity.clone(), clock.now());
-    let lock = acquire_lock(&mut held, &set_json, &peers, &operation).await;
+    let (identity, now) = (
+        context.own_lock_identity.clone(),
+        context.process.clock.now(),
+    );
+    let operation = prepared.into_operation(identity, now);
+    let lock = acquire_lock(handle, workload_json, &peers, &operation).await;
     context.may_have_begun |= !matches!(lock, Err(JournalWriteError::TakenOver(_)));
     if let Err(why) = lock {
-        return messages.lock_not_acquired_output(why);
+        return messages.lock_not_acquired_output(why).map(Some);
     }
-    let peer_lock = refuse_if_peer_is_locked(&held, &peers, intent, ReplaceableOperation::End);
-    if let Some(obstacle) = Box::pin(peer_lock).await.transpose() {
-        // Should this write fail, the operation has no step to revert, and `abort` ends it.
-        held.end_operation(Outcome::Refused).await.ok();
-        return obstacle.map(|refusal| messages.refusal_output(&refusal, false));
-    }
+    let peer_lock = refuse_if_peer_is_locked(handle, &peers, intent, ReplaceableOperation::End);
+    let Some(obstacle) = Box::pin(peer_lock).await.transpose() else {
+        return Ok(None);
+    };
+    // Should this write fail, the operation has no step to revert, and `abort` ends it.
+    handle.end_operation(Outcome::Refused).await.ok();
+    obstacle.map(|refusal| Some(messages.refusal_output(&refusal, false)))
+}
 
-    Box::pin(run_confirmed_operation(
-        context, api, &messages, &set_json, &mut held,
-    ))
-    .await
+/// The record that the workload's data has moved, if the operation starts this old copy again.
+fn move_to_forget(
+    goal: Goal,
+    handle: &JournalHandle<'_>,
+    workload_json: &Value,
+) -> Option<MoveRecord> {
+    let moved = handle.journal.move_record.as_ref()?;
+    let is_same_workload = workload_json["metadata"]["uid"] == moved.workload_uid;
+    (goal.kind().starts_stopped_cluster && is_same_workload).then(|| moved.clone())
 }
 
 /// `start` of a server that runs already: the user has gone back to the source of a move.

@@ -1,18 +1,22 @@
 //! Resumes or aborts an unfinished operation.
 
+use serde_json::Value;
+
 use api::Api;
 use api::lookup::other_writers::find_other_controllers;
 use api::lookup::workloads::get_workload;
 use api::process::run_until_interrupted;
 use diagnose::evidence::exit::ensure_exec_is_permitted;
-use diagnose::operation::goal::Goal;
 use diagnose::pvc::prune::autoscaler_refusal;
+use diagnose::refusal::Refusal;
 use execute::operation::journal::JournalHandle;
 use execute::operation::prepare::{missing_information_failure, read_workload_json};
 use execute::operation::take_snapshot_for_goal;
 use execute::restore::physical::sub_path::read_sub_path_digest;
+use model::cluster::snapshot::Snapshot;
 use model::failure::Failure;
 use model::names::Target;
+use plan::decision::Plan;
 use plan::galera::chosen_bootstrap_node::RecoveryRequest;
 use plan::lifecycle::events::JournalWriteError;
 use plan::lifecycle::journal::{Operation, Outcome};
@@ -56,12 +60,6 @@ pub async fn resume_operation(
     target: &Target,
     request: Resumption<'_>,
 ) -> Result<OperationOutput, Failure> {
-    let Resumption {
-        should_abort,
-        is_committed,
-        confirms_same_data,
-        bootstrap,
-    } = request;
     let clock = context.process.clock;
     let pace = context.process.pace;
     let set_json = read_workload_json(api, target).await?;
@@ -74,42 +72,19 @@ pub async fn resume_operation(
     )
     .await?;
     let Some(mut current) = handle.journal.current_operation.clone() else {
-        let is_same_set = handle.journal.stateful_set_uid
-            == set_json["metadata"]["uid"].as_str().unwrap_or_default();
-        if !should_abort
-            && !is_committed
-            && handle.journal.gitops.rollout_holds.is_empty()
-            && is_same_set
-            && handle.journal.is_upgrade_paused_at_partition(
-                &get_workload(api, &target.namespace, &target.name).await?,
-            )
-        {
-            // The upgrade is complete up to its partition. The rest of the rollout is a new
-            // operation.
-            return Box::pin(upgrade_cluster(
-                context,
-                api,
-                target,
-                &UpgradeRequest::default(),
-                false,
-            ))
-            .await;
-        }
-        if should_abort && !handle.journal.gitops.rollout_holds.is_empty() {
-            return Box::pin(GitOpsSteps::new(context, api, target).return_to_pause(&mut handle))
-                .await;
-        }
-        if !should_abort && !handle.journal.gitops.pauses.is_empty() {
-            return Box::pin(
-                GitOpsSteps::new(context, api, target).end_pause(&mut handle, is_committed),
-            )
-            .await;
-        }
-        return Ok(OperationMessages::nothing_to_resume_output(target));
+        return Box::pin(continue_without_operation(
+            context,
+            api,
+            target,
+            request,
+            (&set_json, &mut handle),
+        ))
+        .await;
     };
 
     let adopt_request = |operation: &mut Operation| {
-        bootstrap.is_none_or(|request| operation.adopt_bootstrap_choice(request, clock.now()))
+        (request.bootstrap)
+            .is_none_or(|choice| operation.adopt_bootstrap_choice(choice, clock.now()))
     };
     adopt_request(&mut current);
     let messages = OperationMessages::from_operation(target, &current, context.flags.clone());
@@ -153,37 +128,8 @@ pub async fn resume_operation(
         .map_err(add_nothing_changed_note)?;
     operation.memo.add_revisions_to(&mut snapshot);
 
-    // An abort may only have to change Kubernetes objects.
-    if operation.goal.requires_exec() && !should_abort && !operation.is_aborting {
-        ensure_exec_is_permitted(&snapshot)?;
-    }
-    if confirms_same_data {
-        operation.confirm_same_data(&snapshot);
-        // A restore that version 0.1.0 began has no digest yet.
-        if let Task::PhysicalRestore(restore) = &mut operation.task
-            && restore.volumes.sub_path_digest.is_none()
-            && !should_abort
-            && !operation.is_aborting
-        {
-            let reading = read_sub_path_digest(api, snapshot.target_workload(), &set_json);
-            restore.volumes.sub_path_digest = Box::pin(reading)
-                .await
-                .map_err(missing_information_failure)?;
-        }
-    }
-    let mut remaining_plan = match operation.prepare_resume(&snapshot, should_abort) {
-        Ok(plan) => Ok(plan),
-        Err(failure) => Err(failure
-            .into_refusal()
-            .map_err(missing_information_failure)?),
-    };
-    if operation.goal == Goal::PrunePvcs && !operation.is_aborting {
-        remaining_plan = autoscaler_refusal(
-            &target.name,
-            &find_other_controllers(api, &target.namespace, &set_json).await,
-        )
-        .map_or(remaining_plan, Err);
-    }
+    let planning = plan_remaining_steps(api, &set_json, &snapshot, &mut operation, request);
+    let remaining_plan = Box::pin(planning).await?;
     let plan = match remaining_plan {
         Ok(plan) => plan,
         Err(refusal) => {
@@ -241,6 +187,94 @@ pub async fn resume_operation(
         &mut handle,
     ))
     .await
+}
+
+/// Without an unfinished operation, a paused upgrade or a pause of Argo CD or Flux may be left.
+async fn continue_without_operation(
+    context: &mut OperationContext<'_>,
+    api: &Api,
+    target: &Target,
+    Resumption {
+        should_abort,
+        is_committed,
+        ..
+    }: Resumption<'_>,
+    (set_json, handle): (&Value, &mut JournalHandle<'_>),
+) -> Result<OperationOutput, Failure> {
+    let is_same_set =
+        handle.journal.stateful_set_uid == set_json["metadata"]["uid"].as_str().unwrap_or_default();
+    if !should_abort
+        && !is_committed
+        && handle.journal.gitops.rollout_holds.is_empty()
+        && is_same_set
+        && handle.journal.is_upgrade_paused_at_partition(
+            &get_workload(api, &target.namespace, &target.name).await?,
+        )
+    {
+        // The upgrade is complete up to its partition. The rest of the rollout is a new
+        // operation.
+        return Box::pin(upgrade_cluster(
+            context,
+            api,
+            target,
+            &UpgradeRequest::default(),
+            false,
+        ))
+        .await;
+    }
+    if should_abort && !handle.journal.gitops.rollout_holds.is_empty() {
+        return Box::pin(GitOpsSteps::new(context, api, target).return_to_pause(handle)).await;
+    }
+    if !should_abort && !handle.journal.gitops.pauses.is_empty() {
+        return Box::pin(GitOpsSteps::new(context, api, target).end_pause(handle, is_committed))
+            .await;
+    }
+    Ok(OperationMessages::nothing_to_resume_output(target))
+}
+
+async fn plan_remaining_steps(
+    api: &Api,
+    set_json: &Value,
+    snapshot: &Snapshot,
+    operation: &mut Operation,
+    Resumption {
+        should_abort,
+        confirms_same_data,
+        ..
+    }: Resumption<'_>,
+) -> Result<Result<Plan, Refusal>, Failure> {
+    // An abort may only have to change Kubernetes objects.
+    if operation.goal.kind().needs_exec && !should_abort && !operation.is_aborting {
+        ensure_exec_is_permitted(snapshot)?;
+    }
+    if confirms_same_data {
+        operation.confirm_same_data(snapshot);
+        // A restore that version 0.1.0 began has no digest yet.
+        if let Task::PhysicalRestore(restore) = &mut operation.task
+            && restore.volumes.sub_path_digest.is_none()
+            && !should_abort
+            && !operation.is_aborting
+        {
+            let reading = read_sub_path_digest(api, snapshot.target_workload(), set_json);
+            restore.volumes.sub_path_digest = Box::pin(reading)
+                .await
+                .map_err(missing_information_failure)?;
+        }
+    }
+    let mut remaining_plan = match operation.prepare_resume(snapshot, should_abort) {
+        Ok(plan) => Ok(plan),
+        Err(failure) => Err(failure
+            .into_refusal()
+            .map_err(missing_information_failure)?),
+    };
+    if operation.goal.kind().deletes_pvcs && !operation.is_aborting {
+        remaining_plan = autoscaler_refusal(
+            &snapshot.target.name,
+            &find_other_controllers(api, &snapshot.target.namespace, set_json).await,
+        )
+        .map_or(remaining_plan, Err);
+    }
+    Ok(remaining_plan)
 }
 
 /// Watches the heartbeat, and returns a refusal if another client is still carrying out the

@@ -19,15 +19,7 @@ async fn list_affected(
     goal: Goal,
     snapshot: &Snapshot,
 ) -> Vec<BackupCronJob> {
-    if !matches!(
-        goal,
-        Goal::Upgrade
-            | Goal::Scale
-            | Goal::Repair
-            | Goal::MovePvc
-            | Goal::Switchover
-            | Goal::PhysicalRestore
-    ) {
+    if !goal.kind().affects_schedules {
         return Vec::new();
     }
     let limit = context.observe_options.pod_timeout;
@@ -43,12 +35,13 @@ pub(super) async fn plan_note(
     snapshot: &Snapshot,
 ) -> Option<String> {
     let jobs = list_affected(context, api, goal, snapshot).await;
-    let restart =
-        if goal == Goal::PhysicalRestore && jobs.iter().any(BackupCronJob::is_copying_logs) {
-            " It then makes a backup, which the new binary logs continue."
-        } else {
-            ""
-        };
+    let restart = if goal.kind().replaces_data_directories
+        && jobs.iter().any(BackupCronJob::is_copying_logs)
+    {
+        " It then makes a backup, which the new binary logs continue."
+    } else {
+        ""
+    };
     let names = Vec::from_iter(
         jobs.into_iter()
             .filter(|it| !it.copies_binlogs && !it.is_suspended)
@@ -102,7 +95,7 @@ pub(super) async fn refresh(
             ),
         });
     }
-    if goal == Goal::PhysicalRestore {
+    if goal.kind().replaces_data_directories {
         let now = context.process.clock.now();
         for job in jobs.iter().filter(|it| it.is_copying_logs()) {
             remarks.extend(restart_log_copies(api, &snapshot.target.namespace, job, now).await);

@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use diagnose::check::Check;
-use diagnose::client_access::check_client;
-use diagnose::client_access::switch::has_fault;
+use diagnose::client_access::{ClientCheck, check_client};
 use model::client_access::ClientFacts;
 use model::failure::Failure;
 use observe::client_access::application::observe_client;
@@ -68,7 +67,7 @@ pub(super) async fn find_clients(
         match facts {
             Ok(facts) => {
                 let checks = check_client(snapshot, &facts);
-                if holder.is_connected || !has_fault(&checks, "service") {
+                if holder.is_connected || !ClientCheck::Service.has_fault_in(&checks) {
                     found.clients.push((facts, checks));
                 }
             }

@@ -74,7 +74,7 @@ impl OperationMessages<'_> {
                     outcome,
                     operation.completion_summary(&snapshot, journal.stop_record.as_ref()),
                 );
-                if let (Goal::Stop, Some(moved)) = (self.goal, &journal.move_record) {
+                if let (true, Some(moved)) = (self.goal.stops_cluster(), &journal.move_record) {
                     done.next_commands.clear();
                     done.notes.push(format!(
                         "Its data has moved to {}. Clients that still use {name} cannot connect.",

@@ -180,7 +180,7 @@ impl<'a> OperationMessages<'a> {
         operation: &Operation,
         flags: InheritedFlags,
     ) -> Self {
-        let desired_replicas = operation.task.desired_member_count();
+        let desired_replicas = operation.task.traits().desired_member_count;
         Self {
             target,
             goal: operation.goal,
@@ -365,9 +365,10 @@ impl OperationMessages<'_> {
             .desired_replicas
             .map_or_else(String::new, |replicas| format!(" to {replicas}"));
         let subject = self.pod_or_cluster_name();
-        let order = match self.task {
-            Some(Task::UndoUpgrade(_)) => format!("Undo the upgrade of {subject}"),
-            _ => self.goal.describe_on(&subject),
+        let order = if (self.task.as_ref()).is_some_and(|task| task.traits().is_undo) {
+            format!("Undo the {} of {subject}", self.goal.command_name())
+        } else {
+            self.goal.describe_on(&subject)
         };
         format!("{order}{to} in namespace {}?", self.target.namespace)
     }
@@ -439,12 +440,7 @@ impl OperationMessages<'_> {
             self.goal.command_name()
         );
         let mut report = self.new_report("nothingToDo", Exit::Ok, message);
-        let saved = match &self.task {
-            Some(Task::InPlaceRestore(it)) => Some(it.pre_restore_dump_path.as_str()),
-            Some(Task::StagedRestore(it)) => Some(it.pre_restore_dump_path.as_str()),
-            Some(Task::PhysicalRestore(_)) => Some("PVCs of this namespace"),
-            _ => None,
-        };
+        let saved = (self.task.as_ref()).and_then(|task| Some(task.traits().restore?.saved_data));
         report.notes.extend(saved.map(|it| {
             format!(
                 "The former volume may be half restored. If the restore has saved anything, that is in {it}."
