@@ -28,9 +28,13 @@ mod report;
 mod rollout;
 mod shell_loop;
 #[allow(dead_code, unused_imports)]
-#[path = "../../tests/support/mod.rs"]
-mod support;
+#[path = "../../tests"]
+mod hermetic {
+    pub mod support;
+}
 mod weight;
+
+use hermetic::support;
 
 /// Makes this program the bare client.
 const BARE: &str = "--bare";

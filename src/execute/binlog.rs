@@ -11,14 +11,16 @@ use api::lookup::workloads::get_workload_json;
 use api::sql::connection::SqlConnection;
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
-use diagnose::helper::{HELPER_CONTAINER_NAME, Helper, HelperBuilder, HelperKind, plan_helpers};
+use diagnose::manifests::helper::{
+    HELPER_CONTAINER_NAME, Helper, HelperBuilder, HelperKind, plan_helpers,
+};
 use model::cluster::member_lookup::galera_state_of;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 use model::names::Ordinal;
 use model::volumes::binlog_files::BinlogFiles;
 use observe::volumes::binlog_files::{list_binlog_files, read_binlog_files};
-use plan::binlog::{LogAccess, LogsByMember, ServerPurge, log_access};
+use plan::operations::binlog::{LogAccess, LogsByMember, ServerPurge, log_access};
 use sql::quote::quote_string;
 
 use crate::helper::HelperRunner;

@@ -12,8 +12,12 @@ use api::lookup::workloads::get_workload_json;
 use api::process::Clock;
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
-use diagnose::helper::memory::{ClientProgram, ContainerMemory, LARGEST_EXPECTED_ROW_BYTES};
-use diagnose::helper::{HELPER_CONTAINER_NAME, Helper, HelperBuilder, exclusive_mount_conflict};
+use diagnose::manifests::helper::memory::{
+    ClientProgram, ContainerMemory, LARGEST_EXPECTED_ROW_BYTES,
+};
+use diagnose::manifests::helper::{
+    HELPER_CONTAINER_NAME, Helper, HelperBuilder, exclusive_mount_conflict,
+};
 use model::backup::Database;
 use model::cluster::member_lookup::{member_pod, responding_server};
 use model::cluster::snapshot::Snapshot;

@@ -19,7 +19,6 @@ pub mod maintenance;
 pub mod operation;
 pub mod passwords;
 pub mod pvc;
-mod random_password;
 mod relay;
 mod replication;
 pub mod restore;

@@ -7,29 +7,20 @@
 //! This crate is pure: it uses no file, network, clock or terminal. Of the plugin, it may use `sql`.
 //! The feature `testing` adds snapshots for tests, and the JSON schemas of what is printed.
 
-pub mod applications;
 pub mod backup;
 pub mod client_access;
 pub mod cluster;
+pub mod containers;
 pub mod fact;
 pub mod failure;
 pub mod galera;
-pub mod image_profile;
-pub mod json;
 pub mod kubernetes;
-pub mod logs;
 pub mod names;
 pub mod operator;
 pub mod passwords;
-pub mod progress;
-pub mod redaction;
 pub mod replication;
 pub mod schedules;
-pub mod secret_key;
-pub mod start_failure;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
-pub mod usage;
-pub mod verify_data;
 pub mod version;
 pub mod volumes;

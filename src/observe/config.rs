@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use api::Api;
 use api::writes::{ChangeFailure, ResourceKind, read_object};
-use diagnose::helper::rehearsal::mounted_config_maps;
 use diagnose::manager::mariadb_object;
+use diagnose::manifests::helper::rehearsal::mounted_config_maps;
 use model::cluster::settings::ConfigSources;
 use model::cluster::snapshot::Snapshot;
 use model::kubernetes::{Workload, WorkloadKind};

@@ -8,7 +8,9 @@ use api::{Api, PodRef};
 use diagnose::copy::contents::{Contents, DEFINITION_SOURCES, GRANT_QUERIES, Grant};
 use model::backup::Database;
 use model::backup::catalog::Grantee;
-use model::verify_data::table::{ComparableTable, KeyRange, TableColumn, is_large_data_type};
+use model::cluster::verify_data::table::{
+    ComparableTable, KeyRange, TableColumn, is_large_data_type,
+};
 use sql::quote::quote_string;
 
 use crate::backup::provenance::read_values;

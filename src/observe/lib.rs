@@ -8,20 +8,14 @@
 //! `api`, `sql` and `model`, and `diagnose` to choose what else is worth reading.
 
 pub mod backup;
-pub mod client_access;
 pub mod config;
 pub mod copy;
-pub mod doctor;
-mod load;
-pub mod logs;
+pub mod inspect;
 pub mod next_start;
 pub mod objects;
 pub mod passwords;
 pub mod probe;
-mod programs;
 pub mod progress;
-pub mod sessions;
-pub mod verify_data;
 pub mod volumes;
 pub mod watch;
 

@@ -10,13 +10,13 @@ use tokio::time::{Instant, sleep, timeout};
 use api::exec::in_pod::{PodScriptError, run_script_for_text};
 use api::objects::{NamespaceScope, PodFilter, list_pods};
 use api::{Api, PodRef};
-use diagnose::progress::transfer::describe_transfer;
-use diagnose::progress::{ClusterProgress, working_container};
+use diagnose::servers::progress::transfer::describe_transfer;
+use diagnose::servers::progress::{ClusterProgress, working_container};
 use model::cluster::snapshot::Snapshot;
 use model::cluster::transfer::StateTransfer;
+use model::containers::progress::ProcessCounters;
 use model::fact::Why;
 use model::kubernetes::Pod;
-use model::progress::ProcessCounters;
 
 use crate::reading_script::read_with_script;
 

@@ -1,49 +1,25 @@
-//! Operations are commands that take several steps. Any client can resume an operation whose
-//! process has ended.
+//! What a command does next: the steps of operations, and the judgments of commands that only read.
 //!
+//! Operations are commands that take several steps. Any client can resume one whose process has ended.
 //! A procedure decides again before every step, and returns a plan of all remaining steps. Only the
 //! first one is carried out; then the cluster is checked again. A step may run while it is the
 //! first of the plan, and is complete when it no longer is. Resuming an operation simply means
 //! deciding again.
 //!
 //! A procedure must not act on an ordinal range that another client wrote
-//! ([`checks::gates::check_external_changes`]). A step has the same `id` in every plan, and the
-//! irreversible one is marked with [`decision::Step::into_irreversible`].
+//! (`check_external_changes`). A step has the same `id` in every plan, and the
+//! irreversible one is marked with `Step::into_irreversible`.
 //!
-//! [`decision`], [`procedure`], [`checks`], [`guards`], [`lifecycle`] and [`briefing`] are the engine.
-//! The other folders are one feature each; `docs/architecture.md` says how to add an operation.
+//! [`engine`] knows no operation, [`operations`] has one folder for each, and [`lifecycle`] lists them
+//! and keeps their journal. `docs/architecture.md` says how to add one.
 //!
 //! This crate is pure: it uses no file, network, clock or terminal. Of the plugin, it may use `sql`,
 //! `model` and `diagnose`.
 
-pub mod binlog;
-pub mod briefing;
-pub mod can_stop;
-pub mod checks;
-pub mod config;
-pub mod decision;
-pub mod doctor;
-pub mod galera;
-pub mod gitops;
-pub mod guards;
-mod held_rollout;
-mod hold;
+pub mod engine;
+pub mod inspect;
 pub mod lifecycle;
-pub mod logs;
-mod operator;
-mod operator_settings;
-pub mod passwords;
-pub mod procedure;
-pub mod pvc;
-pub mod rebuild;
-pub mod repair;
-pub mod replication;
-pub mod restore;
-pub mod rolling;
-pub mod scale;
-mod stop_start;
-pub mod upgrade;
-pub mod wait;
+pub mod operations;
 
 #[cfg(test)]
 pub mod testing;

@@ -2,7 +2,7 @@
 
 use std::ops::{Deref, DerefMut};
 
-use diagnose::refusal::Refusal;
+use diagnose::report::refusal::Refusal;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 use model::names::Ordinal;
@@ -10,22 +10,22 @@ use model::testing::{NO_OTHER_CONTROLLERS, noon};
 
 use diagnose::operation::goal::Goal;
 
-use crate::decision::begin_decision::BeginDecision;
-use crate::decision::memo::Memo;
-use crate::decision::{Decision, Plan};
-use crate::galera::chosen_bootstrap_node;
-use crate::galera::progress::{BootstrapChoice, BootstrapProgress};
-use crate::guards::{Impact, Objection, Scope, find_objections};
+use crate::engine::decision::begin_decision::BeginDecision;
+use crate::engine::decision::memo::Memo;
+use crate::engine::decision::{Decision, Plan};
+use crate::engine::guards::{Impact, Objection, Scope, find_objections};
 use crate::lifecycle::intent::Intent;
 use crate::lifecycle::journal::Operation;
 use crate::lifecycle::task::Task;
-use crate::rebuild::GaleraRebuild;
-use crate::rebuild::replica::ReplicaRebuild;
-use crate::replication::switchover::{Switchover, SwitchoverRequest, failover};
-use crate::restore::in_place::InPlaceRestore;
-use crate::scale::ScaleProcedure;
-use crate::upgrade;
-use crate::{rebuild, scale};
+use crate::operations::galera::chosen_bootstrap_node;
+use crate::operations::galera::progress::{BootstrapChoice, BootstrapProgress};
+use crate::operations::rebuild::GaleraRebuild;
+use crate::operations::rebuild::replica::ReplicaRebuild;
+use crate::operations::replication::switchover::{Switchover, SwitchoverRequest, failover};
+use crate::operations::restore::in_place::InPlaceRestore;
+use crate::operations::scale::ScaleProcedure;
+use crate::operations::upgrade;
+use crate::{operations::rebuild, operations::scale};
 
 /// The journal's state of an operation that has just begun.
 #[derive(Clone, Debug, PartialEq)]
@@ -135,7 +135,7 @@ pub fn default_intent(goal: Goal) -> Intent {
                 ordinal,
                 accepted_loss: None,
             }),
-            ..crate::galera::chosen_bootstrap_node::RecoveryRequest::default()
+            ..crate::operations::galera::chosen_bootstrap_node::RecoveryRequest::default()
         }),
         Goal::Rebuild => Intent::Rebuild(rebuild::RebuildRequest {
             ordinal,

@@ -6,9 +6,9 @@ use std::process::Command;
 
 const SCRIPT: &str = concat!(
     "sync() { :; }\n",
-    include_str!("../../src/diagnose/helper/folders.sh"),
-    include_str!("../../src/diagnose/helper/files.sh"),
-    include_str!("../../src/diagnose/helper/seed.sh")
+    include_str!("../../src/diagnose/manifests/helper/folders.sh"),
+    include_str!("../../src/diagnose/manifests/helper/files.sh"),
+    include_str!("../../src/diagnose/manifests/helper/seed.sh")
 );
 
 #[test]

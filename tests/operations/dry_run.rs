@@ -12,8 +12,8 @@ use api::process::Clock;
 use api::sql::connection::SqlConnection;
 use diagnose::backup::route::MemberTrafficEncryption;
 use diagnose::galera::stop_record::{BootstrapNode, ClusterStopRecord};
-use diagnose::helper::GrastateChange;
 use diagnose::manager::rollout::RolloutSettings;
+use diagnose::manifests::helper::GrastateChange;
 use execute::executor::StepExecutor;
 use execute::operation::prepare::read_workload_json;
 use model::cluster::snapshot::Snapshot;
@@ -23,16 +23,16 @@ use model::kubernetes::revision::Revision;
 use model::names::{Ordinal, Target};
 use model::operator::OperatorControls;
 use observe::{ObserveOptions, observe_cluster};
-use plan::decision::action::{Action, PrimaryMove};
-use plan::decision::maintenance::{Maintenance, Remedy};
-use plan::decision::passwords::PasswordWork;
-use plan::decision::physical_restore::PhysicalRestoreAction;
-use plan::decision::physical_restore::RestoreVolumes;
-use plan::decision::staged_restore::RestoreStep;
+use plan::engine::decision::action::{Action, PrimaryMove};
+use plan::engine::decision::maintenance::{Maintenance, Remedy};
+use plan::engine::decision::passwords::PasswordWork;
+use plan::engine::decision::physical_restore::PhysicalRestoreAction;
+use plan::engine::decision::physical_restore::RestoreVolumes;
+use plan::engine::decision::staged_restore::RestoreStep;
 
 use super::*;
 
-const SOURCE_OF_ACTIONS: &str = include_str!("../../src/plan/decision/action.rs");
+const SOURCE_OF_ACTIONS: &str = include_str!("../../src/plan/engine/decision/action.rs");
 
 #[rustfmt::skip]
 fn all_actions(snapshot: &Snapshot) -> Vec<Action> {

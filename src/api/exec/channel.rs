@@ -20,7 +20,7 @@ use keep_alive::{PING_INTERVAL, PingedSocket};
 
 pub(crate) mod duplex;
 mod keep_alive;
-pub mod tunnel;
+pub(crate) mod tunnel;
 
 const STDIN_STREAM: u8 = 0;
 const STDOUT_STREAM: u8 = 1;

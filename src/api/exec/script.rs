@@ -1,7 +1,7 @@
 //! Shell scripts for containers: how they are sent, and the functions that all scripts with SQL
 //! share.
 
-use model::image_profile::with_image_lists;
+use model::containers::image_profile::with_image_lists;
 use sql::quote::shell_quote;
 use sql::statement::session::{dialect_assignments, unlimited_session_sql};
 

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use kube::core::params::ListParams;
 use serde::Deserialize;
 
-use model::applications::pods::claim_names;
+use model::cluster::applications::pods::claim_names;
 use model::cluster::audit::ProvisioningClass;
 use model::fact::Fact;
 use model::failure::FailureKind;

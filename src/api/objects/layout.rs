@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 
-use model::image_profile::{BITNAMI, ImageProfile, OFFICIAL};
+use model::containers::image_profile::{BITNAMI, ImageProfile, OFFICIAL};
 use model::kubernetes::{
     Chart, ChartKind, Mount, PodLayout, Probe, ProbeHandler, ServerArguments, VolumeSource,
 };

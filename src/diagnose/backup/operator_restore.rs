@@ -13,11 +13,11 @@ use sql::dump::meaning::{ObjectKind, ObjectName, StatementMeaning};
 use sql::dump::{DumpError, DumpReader};
 use sql::statement::database_name::is_builtin_database;
 
-use crate::helper::variables::array_items;
-use crate::refusal::Refusal;
-use crate::rules::operations::OPERATOR_BUSY;
-use crate::schedules::on_demand::{MAX_OBJECT_NAME_LENGTH, name_with_suffix};
-use crate::schedules::{common_job_spec, existing_pvc_storage_spec};
+use crate::manifests::helper::variables::array_items;
+use crate::manifests::schedules::on_demand::{MAX_OBJECT_NAME_LENGTH, name_with_suffix};
+use crate::manifests::schedules::{common_job_spec, existing_pvc_storage_spec};
+use crate::report::refusal::Refusal;
+use crate::report::rules::operations::OPERATOR_BUSY;
 
 /// The label that marks the `Restore` objects of this plugin. Its value is the name of the cluster.
 pub(crate) const RESTORED_CLUSTER_LABEL: &str = "kubectl-mariadb/restore-of";

@@ -9,8 +9,8 @@ use model::backup::place::{
     BackupLocation, Bucket, BucketSettings, BucketSettingsSource, ObjectStoreProvider,
     OperatorBackupName, PvcPath,
 };
+use model::names::secret_key::SecretKey;
 use model::operator::{BackupKind, BackupRun, BackupRunState};
-use model::secret_key::SecretKey;
 
 /// The tolerated difference between the clock of the backup storage and that of Kubernetes.
 const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_secs(2);

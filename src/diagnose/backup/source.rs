@@ -15,7 +15,7 @@ use model::version::Series;
 
 use crate::replication::copy_source::ensure_replica_is_sound;
 
-use crate::server_choice::{
+use crate::servers::server_choice::{
     ChosenServerRole, ServerChoice, ServerSelector, SqlEffect, choose_server, synced_members,
 };
 

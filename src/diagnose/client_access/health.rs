@@ -21,12 +21,14 @@ use super::login::{LoginAttempt, accepts_running_values, explain_rejection};
 use super::route::find_route;
 use super::services::ClusterServices;
 use super::{ClientCheck, ClientContext, Remedy, check_client};
-use crate::check::{AuditFinding, Check, CheckOutcome};
-use crate::finding::Finding;
-use crate::finding::NextCommand;
 use crate::passwords::reset_command;
-use crate::rules::kubernetes::CLIENTS_DENIED;
-use crate::rules::on_request::{CLIENT_FAILS, CLIENT_LOGIN, CLIENT_ROUTE, NO_NETWORK_ACCOUNT};
+use crate::report::check::{AuditFinding, Check, CheckOutcome};
+use crate::report::finding::Finding;
+use crate::report::finding::NextCommand;
+use crate::report::rules::kubernetes::CLIENTS_DENIED;
+use crate::report::rules::on_request::{
+    CLIENT_FAILS, CLIENT_LOGIN, CLIENT_ROUTE, NO_NETWORK_ACCOUNT,
+};
 
 /// Until this uptime, a client's log may still be about the restart of the server.
 const SETTLED_SECONDS: u64 = 90;

@@ -2,10 +2,10 @@
 
 use serde_json::json;
 
-use model::applications::pods::name_of;
 use model::client_access::accounts::{ClientAccount, ServerAccess};
 use model::client_access::logged::{LoggedRejection, logged_fields};
 use model::client_access::settings::SettingField;
+use model::cluster::applications::pods::name_of;
 use model::cluster::server::Server;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Fact;
@@ -17,10 +17,10 @@ use sql::quote::{quote_name, quote_string};
 
 use super::route::ClientRoute;
 use super::{ClientContext, Remedy, StepResult};
-use crate::check::CheckOutcome;
-use crate::finding::{Finding, NextCommand};
 use crate::passwords::user_objects::account_name;
-use crate::rules::on_request::{CLIENT_DATABASE, CLIENT_FAILS, CLIENT_LOGIN};
+use crate::report::check::CheckOutcome;
+use crate::report::finding::{Finding, NextCommand};
+use crate::report::rules::on_request::{CLIENT_DATABASE, CLIENT_FAILS, CLIENT_LOGIN};
 
 /// Behind these sidecars, the server sees another address than that of the client.
 const MESH_PROXIES: [&str; 2] = ["istio-proxy", "linkerd-proxy"];

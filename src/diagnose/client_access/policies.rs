@@ -3,15 +3,15 @@
 
 use serde_json::{Value, json};
 
-use model::applications::pods::name_of;
 use model::client_access::selects_labels;
+use model::cluster::applications::pods::name_of;
 use model::fact::Why;
-use model::json::items;
+use model::kubernetes::json::items;
 use model::names::Ordinal;
 
 use super::services::is_port_of;
 use super::{ClientContext, StepResult};
-use crate::check::CheckOutcome;
+use crate::report::check::CheckOutcome;
 
 pub(super) fn check_policies(context: &ClientContext, member: Ordinal) -> StepResult {
     let facts = context.facts;

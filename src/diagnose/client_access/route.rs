@@ -2,12 +2,12 @@
 
 use serde_json::{Value, json};
 
-use model::applications::pods::name_of;
 use model::client_access::settings::SettingField;
+use model::cluster::applications::pods::name_of;
 use model::cluster::member_lookup::member_pod;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
-use model::json::items;
+use model::kubernetes::json::items;
 use model::kubernetes::target_name::is_valid_object_name;
 use model::kubernetes::{UpdateStrategy, WorkloadKind};
 use model::names::Ordinal;
@@ -16,14 +16,14 @@ use super::services::{
     add_port, is_headless, is_port_of, patch_service, selector_fault, target_port_fault,
 };
 use super::{ClientContext, Remedy, StepResult};
-use crate::advice::SpecChange;
-use crate::check::CheckOutcome;
-use crate::finding::{Finding, NextCommand};
 use crate::manager::edit_options_command;
 use crate::manager::mariadb_object;
 use crate::replication::binary_log_setup::append_options_patch;
-use crate::rules::kubernetes::{ACCEPTS_NO_NETWORK, CONNECTIONS_USED_UP};
-use crate::rules::on_request::CLIENT_ROUTE;
+use crate::report::advice::SpecChange;
+use crate::report::check::CheckOutcome;
+use crate::report::finding::{Finding, NextCommand};
+use crate::report::rules::kubernetes::{ACCEPTS_NO_NETWORK, CONNECTIONS_USED_UP};
+use crate::report::rules::on_request::CLIENT_ROUTE;
 
 /// How many `ExternalName` Services are followed.
 const MAX_ALIASES: u32 = 3;

@@ -2,26 +2,26 @@
 
 use serde_json::{Value, json};
 
-use model::applications::pods::{
-    containers_of, is_live, is_own_helper, is_ready, name_of, workload_of_pod,
-};
 use model::client_access::settings::DEFAULT_PORT;
 use model::client_access::{ClientKind, NamespaceObjects, service_selects};
+use model::cluster::applications::pods::{
+    containers_of, is_live, is_own_helper, is_ready, name_of, workload_of_pod,
+};
 use model::cluster::snapshot::Snapshot;
 use model::cluster::topology::Topology;
 use model::fact::Why;
-use model::json::items;
 use model::kubernetes::POD_NAME_LABEL;
+use model::kubernetes::json::items;
 use model::names::Ordinal;
 
 use super::Remedy;
-use crate::check::CheckOutcome;
-use crate::finding::Finding;
-use crate::finding::NextCommand;
-use crate::rules::on_request::CLIENT_ROUTE;
-use crate::server_choice::ServerSelector;
-use crate::server_choice::SqlEffect;
-use crate::server_choice::choose_server;
+use crate::report::check::CheckOutcome;
+use crate::report::finding::Finding;
+use crate::report::finding::NextCommand;
+use crate::report::rules::on_request::CLIENT_ROUTE;
+use crate::servers::server_choice::ServerSelector;
+use crate::servers::server_choice::SqlEffect;
+use crate::servers::server_choice::choose_server;
 
 const GALERA_PORT: u16 = 4567;
 

@@ -1,9 +1,9 @@
 //! The plan of `password set`: the account of a client gets the password that the client declares.
 
-use model::applications::passwords::PasswordHolder;
 use model::client_access::ClientFacts;
 use model::client_access::ClientName;
 use model::client_access::settings::SettingField;
+use model::cluster::applications::passwords::PasswordHolder;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 use model::passwords::account::AuthMethod;

@@ -7,8 +7,8 @@ use model::cluster::snapshot::Snapshot;
 use super::ClientCheck;
 use super::route::ClientRoute;
 use super::{ClientContext, check_on_route};
-use crate::check::{Check, CheckOutcome};
-use crate::finding::NextCommand;
+use crate::report::check::{Check, CheckOutcome};
+use crate::report::finding::NextCommand;
 
 #[derive(Debug, Default)]
 pub struct ClientSwitch {

@@ -1,12 +1,12 @@
 use serde_json::{Value, json};
 
-use model::applications::passwords::PasswordHolder;
 use model::client_access::accounts::{AccessGrant, ClientAccount, GrantScope, ServerAccess};
 use model::client_access::logged::LoggedRejection;
 use model::client_access::settings::SettingField;
 use model::client_access::settings::{RunningValues, find_connections};
 use model::client_access::survey::{ClientSurvey, ConnectionError, SuspectClient, TroubleSigns};
 use model::client_access::{ClientInstance, NamespaceObjects};
+use model::cluster::applications::passwords::PasswordHolder;
 use model::fact::Fact;
 use model::passwords::SecretText;
 use model::passwords::account::ServerAccount;

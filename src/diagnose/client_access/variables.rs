@@ -4,19 +4,19 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use model::applications::pods::name_of;
 use model::client_access::settings::{ClientSetting, SettingField};
 use model::client_access::{ClientInstance, ClientKind};
+use model::cluster::applications::pods::name_of;
 use model::fact::Why;
-use model::json::items;
+use model::kubernetes::json::items;
+use model::names::secret_key::SecretKey;
 use model::passwords::ValueOrigin;
-use model::secret_key::SecretKey;
 
 use super::services::is_headless;
 use super::{ClientContext, Remedy, StepResult, combine_results};
-use crate::check::CheckOutcome;
-use crate::finding::{Finding, NextCommand};
-use crate::rules::on_request::CLIENT_SETTINGS;
+use crate::report::check::CheckOutcome;
+use crate::report::finding::{Finding, NextCommand};
+use crate::report::rules::on_request::CLIENT_SETTINGS;
 
 const BASE64_HINT: &str = " The editor shows the value in base64; encode it with `echo -n`.";
 

@@ -8,7 +8,7 @@ use model::kubernetes::{Container, ContainerState};
 use model::names::Ordinal;
 
 use super::witnesses::{is_hang_confirmed, proof_of_life};
-use crate::finding::{Finding, Severity};
+use crate::report::finding::{Finding, Severity};
 
 /// The information about a cluster that could not be read.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -2,18 +2,18 @@
 
 use model::cluster::member_lookup::{member_datadir_state, member_pod, responding_server};
 use model::cluster::snapshot::Snapshot;
+use model::containers::start_failure::{Cure, LoggedFailureCause, StartFailure, redact_log_line};
+use model::containers::usage::Millicores;
 use model::fact::Why;
 use model::kubernetes::{Container, ContainerState, Event, Pod, Probe, ProbeHandler};
 use model::names::Ordinal;
 use model::passwords::denied_login::DeniedLogin;
 use model::passwords::probe_test::script_for_variables;
-use model::start_failure::{Cure, LoggedFailureCause, StartFailure, redact_log_line};
-use model::usage::Millicores;
 use model::version::{Version, image_repository};
 use model::volumes::disk::ServerProcess;
 
 use super::exit::{ServerAvailability, database_container, server_availability};
-use crate::finding::NextCommand;
+use crate::report::finding::NextCommand;
 
 /// How long a start script may run without any server process.
 const SETUP_SECONDS: i64 = 45;

@@ -10,7 +10,7 @@ use model::volumes::disk::StateFile;
 
 use crate::galera::bootstrap_election::{Election, ElectionOutcome};
 use crate::galera::stop_record::{ClusterStopRecord, StoppedGrastate};
-use crate::helper::Helper;
+use crate::manifests::helper::Helper;
 
 /// Everything that `galera grastate` has read and done.
 #[derive(Clone, Debug)]

@@ -8,9 +8,9 @@ use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 use model::operator::{ClusterMode, MariaDbObject};
 
-use crate::advice::SpecChange;
-use crate::refusal::Refusal;
-use crate::rules::primary::OPERATOR_CANNOT_SWITCH;
+use crate::report::advice::SpecChange;
+use crate::report::refusal::Refusal;
+use crate::report::rules::primary::OPERATOR_CANNOT_SWITCH;
 
 use super::mariadb_object;
 

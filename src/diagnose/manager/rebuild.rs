@@ -5,11 +5,11 @@ use serde_json::json;
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 
-use crate::advice::SpecChange;
-use crate::finding::NextCommand;
 use crate::manager::replica_backup::missing_backup_template_refusal;
-use crate::refusal::Refusal;
-use crate::rules::primary::CANNOT_REBUILD_REPLICA;
+use crate::report::advice::SpecChange;
+use crate::report::finding::NextCommand;
+use crate::report::refusal::Refusal;
+use crate::report::rules::primary::CANNOT_REBUILD_REPLICA;
 
 use super::mariadb_object;
 use super::rollout::is_rolling_out;

@@ -4,11 +4,11 @@ use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};
 use model::operator::ClusterMode;
 
-use crate::finding::Verb;
 use crate::operation::goal::Goal;
-use crate::refusal::Refusal;
-use crate::rules::operations as rules;
-use crate::rules::volumes::DESIRED_MEMBERS_NOT_RUNNING;
+use crate::report::finding::Verb;
+use crate::report::refusal::Refusal;
+use crate::report::rules::operations as rules;
+use crate::report::rules::volumes::DESIRED_MEMBERS_NOT_RUNNING;
 
 use super::{mariadb_object, owning_operator};
 

@@ -5,9 +5,9 @@ use model::fact::Why;
 use model::kubernetes::Claim;
 use model::operator::{BackupKind, MariaDbObject, OperatorBackup};
 
-use crate::finding::Verb;
-use crate::refusal::Refusal;
-use crate::rules::operations as rules;
+use crate::report::finding::Verb;
+use crate::report::refusal::Refusal;
+use crate::report::rules::operations as rules;
 
 /// The name of the backup that mariadb-operator takes to create new replicas. The PVC of that
 /// backup has the same name.

@@ -8,11 +8,11 @@ use model::cluster::snapshot::Snapshot;
 use model::kubernetes::{Pod, UpdateStrategy};
 use model::operator::MariaDbObject;
 
-use crate::advice::SpecChange;
-use crate::age::format_age;
-use crate::finding::NextCommand;
-use crate::refusal::Refusal;
-use crate::rules::operations as rules;
+use crate::report::advice::SpecChange;
+use crate::report::age::format_age;
+use crate::report::finding::NextCommand;
+use crate::report::refusal::Refusal;
+use crate::report::rules::operations as rules;
 
 use super::{mariadb_object, owning_operator};
 

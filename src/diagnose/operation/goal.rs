@@ -5,6 +5,11 @@ use serde::{Deserialize, Serialize};
 use model::cluster::snapshot::Snapshot;
 use model::cluster::topology::Topology;
 
+use GoalEffect::{
+    BootstrapsCluster, ChangesOperatorSettings, ChangesPvcs, MovesPrimary, ReplacesDatabases,
+    StopsCluster, StopsOrStartsPods,
+};
+
 /// The kind of operation that the user has requested on a cluster, such as a restart or a failover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -175,13 +180,12 @@ impl Kind {
     }
 }
 
+const STOP_AFTERWARDS: &str = "complete it, then stop the cluster";
+
 impl Goal {
     /// The table of all kinds of operations.
     #[must_use]
     pub const fn kind(self) -> Kind {
-        use GoalEffect::*;
-        const STOP_AFTERWARDS: &str = "complete it, then stop the cluster";
-
         match self {
             Self::Stop => Kind {
                 opposite_command: Some("start"),
@@ -331,9 +335,7 @@ impl Goal {
             },
         }
     }
-}
 
-impl Goal {
     #[must_use]
     pub const fn command_name(self) -> &'static str {
         self.kind().command
@@ -352,12 +354,12 @@ impl Goal {
 
     #[must_use]
     pub const fn stops_cluster(self) -> bool {
-        matches!(self.effect(), GoalEffect::StopsCluster)
+        matches!(self.effect(), StopsCluster)
     }
 
     #[must_use]
     pub const fn replaces_databases(self) -> bool {
-        matches!(self.effect(), GoalEffect::ReplacesDatabases)
+        matches!(self.effect(), ReplacesDatabases)
     }
 
     #[must_use]
@@ -382,9 +384,7 @@ impl Goal {
     pub const fn suspends_operator(self) -> bool {
         matches!(
             self.effect(),
-            GoalEffect::StopsCluster
-                | GoalEffect::BootstrapsCluster
-                | GoalEffect::ReplacesDatabases
+            StopsCluster | BootstrapsCluster | ReplacesDatabases
         )
     }
 
@@ -392,17 +392,14 @@ impl Goal {
     /// suspended.
     #[must_use]
     pub const fn resumes_operator(self) -> bool {
-        matches!(
-            self.effect(),
-            GoalEffect::BootstrapsCluster | GoalEffect::ReplacesDatabases
-        )
+        matches!(self.effect(), BootstrapsCluster | ReplacesDatabases)
     }
 
     /// Whether another operation may replace this one at any time, because none of its steps leaves
     /// the cluster half-changed. For example, a slow volume expansion must not delay a failover.
     #[must_use]
     pub const fn is_preemptible(self) -> bool {
-        matches!(self.effect(), GoalEffect::ChangesPvcs)
+        matches!(self.effect(), ChangesPvcs)
     }
 
     /// Whether the operation's snapshots include the members of peer StatefulSets. Operations
@@ -411,25 +408,21 @@ impl Goal {
     pub const fn spans_stateful_sets(self) -> bool {
         matches!(
             self.effect(),
-            GoalEffect::StopsOrStartsPods
-                | GoalEffect::MovesPrimary
-                | GoalEffect::ReplacesDatabases
+            StopsOrStartsPods | MovesPrimary | ReplacesDatabases
         ) || self.kind().deletes_pvcs
     }
 
     /// Whether the operation bootstraps the cluster.
     #[must_use]
     pub const fn bootstraps_cluster(self) -> bool {
-        matches!(self.effect(), GoalEffect::BootstrapsCluster)
+        matches!(self.effect(), BootstrapsCluster)
     }
 
     #[must_use]
     pub const fn stops_or_starts_pods(self) -> bool {
         matches!(
             self.effect(),
-            GoalEffect::StopsCluster
-                | GoalEffect::BootstrapsCluster
-                | GoalEffect::StopsOrStartsPods
+            StopsCluster | BootstrapsCluster | StopsOrStartsPods
         )
     }
 
@@ -447,16 +440,14 @@ impl Goal {
     #[must_use]
     pub fn needs_delayed_second_observation(self, snapshot: &Snapshot) -> bool {
         match self.effect() {
-            GoalEffect::StopsCluster => Topology::from_snapshot(snapshot) == Topology::Galera,
-            GoalEffect::StopsOrStartsPods if self.kind().replaces_pods_in_turn => {
+            StopsCluster => Topology::from_snapshot(snapshot) == Topology::Galera,
+            StopsOrStartsPods if self.kind().replaces_pods_in_turn => {
                 Topology::from_snapshot(snapshot) == Topology::Galera
             }
-            GoalEffect::StopsOrStartsPods => !self.kind().is_maintenance,
-            GoalEffect::MovesPrimary | GoalEffect::ReplacesDatabases => {
-                !self.can_skip_delay_between_observations(snapshot)
-            }
-            GoalEffect::ChangesOperatorSettings => self == Self::Unsuspend,
-            GoalEffect::BootstrapsCluster | GoalEffect::ChangesPvcs => false,
+            StopsOrStartsPods => !self.kind().is_maintenance,
+            MovesPrimary | ReplacesDatabases => !self.can_skip_delay_between_observations(snapshot),
+            ChangesOperatorSettings => self == Self::Unsuspend,
+            BootstrapsCluster | ChangesPvcs => false,
         }
     }
 
@@ -466,10 +457,7 @@ impl Goal {
     /// skips the wait.
     #[must_use]
     pub fn can_skip_delay_between_observations(self, snapshot: &Snapshot) -> bool {
-        let by_positions = matches!(
-            self.effect(),
-            GoalEffect::MovesPrimary | GoalEffect::ReplacesDatabases
-        );
+        let by_positions = matches!(self.effect(), MovesPrimary | ReplacesDatabases);
         self.kind().is_urgent
             || by_positions && Topology::from_snapshot(snapshot) != Topology::Galera
     }
@@ -477,9 +465,7 @@ impl Goal {
     /// Whether the operation applies only to Galera clusters.
     #[must_use]
     pub const fn is_galera_only(self) -> bool {
-        matches!(
-            self.effect(),
-            GoalEffect::StopsCluster | GoalEffect::BootstrapsCluster
-        ) || self.kind().replaces_member_data
+        matches!(self.effect(), StopsCluster | BootstrapsCluster)
+            || self.kind().replaces_member_data
     }
 }

@@ -3,7 +3,7 @@
 
 use serde_json::{Value, json};
 
-use model::applications::pods::name_of;
+use model::cluster::applications::pods::name_of;
 
 pub const PASSWORD_POINTER: &str = "/spec/passwordSecretKeyRef";
 /// Each field, and the annotation that holds it meanwhile. With `require` alone, the operator would

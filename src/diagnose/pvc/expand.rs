@@ -6,11 +6,11 @@ use model::names::Ordinal;
 use model::volumes::claims::{PvcDetails, StorageClass};
 use model::volumes::quantity::Quantity;
 
-use crate::finding::NextCommand;
 use crate::manager::refusals;
-use crate::refusal::Refusal;
-use crate::rules::operations as rules;
-use crate::rules::volumes::{CLAIM_NOT_EXPANDABLE, CLASS_NOT_EXPANDABLE, NEVER_SHRINKS};
+use crate::report::finding::NextCommand;
+use crate::report::refusal::Refusal;
+use crate::report::rules::operations as rules;
+use crate::report::rules::volumes::{CLAIM_NOT_EXPANDABLE, CLASS_NOT_EXPANDABLE, NEVER_SHRINKS};
 use crate::volumes::data_volume::{data_claim_in_pod_template, data_claim_template};
 use crate::volumes::pod_loss::unmovable_refusal;
 

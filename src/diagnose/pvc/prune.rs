@@ -15,10 +15,10 @@ use model::volumes::disk::DataDirState;
 
 use crate::galera::stop_record::ClusterStopRecord;
 use crate::manager::refusals;
-use crate::refusal::Refusal;
-use crate::refusal::loss_token::DataLossToken;
-use crate::rules::operations as rules;
-use crate::rules::volumes::DESIRED_MEMBERS_NOT_RUNNING;
+use crate::report::refusal::Refusal;
+use crate::report::refusal::loss_token::DataLossToken;
+use crate::report::rules::operations as rules;
+use crate::report::rules::volumes::DESIRED_MEMBERS_NOT_RUNNING;
 use crate::volumes::data_volume::data_claim_template;
 
 use super::removed_replicas::{can_rely_on_record, redundant_leftovers};

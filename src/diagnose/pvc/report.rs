@@ -6,8 +6,8 @@ use model::fact::{Fact, Why};
 use model::names::Ordinal;
 use model::volumes::claims::PvcDetails;
 
-use crate::finding::{NextCommand, Rule};
-use crate::refusal::loss_token::DataLossToken;
+use crate::report::finding::{NextCommand, Rule};
+use crate::report::refusal::loss_token::DataLossToken;
 
 #[derive(Clone, Debug)]
 pub struct PvcOperationReport {

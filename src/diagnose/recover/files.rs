@@ -15,7 +15,7 @@ use model::volumes::disk::{DataDirState, StateFile};
 use crate::galera::bootstrap_election::{
     Election, ElectionCandidate, GaleraPositionWithOrigin, elect_from_files,
 };
-use crate::helper::GrastateChange;
+use crate::manifests::helper::GrastateChange;
 
 /// Elects the bootstrap node from the data directories of stopped servers. `files` must contain
 /// every member that takes part.

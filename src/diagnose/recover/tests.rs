@@ -15,7 +15,7 @@ use model::testing::{
 use model::volumes::disk::{DataDirState, ServerProcess, StateFile};
 
 use crate::galera::bootstrap_election::ElectionOutcome;
-use crate::rules::{galera as rule, kubernetes};
+use crate::report::rules::{galera as rule, kubernetes};
 use crate::verdict::tests::galera::{
     crash_all_members, crash_last_member, make_all_non_primary, make_disconnected,
     make_inconsistent, make_non_primary, remove_from_views, restart_after_kill, start_sst,

@@ -7,9 +7,9 @@ use model::cluster::snapshot::Snapshot;
 use model::kubernetes::{ServerArguments, UpdateStrategy};
 use model::names::Ordinal;
 
-use crate::advice::SpecChange;
+use crate::report::advice::SpecChange;
 
-use crate::finding::NextCommand;
+use crate::report::finding::NextCommand;
 
 /// Whether a server responds, and has no binary log.
 #[must_use]

@@ -6,11 +6,11 @@ use model::cluster::topology::{PrimaryEvidence, ReplicationPrimary, Topology, re
 use model::cluster::writer_service::{selected_pod, writer_services};
 use model::names::Ordinal;
 
-use crate::refusal::Refusal;
+use crate::report::refusal::Refusal;
 
 use super::roles::restore_roles_arguments;
-use crate::finding::{Finding, NextCommand};
-use crate::{manager, rules};
+use crate::report::finding::{Finding, NextCommand};
+use crate::{manager, report::rules};
 
 /// Returns the candidates if several servers could be the replication primary. `None` if there is
 /// no such conflict, or if the servers replicate in a ring in which all or none accept writes.

@@ -12,8 +12,8 @@ use model::fact::Why;
 use model::kubernetes::{LabelledRole, POD_INDEX_LABEL, POD_NAME_LABEL, RoleLabel, Service};
 use model::names::Ordinal;
 
-use crate::finding::NextCommand;
 use crate::manager;
+use crate::report::finding::NextCommand;
 
 /// Returns the names of the Services that select a single pod, by the ordinal of that pod. Services
 /// for readers and per-pod Services for external access are excluded, because they do not follow

@@ -7,10 +7,10 @@ use model::cluster::sessions::waits::{BlockerTree, LONG_COMMIT_WAIT, WaitCause};
 use model::cluster::sessions::{MemberSessions, SLOW_STATEMENT_TIME, Session, SessionKind};
 use model::replication::replica::IoThreadState;
 
-use crate::finding::{Finding, NextCommand, Rule, Severity};
-use crate::rules::sessions as rule;
-use crate::sessions::kill::command_without_blocking_session;
-use crate::sessions::{
+use crate::report::finding::{Finding, NextCommand, Rule, Severity};
+use crate::report::rules::sessions as rule;
+use crate::servers::sessions::kill::command_without_blocking_session;
+use crate::servers::sessions::{
     MAX_DESCRIBED_SESSIONS, Protection, describe_blocker, describe_sessions, describe_waits,
 };
 

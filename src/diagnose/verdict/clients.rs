@@ -12,10 +12,10 @@ use crate::client_access::health::application_findings;
 use crate::client_access::health::may_have_local_client;
 use crate::client_access::route::with_listener_fix;
 use crate::copy::pause::RELEASE_SQL;
-use crate::finding::Rule;
-use crate::finding::{Finding, NextCommand};
-use crate::rules::kubernetes as rule;
-use crate::rules::on_request;
+use crate::report::finding::Rule;
+use crate::report::finding::{Finding, NextCommand};
+use crate::report::rules::kubernetes as rule;
+use crate::report::rules::on_request;
 use crate::verdict::ClusterState;
 
 use crate::evidence::exit::ServerAvailability;

@@ -13,7 +13,7 @@ use model::operator::{ClusterMode, MariaDbObject};
 use model::volumes::disk::{DataDirState, ServerProcess};
 
 use crate::evidence::exit::{ServerAvailability, database_container, server_availability};
-use crate::finding::Finding;
+use crate::report::finding::Finding;
 
 /// The input of all diagnostic checks: a snapshot, and the server availability, Galera components
 /// and topology derived from it.

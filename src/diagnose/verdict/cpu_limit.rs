@@ -3,8 +3,8 @@
 use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 
-use crate::finding::{Evidence, Finding, NextCommand, Rule};
-use crate::rules::{kubernetes, unreadable};
+use crate::report::finding::{Evidence, Finding, NextCommand, Rule};
+use crate::report::rules::{kubernetes, unreadable};
 
 const SIGNS_OF_SLOWNESS: [&Rule; 5] = [
     &kubernetes::PROBE_KILLS,

@@ -12,8 +12,8 @@ use model::names::Ordinal;
 use model::volumes::quantity::Quantity;
 
 use crate::evidence::start_fault::{StartFault, upgrade_to_rejoin};
-use crate::finding::{Finding, NextCommand, Rule, Severity, Verb};
-use crate::rules::{galera as cluster, kubernetes, managers, sessions, start, storage};
+use crate::report::finding::{Finding, NextCommand, Rule, Severity, Verb};
+use crate::report::rules::{galera as cluster, kubernetes, managers, sessions, start, storage};
 use crate::volumes::data_volume::{
     data_claim_in_pod_template, data_claim_template, list_restore_pvcs_command,
 };

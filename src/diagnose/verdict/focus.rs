@@ -3,8 +3,8 @@
 
 use std::cmp::Reverse;
 
-use crate::finding::{Finding, NextCommand, Rule, Severity};
-use crate::rules::{backup, galera, kubernetes, managers, storage, unreadable};
+use crate::report::finding::{Finding, NextCommand, Rule, Severity};
+use crate::report::rules::{backup, galera, kubernetes, managers, storage, unreadable};
 
 use super::cure::may_borrow_commands;
 use super::{ClusterState, FindingWeight, Verdict, rule_weight};

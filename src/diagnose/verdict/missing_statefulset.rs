@@ -5,9 +5,9 @@ use serde_json::json;
 use model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
 
 use super::{ClusterState, Verdict, start};
-use crate::advice::SpecChange;
-use crate::finding::Finding;
-use crate::rules::managers as rule;
+use crate::report::advice::SpecChange;
+use crate::report::finding::Finding;
+use crate::report::rules::managers as rule;
 
 /// The verdict for a `MariaDB` object without a StatefulSet. It is always Critical: no server runs,
 /// so clients cannot connect.

@@ -3,9 +3,9 @@
 use model::cluster::journal_summary::MoveRecord;
 use model::cluster::snapshot::Snapshot;
 
-use crate::age::format_age;
-use crate::finding::{Finding, Verb};
-use crate::rules::{kubernetes, storage};
+use crate::report::age::format_age;
+use crate::report::finding::{Finding, Verb};
+use crate::report::rules::{kubernetes, storage};
 
 fn describe_move(snapshot: &Snapshot, moved: &MoveRecord) -> String {
     let (name, new) = (&snapshot.target.name, &moved.description);

@@ -12,13 +12,13 @@ use model::names::Ordinal;
 use model::volumes::claims::ReservedVolume;
 use sql::statement::session::end_sessions_sql;
 
-use crate::age::{format_age, format_seconds, seconds_since};
 use crate::copy::pause::set_read_only_transactions_sql;
-use crate::finding::{Finding, NextCommand, Verb};
 use crate::galera::signs::has_signs_of_galera;
-use crate::refusal::Refusal;
 use crate::replication::errant::find_replication_primary;
-use crate::rules::storage::VOLUME_REPLACED;
+use crate::report::age::{format_age, format_seconds, seconds_since};
+use crate::report::finding::{Finding, NextCommand, Verb};
+use crate::report::refusal::Refusal;
+use crate::report::rules::storage::VOLUME_REPLACED;
 use crate::volumes::missing_claims::{
     command_to_create_blank_claim, commands_to_recreate_claim, describe_kept_data,
 };

@@ -3,9 +3,9 @@
 use model::kubernetes::{Claim, Workload};
 use model::operator::MariaDbObject;
 
-use crate::advice::SpecChange;
-use crate::finding::Finding;
-use crate::rules::storage as rule;
+use crate::report::advice::SpecChange;
+use crate::report::finding::Finding;
+use crate::report::rules::storage as rule;
 use crate::verdict::context::{VerdictContext, join_with_and};
 use crate::volumes::pod_loss::retain_data_command;
 

@@ -9,11 +9,11 @@ use model::galera::wsrep::{ClusterStatus, LocalState};
 use model::names::Ordinal;
 use model::replication::replica::IoThreadState;
 
-use crate::finding::Finding;
 use crate::replication::primary_services::select_pod_command;
-use crate::rules::kubernetes as rule;
-use crate::rules::replication::SERVICE_ELSEWHERE;
-use crate::server_choice::synced_members;
+use crate::report::finding::Finding;
+use crate::report::rules::kubernetes as rule;
+use crate::report::rules::replication::SERVICE_ELSEWHERE;
+use crate::servers::server_choice::synced_members;
 
 use crate::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
 

@@ -1,12 +1,12 @@
 //! Why a container does not start: the error in its log becomes the cause in the finding about it.
 
 use model::cluster::failing_container::FailingContainer;
+use model::containers::start_failure::{Cure, LoggedFailureCause, Recurrence, StartFailure};
 use model::kubernetes::{Container, ContainerState};
-use model::start_failure::{Cure, LoggedFailureCause, Recurrence, StartFailure};
 
-use crate::age::format_seconds;
-use crate::finding::{Evidence, Finding, LoggedStartError, NextCommand, Verb};
-use crate::rules::{find_rule, galera, kubernetes, start as rule};
+use crate::report::age::format_seconds;
+use crate::report::finding::{Evidence, Finding, LoggedStartError, NextCommand, Verb};
+use crate::report::rules::{find_rule, galera, kubernetes, start as rule};
 
 use crate::evidence::exit::ServerAvailability;
 use crate::evidence::start_fault::undo_upgrade_command;

@@ -1,9 +1,9 @@
 //! Volumes and PVCs.
 
-use crate::advice::SpecChange;
-use crate::finding::NextCommand;
-use crate::finding::{Finding, Rule, Verb};
-use crate::rules::storage as rule;
+use crate::report::advice::SpecChange;
+use crate::report::finding::NextCommand;
+use crate::report::finding::{Finding, Rule, Verb};
+use crate::report::rules::storage as rule;
 use crate::verdict::replaced_volumes::{check_replaced_volumes, stop_writes_command};
 use crate::volumes::missing_claims::{
     commands_to_recreate_claim, describe_kept_data, find_kept_volume,

@@ -3,17 +3,19 @@
 use std::path::Path;
 
 use model::cluster::replication_source::upstream_channel;
+use model::containers::start_failure::certificate_error::{
+    is_certificate_error, is_wrong_key_alert,
+};
 use model::kubernetes::SecretMount;
 use model::names::Ordinal;
 use model::replication::replica::IoThreadState;
-use model::start_failure::certificate_error::{is_certificate_error, is_wrong_key_alert};
 use model::volumes::disk::Certificate;
 
 use super::context::{VerdictContext, join_with_and};
 use crate::evidence::exit::ServerAvailability;
 use crate::evidence::restarts::is_in_back_off;
-use crate::finding::{Finding, NextCommand, Rule};
-use crate::rules::{galera, kubernetes, managers, replication};
+use crate::report::finding::{Finding, NextCommand, Rule};
+use crate::report::rules::{galera, kubernetes, managers, replication};
 
 /// What a rejected certificate looks like to the other checks.
 const SYMPTOM_RULES: &[&Rule] = &[

@@ -6,11 +6,11 @@ use model::names::Ordinal;
 
 use crate::evidence::exit::{ServerAvailability, missing_facts};
 use crate::evidence::witnesses::proof_of_life;
-use crate::finding::{Finding, Rule, Verb};
-use crate::passwords::limited_account::limited_account_finding;
 use crate::passwords::reset_command;
-use crate::rules::unreadable as rule;
-use crate::version::unsupported::{old_version_finding, other_product_finding};
+use crate::report::finding::{Finding, Rule, Verb};
+use crate::report::rules::unreadable as rule;
+use crate::servers::limited_account::limited_account_finding;
+use crate::servers::version::unsupported::{old_version_finding, other_product_finding};
 
 use super::clients;
 use crate::verdict::context::{VerdictContext, join_with_and};

@@ -6,8 +6,8 @@ use model::names::Ordinal;
 use model::volumes::file_system::{FILLING_PERCENT, NEARLY_FULL_PERCENT};
 use model::volumes::quantity::Quantity;
 
-use crate::finding::{Finding, NextCommand, Rule, Verb};
-use crate::rules::storage as rule;
+use crate::report::finding::{Finding, NextCommand, Rule, Verb};
+use crate::report::rules::storage as rule;
 
 use super::context::{VerdictContext, join_with_and};
 

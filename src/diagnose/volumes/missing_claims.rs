@@ -8,8 +8,8 @@ use model::cluster::snapshot::Snapshot;
 use model::kubernetes::Claim;
 use model::volumes::claims::ReservedVolume;
 
-use crate::age::format_age;
-use crate::finding::NextCommand;
+use crate::report::age::format_age;
+use crate::report::finding::NextCommand;
 use crate::volumes::pod_loss::reserve_volume_command;
 
 /// The missing PVCs of the pods, or of the first pod that a start would create.

@@ -16,13 +16,13 @@ use model::names::Ordinal;
 use model::passwords::probe_test::only_reads;
 use model::volumes::quantity::Quantity;
 
-use crate::advice::{ManualChange, SpecChange};
 use crate::evidence::exit::{ServerAvailability, server_availability};
-use crate::finding::{Finding, NextCommand, Verb};
 use crate::manager::has_operator;
-use crate::refusal::Refusal;
-use crate::rules::operations as rules;
-use crate::rules::volumes::NOT_MOVABLE;
+use crate::report::advice::{ManualChange, SpecChange};
+use crate::report::finding::{Finding, NextCommand, Verb};
+use crate::report::refusal::Refusal;
+use crate::report::rules::operations as rules;
+use crate::report::rules::volumes::NOT_MOVABLE;
 
 #[must_use]
 pub fn ephemeral_data_refusal(snapshot: &Snapshot, member: Ordinal) -> Option<Refusal> {

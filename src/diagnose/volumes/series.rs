@@ -8,8 +8,8 @@ use model::kubernetes::Workload;
 use model::names::Ordinal;
 use model::version::format_series;
 
-use crate::advice::{ManualChange, SpecChange};
-use crate::finding::NextCommand;
+use crate::report::advice::{ManualChange, SpecChange};
+use crate::report::finding::NextCommand;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

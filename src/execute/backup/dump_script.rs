@@ -11,7 +11,7 @@ use diagnose::backup::saved_accounts::{
     AccountScope, AccountSelection, describe_unknown_definitions, managed_users,
 };
 use diagnose::backup::trial_load::DumpedView;
-use diagnose::server_choice::synced_members;
+use diagnose::servers::server_choice::synced_members;
 use model::backup::catalog::{DumpCatalog, TableKind};
 use model::backup::{DEFINITIONS_SCRIPT, INEXACT_PARTS_SCRIPT};
 use model::cluster::snapshot::Snapshot;

@@ -11,10 +11,10 @@ use api::writes::{
     ChangeFailure, ResourceKind, read_all_objects, read_labelled_objects, read_object,
 };
 use api::{Api, PodRef};
-use diagnose::helper::variables::array_items;
-use diagnose::progress::is_pod_working;
-use diagnose::progress::pod_setup::is_setup_in_time;
-use diagnose::schedules::on_demand::MAX_OBJECT_NAME_LENGTH;
+use diagnose::manifests::helper::variables::array_items;
+use diagnose::manifests::schedules::on_demand::MAX_OBJECT_NAME_LENGTH;
+use diagnose::servers::progress::is_pod_working;
+use diagnose::servers::progress::pod_setup::is_setup_in_time;
 use model::failure::{Failure, FailureKind};
 use model::kubernetes::job::{JobOutcome, is_owned_by};
 use observe::progress::SAMPLE_INTERVAL;

@@ -11,12 +11,12 @@ use api::writes::{
     ChangeFailure, ResourceKind, apply_json_patch, apply_merge_patch, create_object, delete_object,
     read_labelled_objects, read_object,
 };
-use diagnose::schedules::on_demand::{
+use diagnose::manifests::schedules::on_demand::{
     BackupTrigger, MAX_OBJECT_NAME_LENGTH, ORIGINAL_OBJECT_LABEL, SNAPSHOT_OWNER_LABEL,
     TEMPORARY_COPY_SUCCESS_ANNOTATION, build_temporary_copy_and_pvc, choose_trigger,
     default_backup_object,
 };
-use diagnose::schedules::{job_from_cron_job, manual_job_name};
+use diagnose::manifests::schedules::{job_from_cron_job, manual_job_name};
 use model::fact::Why;
 use model::kubernetes::job::{JobOutcome, is_owned_by};
 use model::names::Target;

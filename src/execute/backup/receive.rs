@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use api::exec::in_pod::{self, PodScriptError};
 use api::exec::transfer::{FileTransferError, ReceivedFile, find_reported_value, receive_file};
-use diagnose::helper::memory::ClientProgram;
+use diagnose::manifests::helper::memory::ClientProgram;
 use model::backup::format::FileFormat;
 use model::backup::{BackupCreationMethod, BackupDescription, Compression};
 

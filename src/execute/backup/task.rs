@@ -9,7 +9,7 @@ use api::writes::ChangeFailure;
 use api::{Api, PodRef};
 use diagnose::backup::route::MemberTrafficEncryption;
 use diagnose::backup::source::CatchUpTarget;
-use diagnose::helper::SHARED_SHELL_FUNCTIONS;
+use diagnose::manifests::helper::SHARED_SHELL_FUNCTIONS;
 use model::backup::catalog::QualifiedName;
 use model::backup::{
     BackupContents, BackupCreationMethod, BackupDescription, BackupFileInfo, BackupOrigin,

@@ -11,9 +11,11 @@ use api::{Api, PodRef};
 use diagnose::backup::route::MemberTrafficEncryption;
 use diagnose::backup::source::CatchUpTarget;
 use diagnose::backup::trial_load::DEFAULT_DATABASE;
-use diagnose::helper::SHARED_SHELL_FUNCTIONS;
-use diagnose::helper::{BACKUPS_MOUNT_PATH, HELPER_CONTAINER_NAME, TEMPORARY_SERVER_PATH};
-use diagnose::helper::{DATADIR_FILE_SHELL_FUNCTIONS, LAUNCH_SHELL_FUNCTIONS};
+use diagnose::manifests::helper::SHARED_SHELL_FUNCTIONS;
+use diagnose::manifests::helper::{
+    BACKUPS_MOUNT_PATH, HELPER_CONTAINER_NAME, TEMPORARY_SERVER_PATH,
+};
+use diagnose::manifests::helper::{DATADIR_FILE_SHELL_FUNCTIONS, LAUNCH_SHELL_FUNCTIONS};
 use model::backup::place::{BackupLocation, PvcPath};
 use model::backup::{BackupContents, BackupCreationMethod, BackupDescription};
 use model::cluster::snapshot::Snapshot;

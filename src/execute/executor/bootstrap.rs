@@ -2,9 +2,9 @@
 
 use api::PodRef;
 use api::writes::{ChangeFailure, ResourceKind, create_object, delete_object, read_object};
-use diagnose::helper::bootstrap_pod;
-use diagnose::helper::bootstrap_pod::bootstrap_pod_name;
-use diagnose::helper::server_option::ServerOption;
+use diagnose::manifests::helper::bootstrap_pod;
+use diagnose::manifests::helper::bootstrap_pod::bootstrap_pod_name;
+use diagnose::manifests::helper::server_option::ServerOption;
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 

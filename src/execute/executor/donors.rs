@@ -8,9 +8,11 @@ use futures::future::join_all;
 use api::exec::in_pod::{run_script, script_variable_assignments};
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
-use diagnose::config::ClusterConfig;
-use diagnose::config::donors::{OPERATOR_DONORS_FILE, donor_block, replace_donor_blocks};
 use diagnose::manager::has_operator;
+use diagnose::manifests::config::ClusterConfig;
+use diagnose::manifests::config::donors::{
+    OPERATOR_DONORS_FILE, donor_block, replace_donor_blocks,
+};
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 use observe::config::read_sources_of;

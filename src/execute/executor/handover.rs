@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use api::sql::connection::SqlConnection;
 use api::sql::xml::SqlValue;
 use model::names::Ordinal;
-use plan::restore::logical::foreign_keys::TableName;
-use plan::restore::logical::write_counts::WriteCounts;
+use plan::operations::restore::logical::foreign_keys::TableName;
+use plan::operations::restore::logical::write_counts::WriteCounts;
 
 /// What the save of a restore in place passes to its load. A resumed restore lacks it, and saves again.
 #[derive(Default)]

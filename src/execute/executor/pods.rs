@@ -13,10 +13,10 @@ use model::cluster::member_lookup::member_pod;
 use model::cluster::snapshot::Snapshot;
 use model::kubernetes::{BLOCK_REPLACEMENT_FINALIZER, Pod};
 use model::names::Ordinal;
-use plan::checks::gates::{
+use plan::engine::checks::gates::{
     SHORT_GRACE_SECONDS, deletion_grace_seconds, pods_without_open_databases,
 };
-use plan::rebuild::replica_pod::build_member_pod;
+use plan::operations::rebuild::replica_pod::build_member_pod;
 
 use super::StepExecutor;
 

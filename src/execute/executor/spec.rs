@@ -8,7 +8,7 @@ use model::kubernetes::RESTARTED_AT_ANNOTATION;
 use model::kubernetes::ordinal_range::OrdinalRange;
 use model::operator::{ClusterMode, MariaDbSpec, OperatorControls};
 use model::volumes::quantity::Quantity;
-use plan::decision::memo::OriginalSpecDetails;
+use plan::engine::decision::memo::OriginalSpecDetails;
 
 pub type SpecEditResult = anyhow::Result<()>;
 

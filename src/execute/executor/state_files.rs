@@ -4,9 +4,13 @@ use std::collections::BTreeMap;
 
 use api::writes::ChangeFailure;
 use diagnose::galera::stop_record::{BootstrapNode, StoppedGrastate};
-use diagnose::helper::HelperBuilder;
-use diagnose::helper::{GrastateChange, Helper, HelperKind, HelperLogError, PodTemplateError};
-use diagnose::helper::{confirm_file_removed, confirm_grastate_written, confirm_gvwstate_written};
+use diagnose::manifests::helper::HelperBuilder;
+use diagnose::manifests::helper::{
+    GrastateChange, Helper, HelperKind, HelperLogError, PodTemplateError,
+};
+use diagnose::manifests::helper::{
+    confirm_file_removed, confirm_grastate_written, confirm_gvwstate_written,
+};
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};
 use model::galera::recovered::RecoveredPosition;

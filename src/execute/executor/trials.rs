@@ -2,12 +2,12 @@
 
 use api::permission::MayBeForbidden;
 use api::writes::ChangeFailure;
-use diagnose::helper::BootstrapTestResult;
-use diagnose::helper::HelperBuilder;
+use diagnose::manifests::helper::BootstrapTestResult;
+use diagnose::manifests::helper::HelperBuilder;
 use model::cluster::snapshot::Snapshot;
 use model::kubernetes::{NodeReady, Pod, Workload};
 use model::names::Ordinal;
-use plan::decision::action_results::ImageTestResult;
+use plan::engine::decision::action_results::ImageTestResult;
 
 use super::{StepExecutor, scheduled_pod};
 

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use api::sql::connection::SqlConnection;
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
-use diagnose::config::values::has_value;
+use diagnose::manifests::config::values::has_value;
 use model::cluster::settings::VariableValue;
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 use observe::next_start::query_variables;
-use plan::decision::action_results::ActionResults;
+use plan::engine::decision::action_results::ActionResults;
 use sql::quote::{quote_name, quote_string};
 
 /// One statement, so that the server checks all values before it sets any.

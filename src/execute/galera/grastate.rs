@@ -13,11 +13,11 @@ use diagnose::galera::bootstrap_election::{
 use diagnose::galera::grastate_report::{
     GrastateReport, HelperSkipReason, HelperState, PlannedHelper,
 };
-use diagnose::helper::{
+use diagnose::manifests::helper::{
     Helper, HelperBuilder, HelperPlan, ordinals_needing_helper, plan_file_reading_helpers,
     plan_position_recovery_helpers,
 };
-use diagnose::version::unsupported::ensure_is_mariadb;
+use diagnose::servers::version::unsupported::ensure_is_mariadb;
 use model::cluster::outside::ExternalMemberVolume;
 use model::cluster::snapshot::Snapshot;
 use model::cluster::topology::Topology;

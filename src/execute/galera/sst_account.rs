@@ -7,10 +7,10 @@ use futures::future::join_all;
 
 use api::exec::script::{CLIENT_SHELL_FUNCTIONS, append_minified};
 use api::{Api, PodRef};
-use diagnose::refusal::Refusal;
+use diagnose::report::refusal::Refusal;
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
-use plan::rebuild::{donors_using_sst_account, sst_login_refusal};
+use plan::operations::rebuild::{donors_using_sst_account, sst_login_refusal};
 
 use api::exec::in_pod::{DONE_LINE, run_script, script_variable_assignments};
 

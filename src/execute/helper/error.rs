@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api::permission::MayBeForbidden;
 use api::writes::ChangeFailure;
-use diagnose::helper::HelperLogError;
+use diagnose::manifests::helper::HelperLogError;
 use model::fact::Why;
 use model::failure::Failure;
 use observe::progress::Stall;

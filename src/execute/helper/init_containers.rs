@@ -2,11 +2,11 @@
 
 use api::PodRef;
 use api::exec::pod_log::{LogPart, read_log_tail};
-use diagnose::helper::{HELPER_CONTAINER_NAME, Helper};
+use diagnose::manifests::helper::{HELPER_CONTAINER_NAME, Helper};
 use model::cluster::snapshot::Snapshot;
+use model::containers::start_failure::{log_message_suffix, parse_start_failure};
 use model::fact::Fact;
 use model::kubernetes::Pod;
-use model::start_failure::{log_message_suffix, parse_start_failure};
 
 use super::{HelperPodError, HelperRunner, LOG_LINES};
 

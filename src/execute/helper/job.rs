@@ -6,7 +6,9 @@ use tokio::time::{Instant, sleep, timeout};
 
 use api::objects::{NamespaceScope, PodFilter, list_pods};
 use api::writes::{ChangeFailure, ResourceKind, create_object, delete_object, read_object};
-use diagnose::helper::{HELPER_LABEL, Helper, HelperKind, STATEFUL_SET_LABEL, helper_selector};
+use diagnose::manifests::helper::{
+    HELPER_LABEL, Helper, HelperKind, STATEFUL_SET_LABEL, helper_selector,
+};
 use model::failure::{Failure, FailureKind};
 use model::kubernetes::Pod;
 

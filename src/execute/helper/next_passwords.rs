@@ -7,10 +7,10 @@ use tokio::time::{sleep, timeout};
 
 use api::writes::{ResourceKind, add_ephemeral_container, read_object};
 use api::{Api, PodRef};
-use diagnose::helper::password_container::build_password_container;
+use diagnose::manifests::helper::password_container::build_password_container;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
-use model::json::items;
+use model::kubernetes::json::items;
 use model::names::Ordinal;
 use model::passwords::{CheckedCredentials, ValueOrigin};
 use observe::passwords::{check_pod_credentials, read_declared_credentials};

@@ -9,7 +9,7 @@ use api::exec::{ExecOutcome, exec_command};
 use api::writes::ResourceKind::{LimitRanges, Pods, Quotas};
 use api::writes::{ChangeFailure, create_object, read_all_objects, read_object};
 use api::{Api, PodRef};
-use diagnose::next_start::pod_quota::{Replacement, judge_replica_set_quotas};
+use diagnose::servers::next_start::pod_quota::{Replacement, judge_replica_set_quotas};
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 use model::kubernetes::WorkloadKind;

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use diagnose::helper::HELPER_CONTAINER_NAME;
+use diagnose::manifests::helper::HELPER_CONTAINER_NAME;
 use model::kubernetes::{ContainerState, Pod};
 
 /// Why a container waits whose image cannot be pulled.

@@ -12,12 +12,12 @@ use api::exec::{ExecOutcome, exec_command};
 use api::objects::{NamespaceScope, list_events};
 use api::sql::connection::SqlConnection;
 use api::writes::{ChangeFailure, read_object};
-use diagnose::helper::rehearsal::{
+use diagnose::manifests::helper::rehearsal::{
     PREPARE_CONTAINER_NAME, ProgramCall, Rehearsal, RehearsalOutcome, RehearsalRequest,
     SettingsInUse, reported_missing_programs, reported_variables,
 };
-use diagnose::helper::{HELPER_CONTAINER_NAME, HelperBuilder, parse_server_version};
-use diagnose::progress::pod_setup::is_setup_in_time;
+use diagnose::manifests::helper::{HELPER_CONTAINER_NAME, HelperBuilder, parse_server_version};
+use diagnose::servers::progress::pod_setup::is_setup_in_time;
 use model::cluster::pending_start::LastLogLine;
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};

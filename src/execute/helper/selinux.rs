@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use api::PodRef;
 use api::exec::{ExecOutcome, exec_command};
-use diagnose::helper::{HELPER_CONTAINER_NAME, Helper};
+use diagnose::manifests::helper::{HELPER_CONTAINER_NAME, Helper};
 use model::kubernetes::Pod;
 use observe::probe::parse_selinux_level;
 

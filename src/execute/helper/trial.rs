@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use diagnose::helper::server_option::parse_bootstrap_test_log;
-use diagnose::helper::{BootstrapTestResult, HELPER_CONTAINER_NAME, Helper};
+use diagnose::manifests::helper::server_option::parse_bootstrap_test_log;
+use diagnose::manifests::helper::{BootstrapTestResult, HELPER_CONTAINER_NAME, Helper};
 use model::fact::{Fact, Why};
 
 use super::progress::{HelperPodState, helper_pod_state};

@@ -7,8 +7,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 use api::PodRef;
 use api::objects::{NamespaceScope, list_events};
-use diagnose::helper::{HELPER_CONTAINER_NAME, Helper, HelperKind};
-use diagnose::progress::pod_setup::setup_wait;
+use diagnose::manifests::helper::{HELPER_CONTAINER_NAME, Helper, HelperKind};
+use diagnose::servers::progress::pod_setup::setup_wait;
 use model::kubernetes::Pod;
 use observe::progress::{SAMPLE_INTERVAL, while_progressing};
 

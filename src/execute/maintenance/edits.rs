@@ -12,8 +12,8 @@ use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 use observe::config::read_sources_of;
 use observe::objects::revisions::read_revisions;
-use plan::decision::maintenance::{EditedObject, ObjectEdit};
-use plan::repair::sources::PodSources;
+use plan::engine::decision::maintenance::{EditedObject, ObjectEdit};
+use plan::operations::repair::sources::PodSources;
 
 use super::HeldMember;
 use crate::executor::object_edit::{edit_object, read_edited_object};

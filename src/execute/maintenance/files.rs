@@ -1,7 +1,7 @@
 //! The repairs of the files on a volume.
 
 use api::writes::ChangeFailure;
-use model::start_failure::FileRepair;
+use model::containers::start_failure::FileRepair;
 
 use super::pod::MaintenancePod;
 use super::tables::{TableState, repair_unlogged_table, table_of_file};

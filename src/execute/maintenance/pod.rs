@@ -3,16 +3,16 @@
 use api::exec::in_pod::{PodScriptError, build_sql_script};
 use api::sql::connection::SqlConnection;
 use api::writes::{ChangeFailure, read_object};
-use diagnose::helper::{DATADIR_FILE_SHELL_FUNCTIONS, LAUNCH_SHELL_FUNCTIONS};
-use diagnose::helper::{
+use diagnose::manifests::helper::{DATADIR_FILE_SHELL_FUNCTIONS, LAUNCH_SHELL_FUNCTIONS};
+use diagnose::manifests::helper::{
     Helper, HelperBuilder, MaintenancePurpose, TEMPORARY_SERVER_PATH, parse_server_version,
 };
 use model::cluster::member_lookup::member_pod;
+use model::containers::start_failure::redact_log_line;
 use model::kubernetes::Workload;
-use model::start_failure::redact_log_line;
 use observe::progress::run_long_script;
-use plan::decision::action_results::ActionResults;
-use plan::repair::diagnosis::VolumeSurvey;
+use plan::engine::decision::action_results::ActionResults;
+use plan::operations::repair::diagnosis::VolumeSurvey;
 
 use super::HeldMember;
 use crate::backup::temporary_server::{SERVER_SCRIPT, TemporaryServer};

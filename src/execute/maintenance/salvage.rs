@@ -3,20 +3,20 @@
 use diagnose::backup::databases::select_databases;
 use diagnose::backup::route::MemberTrafficEncryption;
 use diagnose::backup::saved_accounts::AccountScope;
-use model::start_failure::redact_log_line;
+use model::containers::start_failure::redact_log_line;
 use sql::quote::{quote_name, shell_quote, shell_quote_if_needed};
 use std::path::Path;
 
 use api::sql::connection::SqlConnection;
 use api::writes::ChangeFailure;
-use diagnose::age::format_age;
-use diagnose::finding::NextCommand;
+use diagnose::report::age::format_age;
+use diagnose::report::finding::NextCommand;
 use model::backup::BackupCreationMethod;
 use model::backup::catalog::QualifiedName;
 use model::backup::place::BackupLocation;
 use observe::add_backups;
-use plan::decision::action_results::ActionResults;
-use plan::decision::maintenance::{Diagnosis, Treatment};
+use plan::engine::decision::action_results::ActionResults;
+use plan::engine::decision::maintenance::{Diagnosis, Treatment};
 
 use super::pod::MaintenancePod;
 use super::tables::table_of_file;

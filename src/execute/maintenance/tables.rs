@@ -4,12 +4,12 @@ use api::PodRef;
 use api::exec::in_pod::build_plain_script;
 use api::sql::connection::SqlConnection;
 use api::writes::ChangeFailure;
-use diagnose::helper::LAUNCH_SHELL_FUNCTIONS;
+use diagnose::manifests::helper::LAUNCH_SHELL_FUNCTIONS;
 use model::backup::catalog::QualifiedName;
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 use observe::progress::run_long_script;
-use plan::decision::action_results::ActionResults;
+use plan::engine::decision::action_results::ActionResults;
 use sql::quote::quote_string;
 
 use crate::executor::StepExecutor;

@@ -4,9 +4,9 @@ use std::time::Instant;
 
 use diagnose::manager::is_mariadb_object_unreadable;
 use diagnose::operation::goal::Goal;
-use diagnose::refusal::Refusal;
+use diagnose::report::refusal::Refusal;
 use model::cluster::snapshot::Snapshot;
-use plan::decision::Step;
+use plan::engine::decision::Step;
 use plan::lifecycle::events::OperationEnd;
 use plan::lifecycle::journal::{Operation, Outcome};
 

@@ -13,16 +13,16 @@ use api::writes::gitops::{
 };
 use api::writes::{ChangeFailure, apply_json_patch};
 use model::cluster::snapshot::Snapshot;
-use model::json::set_at;
 use model::kubernetes::gitops::definition::GitOpsDefinition;
 use model::kubernetes::gitops::record::{
     AppliedKind, AppliedObject, FieldRole, GitOpsRecord, Pause,
 };
 use model::kubernetes::gitops::{GitOpsKind, GitOpsOwner};
+use model::kubernetes::json::set_at;
 use model::names::Target;
-use plan::gitops::fields::WrittenField;
-use plan::gitops::pause::{PauseObstacle, PausePlan, PendingPause, inactive_owner_note};
-use plan::gitops::resume::{CommitEvidence, Drift, PausedOwner, ending_command};
+use plan::engine::gitops::fields::WrittenField;
+use plan::engine::gitops::pause::{PauseObstacle, PausePlan, PendingPause, inactive_owner_note};
+use plan::engine::gitops::resume::{CommitEvidence, Drift, PausedOwner, ending_command};
 use plan::lifecycle::journal::Journal;
 
 use super::journal::StoredJournal;

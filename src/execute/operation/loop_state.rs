@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use diagnose::finding::Rule;
+use diagnose::report::finding::Rule;
 use model::cluster::snapshot::Snapshot;
 use observe::progress::ProgressClock;
-use plan::decision::StepId;
+use plan::engine::decision::StepId;
 
 /// A step that has run more often is being undone by something, and is no progress.
 const MAX_PROGRESSING_RUNS: u32 = 50;

@@ -5,7 +5,7 @@ use std::time::Instant;
 use futures::future::join_all;
 
 use model::cluster::snapshot::Snapshot;
-use plan::decision::Plan;
+use plan::engine::decision::Plan;
 use plan::lifecycle::events::{OperationEnd, OperationEvent};
 
 use crate::operation::journal::JournalHandle;

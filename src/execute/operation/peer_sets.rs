@@ -8,7 +8,7 @@ use serde_json::json;
 
 use api::Api;
 use api::writes::{ResourceKind, apply_json_patch, read_object};
-use diagnose::refusal::Refusal;
+use diagnose::report::refusal::Refusal;
 use model::failure::Failure;
 use model::kubernetes::Workload;
 use model::names::Target;

@@ -17,7 +17,7 @@ use diagnose::evidence::exit::ensure_exec_is_permitted;
 use diagnose::operation::goal::GoalEffect;
 use diagnose::passwords::with_reset_hint;
 use diagnose::recover::are_probes_denied;
-use diagnose::refusal::Refusal;
+use diagnose::report::refusal::Refusal;
 use futures::future::LocalBoxFuture;
 use model::cluster::activity::PrimaryClientActivity;
 use model::cluster::snapshot::Snapshot;
@@ -25,26 +25,26 @@ use model::fact::{Fact, Why};
 use model::failure::{Failure, FailureKind};
 use model::kubernetes::Workload;
 use model::names::{Ordinal, Target};
-use observe::client_access::activity::{read_activity, read_replicated_events};
+use observe::inspect::client_access::activity::{read_activity, read_replicated_events};
 use observe::objects::restores::list_restores;
 use observe::passwords::check_pod_credentials;
 use observe::{ObserveOptions, add_backups, add_binlog_starts, is_view_intact, unknown_on_timeout};
-use plan::decision::action::Action;
-use plan::decision::begin_decision::BeginDecision;
-use plan::decision::memo::PausedBy;
-use plan::decision::{Note, Plan};
-use plan::guards::{OPERATOR_RESTORE, judge_pod_passwords, needs_pod_passwords};
+use plan::engine::decision::action::Action;
+use plan::engine::decision::begin_decision::BeginDecision;
+use plan::engine::decision::memo::PausedBy;
+use plan::engine::decision::{Note, Plan};
+use plan::engine::guards::{OPERATOR_RESTORE, judge_pod_passwords, needs_pod_passwords};
+use plan::engine::procedure::PreflightQuery;
 use plan::lifecycle::events::JournalWriteError;
 use plan::lifecycle::intent::Intent;
 use plan::lifecycle::journal::Operation;
 use plan::lifecycle::preview::{OperationPreview, PreparedOperation, concurrent_eviction_note};
 use plan::lifecycle::resumption::unfinished_operation_refusal;
-use plan::procedure::PreflightQuery;
-use plan::replication::switchover::failover::{
+use plan::operations::replication::switchover::failover::{
     refuse_if_any_node_unresponsive, scheduled_events_note,
 };
-use plan::replication::switchover::scorecard;
-use plan::rolling::restart::refuse_overlapping_budgets;
+use plan::operations::replication::switchover::scorecard;
+use plan::operations::rolling::restart::refuse_overlapping_budgets;
 
 use super::journal::JournalHandle;
 use super::peer_sets::{ReplaceableOperation, find_peer_operation, refuse_if_peer_is_locked};

@@ -1,7 +1,7 @@
 //! Minimizes the time during which no client can write in a switchover or failover. From the moment
 //! the old primary becomes read-only, or its pod is deleted, until the new one is promoted, the
 //! cluster is not checked and only connections that are already open are used. The changes are the
-//! same as in [`plan::replication::primary_move`], so its steps can continue
+//! same as in [`plan::operations::replication::primary_move`], so its steps can continue
 //! wherever this code stops.
 
 use std::collections::BTreeMap;
@@ -11,20 +11,20 @@ use futures::future::{join_all, try_join_all};
 use tokio::time::{sleep, timeout};
 
 use api::writes::ChangeFailure;
-use diagnose::refusal::loss_token::DataLossToken;
+use diagnose::report::refusal::loss_token::DataLossToken;
 use model::cluster::member_lookup::responding_server;
 use model::cluster::replication_source::upstream_channel;
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 use model::replication::gtid::GtidList;
-use observe::client_access::activity::describe_long_statements;
-use plan::decision::action::{Action, PrimaryMove, SemiSyncWaitSettings};
-use plan::decision::action_results::ActionResults;
-use plan::decision::{Plan, Step};
+use observe::inspect::client_access::activity::describe_long_statements;
+use plan::engine::decision::action::{Action, PrimaryMove, SemiSyncWaitSettings};
+use plan::engine::decision::action_results::ActionResults;
+use plan::engine::decision::{Plan, Step};
 use plan::lifecycle::events::{OperationEnd, OperationEvent};
 use plan::lifecycle::journal::Operation;
 use plan::lifecycle::task::Task;
-use plan::replication::switchover::failover::{
+use plan::operations::replication::switchover::failover::{
     AcceptedLosses, replicas_to_disconnect, transactions_received_after_position, writable_replicas,
 };
 

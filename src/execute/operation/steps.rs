@@ -11,9 +11,9 @@ use api::writes::ChangeFailure;
 use api::writes::ownership::release_fields;
 use model::cluster::snapshot::Snapshot;
 use model::failure::{Failure, FailureKind};
-use plan::decision::action::{Action, RequiredSnapshots};
-use plan::decision::action_results::ActionResults;
-use plan::decision::{Plan, Step};
+use plan::engine::decision::action::{Action, RequiredSnapshots};
+use plan::engine::decision::action_results::ActionResults;
+use plan::engine::decision::{Plan, Step};
 use plan::lifecycle::events::{JournalWriteError, OperationEnd, OperationEvent, StopPoint};
 use plan::lifecycle::journal::{Journal, Outcome};
 

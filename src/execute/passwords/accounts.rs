@@ -17,8 +17,8 @@ use model::passwords::{
     CheckedCredential, Credential, CredentialRole, MemberLogin, SecretText, ValueOrigin,
 };
 use observe::passwords::{check_credentials, check_login, read_server_environment};
-use plan::decision::passwords::AccountChange;
-use plan::passwords::statements::WantedLogin;
+use plan::engine::decision::passwords::AccountChange;
+use plan::operations::passwords::statements::WantedLogin;
 use sql::quote::quote_string;
 
 pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(20);

@@ -17,8 +17,8 @@ use model::passwords::CheckedCredential;
 use model::passwords::CredentialRole;
 use model::passwords::SecretText;
 use model::passwords::ValueOrigin;
-use plan::decision::passwords::{AccountChange, Rotation};
-use plan::passwords::secrets::{
+use plan::engine::decision::passwords::{AccountChange, Rotation};
+use plan::operations::passwords::secrets::{
     CLIENTS_ANNOTATION, WATCH_PAUSED_ANNOTATION, clients_by_key, rewrite_connection_strings,
 };
 

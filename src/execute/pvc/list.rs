@@ -11,7 +11,7 @@ use api::lookup::volumes::{
 use api::lookup::workloads::get_workload_json;
 use api::objects::{ByNamespace, NamespaceScope};
 use api::writes::ChangeFailure;
-use diagnose::helper::{Helper, HelperBuilder};
+use diagnose::manifests::helper::{Helper, HelperBuilder};
 use diagnose::missing_facts;
 use diagnose::pvc::list::{ClaimEntry, NamespaceVolumes, VolumeInventory, list_claims};
 use diagnose::pvc::prune::find_leftovers;

@@ -11,7 +11,9 @@ use api::writes::{ChangeFailure, ResourceKind, read_object};
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 use model::operator::{ClusterMode, MariaDbObject};
-use plan::checks::operator_primary::{LOWERED_SEMI_SYNC_TIMEOUT_MS, semi_sync_timeout_to_lower};
+use plan::engine::checks::operator_primary::{
+    LOWERED_SEMI_SYNC_TIMEOUT_MS, semi_sync_timeout_to_lower,
+};
 
 use crate::executor::server::{SqlConnection, set_semi_sync_timeout};
 use crate::executor::{StepExecutor, spec};

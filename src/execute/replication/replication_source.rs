@@ -18,11 +18,11 @@ use model::names::Ordinal;
 use model::replication::gtid::GtidList;
 use model::replication::replica::IoThreadState;
 use model::replication::replica_login::LoginError;
-use plan::checks::writable_replicas::starts_writable;
-use plan::decision::action::{PrimaryMove, SemiSyncWaitSettings};
-use plan::replication::primary_move::declared_source::declared_source_hosts;
-use plan::replication::primary_move::logins::FailedReplicaLogin;
-use plan::replication::primary_move::{
+use plan::engine::checks::writable_replicas::starts_writable;
+use plan::engine::decision::action::{PrimaryMove, SemiSyncWaitSettings};
+use plan::operations::replication::primary_move::declared_source::declared_source_hosts;
+use plan::operations::replication::primary_move::logins::FailedReplicaLogin;
+use plan::operations::replication::primary_move::{
     ReplicationProgress, replication_progress, replication_source_host_name,
     semi_sync_settings_to_copy,
 };

@@ -13,7 +13,9 @@ use model::cluster::writer_service::{
 };
 use model::kubernetes::{RoleLabel, Service};
 use model::names::Ordinal;
-use plan::replication::primary_move::routing::{RoleLabelChange, pending_label_changes};
+use plan::operations::replication::primary_move::routing::{
+    RoleLabelChange, pending_label_changes,
+};
 
 use crate::executor::StepExecutor;
 use crate::executor::drain::kill_client_connections;

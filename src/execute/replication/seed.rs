@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use api::writes::{ChangeFailure, ResourceKind, create_object, read_object};
 use api::{Api, PodRef};
 use diagnose::backup::route::MemberTrafficEncryption;
-use diagnose::helper::SHARED_SHELL_FUNCTIONS;
-use diagnose::helper::memory::ClientProgram;
-use diagnose::helper::{
+use diagnose::manifests::helper::SHARED_SHELL_FUNCTIONS;
+use diagnose::manifests::helper::memory::ClientProgram;
+use diagnose::manifests::helper::{
     DonorRole, HELPER_CONTAINER_NAME, Helper, ReseedTask, confirm_copy_task_finished,
 };
 use diagnose::replication::binary_log_setup::lacks_binary_log;
@@ -16,7 +16,7 @@ use model::cluster::snapshot::Snapshot;
 use model::kubernetes::Pod;
 use model::names::Ordinal;
 use observe::progress::report_copy_progress;
-use plan::scale::{CREATED_BY_ANNOTATION, build_claim_manifest};
+use plan::operations::scale::{CREATED_BY_ANNOTATION, build_claim_manifest};
 
 use api::exec::in_pod::{self, PodScriptError, run_script};
 

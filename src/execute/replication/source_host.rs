@@ -12,7 +12,7 @@ use model::cluster::replication_source::service_for_host;
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 use model::replication::replica_login::{LOGIN_TEST_STATEMENTS, LoginError, ReplicaLogin};
-use plan::replication::primary_move::logins::{FailedReplicaLogin, pod_host_names};
+use plan::operations::replication::primary_move::logins::{FailedReplicaLogin, pod_host_names};
 use sql::quote::shell_quote;
 
 use api::exec::in_pod::{build_plain_script, run_script_for_text};

@@ -9,9 +9,9 @@ use api::writes::ChangeFailure;
 use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
-use observe::sessions::{LockHolder, LockProofError, find_lock_holders, kill_lock_holder};
-use plan::restore::logical::foreign_keys::TableName;
-use plan::restore::logical::swap_script::lock_probe_statement;
+use observe::inspect::sessions::{LockHolder, LockProofError, find_lock_holders, kill_lock_holder};
+use plan::operations::restore::logical::foreign_keys::TableName;
+use plan::operations::restore::logical::swap_script::lock_probe_statement;
 
 use super::session::RestoreSession;
 

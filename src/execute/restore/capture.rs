@@ -1,8 +1,8 @@
 //! Records what the swap replaces, in the control database.
 
 use api::writes::ChangeFailure;
-use plan::restore::logical::scope::RestoredDatabase;
-use plan::restore::logical::swap::{DatabaseSwapRecord, StoredProgram};
+use plan::operations::restore::logical::scope::RestoredDatabase;
+use plan::operations::restore::logical::swap::{DatabaseSwapRecord, StoredProgram};
 use sql::dump::inventory::{DumpInventory, ObjectKey};
 use sql::dump::meaning::ObjectKind;
 use sql::quote::{quote_name, quote_qualified_name, to_hex};

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::writes::ChangeFailure;
-use plan::restore::logical::catalog::{Renames, SequenceDefault, SwapCatalog};
-use plan::restore::logical::foreign_keys::ForeignKey;
-use plan::restore::logical::swap_script::KEY_NAMES_TABLE;
-use plan::restore::logical::swap_script::hiding::{HIDDEN_NAMES_TABLE, find_connected};
+use plan::operations::restore::logical::catalog::{Renames, SequenceDefault, SwapCatalog};
+use plan::operations::restore::logical::foreign_keys::ForeignKey;
+use plan::operations::restore::logical::swap_script::KEY_NAMES_TABLE;
+use plan::operations::restore::logical::swap_script::hiding::{HIDDEN_NAMES_TABLE, find_connected};
 use sql::quote::{quote_qualified_name, quote_string};
 
 use super::Restorer;

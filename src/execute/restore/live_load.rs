@@ -6,10 +6,10 @@
 use std::sync::Arc;
 
 use api::writes::ChangeFailure;
-use plan::restore::logical::affected_tables::AffectedTables;
-use plan::restore::logical::load_plan::LoadTask;
-use plan::restore::logical::script::{LiveObjects, LoadTaskTranslator};
-use plan::restore::logical::write_counts::{CountedSessions, WriteCounts};
+use plan::operations::restore::logical::affected_tables::AffectedTables;
+use plan::operations::restore::logical::load_plan::LoadTask;
+use plan::operations::restore::logical::script::{LiveObjects, LoadTaskTranslator};
+use plan::operations::restore::logical::write_counts::{CountedSessions, WriteCounts};
 use sql::dump::inventory::{DumpInventory, ObjectKey};
 use sql::quote::quote_name;
 

@@ -6,7 +6,7 @@ use tokio::time::sleep;
 
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
-use diagnose::server_choice::synced_members;
+use diagnose::servers::server_choice::synced_members;
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 use sql::quote::{quote_name, quote_string};

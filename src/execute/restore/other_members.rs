@@ -9,13 +9,13 @@ use futures::future::{try_join, try_join_all};
 
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
-use diagnose::server_choice::synced_members;
+use diagnose::servers::server_choice::synced_members;
 use model::backup::Database;
 use model::cluster::snapshot::Snapshot;
+use model::cluster::verify_data::table::KeyRange;
 use model::names::Ordinal;
-use model::verify_data::table::KeyRange;
 use observe::copy::ComparedServer;
-use plan::restore::logical::foreign_keys::TableName;
+use plan::operations::restore::logical::foreign_keys::TableName;
 use sql::quote::quote_string;
 
 use crate::executor::handover::UnsharedTables;

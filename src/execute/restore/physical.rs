@@ -18,18 +18,18 @@ use api::sql::connection::SqlConnection;
 use api::writes::{
     ChangeFailure, ResourceKind, create_object, delete_object, read_all_objects, read_object,
 };
-use diagnose::helper::DATADIR_FILE_SHELL_FUNCTIONS;
-use diagnose::helper::{
+use diagnose::manifests::helper::DATADIR_FILE_SHELL_FUNCTIONS;
+use diagnose::manifests::helper::{
     BACKUPS_MOUNT_PATH, HELPER_LABEL, Helper, TemporaryServerVolume, clone_claim_spec,
     exclusive_mount_conflict, parse_server_version, requested_claim_size,
 };
 use diagnose::pvc::shared_claim::reaches_server_files;
 use diagnose::volumes::data_volume::RESTORE_ID_LABEL;
-use model::applications::pods::has_ended;
 use model::backup::place::{BackupLocation, PvcPath};
 use model::backup::{
     BackupCreationMethod, BackupDescription, BackupFileInfo, BackupOrigin, Compression,
 };
+use model::cluster::applications::pods::has_ended;
 use model::cluster::journal_summary::JOURNAL_LABEL;
 use model::cluster::snapshot::Snapshot;
 use model::galera::grastate::Grastate;
@@ -37,7 +37,9 @@ use model::kubernetes::Pod;
 use model::names::Ordinal;
 use observe::progress::run_long_script;
 use observe::volumes::new_volume::{ensure_volume_can_be_had, provisioned_spec};
-use plan::decision::physical_restore::{PhysicalRestoreAction, RestorePoint, RestoreVolumes};
+use plan::engine::decision::physical_restore::{
+    PhysicalRestoreAction, RestorePoint, RestoreVolumes,
+};
 use sql::quote::quote_string;
 
 use crate::executor::events::enable_restored_events;

@@ -10,9 +10,9 @@ use api::writes::ChangeFailure;
 use model::backup::format::FileFormat;
 use model::backup::{BackupDescription, BackupFileInfo, Compression, Database};
 use model::names::Ordinal;
-use plan::decision::staged_restore::RestoreStepResult;
-use plan::restore::logical::saved::{SAVED_DUMP_HEADER, ScratchDumpTranslator};
-use plan::restore::logical::swap::DatabaseSwapRecord;
+use plan::engine::decision::staged_restore::RestoreStepResult;
+use plan::operations::restore::logical::saved::{SAVED_DUMP_HEADER, ScratchDumpTranslator};
+use plan::operations::restore::logical::swap::DatabaseSwapRecord;
 
 use crate::backup::reader::read_dump;
 use crate::backup::storage::Storage as _;

@@ -16,13 +16,13 @@ use api::{Api, PodRef};
 use model::backup::Database;
 use model::cluster::member_lookup::galera_state_of;
 use model::cluster::snapshot::Snapshot;
+use model::cluster::verify_data::table::{ComparableTable, KeyRange};
 use model::names::Ordinal;
-use model::verify_data::table::{ComparableTable, KeyRange};
 use observe::copy::ComparedServer;
-use plan::restore::logical::affected_tables::AffectedTables;
-use plan::restore::logical::foreign_keys::{TableName, quote_table};
-use plan::restore::logical::script::PLACEHOLDER;
-use plan::restore::logical::write_counts::CountedSessions;
+use plan::operations::restore::logical::affected_tables::AffectedTables;
+use plan::operations::restore::logical::foreign_keys::{TableName, quote_table};
+use plan::operations::restore::logical::script::PLACEHOLDER;
+use plan::operations::restore::logical::write_counts::CountedSessions;
 use sql::quote::{quote_name, quote_string};
 use sql::statement::session::end_sessions_sql;
 

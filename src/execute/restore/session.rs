@@ -3,7 +3,7 @@
 use api::sql::connection::SqlConnection;
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
-use plan::decision::staged_restore::RestoreStepResult;
+use plan::engine::decision::staged_restore::RestoreStepResult;
 use sql::quote::quote_string;
 
 use crate::executor::server::with_statements_timeout;

@@ -7,14 +7,16 @@ use futures::future::try_join_all;
 
 use api::writes::ChangeFailure;
 use model::cluster::member_lookup::responding_server;
-use plan::restore::logical::accounts::system_rows_query;
-use plan::restore::logical::foreign_keys::{ForeignKey, MISFIT_ERROR_CODES, NAME_CLASH_ERROR_CODE};
-use plan::restore::logical::load_plan::{
+use plan::operations::restore::logical::accounts::system_rows_query;
+use plan::operations::restore::logical::foreign_keys::{
+    ForeignKey, MISFIT_ERROR_CODES, NAME_CLASH_ERROR_CODE,
+};
+use plan::operations::restore::logical::load_plan::{
     LoadCapacity, LoadTask, is_large_load, plan_staging_rounds,
 };
-use plan::restore::logical::programs::{RestoreDestination, StoredProgramScript};
-use plan::restore::logical::survey::PreRestoreState;
-use plan::restore::logical::swap::RestoreProgressMarker;
+use plan::operations::restore::logical::programs::{RestoreDestination, StoredProgramScript};
+use plan::operations::restore::logical::survey::PreRestoreState;
+use plan::operations::restore::logical::swap::RestoreProgressMarker;
 use sql::dump::OutgoingStatement;
 use sql::dump::inventory::{DumpInventory, ObjectKey, ROUTINE_AND_ACCOUNT_TABLES};
 use sql::dump::meaning::ObjectKind;

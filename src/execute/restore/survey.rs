@@ -11,7 +11,7 @@ use model::names::Ordinal;
 use observe::backup::privileges::obstacles_to_replacing;
 use observe::backup::provenance::read_creation_time;
 use observe::backup::schemas::ServerSchemas;
-use plan::restore::logical::survey::{
+use plan::operations::restore::logical::survey::{
     ExistingDatabaseObject, LiveDatabaseObjects, PreRestoreState, RestoreServerSettings,
 };
 use sql::dump::inventory::{ObjectKey, is_user_database};

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use api::writes::ChangeFailure;
-use plan::decision::staged_restore::{RestoreStep, RestoreStepResult};
-use plan::restore::logical::accounts::account_statements;
-use plan::restore::logical::catalog::SwapCatalog;
-use plan::restore::logical::programs::{RestoreDestination, StoredProgramScript};
-use plan::restore::logical::survey::PreRestoreState;
-use plan::restore::logical::swap::{
+use plan::engine::decision::staged_restore::{RestoreStep, RestoreStepResult};
+use plan::operations::restore::logical::accounts::account_statements;
+use plan::operations::restore::logical::catalog::SwapCatalog;
+use plan::operations::restore::logical::programs::{RestoreDestination, StoredProgramScript};
+use plan::operations::restore::logical::survey::PreRestoreState;
+use plan::operations::restore::logical::swap::{
     DatabaseSwapRecord, RestoreProgressMarker, SwapDirection, replaced_programs,
 };
-use plan::restore::logical::swap_script::SwapScript;
+use plan::operations::restore::logical::swap_script::SwapScript;
 use sql::dump::inventory::DumpInventory;
 use sql::dump::meaning::ObjectKind;
 use sql::quote::quote_name;

@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep};
 
 use api::PodRef;
 use api::writes::ChangeFailure;
-use plan::restore::logical::swap_script::ER_NOT_SUPPORTED_YET;
+use plan::operations::restore::logical::swap_script::ER_NOT_SUPPORTED_YET;
 use sql::dump::inventory::ObjectKey;
 use sql::dump::meaning::ObjectKind;
 use sql::quote::quote_string;

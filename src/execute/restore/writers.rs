@@ -13,11 +13,13 @@ use api::{Api, PodRef};
 use model::cluster::snapshot::Snapshot;
 use model::failure::Failure;
 use model::names::Ordinal;
-use observe::client_access::password_holders::find_password_holders;
-use plan::restore::in_place::writers::EndangeredClients;
-use plan::restore::logical::job::{RestoreInputs, RestoreJob};
-use plan::restore::logical::swap_script::script_lock_statement;
-use plan::restore::logical::write_counts::{CountedSessions, OTHER_WRITER_ERROR, WriteCounts};
+use observe::inspect::client_access::password_holders::find_password_holders;
+use plan::operations::restore::in_place::writers::EndangeredClients;
+use plan::operations::restore::logical::job::{RestoreInputs, RestoreJob};
+use plan::operations::restore::logical::swap_script::script_lock_statement;
+use plan::operations::restore::logical::write_counts::{
+    CountedSessions, OTHER_WRITER_ERROR, WriteCounts,
+};
 use sql::dump::{DumpError, OutgoingStatement};
 use sql::quote::quote_string;
 use sql::statement::session::end_sessions_sql;

@@ -12,17 +12,17 @@ use api::writes::{ChangeFailure, ResourceKind, apply_json_patch};
 use api::{Api, PodRef};
 use diagnose::backup::saved_accounts::managed_users;
 use diagnose::backup::undeclared_accounts::find_undeclared_account;
-use diagnose::schedules::{LoginRenewal, RootAccess, ScheduleAccount, ServerAccess};
+use diagnose::manifests::schedules::{LoginRenewal, RootAccess, ScheduleAccount, ServerAccess};
 use model::cluster::snapshot::Snapshot;
 use model::cluster::topology::{ReplicationPrimary, Topology};
 use model::fact::{Fact, Why};
 use model::passwords::ScheduleLogin;
 use observe::backup::schemas::read_hidden_databases;
-use observe::client_access::application::read_operator_users;
+use observe::inspect::client_access::application::read_operator_users;
 use observe::unknown_on_timeout;
 use sql::quote::quote_string;
 
-use crate::random_password::generate_password;
+use crate::passwords::random_password::generate_password;
 
 /// An account without access to the database `mysql` sees only its own privileges.
 const ACCESS_QUERY: &str = "SELECT /* backup */ @@port, MAX(PRIVILEGE_TYPE = 'CREATE USER'), \

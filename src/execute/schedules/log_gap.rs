@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use api::Api;
 use api::writes::{ResourceKind, create_object, read_object};
-use diagnose::schedules::{job_without_retention, manual_job_name};
+use diagnose::manifests::schedules::{job_without_retention, manual_job_name};
 use model::schedules::BackupCronJob;
 
 /// Starts a backup that deletes no earlier one, and returns the remark for the user. `None` for the CronJob of another tool.

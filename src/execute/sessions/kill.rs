@@ -14,7 +14,7 @@ const KILL_TIMEOUT: Duration = Duration::from_secs(30);
 const KILL_COMMAND: &str = "find_server; find_client && find_socket && log_in; \
                             printf '%s\\n' \"$statements\" | query && echo \"$done\"";
 
-/// Runs the statement of `diagnose::sessions::kill::kill_statement`, and returns the ids of the
+/// Runs the statement of `diagnose::servers::sessions::kill::kill_statement`, and returns the ids of the
 /// sessions that it has killed.
 ///
 /// This is a script, because the queries with which a `SqlConnection` follows its session would

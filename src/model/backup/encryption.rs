@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::secret_key::SecretKey;
+use crate::names::secret_key::SecretKey;
 
 pub const RCLONE_MAGIC: &[u8] = b"RCLONE\0\0";
 pub const KEEP_KEY_NOTE: &str =

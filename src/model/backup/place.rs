@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
 
+use crate::names::secret_key::SecretKey;
 use crate::operator::BackupKind;
-use crate::secret_key::SecretKey;
 
 use super::format::FileFormat;
 

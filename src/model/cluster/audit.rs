@@ -12,9 +12,9 @@ use crate::kubernetes::Node;
 use crate::kubernetes::disruption::DisruptionBudget;
 use crate::kubernetes::other_controllers::OtherControllers;
 use crate::names::Ordinal;
+use crate::names::secret_key::SecretKey;
 use crate::passwords::CheckedCredentials;
 use crate::schedules::BackupCronJob;
-use crate::secret_key::SecretKey;
 
 /// The configuration of one cluster, as far as a snapshot does not contain it.
 #[derive(Clone, Debug, PartialEq)]

@@ -1,8 +1,8 @@
 //! What the log of a failing container shows.
 
+use crate::containers::start_failure::StartFailure;
 use crate::fact::Fact;
 use crate::replication::logged_error::LoggedReplicationError;
-use crate::start_failure::StartFailure;
 
 /// A container that should be running but is not, or whose last start failed.
 #[derive(Clone, Debug, PartialEq, Eq)]

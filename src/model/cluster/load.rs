@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::usage::ContainerUsage;
+use crate::containers::usage::ContainerUsage;
 
 /// Since the start of the server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -3,11 +3,11 @@
 use crate::cluster::manager::OperatorObjects;
 use crate::cluster::server::{GaleraState, Server};
 use crate::cluster::snapshot::Snapshot;
+use crate::containers::usage::Millicores;
 use crate::fact::Fact;
 use crate::kubernetes::{Claim, Pod, Workload};
 use crate::names::Ordinal;
 use crate::operator::MariaDbObject;
-use crate::usage::Millicores;
 use crate::volumes::disk::DataDirState;
 use std::borrow::Borrow;
 

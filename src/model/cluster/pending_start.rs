@@ -2,9 +2,9 @@
 
 use super::member_lookup::member_pod;
 use super::snapshot::Snapshot;
+use crate::containers::start_failure::redact_log_line;
 use crate::kubernetes::{Container, ContainerState};
 use crate::names::Ordinal;
-use crate::start_failure::redact_log_line;
 use crate::volumes::disk::ServerProcess;
 
 /// Most starts are over by then, so their logs are not read.

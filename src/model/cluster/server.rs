@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 
 use super::folders::FolderContents;
 use super::sessions::{ServerSessions, unread_sessions};
+use crate::containers::image_profile::ImageProfile;
 use crate::fact::Fact;
 use crate::galera::position::GaleraPosition;
 use crate::galera::wsrep;
-use crate::image_profile::ImageProfile;
 use crate::replication::binary_log::BinlogStart;
 use crate::replication::gtid::{ErrantRange, Gtid, GtidList, GtidState};
 use crate::replication::replica::{IoThreadState, ReplicationChannel};

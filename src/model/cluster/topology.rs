@@ -9,11 +9,11 @@ use serde::{Deserialize, Serialize};
 use super::replication_source::{ReplicationSource, resolve_channel_source};
 use super::server::Server;
 use super::snapshot::{Member, Snapshot};
+use crate::containers::start_failure::LoggedFailureCause;
 use crate::fact::{Fact, Why};
 use crate::names::Ordinal;
 use crate::operator::ClusterMode;
 use crate::replication::replica::ReplicationChannel;
-use crate::start_failure::LoggedFailureCause;
 use crate::volumes::disk::StateFile;
 
 pub use evidence::{PrimaryEvidence, needs_journal_to_find_primary};

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::json::set_at;
+use crate::kubernetes::json::set_at;
 use crate::version::series_from_image_tag;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -1,6 +1,6 @@
 //! Pods and their containers.
 
-use crate::usage::Millicores;
+use crate::containers::usage::Millicores;
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;

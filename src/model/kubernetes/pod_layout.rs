@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::containers::image_profile::ImageProfile;
 use crate::galera::bootstrap_switch::StartScripts;
-use crate::image_profile::ImageProfile;
-use crate::secret_key::SecretKey;
+use crate::names::secret_key::SecretKey;
 
 /// How a pod template runs MariaDB, whether it was written by hand or by a chart.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -67,7 +67,7 @@ pub struct PodLayout {
 
 impl Default for &'static ImageProfile {
     fn default() -> Self {
-        &crate::image_profile::OFFICIAL
+        &crate::containers::image_profile::OFFICIAL
     }
 }
 

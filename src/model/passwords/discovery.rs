@@ -11,12 +11,12 @@ use super::probes::{ProbeScript, ShellValue, find_option, find_probe_scripts};
 use super::{
     Credential, CredentialRole, CredentialUse, PasswordHash, ProbeKind, SecretText, ValueOrigin,
 };
-use crate::fact::{Fact, Why};
-use crate::image_profile::{
+use crate::containers::image_profile::{
     EMPTY_ROOT_VARIABLES, LoginVariables, RANDOM_ROOT_VARIABLES, all_login_variables,
 };
-use crate::json::items;
+use crate::fact::{Fact, Why};
 use crate::kubernetes::Workload;
+use crate::kubernetes::json::items;
 use crate::names::Ordinal;
 
 /// The sidecar of mariadb-operator that responds to the HTTP probes of the server, as root.

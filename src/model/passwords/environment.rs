@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use super::{SecretText, ValueOrigin};
 use crate::fact::{Fact, Why};
-use crate::json::items;
-use crate::secret_key::SecretKey;
+use crate::kubernetes::json::items;
+use crate::names::secret_key::SecretKey;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DataKind {

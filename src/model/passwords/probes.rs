@@ -2,8 +2,8 @@
 
 use super::ProbeKind;
 use super::environment::ContainerEnvironment;
-use crate::image_profile::ImageProfile;
-use crate::json::items;
+use crate::containers::image_profile::ImageProfile;
+use crate::kubernetes::json::items;
 
 /// The command of an exec probe that fails if its login is denied.
 pub(super) struct ProbeScript {

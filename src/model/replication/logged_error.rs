@@ -1,7 +1,7 @@
 //! The error at which a replica stopped, according to the log of a run that has ended.
 
 use super::replica::ServerError;
-use crate::start_failure::redact_log_line;
+use crate::containers::start_failure::redact_log_line;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LoggedReplicationError {

@@ -90,7 +90,7 @@ pub fn test_stateful_set(replicas: u32) -> Workload {
         claim_template_sizes: BTreeMap::new(),
         owner: None,
         pod_layout: PodLayout {
-            profile: &crate::image_profile::OFFICIAL,
+            profile: &crate::containers::image_profile::OFFICIAL,
             upgrades_system_tables: false,
             shared_pvcs_by_volume: BTreeMap::new(),
             has_subpath_per_pod: false,

@@ -6,13 +6,13 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::file_system::FileSystemUsage;
+use crate::containers::usage::ContainerUsage;
 use crate::galera::bootstrap_switch::SwitchFileOrigins;
 use crate::galera::grastate::Grastate;
 use crate::galera::gvwstate::Gvwstate;
 use crate::galera::state_file_error::StateFileError;
 use crate::galera::stored_view::StoredView;
 use crate::replication::gtid::GtidState;
-use crate::usage::ContainerUsage;
 use crate::version::Version;
 
 /// The state of a member's data directory, and of the server process in its container, at one point

@@ -7,7 +7,7 @@ use api::exec::in_pod;
 use api::sql::connection::SqlConnection;
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
-use diagnose::helper::SHARED_SHELL_FUNCTIONS;
+use diagnose::manifests::helper::SHARED_SHELL_FUNCTIONS;
 use model::backup::Database;
 use model::cluster::snapshot::Snapshot;
 use sql::statement::database_name::{is_builtin_database, is_database_name};

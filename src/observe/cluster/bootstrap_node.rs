@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use api::Api;
 use api::objects::get_pod;
-use diagnose::helper::bootstrap_pod::bootstrap_pod_name;
+use diagnose::manifests::helper::bootstrap_pod::bootstrap_pod_name;
 use model::cluster::member_lookup::member_pod;
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};

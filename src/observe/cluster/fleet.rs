@@ -175,6 +175,21 @@ async fn initial_snapshots(
     Ok(snapshots)
 }
 
+fn retain_selected_and_related(
+    snapshots: &mut Vec<Snapshot>,
+    is_selected: impl Fn(&Snapshot) -> bool,
+) {
+    let selected: Vec<Workload> = snapshots
+        .iter()
+        .filter(|snapshot| is_selected(snapshot))
+        .map(|snapshot| snapshot.target_workload().clone())
+        .collect();
+    snapshots.retain(|snapshot| {
+        let is_related = |set| SpecRelation::between(set, snapshot.target_workload()).is_some();
+        is_selected(snapshot) || selected.iter().any(is_related)
+    });
+}
+
 /// Joins the snapshots of workloads that form one cluster.
 async fn join_peers(
     api: &Api,
@@ -229,17 +244,12 @@ async fn observe_matching_clusters(
     is_selected: impl Fn(&Snapshot) -> bool,
     mut on_cluster: impl FnMut(&Snapshot),
 ) -> Result<Fleet, Failure> {
-    let ClusterFilter {
-        scope,
-        selector,
-        include_without_stateful_set,
-        include_journals,
-    } = filter;
-
+    let scope = filter.scope;
     let extras = OptionalObjectRequests::spawn(api, scope);
-    let managers = manager::MariaDbListRequests::spawn(api, scope, include_without_stateful_set);
+    let managers =
+        manager::MariaDbListRequests::spawn(api, scope, filter.include_without_stateful_set);
     let needed = try_join(
-        list_workloads(api, scope, selector),
+        list_workloads(api, scope, filter.selector),
         list_pods(api, scope, &PodFilter::AnyStatefulSet),
     );
     let (workloads, listed) = needed.await?;
@@ -255,15 +265,7 @@ async fn observe_matching_clusters(
         .filter(|it| it.target_workload().is_stateful_set())
         .map(|snapshot| snapshot.target.clone())
         .collect();
-    let selected: Vec<Workload> = snapshots
-        .iter()
-        .filter(|snapshot| is_selected(snapshot))
-        .map(|snapshot| snapshot.target_workload().clone())
-        .collect();
-    snapshots.retain(|snapshot| {
-        let is_related = |set| SpecRelation::between(set, snapshot.target_workload()).is_some();
-        is_selected(snapshot) || selected.iter().any(is_related)
-    });
+    retain_selected_and_related(&mut snapshots, &is_selected);
     let nodes: Vec<String> = if has_several {
         Vec::new()
     } else {
@@ -281,7 +283,7 @@ async fn observe_matching_clusters(
         };
         let managers = Box::pin(managers.wait(api, owners, scope, observe_options.pod_timeout));
         let journals = async {
-            if include_journals {
+            if filter.include_journals {
                 Some(ListedJournals::list(api, scope, observe_options.pod_timeout).await)
             } else {
                 None
@@ -362,7 +364,7 @@ async fn observe_matching_clusters(
     clusters.extend(joined);
     clusters.sort_by(|a, b| a.target.cmp(&b.target));
 
-    if !include_without_stateful_set {
+    if !filter.include_without_stateful_set {
         return Ok(Fleet {
             clusters,
             clusters_without_stateful_set: Vec::new(),

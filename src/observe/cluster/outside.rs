@@ -7,7 +7,7 @@ use futures::future::join_all;
 use api::Api;
 use api::lookup::neighbours::list_namespace_objects;
 use api::objects::NamespaceScope;
-use diagnose::helper::bootstrap_pod::bootstrap_pod_name;
+use diagnose::manifests::helper::bootstrap_pod::bootstrap_pod_name;
 use model::cluster::outside::{MembersOutsideStatefulSet, NamespaceObjects, OtherStatefulSet};
 use model::cluster::snapshot::Snapshot;
 use model::cluster::topology::Topology;

@@ -13,11 +13,11 @@ use model::backup::{BackupCreationMethod, LastBackup};
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};
 use model::kubernetes::job::{JobOutcome, is_owned_by};
+use model::names::secret_key::SecretKey;
 use model::schedules::{
     BINLOG_COPY_JOB_ANNOTATION, BackupCronJob, CLUSTER_LABEL, InstalledSchedule, KIND_LABEL,
     SCHEDULE_LABEL, SCRIPT_DIGEST_ANNOTATION, STORAGE_ANNOTATION,
 };
-use model::secret_key::SecretKey;
 
 /// Lists the CronJobs that back up a cluster. CronJobs of mariadb-operator are omitted, because
 /// they are reported through its `Backup` objects.

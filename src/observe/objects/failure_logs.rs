@@ -14,16 +14,16 @@ use model::cluster::failing_container::FailingContainer;
 use model::cluster::galera::GaleraComponents;
 use model::cluster::pending_start::{LastLogLine, PendingStart};
 use model::cluster::snapshot::Snapshot;
+use model::containers::start_failure::certificate_error::find_join_certificate_error;
+use model::containers::start_failure::{
+    LoggedFailureCause, StartFailure, find_sst_login_refusal, parse_start_failure,
+};
 use model::fact::Fact;
 use model::galera::recovered::{LastStartOutcome, parse_last_start};
 use model::kubernetes::{Container, ContainerState, ContainerTermination, Pod};
 use model::names::Ordinal;
 use model::passwords::denied_login::DeniedLogin;
 use model::replication::logged_error::parse_replication_error;
-use model::start_failure::certificate_error::find_join_certificate_error;
-use model::start_failure::{
-    LoggedFailureCause, StartFailure, find_sst_login_refusal, parse_start_failure,
-};
 use model::volumes::disk::ServerProcess;
 
 use crate::options::unknown_on_timeout;

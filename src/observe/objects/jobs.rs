@@ -10,11 +10,11 @@ use api::objects::{NamespaceScope, PodFilter, list_pods};
 use api::{Api, PodRef};
 use model::cluster::failing_container::FailingContainer;
 use model::cluster::snapshot::Snapshot;
+use model::containers::start_failure::parse_start_failure;
 use model::fact::Fact;
 use model::kubernetes::Pod;
 use model::names::Ordinal;
 use model::operator::MariaDbObject;
-use model::start_failure::parse_start_failure;
 
 use super::failure_logs::{last_failed_run, read_log_with_timeout};
 use crate::options::unknown_on_timeout;

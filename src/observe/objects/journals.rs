@@ -12,9 +12,9 @@ use api::Api;
 use api::lookup::workloads::get_workload;
 use api::objects::{NamespaceScope, list_claims, list_journals};
 use api::writes::gitops::has_pause_ended;
+use diagnose::backup::data_location::DataLocation;
 use diagnose::galera::stop_record::ClusterStopRecord;
 use diagnose::operation::goal::Goal;
-use diagnose::volumes::data_location::DataLocation;
 use diagnose::volumes::data_volume::may_have_data_from;
 use model::cluster::journal_summary::{
     GitOpsPauseSummary, JournalSummary, MoveRecord, RecordedPeers, RestoreProgress,

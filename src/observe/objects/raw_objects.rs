@@ -10,9 +10,9 @@ use api::secret::read_secret_object;
 use api::writes::{ChangeFailure, ResourceKind, read_all_objects, read_object};
 use diagnose::MissingFact;
 use model::cluster::snapshot::Snapshot;
+use model::containers::redaction::{KnownSecrets, referenced_secrets};
 use model::fact::Why;
 use model::kubernetes::WorkloadKind;
-use model::redaction::{KnownSecrets, referenced_secrets};
 
 /// The objects of a cluster, with their secrets still in them.
 #[derive(Default)]

@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use api::Api;
 use api::writes::{ChangeFailure, ResourceKind, read_labelled_objects};
-use model::json::items;
 use model::kubernetes::Workload;
+use model::kubernetes::json::items;
 
 /// The names and pod templates of the revisions of `set`, the newest first.
 ///

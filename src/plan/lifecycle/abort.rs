@@ -1,18 +1,18 @@
 //! Aborts an operation, as long as nothing irreversible was begun.
 
-use diagnose::finding::{NextCommand, Verb};
-use diagnose::refusal::Refusal;
-use diagnose::rules::operations as rules;
+use diagnose::report::finding::{NextCommand, Verb};
+use diagnose::report::refusal::Refusal;
+use diagnose::report::rules::operations as rules;
 use model::cluster::snapshot::Snapshot;
 
 use diagnose::manager::is_mariadb_object_readable;
 
 use super::journal::Operation;
 use super::task::Task;
-use crate::decision::Decision;
-use crate::operator::scale::suspended::revert_replicas_step;
-use crate::operator_settings;
-use crate::procedure::undo::range_changes_to_revert;
+use crate::engine::decision::Decision;
+use crate::engine::operator_settings;
+use crate::engine::procedure::undo::range_changes_to_revert;
+use crate::operations::operator::scale::suspended::revert_replicas_step;
 
 /// Decides the next step of an abort, or refuses it if the operation is irreversible by now.
 #[must_use]

@@ -8,19 +8,19 @@ use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 use model::version::Version;
 
-use diagnose::finding::NextCommand;
 use diagnose::galera::stop_record::ClusterStopRecord;
 use diagnose::manager::has_operator;
-use diagnose::refusal::Refusal;
 use diagnose::replication::errant::find_replication_primary;
-use diagnose::rules::primary::REPLICATION_BROKEN;
+use diagnose::report::finding::NextCommand;
+use diagnose::report::refusal::Refusal;
+use diagnose::report::rules::primary::REPLICATION_BROKEN;
 
 use super::journal::Operation;
-use crate::decision::Step;
-use crate::decision::action::Action;
-use crate::operator_settings;
-use crate::procedure::OperationSummary;
-use crate::procedure::undo::step_to_restore_retention_policy;
+use crate::engine::decision::Step;
+use crate::engine::decision::action::Action;
+use crate::engine::operator_settings;
+use crate::engine::procedure::OperationSummary;
+use crate::engine::procedure::undo::step_to_restore_retention_policy;
 
 /// Adds which versions run, and the command that finishes the rollout if it cannot be held any more.
 fn with_state_of_rollout(snapshot: &Snapshot, mut summary: OperationSummary) -> OperationSummary {

@@ -5,11 +5,11 @@ use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 
 use super::task::Task;
-use crate::decision::Decision;
-use crate::decision::memo::Memo;
-use crate::galera::progress::BootstrapProgress;
-use crate::held_rollout::keep_revisions;
-use crate::operator_settings::{resume_operator_last, suspend_operator_first};
+use crate::engine::decision::Decision;
+use crate::engine::decision::memo::Memo;
+use crate::engine::held_rollout::keep_revisions;
+use crate::engine::operator_settings::{resume_operator_last, suspend_operator_first};
+use crate::operations::galera::progress::BootstrapProgress;
 
 /// Decides what an operation does next, including the steps that suspend and resume
 /// mariadb-operator, and those that keep the revisions of a held rollout.

@@ -1,14 +1,14 @@
 //! What a running operation reports to its command: its progress, and how it has ended.
 
-use diagnose::refusal::Refusal;
+use diagnose::report::refusal::Refusal;
 use model::cluster::snapshot::Snapshot;
 use model::failure::Failure;
 use model::names::Ordinal;
 
-use crate::decision::{Plan, Step, StepId};
+use crate::engine::decision::{Plan, Step, StepId};
+use crate::engine::procedure::OperationSummary;
 use crate::lifecycle::journal::LockHolder;
 use crate::lifecycle::step_numbers::StepNumber;
-use crate::procedure::OperationSummary;
 
 /// A progress report from a running operation.
 pub enum OperationEvent<'a> {

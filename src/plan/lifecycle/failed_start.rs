@@ -1,21 +1,21 @@
 //! Ends the wait for a pod whose fault no waiting clears.
 
-use diagnose::age::seconds_since;
 use diagnose::evidence::start_fault::{logged_failure, upgrade_to_rejoin};
-use diagnose::finding::{NextCommand, Verb};
 use diagnose::passwords::reset_command;
-use diagnose::refusal::Refusal;
-use diagnose::rules::operations as rules;
-use diagnose::rules::start::RESTORE_INCOMPLETE;
+use diagnose::report::age::seconds_since;
+use diagnose::report::finding::{NextCommand, Verb};
+use diagnose::report::refusal::Refusal;
+use diagnose::report::rules::operations as rules;
+use diagnose::report::rules::start::RESTORE_INCOMPLETE;
 use diagnose::volumes::data_volume::list_restore_pvcs_command;
 use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
+use model::containers::start_failure::{LoggedFailureCause, log_message_suffix, redact_log_line};
 use model::kubernetes::{Container, Event, Pod};
 use model::names::Ordinal;
-use model::start_failure::{LoggedFailureCause, log_message_suffix, redact_log_line};
 
 use super::journal::Operation;
-use crate::decision::StepId;
+use crate::engine::decision::StepId;
 
 /// After this many failures of a probe or a container, the next attempt is not awaited.
 const REPEATED_FAILURE_COUNT: u32 = 3;

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 
-use diagnose::advice::SpecChange;
-use diagnose::finding::{NextCommand, Verb};
-use diagnose::helper::BootstrapTestResult;
-use diagnose::refusal::Refusal;
-use diagnose::rules::operations as rules;
+use diagnose::manifests::helper::BootstrapTestResult;
+use diagnose::report::advice::SpecChange;
+use diagnose::report::finding::{NextCommand, Verb};
+use diagnose::report::refusal::Refusal;
+use diagnose::report::rules::operations as rules;
 use diagnose::volumes::pod_loss::{commands_to_keep_volumes, doomed_claims};
 use model::cluster::galera::GaleraComponents;
 use model::cluster::member_lookup::member_pod;
@@ -21,18 +21,18 @@ use model::kubernetes::ordinal_range::OrdinalRange;
 use model::kubernetes::{Container, ContainerState, Workload};
 use model::names::Ordinal;
 
-use diagnose::helper::bootstrap_pod::bootstrap_pod_name;
 use diagnose::manager;
+use diagnose::manifests::helper::bootstrap_pod::bootstrap_pod_name;
 
 use super::journal::{Journal, Operation};
 use super::other_volume::PresentData;
-use crate::decision::action::Action;
-use crate::galera::bootstrap_sequence::ordinals_joining_bootstrap_pod;
-use crate::galera::client_route::commands_to_move_services_back;
-use crate::galera::init_containers::requires_template_change;
-use crate::galera::progress::RecoveryProgress;
-use crate::procedure::{GivenUp, Leftovers, describe_field, plugin_command};
-use crate::restore::server_to_load_into;
+use crate::engine::decision::action::Action;
+use crate::engine::procedure::{GivenUp, Leftovers, describe_field, plugin_command};
+use crate::operations::galera::bootstrap_sequence::ordinals_joining_bootstrap_pod;
+use crate::operations::galera::client_route::commands_to_move_services_back;
+use crate::operations::galera::init_containers::requires_template_change;
+use crate::operations::galera::progress::RecoveryProgress;
+use crate::operations::restore::server_to_load_into;
 
 /// What the user needs after abandoning an operation with `--give-up`: the current state of the
 /// cluster, and the commands that finish the operation manually.

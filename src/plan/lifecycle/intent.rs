@@ -1,9 +1,9 @@
 //! The operation that the user requests, and the decision whether it begins.
 
 use diagnose::galera::signs::has_signs_of_galera;
-use diagnose::passwords::limited_account::refuse_unconverted_upgrade;
-use diagnose::refusal::Refusal;
-use diagnose::refusal::loss_token::DataLossToken;
+use diagnose::report::refusal::Refusal;
+use diagnose::report::refusal::loss_token::DataLossToken;
+use diagnose::servers::limited_account::refuse_unconverted_upgrade;
 use diagnose::verdict::replaced_volumes::check_start_on_new_volumes;
 use diagnose::volumes::pod_loss::unmovable_refusal;
 use model::cluster::snapshot::Snapshot;
@@ -12,39 +12,41 @@ use model::kubernetes::other_controllers::OtherControllers;
 use model::names::Ordinal;
 use model::volumes::quantity::Quantity;
 
+use diagnose::backup::data_location::DataLocation;
 use diagnose::galera::stop_record::ClusterStopRecord;
 use diagnose::manager::max_scale;
 use diagnose::operation::goal::Goal;
 use diagnose::pvc::removed_replicas::replicas_without_own_data;
-use diagnose::volumes::data_location::DataLocation;
 
 use super::give_up::commands_to_complete;
 use super::journal::{Journal, Operation};
 use super::task::Task;
-use crate::checks::preflight::{self, PreflightRequest};
-use crate::config::begin::ConfigRequest;
-use crate::decision::action::Action;
-use crate::decision::begin_decision::BeginDecision;
-use crate::decision::memo::Memo;
-use crate::galera::{chosen_bootstrap_node, recover, start, stop};
-use crate::operator::failover::begin_failover_around_operator;
-use crate::operator::scale::begin_operator_scale;
-use crate::operator::scale::suspended::begin_suspended_scale;
-use crate::operator::suspension;
-use crate::passwords::begin::{PasswordMode, PasswordRequest};
-use crate::pvc::relocate::begin::MoveRequest;
-use crate::pvc::{expand, prune};
-use crate::repair::begin::RepairRequest;
-use crate::repair::running::TableRepairRequest;
-use crate::replication::switchover;
-use crate::replication::switchover::{SwitchoverRequest, failover};
-use crate::restore::physical::{PhysicalRestore, PhysicalRestoreRequest};
-use crate::rolling::restart;
-use crate::stop_start::start::{StartServers, other_size_refusal};
-use crate::stop_start::stop::StopServers;
-use crate::upgrade;
-use crate::upgrade::undo::{begin_undo, is_undo_request};
-use crate::{operator_settings, rebuild, restore, scale};
+use crate::engine::checks::preflight::{self, PreflightRequest};
+use crate::engine::decision::action::Action;
+use crate::engine::decision::begin_decision::BeginDecision;
+use crate::engine::decision::memo::Memo;
+use crate::operations::config::begin::ConfigRequest;
+use crate::operations::galera::{chosen_bootstrap_node, recover, start, stop};
+use crate::operations::operator::failover::begin_failover_around_operator;
+use crate::operations::operator::scale::begin_operator_scale;
+use crate::operations::operator::scale::suspended::begin_suspended_scale;
+use crate::operations::operator::suspension;
+use crate::operations::passwords::begin::{PasswordMode, PasswordRequest};
+use crate::operations::pvc::relocate::begin::MoveRequest;
+use crate::operations::pvc::{expand, prune};
+use crate::operations::repair::begin::RepairRequest;
+use crate::operations::repair::running::TableRepairRequest;
+use crate::operations::replication::switchover;
+use crate::operations::replication::switchover::{SwitchoverRequest, failover};
+use crate::operations::restore::physical::{PhysicalRestore, PhysicalRestoreRequest};
+use crate::operations::rolling::restart;
+use crate::operations::stop_start::start::{StartServers, other_size_refusal};
+use crate::operations::stop_start::stop::StopServers;
+use crate::operations::upgrade;
+use crate::operations::upgrade::undo::{begin_undo, is_undo_request};
+use crate::{
+    engine::operator_settings, operations::rebuild, operations::restore, operations::scale,
+};
 
 /// A command that begins an operation, with its arguments.
 #[derive(Clone, Debug)]

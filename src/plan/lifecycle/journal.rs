@@ -19,17 +19,16 @@ use diagnose::operation::goal::{Goal, GoalEffect};
 use diagnose::pvc::removed_replicas::record_removed_replicas;
 
 use super::task::Task;
-use crate::decision::action::Action;
-use crate::decision::action_results::ActionResults;
-use crate::decision::memo::{Memo, VolumeReadResults};
-use crate::decision::{Plan, StartedStep, Step, StepId};
-use crate::galera::recover::RecoverProcedure;
-use crate::held_rollout::donors::resync_step;
-use crate::operator::failover::operator_remark;
-use crate::procedure::Procedure;
-use crate::rolling::termination;
-use crate::upgrade::ImageChange;
-use crate::upgrade::history::{UpgradeRecord, merge_image_changes};
+use crate::engine::decision::action::Action;
+use crate::engine::decision::action_results::ActionResults;
+use crate::engine::decision::memo::{Memo, VolumeReadResults};
+use crate::engine::decision::{Plan, StartedStep, Step, StepId};
+use crate::engine::held_rollout::donors::resync_step;
+use crate::operations::galera::recover::RecoverProcedure;
+use crate::operations::operator::failover::operator_remark;
+use crate::operations::rolling::termination;
+use crate::operations::upgrade::ImageChange;
+use crate::operations::upgrade::history::{UpgradeRecord, merge_image_changes};
 
 /// The maximum number of finished operations in the history.
 pub(crate) const HISTORY_LIMIT: usize = 10;

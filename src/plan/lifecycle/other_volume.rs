@@ -1,9 +1,9 @@
 //! Keeps an unfinished restore, and its abort, away from data for which it was not confirmed.
 
-use diagnose::finding::Verb;
-use diagnose::refusal::Refusal;
-use diagnose::rules::operations::CHANGED_OUTSIDE;
-use diagnose::volumes::data_location::DataLocation;
+use diagnose::backup::data_location::DataLocation;
+use diagnose::report::finding::Verb;
+use diagnose::report::refusal::Refusal;
+use diagnose::report::rules::operations::CHANGED_OUTSIDE;
 use diagnose::volumes::data_volume::is_provisioned_after;
 use model::cluster::galera::GaleraComponents;
 use model::cluster::snapshot::Snapshot;
@@ -11,7 +11,7 @@ use model::fact::Why;
 
 use super::journal::Operation;
 use super::task::Task;
-use crate::restore::server_to_load_into;
+use crate::operations::restore::server_to_load_into;
 
 /// Whether the members have the data on which a restore began.
 #[derive(Debug, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use diagnose::finding::Verb;
+use diagnose::report::finding::Verb;
 use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
@@ -13,18 +13,18 @@ use diagnose::operation::goal::Goal;
 
 use super::abort::{drop_unavailable_commands, plan_operation_abort};
 use super::journal::Operation;
-use crate::checks::gates::is_member_joining;
-use crate::decision::action::{Action, PrimaryMove, RequiredSnapshots};
-use crate::decision::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
-use crate::decision::{Decision, Plan, Step};
-use crate::guards::{Impact, Objection, Scope, announce_series_changes, find_objections};
-use crate::held_rollout::donors::steer_donors_step;
-use crate::held_rollout::{keep_revisions, members_to_convert};
+use crate::engine::checks::gates::is_member_joining;
+use crate::engine::decision::action::{Action, PrimaryMove, RequiredSnapshots};
+use crate::engine::decision::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
+use crate::engine::decision::{Decision, Plan, Step};
+use crate::engine::guards::{Impact, Objection, Scope, announce_series_changes, find_objections};
+use crate::engine::held_rollout::donors::steer_donors_step;
+use crate::engine::held_rollout::{keep_revisions, members_to_convert};
 use crate::lifecycle::decide::decide_operation;
 use crate::lifecycle::pod_admission::find_creation_failure;
-use crate::operator::failover::complete_galera_switchover_step;
-use crate::replication::primary_move::WRITE_OUTAGE_TIMEOUT;
-use crate::upgrade::planner::upgrade_system_tables_step;
+use crate::operations::operator::failover::complete_galera_switchover_step;
+use crate::operations::replication::primary_move::WRITE_OUTAGE_TIMEOUT;
+use crate::operations::upgrade::planner::upgrade_system_tables_step;
 
 /// How many times reading a data directory is tried before the election treats it as unreadable.
 /// Each attempt may take a minute.

@@ -6,12 +6,12 @@ use serde_json::{Value, json};
 use model::cluster::member_lookup::{creator_of_pods, member_pod};
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
-use model::json::items;
 use model::kubernetes::WorkloadKind;
+use model::kubernetes::json::items;
 use model::names::Ordinal;
 use model::volumes::quantity::Quantity;
 
-use crate::rebuild::replica_pod::build_member_pod;
+use crate::operations::rebuild::replica_pod::build_member_pod;
 
 /// The pod with which its controller would replace that of `member`, for a dry run.
 #[must_use]

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use diagnose::refusal::Refusal;
-use diagnose::rules::operations as rules;
+use diagnose::report::refusal::Refusal;
+use diagnose::report::rules::operations as rules;
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};
 use model::kubernetes::disruption::DisruptionBudget;
@@ -16,13 +16,13 @@ use diagnose::operation::goal::{Goal, GoalEffect};
 
 use super::journal::{Journal, LockHolder, Operation};
 use super::task::Task;
-use crate::decision::action::Action;
-use crate::decision::action_results::ActionResults;
-use crate::decision::begin_decision::BeginDecision;
-use crate::decision::memo::Memo;
-use crate::decision::{Decision, Note, Plan};
-use crate::guards::announce_series_changes;
-use crate::guards::{Impact, Objection, Scope, find_objections};
+use crate::engine::decision::action::Action;
+use crate::engine::decision::action_results::ActionResults;
+use crate::engine::decision::begin_decision::BeginDecision;
+use crate::engine::decision::memo::Memo;
+use crate::engine::decision::{Decision, Note, Plan};
+use crate::engine::guards::announce_series_changes;
+use crate::engine::guards::{Impact, Objection, Scope, find_objections};
 use crate::lifecycle::decide::decide_operation;
 
 /// What a new operation would do, before the user is asked and anything is changed.

@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use diagnose::age::seconds_since;
-use diagnose::finding::Verb;
-use diagnose::helper::rehearsal::{RehearsalOutcome, RehearsalRequest};
 use diagnose::manager::edit_options_command;
 use diagnose::manager::has_operator;
-use diagnose::refusal::Refusal;
-use diagnose::rules::operations as rules;
+use diagnose::manifests::helper::rehearsal::{RehearsalOutcome, RehearsalRequest};
+use diagnose::report::age::seconds_since;
+use diagnose::report::finding::Verb;
+use diagnose::report::refusal::Refusal;
+use diagnose::report::rules::operations as rules;
 use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};
@@ -18,7 +18,7 @@ use model::passwords::CheckedCredentials;
 use model::version::image_with_version;
 use model::version::{Version, image_repository};
 
-use crate::guards::{Objection, REHEARSAL, judge_pod_passwords};
+use crate::engine::guards::{Objection, REHEARSAL, judge_pod_passwords};
 
 use super::preview::PreparedOperation;
 

@@ -2,10 +2,10 @@
 
 use jiff::Timestamp;
 
-use diagnose::age::format_age;
-use diagnose::finding::{NextCommand, Verb};
-use diagnose::refusal::{PreconditionFailure, Refusal};
-use diagnose::rules::operations as rules;
+use diagnose::report::age::format_age;
+use diagnose::report::finding::{NextCommand, Verb};
+use diagnose::report::refusal::{PreconditionFailure, Refusal};
+use diagnose::report::rules::operations as rules;
 use model::cluster::journal_summary::is_heartbeat_recent;
 use model::cluster::snapshot::Snapshot;
 use model::names::Target;
@@ -15,13 +15,13 @@ use diagnose::operation::goal::Goal;
 
 use super::journal::{LockHolder, Operation};
 use super::task::Task;
-use crate::decision::memo::VolumeReadResults;
-use crate::decision::{Decision, Plan};
-use crate::galera::chosen_bootstrap_node::RecoveryRequest;
-use crate::galera::progress::BootstrapProgress;
-use crate::galera::recover::keep_one::new_state_uuid;
-use crate::rebuild::replica_checks::grown_loss_refusal;
-use crate::rolling::termination::acknowledge_killed_pods;
+use crate::engine::decision::memo::VolumeReadResults;
+use crate::engine::decision::{Decision, Plan};
+use crate::operations::galera::chosen_bootstrap_node::RecoveryRequest;
+use crate::operations::galera::progress::BootstrapProgress;
+use crate::operations::galera::recover::keep_one::new_state_uuid;
+use crate::operations::rebuild::replica_checks::grown_loss_refusal;
+use crate::operations::rolling::termination::acknowledge_killed_pods;
 
 impl Operation {
     /// Whether a client seems to be running the operation. Only for messages.

@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use diagnose::config::values::setting_key;
 use diagnose::manager::has_operator;
-use diagnose::next_start::{SettingChange, changed_defaults, lost_settings, noticeable_changes};
+use diagnose::manifests::config::values::setting_key;
+use diagnose::servers::next_start::{
+    SettingChange, changed_defaults, lost_settings, noticeable_changes,
+};
 use model::cluster::member_lookup::responding_server;
 use model::cluster::settings::ServerSettings;
 use model::fact::Fact;
@@ -14,7 +16,7 @@ use sql::quote::shell_join;
 
 use super::preview::PreparedOperation;
 use super::rehearsal::new_image;
-use crate::decision::Note;
+use crate::engine::decision::Note;
 
 /// The settings of the servers that an operation restarts.
 pub struct RestartedServers(pub BTreeMap<Ordinal, Fact<ServerSettings>>);

@@ -1,6 +1,6 @@
 //! The numbers with which a command reports its steps. They only grow, whatever becomes of the plan.
 
-use crate::decision::Step;
+use crate::engine::decision::Step;
 
 /// Counts the steps of one command. A step has the number with which the confirmed plan showed it,
 /// plus one for each earlier step that was unforeseen or repeated.

@@ -8,7 +8,7 @@
 use serde_json::{Value, json};
 
 use super::task::Task;
-use crate::galera::progress::BootstrapProgress;
+use crate::operations::galera::progress::BootstrapProgress;
 
 /// The JSON keys of the task kinds whose fields the journal stores directly in `memo`.
 const FLATTENED_TASK_KEYS: [&str; 3] = ["stop", "start", "recover"];

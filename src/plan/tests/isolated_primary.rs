@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use uuid::Uuid;
 
 use diagnose::galera::stop_record::BootstrapNode;
-use diagnose::refusal::loss_token::DataLossToken;
+use diagnose::report::refusal::loss_token::DataLossToken;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Fact;
 use model::galera::grastate::Grastate;
@@ -16,10 +16,10 @@ use model::names::Ordinal;
 use model::testing::{healthy_galera, running_server_disk};
 use model::volumes::disk::{DataDirState, ServerProcess, StateFile};
 
-use crate::decision::action::Action;
-use crate::decision::memo::VolumeReadResults;
-use crate::decision::{Decision, Plan};
-use crate::galera::progress::BootstrapChoice;
+use crate::engine::decision::action::Action;
+use crate::engine::decision::memo::VolumeReadResults;
+use crate::engine::decision::{Decision, Plan};
+use crate::operations::galera::progress::BootstrapChoice;
 use crate::testing::NewOperation;
 
 const STATE_UUID: Uuid = uuid::uuid!("2ec812f1-e4f6-11f1-ad8a-7a5c33de3170");

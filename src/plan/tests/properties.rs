@@ -3,18 +3,18 @@
 use proptest::prelude::*;
 
 use diagnose::galera::stop_record::ClusterStopRecord;
-use diagnose::helper::BootstrapTestResult;
+use diagnose::manifests::helper::BootstrapTestResult;
 use diagnose::operation::goal::Goal;
-use diagnose::refusal::Refusal;
+use diagnose::report::refusal::Refusal;
 use model::kubernetes::ordinal_range::OrdinalRange;
 use model::names::Ordinal;
 use model::testing::NO_OTHER_CONTROLLERS;
 use model::testing::noon;
 
-use crate::decision::Decision;
-use crate::decision::action::Action;
-use crate::decision::action_results::ActionResults;
-use crate::decision::begin_decision::BeginDecision;
+use crate::engine::decision::Decision;
+use crate::engine::decision::action::Action;
+use crate::engine::decision::action_results::ActionResults;
+use crate::engine::decision::begin_decision::BeginDecision;
 use crate::lifecycle::abort::plan_operation_abort;
 use crate::lifecycle::decide::decide_operation;
 use crate::lifecycle::journal::Operation;

@@ -1,6 +1,6 @@
 //! `restart --pod` repairs a server that has ended while its container still runs.
 
-use diagnose::refusal::Refusal;
+use diagnose::report::refusal::Refusal;
 use model::testing::{
     galera_state_mut, member_files_mut, single_server_snapshot, split_brain_galera,
 };

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
 use diagnose::galera::stop_record::StoppedGrastate;
-use diagnose::helper::bootstrap_pod::bootstrap_pod_name;
+use diagnose::manifests::helper::bootstrap_pod::bootstrap_pod_name;
 use model::cluster::server::GaleraState;
 use model::cluster::snapshot::{Member, Snapshot};
 use model::fact::{Fact, Why};
@@ -18,7 +18,7 @@ use model::testing::{
     view_member,
 };
 
-use crate::decision::action::Action;
+use crate::engine::decision::action::Action;
 
 /// The contents of the API server and of the volumes. Equal values mean the same spec and the same
 /// bytes.

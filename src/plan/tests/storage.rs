@@ -1,6 +1,6 @@
 //! Which operations a StatefulSet allows, depending on where its data is stored.
 
-use diagnose::refusal::Refusal;
+use diagnose::report::refusal::Refusal;
 use model::cluster::folders::FolderContents;
 use model::kubernetes::VolumeSource;
 use model::testing::{server_report_mut, single_server_snapshot};

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use uuid::Uuid;
 
 use diagnose::galera::stop_record::BootstrapNode;
-use diagnose::refusal::Refusal;
-use diagnose::refusal::loss_token::DataLossToken;
+use diagnose::report::refusal::Refusal;
+use diagnose::report::refusal::loss_token::DataLossToken;
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};
 use model::galera::grastate::Grastate;
@@ -17,9 +17,9 @@ use model::names::Ordinal;
 use model::testing::healthy_galera;
 use model::volumes::disk::{DataDirState, ServerProcess, StateFile};
 
-use crate::decision::action::Action;
-use crate::decision::{Decision, Plan};
-use crate::galera::progress::BootstrapChoice;
+use crate::engine::decision::action::Action;
+use crate::engine::decision::{Decision, Plan};
+use crate::operations::galera::progress::BootstrapChoice;
 use crate::testing::NewOperation;
 
 const STATE_UUID: Uuid = uuid::uuid!("2ec812f1-e4f6-11f1-ad8a-7a5c33de3170");

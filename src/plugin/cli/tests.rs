@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use api::connection::flags::ConnectionFlags;
 use api::process::Process;
-use diagnose::finding::Severity;
+use diagnose::report::finding::Severity;
 use model::failure::{Exit, Failure, FailureKind};
 use model::kubernetes::target_name::TargetName;
 

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use api::Api;
+use diagnose::manifests::schedules::LoginRenewal;
 use diagnose::passwords::login_findings;
-use diagnose::rules::logins as rule;
-use diagnose::schedules::LoginRenewal;
+use diagnose::report::rules::logins as rule;
 use execute::schedules::account::renew_login;
 use model::cluster::snapshot::Snapshot;
 use model::passwords::{CheckedCredentials, ScheduleLogin};

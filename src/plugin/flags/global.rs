@@ -7,9 +7,9 @@ use clap::{Args, ValueEnum};
 
 use api::connection::flags::ConnectionFlags;
 use api::connection::log::RequestLog;
-use diagnose::progress::STALL_TIMEOUT;
+use diagnose::servers::progress::STALL_TIMEOUT;
 use model::backup::encryption::KeySource;
-use model::secret_key::SecretKey;
+use model::names::secret_key::SecretKey;
 
 use super::duration;
 

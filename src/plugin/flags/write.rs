@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
-use diagnose::refusal::loss_token::DataLossToken;
+use diagnose::report::refusal::loss_token::DataLossToken;
 use model::failure::Failure;
 use model::kubernetes::target_name::TargetName;
 use model::names::Ordinal;

@@ -4,8 +4,8 @@ mod grammar;
 #[cfg(test)]
 mod tests;
 
-use diagnose::finding::NextCommand;
-use model::secret_key::SecretKey;
+use diagnose::report::finding::NextCommand;
+use model::names::secret_key::SecretKey;
 use sql::quote::{shell_join, shell_quote_if_needed};
 
 use crate::flags::global::{ConnectionArgs, GlobalArgs};

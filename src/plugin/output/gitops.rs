@@ -2,8 +2,8 @@
 
 use serde::Serialize;
 
-use plan::gitops::commit::commit_parts;
-use plan::gitops::resume::Drift;
+use plan::engine::gitops::commit::commit_parts;
+use plan::engine::gitops::resume::Drift;
 
 use super::style::TextStyle;
 use super::styled::StyledText;

@@ -1,6 +1,6 @@
 //! The helper pods that a command asks to create.
 
-use diagnose::helper::{Helper, HelperKind};
+use diagnose::manifests::helper::{Helper, HelperKind};
 use model::names::Target;
 
 use super::age::format_duration;

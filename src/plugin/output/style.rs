@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use anstyle::{AnsiColor, Style};
 
-use diagnose::finding::Severity;
+use diagnose::report::finding::Severity;
 
 use crate::flags::global::ColourMode;
 

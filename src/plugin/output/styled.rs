@@ -5,7 +5,7 @@ mod tests;
 
 use comfy_table::{ContentArrangement, Table, presets};
 
-use diagnose::arrows::link_commands;
+use diagnose::report::arrows::link_commands;
 
 use super::command_line::{InheritedFlags, TextPart, split_at_commands};
 use super::style::TextStyle;
@@ -196,7 +196,7 @@ impl StyledText {
 
     /// Appends a wrapped paragraph, and its lines for a file as they are.
     pub fn push_note(&mut self, prefix: Vec<Span>, style: TextStyle, note: &str) {
-        let mut parts = note.split(diagnose::finding::NOTE_LINE_PREFIX);
+        let mut parts = note.split(diagnose::report::finding::NOTE_LINE_PREFIX);
         self.push_wrapped(prefix, style, parts.next().unwrap_or_default());
         for line in parts {
             self.push_line(TextStyle::Command, format!("    {line}"));

@@ -1,7 +1,7 @@
 //! What a finding or a refusal leaves to the user, where no command helps.
 
-use diagnose::arrows::only_shows;
-use diagnose::finding::Rule;
+use diagnose::report::arrows::only_shows;
+use diagnose::report::finding::Rule;
 
 use super::command_line::{TextPart, split_at_commands};
 

@@ -10,7 +10,7 @@ use jiff::{Timestamp, ToSpan as _};
 
 use diagnose::backup::prune::PrunePlan;
 use diagnose::backup::source::choose_backup_source;
-use diagnose::schedules::address::ServerAddresses;
+use diagnose::manifests::schedules::address::ServerAddresses;
 use model::backup::{BackupCreationMethod, Database, StoredBackupFile};
 use model::cluster::server::Server;
 use model::cluster::snapshot::Snapshot;
@@ -35,7 +35,7 @@ query() {
 
 /// Runs `commands` in place of the script's main part.
 fn run_script(folder: &Path, variables: Vec<(&str, String)>, commands: &str) -> Output {
-    let script = include_str!("../../diagnose/schedules/backup.sh");
+    let script = include_str!("../../diagnose/manifests/schedules/backup.sh");
     let (functions, _) = script.split_once("\ntrap 'exit 143'").unwrap();
     Command::new("sh")
         .args([
@@ -336,7 +336,7 @@ fn the_same_backups_are_deleted() {
 /// Runs `commands` with the storage of a bucket, and returns the calls of rclone. That program fails
 /// if its arguments match the pattern `failing`.
 fn calls_of_rclone(folder: &Path, file: &str, failing: &str, commands: &str) -> String {
-    let storage = include_str!("../../diagnose/schedules/bucket.sh");
+    let storage = include_str!("../../diagnose/manifests/schedules/bucket.sh");
     let rclone = format!(
         r#"rclone() {{
   echo "$*" >>calls

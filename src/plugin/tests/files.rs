@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use bed::testing::markdown::link_finding_codes;
 
-use diagnose::rules::{RULE_FAMILIES, all_rules};
+use diagnose::report::rules::{RULE_FAMILIES, all_rules};
 
 use super::generated::assert_doc_is_current;
 
@@ -16,7 +16,7 @@ pub(super) fn repository_path(path: &str) -> PathBuf {
 /// The text of `docs/findings.md`. A heading is only the code, so that its anchor never changes.
 fn catalog_markdown() -> String {
     let mut page = String::from(
-        "<!-- Generated from src/diagnose/rules; a test fails when they differ. UPDATE_DOCS=1 cargo test rewrites it. -->\n\
+        "<!-- Generated from src/diagnose/report/rules; a test fails when they differ. UPDATE_DOCS=1 cargo test rewrites it. -->\n\
          # Findings\n\n\
          `status`, `doctor` and commands that refuse print these codes. `kubectl mariadb explain CODE` prints the same text as this\n\
          page, offline. In commands, NAME is the name of the cluster or other object, and POD that of the pod.\n\n\
@@ -60,7 +60,7 @@ fn operations_ask_one_module_about_the_manager() {
     sources.retain(|path| {
         let text = fs::read_to_string(path).unwrap();
         !path.ends_with("tests.rs")
-            && !path.starts_with(repository_path("src/plan/doctor"))
+            && !path.starts_with(repository_path("src/plan/inspect/doctor"))
             && [".manager", ".operator()", ".mariadb_object()"]
                 .iter()
                 .any(|it| text.contains(it))

@@ -31,7 +31,7 @@ pub fn assert_doc_is_current(file: &str, expected: &str) {
 
 #[test]
 fn guards_page_is_current() {
-    assert_doc_is_current("guards.md", &plan::guards::page::guards_page());
+    assert_doc_is_current("guards.md", &plan::engine::guards::page::guards_page());
 }
 
 #[test]

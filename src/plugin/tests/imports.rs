@@ -128,7 +128,7 @@ fn is_test_code(file: &Path) -> bool {
     file.ends_with("tests.rs") || file.ends_with("testing.rs")
 }
 
-/// Whether the module has a `mod.rs`, or submodules other than its tests.
+/// Whether the module has submodules other than its tests.
 fn is_folder(module: &[String]) -> bool {
     let folder = repository_path("src").join(module.join("/"));
     let mut sources = Vec::new();

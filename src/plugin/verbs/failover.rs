@@ -4,7 +4,7 @@ use clap::Args;
 
 use model::failure::{Exit, Failure};
 use plan::lifecycle::intent::Intent;
-use plan::replication::switchover::failover as failing;
+use plan::operations::replication::switchover::failover as failing;
 
 use crate::common::context::CommandContext;
 use crate::common::operation::begin::begin_promotion;

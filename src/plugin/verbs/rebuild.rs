@@ -4,7 +4,7 @@ use clap::Args;
 
 use model::failure::{Exit, Failure};
 use plan::lifecycle::intent::Intent;
-use plan::rebuild as rebuilding;
+use plan::operations::rebuild as rebuilding;
 
 use crate::common::context::CommandContext;
 use crate::common::operation::begin::begin_cluster_operation;

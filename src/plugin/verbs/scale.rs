@@ -4,8 +4,8 @@ use clap::Args;
 
 use model::failure::{Exit, Failure};
 use plan::lifecycle::intent::Intent;
-use plan::scale as scaling;
-use plan::scale::ExistingVolumePolicy;
+use plan::operations::scale as scaling;
+use plan::operations::scale::ExistingVolumePolicy;
 
 use crate::common::context::CommandContext;
 use crate::common::operation::begin::begin_cluster_operation;

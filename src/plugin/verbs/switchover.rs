@@ -6,7 +6,7 @@ use clap::Args;
 
 use model::failure::{Exit, Failure};
 use plan::lifecycle::intent::Intent;
-use plan::replication::switchover::SwitchoverRequest;
+use plan::operations::replication::switchover::SwitchoverRequest;
 
 use crate::common::context::CommandContext;
 use crate::common::operation::begin::begin_promotion;

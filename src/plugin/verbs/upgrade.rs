@@ -3,8 +3,8 @@
 use clap::Args;
 
 use model::failure::{Exit, Failure};
-use plan::decision::memo::PausedBy;
-use plan::upgrade as upgrading;
+use plan::engine::decision::memo::PausedBy;
+use plan::operations::upgrade as upgrading;
 
 use crate::common::context::CommandContext;
 use crate::common::operation::context::run_with_context;

@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use model::secret_key::SecretKey;
+use model::names::secret_key::SecretKey;
 
 use super::TemplateContainer;
 

@@ -2,7 +2,7 @@
 //!
 //! Sidecars with MariaDB's tools share image, variables, socket and volumes with the server.
 
-use model::image_profile::PROFILES;
+use model::containers::image_profile::PROFILES;
 
 use super::TemplateContainer;
 

@@ -201,7 +201,7 @@ impl RawPod {
             let limit = u32::try_from(limit).ok().filter(|limit| *limit > 0)?;
             Some((
                 container.name.clone(),
-                ::model::usage::Millicores(limit.into()),
+                ::model::containers::usage::Millicores(limit.into()),
             ))
         };
         let cpu_limits = spec.containers.iter().filter_map(cpu_limit).collect();

@@ -2,11 +2,11 @@
 
 use crate::evidence::stability::compare_snapshots;
 use crate::evidence::wait_reason::WaitReason;
-use crate::finding::Severity;
 use crate::galera::component::verify_component_allowing_arbitrator;
 use crate::pvc::logs::BinlogHistory;
-use crate::refusal::Refusal;
-use crate::rules::volumes::MEMBERS_UNHEALTHY;
+use crate::report::finding::Severity;
+use crate::report::refusal::Refusal;
+use crate::report::rules::volumes::MEMBERS_UNHEALTHY;
 use crate::verdict::compute_verdict_ignoring_sessions;
 use model::cluster::snapshot::{Member, Snapshot};
 use model::cluster::topology::Topology;

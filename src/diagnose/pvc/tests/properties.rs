@@ -14,7 +14,7 @@ use model::testing::running_server_disk;
 use model::volumes::claims::PvcDetails;
 use model::volumes::disk::{DataDirState, ServerProcess, StateFile};
 
-use crate::refusal::loss_token::DataLossToken;
+use crate::report::refusal::loss_token::DataLossToken;
 
 use crate::pvc::prune::{
     DataOnAllMembers, LeftoverDecision, LeftoverVolumes, decide_leftover,

@@ -2,14 +2,14 @@
 
 use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
+use model::containers::start_failure::Cure;
+use model::containers::start_failure::LoggedFailureCause;
 use model::names::Ordinal;
-use model::start_failure::Cure;
-use model::start_failure::LoggedFailureCause;
 
-use crate::advice::SpecChange;
 use crate::evidence::start_fault::{StartFault, has_outdated_pod};
-use crate::finding::{Finding, NextCommand, Rule};
-use crate::rules::kubernetes;
+use crate::report::advice::SpecChange;
+use crate::report::finding::{Finding, NextCommand, Rule};
+use crate::report::rules::kubernetes;
 use crate::verdict::context::VerdictContext;
 
 const FAILED_START_RULES: &[&Rule] = &[

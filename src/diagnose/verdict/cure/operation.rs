@@ -1,10 +1,10 @@
 //! The command that findings suggest first while an operation is unfinished.
 
 use crate::evidence::start_fault::upgrade_to_rejoin;
-use crate::finding::{Finding, NextCommand, Verb};
 use crate::galera::signs::has_signs_of_galera;
 use crate::operation::goal::Goal;
-use crate::rules::{galera, kubernetes, replication, start, unreadable};
+use crate::report::finding::{Finding, NextCommand, Verb};
+use crate::report::rules::{galera, kubernetes, replication, start, unreadable};
 use crate::verdict::context::VerdictContext;
 
 /// If an operation is unfinished, makes the command that resumes or ends it the first suggestion.

@@ -6,7 +6,7 @@ use model::kubernetes::{Claim, PodManagement};
 use model::names::Ordinal;
 use model::operator::ClusterMode;
 
-use crate::finding::{Finding, NextCommand};
+use crate::report::finding::{Finding, NextCommand};
 use crate::verdict::context::VerdictContext;
 use crate::verdict::galera;
 use crate::volumes::data_volume::member_count_from_claims;

@@ -13,12 +13,12 @@ use model::cluster::writer_service::{
 use super::{affected_ordinals, rebuild_commands};
 use crate::evidence::exit::ServerAvailability;
 use crate::evidence::witnesses::proof_of_life;
-use crate::finding::{Finding, NextCommand, Rule};
 use crate::replication::binary_log_setup::{commands_to_enable_binary_log, lacks_binary_log};
 use crate::replication::errant::find_replication_primary;
 use crate::replication::primary_services::select_pod_command;
 use crate::replication::roles::restore_roles_arguments;
-use crate::rules::replication as rule;
+use crate::report::finding::{Finding, NextCommand, Rule};
+use crate::report::rules::replication as rule;
 use crate::verdict::context::VerdictContext;
 use crate::verdict::replication::gtids::transactions_lost_by_primary;
 

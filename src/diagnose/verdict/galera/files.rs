@@ -9,10 +9,10 @@ use model::kubernetes::PodManagement;
 use model::names::Ordinal;
 use model::volumes::disk::{DataDirState, ServerProcess, StateFile};
 
-use crate::advice::SpecChange;
-use crate::finding::{Finding, NextCommand};
-use crate::rules::galera as rule;
-use crate::rules::start::RESTORE_INCOMPLETE;
+use crate::report::advice::SpecChange;
+use crate::report::finding::{Finding, NextCommand};
+use crate::report::rules::galera as rule;
+use crate::report::rules::start::RESTORE_INCOMPLETE;
 
 use crate::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
 

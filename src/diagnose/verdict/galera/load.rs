@@ -6,8 +6,8 @@ use model::cluster::server::{GaleraState, Server};
 use model::galera::wsrep::LocalState;
 use model::names::Ordinal;
 
-use crate::finding::{Finding, Rule};
-use crate::rules::galera as rule;
+use crate::report::finding::{Finding, Rule};
+use crate::report::rules::galera as rule;
 
 use super::{responding_members, with_member_evidence};
 use crate::verdict::context::{VerdictContext, join_with_and};

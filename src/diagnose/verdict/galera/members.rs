@@ -11,8 +11,8 @@ use model::galera::wsrep::{ClusterStatus, LocalState};
 use model::names::Ordinal;
 use model::volumes::disk::{DataDirState, ServerProcess, StateFile};
 
-use crate::finding::{Finding, Rule};
-use crate::rules::galera as rule;
+use crate::report::finding::{Finding, Rule};
+use crate::report::rules::galera as rule;
 
 use super::files::{format_seqno, is_past_first_start};
 use super::{

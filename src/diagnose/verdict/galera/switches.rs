@@ -3,10 +3,10 @@
 use model::galera::bootstrap_switch::OPERATOR_BOOTSTRAP_FILE;
 use model::kubernetes::PodLayout;
 
-use crate::advice::SpecChange;
-use crate::finding::{Finding, Rule};
 use crate::galera::bootstrap_switch::PodSwitches;
-use crate::rules::galera as rule;
+use crate::report::advice::SpecChange;
+use crate::report::finding::{Finding, Rule};
+use crate::report::rules::galera as rule;
 use crate::verdict::context::{VerdictContext, join_with_and};
 
 pub(super) fn bootstrap_switch_findings(context: &VerdictContext) -> Vec<Finding> {

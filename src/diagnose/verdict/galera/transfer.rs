@@ -4,10 +4,10 @@ use model::cluster::transfer::StateTransfer;
 use model::kubernetes::Probe;
 use model::names::Ordinal;
 
-use crate::age::format_seconds;
-use crate::finding::Finding;
-use crate::progress::transfer::describe_transfer;
-use crate::rules::galera as rule;
+use crate::report::age::format_seconds;
+use crate::report::finding::Finding;
+use crate::report::rules::galera as rule;
+use crate::servers::progress::transfer::describe_transfer;
 use crate::verdict::context::VerdictContext;
 use crate::verdict::kubernetes::{self, events};
 

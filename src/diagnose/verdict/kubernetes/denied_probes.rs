@@ -11,11 +11,11 @@ use model::passwords::probes::command_needs_password;
 
 use super::events::{newest_event, with_event};
 use super::pods::{KUBELET_TOLERANCE_SECS, container_age_secs};
-use crate::age::seconds_since;
 use crate::evidence::start_fault::StartFault;
-use crate::finding::{Finding, Rule};
 use crate::passwords::reset_command;
-use crate::rules::{galera, kubernetes as rule, managers, replication};
+use crate::report::age::seconds_since;
+use crate::report::finding::{Finding, Rule};
+use crate::report::rules::{galera, kubernetes as rule, managers, replication};
 use crate::verdict::context::{VerdictContext, join_with_and};
 
 /// The account of the official image's `healthcheck.sh`, whose password is in no Secret.
@@ -137,7 +137,7 @@ fn check_denied_probes(context: &VerdictContext, findings: &[Finding]) -> Option
         );
     }
     if lacks_password || user == HEALTHCHECK_USER {
-        let explain = crate::finding::Verb::Explain;
+        let explain = crate::report::finding::Verb::Explain;
         return Some(
             finding
                 .suggest(explain, rule::PROBE_DENIED.code)

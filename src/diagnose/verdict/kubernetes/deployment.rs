@@ -2,10 +2,10 @@
 
 use model::kubernetes::{Workload, WorkloadKind};
 
-use crate::advice::SpecChange;
 use crate::evidence::exit::ServerAvailability;
-use crate::finding::{Finding, NextCommand};
-use crate::rules::kubernetes as rule;
+use crate::report::advice::SpecChange;
+use crate::report::finding::{Finding, NextCommand};
+use crate::report::rules::kubernetes as rule;
 use crate::verdict::context::VerdictContext;
 use crate::volumes::data_volume::commands_to_save_each_server;
 

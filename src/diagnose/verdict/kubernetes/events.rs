@@ -4,9 +4,9 @@ use model::cluster::member_lookup::responding_server;
 use model::kubernetes::{Container, ContainerState, ContainerTermination, Event, Pod};
 use model::names::Ordinal;
 
-use crate::age::{format_age, seconds_since};
-use crate::finding::Finding;
-use crate::rules::kubernetes as rule;
+use crate::report::age::{format_age, seconds_since};
+use crate::report::finding::Finding;
+use crate::report::rules::kubernetes as rule;
 use crate::verdict::context::VerdictContext;
 
 /// The maximum age, in seconds, of a Kubernetes event that is used as evidence.

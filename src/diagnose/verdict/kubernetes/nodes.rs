@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use model::kubernetes::{Node, NodeReady};
 use model::names::Ordinal;
 
-use crate::age::format_age;
 use crate::evidence::exit::ServerAvailability;
-use crate::finding::Finding;
-use crate::rules::kubernetes as rule;
+use crate::report::age::format_age;
+use crate::report::finding::Finding;
+use crate::report::rules::kubernetes as rule;
 use crate::verdict::context::{VerdictContext, join_with_and};
 
 /// Returns one finding for each node that is NotReady, gone or cordoned. The second value lists the

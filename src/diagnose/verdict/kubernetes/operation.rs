@@ -3,11 +3,11 @@
 use model::cluster::journal_summary::UnfinishedOperation;
 use model::fact::Why;
 
-use crate::age::{format_age, seconds_since};
-use crate::finding::{Finding, Verb};
 use crate::manager::rollout::is_rolling_out;
 use crate::operation::goal::Goal;
-use crate::rules::kubernetes as rule;
+use crate::report::age::{format_age, seconds_since};
+use crate::report::finding::{Finding, Verb};
+use crate::report::rules::kubernetes as rule;
 use crate::verdict::context::VerdictContext;
 use crate::verdict::moved::check_stopped_source;
 use crate::volumes::missing_claims::{

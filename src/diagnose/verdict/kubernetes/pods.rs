@@ -11,10 +11,10 @@ use model::fact::Why;
 use model::kubernetes::{Container, ContainerState, ContainerTermination, Pod};
 use model::names::Ordinal;
 
-use crate::age::{format_age, format_seconds, seconds_since};
 use crate::evidence::exit::ServerAvailability;
-use crate::finding::{Finding, Rule};
-use crate::rules::kubernetes as rule;
+use crate::report::age::{format_age, format_seconds, seconds_since};
+use crate::report::finding::{Finding, Rule};
+use crate::report::rules::kubernetes as rule;
 use crate::verdict::context::{VerdictContext, describe_process};
 use crate::verdict::storage;
 

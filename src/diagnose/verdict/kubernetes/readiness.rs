@@ -5,8 +5,8 @@ use model::names::Ordinal;
 
 use crate::client_access::login::with_database_fix;
 use crate::evidence::exit::ServerAvailability;
-use crate::finding::Finding;
-use crate::rules::kubernetes as rule;
+use crate::report::finding::Finding;
+use crate::report::rules::kubernetes as rule;
 use crate::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
 
 use super::events::{current_probe_failure, with_event};

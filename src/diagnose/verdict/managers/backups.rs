@@ -4,9 +4,9 @@ use model::cluster::manager::OperatorObjects;
 use model::cluster::member_lookup::responding_server;
 use model::operator::{MariaDbObject, OperatorBackup};
 
-use crate::age::format_age;
-use crate::finding::Finding;
-use crate::rules::backup as rule;
+use crate::report::age::format_age;
+use crate::report::finding::Finding;
+use crate::report::rules::backup as rule;
 use crate::verdict::context::VerdictContext;
 
 use super::mariadb_ref;

@@ -3,9 +3,9 @@
 
 use jiff::Timestamp;
 
-use crate::age::format_age;
-use crate::finding::Finding;
-use crate::rules::managers as rule;
+use crate::report::age::format_age;
+use crate::report::finding::Finding;
+use crate::report::rules::managers as rule;
 use crate::verdict::context::{VerdictContext, join_with_and};
 use crate::verdict::tls;
 

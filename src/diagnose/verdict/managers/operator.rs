@@ -7,9 +7,9 @@ use model::kubernetes::{Claim, UpdateStrategy};
 use model::names::Ordinal;
 use model::operator::{ClusterMode, Condition, MaintenanceMode, OperatorVersion};
 
-use crate::advice::SpecChange;
-use crate::finding::Finding;
-use crate::rules::managers as rule;
+use crate::report::advice::SpecChange;
+use crate::report::finding::Finding;
+use crate::report::rules::managers as rule;
 use crate::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
 
 use super::{OperatorContext, certificates};

@@ -8,10 +8,10 @@ use model::kubernetes::{LabelledRole, RoleLabel};
 use model::names::Ordinal;
 use model::operator::ClusterMode;
 
-use crate::advice::SpecChange;
-use crate::finding::{Finding, NextCommand};
-use crate::rules::managers as rule;
-use crate::rules::replication::INDEPENDENT;
+use crate::report::advice::SpecChange;
+use crate::report::finding::{Finding, NextCommand};
+use crate::report::rules::managers as rule;
+use crate::report::rules::replication::INDEPENDENT;
 use crate::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
 
 use super::OperatorContext;

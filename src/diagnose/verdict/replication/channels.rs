@@ -6,8 +6,8 @@ use model::names::Ordinal;
 use model::replication::replica::{IoThreadState, ReplicationChannel, ServerError};
 
 use crate::evidence::exit::ServerAvailability;
-use crate::finding::{Finding, Rule};
-use crate::rules::replication as rule;
+use crate::report::finding::{Finding, Rule};
+use crate::report::rules::replication as rule;
 use crate::verdict::context::VerdictContext;
 
 use super::ReplicationRoles;

@@ -5,9 +5,9 @@ use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 use model::replication::gtid::ErrantRange;
 
-use crate::finding::{Finding, Verb};
 use crate::replication::errant::transactions_missing_on_primary;
-use crate::rules::replication as rule;
+use crate::report::finding::{Finding, Verb};
+use crate::report::rules::replication as rule;
 use crate::verdict::context::{VerdictContext, join_with_and};
 
 use super::ReplicationRoles;

@@ -5,8 +5,8 @@ use model::cluster::failing_container::FailingContainer;
 use model::replication::logged_error::LoggedReplicationError;
 
 use crate::evidence::restarts::is_between_restarts;
-use crate::finding::{Evidence, Finding, Rule};
-use crate::rules::{kubernetes, replication as rule};
+use crate::report::finding::{Evidence, Finding, Rule};
+use crate::report::rules::{kubernetes, replication as rule};
 use crate::verdict::context::VerdictContext;
 
 use super::channels::{format_error, is_login_error, rule_for_io_error, rule_for_sql_error};

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use model::cluster::writer_service::{has_contradictory_selector, writer_services};
 
-use crate::finding::Finding;
-use crate::rules::replication as rule;
+use crate::report::finding::Finding;
+use crate::report::rules::replication as rule;
 use crate::verdict::context::{VerdictContext, join_with_and};
 
 use super::ReplicationRoles;

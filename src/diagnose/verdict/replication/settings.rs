@@ -4,8 +4,8 @@ use model::cluster::replication_source::external_replica_count;
 use model::cluster::server::Server;
 use model::names::Ordinal;
 
-use crate::finding::Finding;
-use crate::rules::replication as rule;
+use crate::report::finding::Finding;
+use crate::report::rules::replication as rule;
 
 use super::{ReplicationRoles, finding_for_servers, format_replica_count};
 use crate::verdict::context::VerdictContext;

@@ -1,5 +1,5 @@
-use crate::finding::NextCommand;
-use crate::rules::sessions as rule;
+use crate::report::finding::NextCommand;
+use crate::report::rules::sessions as rule;
 use crate::verdict::{ClusterState, compute_verdict_ignoring_sessions};
 use model::cluster::sessions::testing::*;
 use model::testing::{

@@ -1,14 +1,14 @@
 //! The cause leads, and its command looks at what is set. The log lines are those of 10.11 and 11.8.
 
 use model::cluster::failing_container::FailingContainer;
+use model::containers::start_failure::certificate_error::find_join_certificate_error;
 use model::kubernetes::{Probe, ProbeHandler, SecretMount};
 use model::replication::logged_error::parse_replication_error;
-use model::start_failure::certificate_error::find_join_certificate_error;
 use model::testing::{healthy_galera, healthy_replication, member_files_mut, server_report_mut};
 use model::volumes::disk::{Certificate, CertificateAuthority};
 
 use super::*;
-use crate::rules::managers::CERTIFICATE_REJECTED;
+use crate::report::rules::managers::CERTIFICATE_REJECTED;
 
 const DUPLICATE_KEY: &str = "2026-12-27 21:40:43 9 [ERROR] Slave SQL: Error 'Duplicate entry 'alice' for key \
     'PRIMARY'' on query. Default database: ''. Query: 'insert into shop.t\nvalues('alice',1)', Gtid 0-10-8, \

@@ -1,4 +1,4 @@
-use crate::rules::kubernetes as rule;
+use crate::report::rules::kubernetes as rule;
 use crate::verdict::ClusterState;
 use model::cluster::journal_summary::{
     ClientIdentity, GitOpsPauseSummary, JournalSummary, StopRecord, UnfinishedOperation,

@@ -5,8 +5,8 @@ use model::fact::SqlObstacle;
 use model::testing::{healthy_galera, healthy_replication, member_files_mut};
 
 use crate::compute_verdict;
-use crate::finding::NextCommand;
-use crate::rules::kubernetes::SERVER_HANGS;
+use crate::report::finding::NextCommand;
+use crate::report::rules::kubernetes::SERVER_HANGS;
 
 use super::obstruct_sql;
 

@@ -5,8 +5,8 @@ use model::kubernetes::VolumeSource;
 use model::testing::deployment::deployment_with_pods;
 
 use super::*;
-use crate::finding::{NextCommand, Verb};
-use crate::rules::kubernetes as rule;
+use crate::report::finding::{NextCommand, Verb};
+use crate::report::rules::kubernetes as rule;
 
 fn remove_volume(snapshot: &mut Snapshot) {
     snapshot.target_workload_mut().pod_layout.mounts[0].source = VolumeSource::EmptyDir;

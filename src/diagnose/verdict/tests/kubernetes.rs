@@ -13,7 +13,7 @@ use model::testing::{
     single_server_snapshot, writable_server,
 };
 
-use crate::rules::kubernetes as rule;
+use crate::report::rules::kubernetes as rule;
 
 use super::*;
 

@@ -1,4 +1,4 @@
-use crate::rules::replication as rule;
+use crate::report::rules::replication as rule;
 use crate::verdict::ClusterState;
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-use crate::rules::kubernetes as rule;
+use crate::report::rules::kubernetes as rule;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Fact;
 use model::galera::wsrep::LocalState;
@@ -94,7 +94,7 @@ fn a_service_that_sends_clients_to_unhealthy_servers_is_reported() {
 fn a_service_for_one_galera_member_is_an_outage_while_that_is_away() {
     let mut snapshot = model::testing::healthy_galera();
     model::testing::point_writer_service_at(&mut snapshot, Some(1));
-    let rule = &crate::rules::replication::SERVICE_ELSEWHERE;
+    let rule = &crate::report::rules::replication::SERVICE_ELSEWHERE;
     let find = |snapshot: &_| {
         crate::verdict::compute_verdict(snapshot)
             .findings

@@ -3,6 +3,7 @@
 
 use model::cluster::failing_container::FailingContainer;
 use model::cluster::topology::Topology;
+use model::containers::start_failure::{LoggedFailureCause, StartFailure};
 use model::passwords::CheckedCredential;
 use model::passwords::Credential;
 use model::passwords::CredentialRole;
@@ -10,13 +11,12 @@ use model::passwords::MemberLogin;
 use model::passwords::ValueOrigin;
 use model::passwords::account::LoginOutcome;
 use model::passwords::denied_login::DeniedLogin;
-use model::start_failure::{LoggedFailureCause, StartFailure};
 use model::testing::member_files_mut;
 use model::testing::{healthy_galera, healthy_replication, single_server_snapshot};
 
 use super::*;
-use crate::finding::{Finding, NextCommand};
-use crate::rules::{galera, kubernetes, start as rule};
+use crate::report::finding::{Finding, NextCommand};
+use crate::report::rules::{galera, kubernetes, start as rule};
 
 pub(super) fn start_cases() -> Vec<RuleCase> {
     vec![

@@ -12,7 +12,7 @@ use model::version::unsupported::UnsupportedServer;
 use model::volumes::claims::ReservedVolume;
 use model::volumes::disk::DiskSpace;
 
-use crate::rules::{storage as rule, unreadable};
+use crate::report::rules::{storage as rule, unreadable};
 use crate::verdict::replaced_volumes::check_start_on_new_volumes;
 
 use super::*;

@@ -6,8 +6,8 @@ use model::testing::{healthy_replication, member_files_mut, server_report_mut};
 use model::volumes::file_system::FileSystemUsage;
 
 use crate::ClusterState;
-use crate::finding::{NextCommand, Verb};
-use crate::rules::storage as rule;
+use crate::report::finding::{NextCommand, Verb};
+use crate::report::rules::storage as rule;
 
 use super::*;
 

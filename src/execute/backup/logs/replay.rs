@@ -10,7 +10,7 @@ use api::exec::in_pod;
 use api::exec::transfer::{FileTransferError, TransferError, send_file};
 use api::permission::MayBeForbidden;
 use api::sql::connection::SqlConnection;
-use diagnose::helper::TEMPORARY_SERVER_PATH;
+use diagnose::manifests::helper::TEMPORARY_SERVER_PATH;
 use model::backup::BackupDescription;
 use model::backup::place::BackupLocation;
 use model::backup::settings::ServerSettings;

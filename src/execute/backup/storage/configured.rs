@@ -3,7 +3,7 @@
 use api::Api;
 use api::secret::read_secret_key;
 use api::writes::{ChangeFailure, ResourceKind, read_object};
-use diagnose::schedules::source::ScheduledBackups;
+use diagnose::manifests::schedules::source::ScheduledBackups;
 use model::backup::place::BucketSettingsSource;
 use model::failure::Failure;
 

@@ -11,7 +11,7 @@ use api::exec::in_pod::{self, PodScriptError};
 use api::exec::transfer::chunks::{self, ChunkWriter};
 use api::exec::transfer::{FileTransferError, find_reported_value, receive_file};
 use api::{Api, PodRef};
-use diagnose::helper::{BACKUPS_MOUNT_PATH, HELPER_CONTAINER_NAME};
+use diagnose::manifests::helper::{BACKUPS_MOUNT_PATH, HELPER_CONTAINER_NAME};
 use model::backup::{BackupDescription, StoredBackupFile, parse_description_json};
 use model::kubernetes::Pod;
 use observe::progress::run_long_script;

@@ -2,8 +2,8 @@
 
 use api::writes::ChangeFailure;
 use model::cluster::snapshot::Snapshot;
-use plan::decision::action::Action;
-use plan::decision::action_results::ActionResults;
+use plan::engine::decision::action::Action;
+use plan::engine::decision::action_results::ActionResults;
 
 use crate::executor::bootstrap::BootstrapPodRequest;
 

@@ -3,8 +3,8 @@
 use api::PodRef;
 use api::writes::ChangeFailure;
 use model::cluster::snapshot::Snapshot;
-use plan::decision::action::Action;
-use plan::decision::action_results::ActionResults;
+use plan::engine::decision::action::Action;
+use plan::engine::decision::action_results::ActionResults;
 
 use crate::executor::server::{demote_server, make_writable};
 

@@ -6,8 +6,8 @@ use api::PodRef;
 use api::writes::ChangeFailure;
 use model::backup::catalog::QualifiedName;
 use model::cluster::snapshot::Snapshot;
-use plan::decision::action::Action;
-use plan::decision::action_results::ActionResults;
+use plan::engine::decision::action::Action;
+use plan::engine::decision::action_results::ActionResults;
 
 use crate::executor::drain::drain_connections;
 use crate::executor::server::{

@@ -2,10 +2,10 @@
 
 use api::PodRef;
 use api::writes::{ChangeFailure, ResourceKind, delete_object};
-use diagnose::helper::ReseedTask;
+use diagnose::manifests::helper::ReseedTask;
 use model::cluster::snapshot::Snapshot;
-use plan::decision::action::Action;
-use plan::decision::action_results::ActionResults;
+use plan::engine::decision::action::Action;
+use plan::engine::decision::action_results::ActionResults;
 
 use crate::executor::safe_to_bootstrap::clear_safe_to_bootstrap;
 

@@ -11,9 +11,9 @@ use api::writes::ResourceKind::{Claims, Volumes};
 use api::writes::apply_merge_patch;
 use api::writes::ownership::release_fields;
 use api::writes::{ChangeFailure, apply_json_patch, create_object, delete_object, read_object};
-use diagnose::helper::clone_claim_spec;
-use diagnose::helper::requested_claim_size;
-use plan::decision::volume_move::{Binding, DISPOSABLE_ANNOTATION, FORMER_ANNOTATION};
+use diagnose::manifests::helper::clone_claim_spec;
+use diagnose::manifests::helper::requested_claim_size;
+use plan::engine::decision::volume_move::{Binding, DISPOSABLE_ANNOTATION, FORMER_ANNOTATION};
 
 const RETAIN: &str = "Retain";
 const CONTROLLER_TIMEOUT: Duration = Duration::from_secs(60);

@@ -11,7 +11,7 @@ use api::sql::connection::SqlConnection;
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
 use observe::backup::provenance::read_values;
-use plan::pvc::relocate::LOCK_NAME;
+use plan::operations::pvc::relocate::LOCK_NAME;
 use sql::quote::quote_name;
 use sql::statement::session::end_sessions_sql;
 

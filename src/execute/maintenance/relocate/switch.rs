@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use api::PodRef;
 use api::writes::{ChangeFailure, patch_if_unchanged};
 use model::cluster::folders::StorageMedium;
-use plan::decision::action_results::ActionResults;
-use plan::decision::volume_move::{
+use plan::engine::decision::action_results::ActionResults;
+use plan::engine::decision::volume_move::{
     CopyWitness, DISPOSABLE_ANNOTATION, FORMER_ANNOTATION, MOVED_ANNOTATION, REPLACED_ANNOTATION,
     VolumeMove, VolumeSwitch,
 };

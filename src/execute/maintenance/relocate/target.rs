@@ -3,14 +3,14 @@
 use serde_json::{Value, json};
 
 use api::writes::{ChangeFailure, ResourceKind, read_all_objects};
-use model::applications::pods::{has_ended, name_of};
+use model::cluster::applications::pods::{has_ended, name_of};
 use model::cluster::member_lookup::responding_server;
-use plan::decision::action_results::ActionResults;
-use plan::decision::volume_move::{
+use plan::engine::decision::action_results::ActionResults;
+use plan::engine::decision::volume_move::{
     CREATED_ANNOTATION, CopyWitness, DISPOSABLE_ANNOTATION, VolumeSwitch,
 };
-use plan::pvc::relocate::begin::names_claim;
-use plan::pvc::relocate::template::WHOLE_PATH;
+use plan::operations::pvc::relocate::begin::names_claim;
+use plan::operations::pvc::relocate::template::WHOLE_PATH;
 
 use super::{MaintenancePod, Mover, SCRIPT, ScriptOutput, rejected};
 

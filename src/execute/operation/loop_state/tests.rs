@@ -1,5 +1,5 @@
 use super::OperationLoopState;
-use plan::decision::StepId;
+use plan::engine::decision::StepId;
 
 #[test]
 fn a_step_has_not_run_only_if_none_of_its_attempts_has() {

@@ -7,12 +7,12 @@ use model::cluster::snapshot::Snapshot;
 use model::cluster::writer_service::{selected_pod, writer_services};
 use model::names::Ordinal;
 use model::replication::replica_login::NEW_REPLICATION_USER;
-use plan::replication::primary_move::replication_source_host_name;
+use plan::operations::replication::primary_move::replication_source_host_name;
 
 use super::{MASTER_INFO_SCRIPT, MASTER_INFO_TIMEOUT, master_info_script};
 use crate::executor::StepExecutor;
 use crate::executor::server::{SqlConnection, with_statements_timeout};
-use crate::random_password::generate_password;
+use crate::passwords::random_password::generate_password;
 use crate::require_datadir;
 
 impl StepExecutor<'_> {

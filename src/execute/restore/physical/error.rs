@@ -3,7 +3,7 @@
 use api::exec::in_pod::PodScriptError;
 use api::permission::MayBeForbidden;
 use api::writes::ChangeFailure;
-use diagnose::helper::HelperLogError;
+use diagnose::manifests::helper::HelperLogError;
 
 use crate::backup::logs::ReplayError;
 use crate::backup::storage::StorageError;

@@ -8,7 +8,7 @@ use sha2::{Digest as _, Sha256};
 
 use api::Api;
 use api::writes::ChangeFailure;
-use diagnose::helper::variables::sub_path_variables;
+use diagnose::manifests::helper::variables::sub_path_variables;
 use model::fact::Why;
 use model::kubernetes::{VolumeSource, Workload};
 use observe::passwords::read_server_environment;

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::record::{AppliedObject, Pause, TrackedField, digest};
 use super::{GitOpsKind, GitOpsOwner};
-use crate::json::items;
+use crate::kubernetes::json::items;
 
 /// A parent Kustomization removes the fields of every manager whose name begins with `kubectl`.
 pub const PAUSE_FIELD_MANAGER: &str = "flux-client-side-apply";

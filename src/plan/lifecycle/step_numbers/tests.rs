@@ -1,6 +1,6 @@
 use super::StepCounter;
-use crate::decision::Step;
-use crate::decision::action::Action;
+use crate::engine::decision::Step;
+use crate::engine::decision::action::Action;
 use model::names::Ordinal;
 
 /// The numbers of the steps `begun` of the plan `confirmed`. Each letter is a step.

@@ -10,7 +10,7 @@ use api::lookup::workloads::get_workload;
 use api::process::Process;
 use api::secret::with_password_from_secret;
 use api::writes::{ChangeFailure, ResourceKind, read_object};
-use diagnose::helper::{
+use diagnose::manifests::helper::{
     Helper, HelperBuilder, HelperKind, PodTemplateError, TemporaryServerVolume, clone_claim_spec,
     requested_claim_size,
 };

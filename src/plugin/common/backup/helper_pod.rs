@@ -6,7 +6,7 @@ use api::Api;
 use api::permission::MayBeForbidden;
 use api::process::{Process, run_until_interrupted, with_time_limit};
 use api::writes::{ChangeFailure, ResourceKind, read_object};
-use diagnose::helper::Helper;
+use diagnose::manifests::helper::Helper;
 use execute::helper::HelperRunner;
 use model::failure::{Failure, FailureKind};
 use model::kubernetes::Pod;

@@ -23,13 +23,13 @@ use model::failure::{Exit, Failure, FailureKind};
 use model::kubernetes::target_name::TargetName;
 use model::names::Target;
 use observe::ObserveOptions;
-use plan::decision::Plan;
-use plan::decision::memo::PausedBy;
+use plan::engine::decision::Plan;
+use plan::engine::decision::memo::PausedBy;
 use plan::lifecycle::events::{OperationEnd, OperationEvent};
 use plan::lifecycle::journal::{LockHolder, Operation, Outcome};
 use plan::lifecycle::step_numbers::StepCounter;
 use plan::lifecycle::task::Task;
-use plan::replication::switchover::outcome::describe_writable_servers;
+use plan::operations::replication::switchover::outcome::describe_writable_servers;
 
 use super::aftercare::finish_completed;
 use super::gitops::GitOpsSteps;

@@ -2,9 +2,9 @@
 
 use api::Api;
 use api::writes::gitops::read_applied;
-use diagnose::finding::note_with_lines;
+use diagnose::report::finding::note_with_lines;
 use model::cluster::snapshot::Snapshot;
-use plan::gitops::manifest::CompletedChanges;
+use plan::engine::gitops::manifest::CompletedChanges;
 use plan::lifecycle::journal::Operation;
 use plan::lifecycle::task::Task;
 

@@ -8,7 +8,7 @@ use api::lookup::workloads::get_workload;
 use api::process::run_until_interrupted;
 use diagnose::evidence::exit::ensure_exec_is_permitted;
 use diagnose::pvc::prune::autoscaler_refusal;
-use diagnose::refusal::Refusal;
+use diagnose::report::refusal::Refusal;
 use execute::operation::journal::JournalHandle;
 use execute::operation::prepare::{missing_information_failure, read_workload_json};
 use execute::operation::take_snapshot_for_goal;
@@ -16,14 +16,14 @@ use execute::restore::physical::sub_path::read_sub_path_digest;
 use model::cluster::snapshot::Snapshot;
 use model::failure::Failure;
 use model::names::Target;
-use plan::decision::Plan;
-use plan::galera::chosen_bootstrap_node::RecoveryRequest;
+use plan::engine::decision::Plan;
 use plan::lifecycle::events::JournalWriteError;
 use plan::lifecycle::journal::{Operation, Outcome};
 use plan::lifecycle::resumption::{lock_held_refusal, unfinished_operation_refusal};
 use plan::lifecycle::task::Task;
-use plan::replication::switchover::outcome::describe_writable_servers;
-use plan::upgrade::UpgradeRequest;
+use plan::operations::galera::chosen_bootstrap_node::RecoveryRequest;
+use plan::operations::replication::switchover::outcome::describe_writable_servers;
+use plan::operations::upgrade::UpgradeRequest;
 
 use super::context::{
     OperationContext, add_nothing_changed_note, confirm_plan, run_confirmed_operation,

@@ -1,8 +1,8 @@
 //! Keeps the backup schedules in step with an operation that changes the image or the servers.
 
 use api::Api;
+use diagnose::manifests::schedules::{OutdatedSchedule, plan_refresh};
 use diagnose::operation::goal::Goal;
-use diagnose::schedules::{OutdatedSchedule, plan_refresh};
 use execute::backup::job::JobClient;
 use execute::schedules::ScheduleObjects;
 use execute::schedules::log_gap::restart_log_copies;

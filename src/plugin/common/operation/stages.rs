@@ -7,9 +7,9 @@ use diagnose::evidence::start_fault::outdated_system_tables;
 use model::failure::Failure;
 use model::names::Target;
 use plan::lifecycle::intent::Intent;
-use plan::repair::running::TableRepairRequest;
-use plan::upgrade::UpgradeRequest;
-use plan::upgrade::stages::plan_upgrade_stages;
+use plan::operations::repair::running::TableRepairRequest;
+use plan::operations::upgrade::UpgradeRequest;
+use plan::operations::upgrade::stages::plan_upgrade_stages;
 
 use super::context::OperationContext;
 use super::new_operation::begin_operation;

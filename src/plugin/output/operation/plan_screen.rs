@@ -6,9 +6,9 @@ use serde::Serialize;
 use diagnose::operation::goal::Goal;
 use model::failure::Exit;
 use model::names::Target;
-use plan::briefing::{Briefing, Phase};
-use plan::decision::{Note, Plan, ServerScorecard, Step, StepId, Weight};
-use plan::gitops::pause::PausePlan;
+use plan::engine::decision::{Note, Plan, ServerScorecard, Step, StepId, Weight};
+use plan::engine::gitops::pause::PausePlan;
+use plan::lifecycle::briefing::{Briefing, Phase};
 
 use crate::output::CommandOutput;
 use crate::output::style::TextStyle;

@@ -2,9 +2,9 @@
 
 use serde::Serialize;
 
-use diagnose::refusal::Refusal;
-use diagnose::rules::operations::{RUN_BY_OTHER_CLIENT, TAKEN_OVER};
-use diagnose::rules::primary::REPLICATION_BROKEN;
+use diagnose::report::refusal::Refusal;
+use diagnose::report::rules::operations::{RUN_BY_OTHER_CLIENT, TAKEN_OVER};
+use diagnose::report::rules::primary::REPLICATION_BROKEN;
 use model::failure::Exit;
 use model::names::Target;
 

@@ -4,10 +4,10 @@ use api::process::Process;
 use diagnose::galera::stop_record::BootstrapNode;
 use model::names::Ordinal;
 use model::testing::healthy_galera;
-use plan::decision::action::Action;
-use plan::decision::{Plan, Step, StepId};
-use plan::galera::chosen_bootstrap_node::RecoveryRequest;
+use plan::engine::decision::action::Action;
+use plan::engine::decision::{Plan, Step, StepId};
 use plan::lifecycle::intent::Intent;
+use plan::operations::galera::chosen_bootstrap_node::RecoveryRequest;
 
 use super::*;
 use crate::flags::global::{ColourMode, OutputArgs, OutputFormat};

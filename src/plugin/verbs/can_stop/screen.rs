@@ -6,7 +6,7 @@ use serde::Serialize;
 use model::cluster::snapshot::Snapshot;
 use model::failure::Exit;
 use model::names::Ordinal;
-use plan::can_stop::{CanStopAnswer, StopDecision, StopReason, StopReasonSeverity};
+use plan::engine::can_stop::{CanStopAnswer, StopDecision, StopReason, StopReasonSeverity};
 
 use crate::output::CommandOutput;
 use crate::output::style::TextStyle;

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use diagnose::config::ClusterConfig;
-use diagnose::config::report::{Gap, Setting};
+use diagnose::manifests::config::ClusterConfig;
+use diagnose::manifests::config::report::{Gap, Setting};
 use model::cluster::settings::{ConfigSources, ServerSettings, canonical_name};
 use model::cluster::snapshot::Snapshot;
 use model::fact::Fact;
 use model::failure::Exit;
 use model::names::Ordinal;
-use plan::config::begin::config_command;
+use plan::operations::config::begin::config_command;
 use sql::quote::shell_join;
 
 use crate::output::CommandOutput;

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, ValueHint};
 
 use model::kubernetes::target_name::TargetName;
-use model::secret_key::SecretKey;
+use model::names::secret_key::SecretKey;
 
 use crate::flags::global::{ConnectionArgs, GlobalArgs};
 use crate::flags::manual::{BACKUP_COMMAND_EXITS, ManualPage};

@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use diagnose::check::Check;
 use diagnose::client_access::{ClientCheck, check_client};
+use diagnose::report::check::Check;
 use model::client_access::ClientFacts;
 use model::failure::Failure;
-use observe::client_access::application::observe_client;
-use observe::client_access::password_holders::find_password_holders;
 use observe::copy::ComparedServer;
+use observe::inspect::client_access::application::observe_client;
+use observe::inspect::client_access::password_holders::find_password_holders;
 
 use super::{Side, unread};
 

@@ -17,12 +17,12 @@ use model::backup::catalog::{Grantee, QualifiedName};
 use model::cluster::journal_summary::MoveRecord;
 use model::failure::{Exit, Failure, FailureKind};
 use model::names::Ordinal;
-use observe::client_access::application::redirect_client;
 use observe::copy::ComparedServer;
+use observe::inspect::client_access::application::redirect_client;
 use observe::next_start::read_server_settings;
-use plan::decision::{Note, StepId};
+use plan::engine::decision::{Note, StepId};
 use plan::lifecycle::intent::Intent;
-use plan::restore::choose_restore_server;
+use plan::operations::restore::choose_restore_server;
 use sql::quote::{quote_string, shell_quote_if_needed};
 
 use super::clients::{FoundClients, find_clients};

@@ -3,12 +3,12 @@
 use jiff::Timestamp;
 use serde::Serialize;
 
-use diagnose::check::{Check, CheckOutcome, Fix, Snippet};
-use diagnose::finding::{Finding, Severity};
+use diagnose::report::check::{Check, CheckOutcome, Fix, Snippet};
+use diagnose::report::finding::{Finding, Severity};
 use diagnose::verdict_exit_code;
 use model::failure::Exit;
 use model::names::Target;
-use plan::doctor::Audit;
+use plan::inspect::doctor::Audit;
 
 use crate::output::CommandOutput;
 use crate::output::command_line::InheritedFlags;

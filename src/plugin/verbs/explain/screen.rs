@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use diagnose::finding::{Rule, Severity};
+use diagnose::report::finding::{Rule, Severity};
 use model::failure::Exit;
 
 use crate::output::CommandOutput;

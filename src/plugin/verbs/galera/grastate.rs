@@ -3,7 +3,7 @@
 use api::connection::connect;
 use api::process::{run_async, run_until_interrupted, with_time_limit};
 use diagnose::galera::grastate_report::GrastateReport;
-use diagnose::helper::Helper;
+use diagnose::manifests::helper::Helper;
 use execute::galera::grastate;
 use execute::galera::grastate::GrastateOptions;
 use execute::helper::HelperRunner;

@@ -4,21 +4,21 @@ use std::collections::BTreeSet;
 
 use api::Api;
 use api::process::{run_until_interrupted, with_time_limit};
-use diagnose::rules::galera::ZERO_UUID;
-use diagnose::rules::operations::{MEMBERS_ELSEWHERE, UNFINISHED};
+use diagnose::report::rules::galera::ZERO_UUID;
+use diagnose::report::rules::operations::{MEMBERS_ELSEWHERE, UNFINISHED};
 use execute::operation::journal::JournalHandle;
 use execute::operation::peer_sets::start_stateful_set;
 use model::failure::{Exit, Failure, FailureKind};
 use model::names::Target;
 use observe::progress::ProgressClock;
-use plan::galera::chosen_bootstrap_node;
-use plan::galera::chosen_bootstrap_node::RecoveryRequest;
-use plan::galera::progress::BootstrapChoice;
-use plan::galera::recover::stages::{
-    RecoveryStage, ensure_all_members_synced, other_recovery_stages,
-};
 use plan::lifecycle::events::OperationEvent;
 use plan::lifecycle::intent::Intent;
+use plan::operations::galera::chosen_bootstrap_node;
+use plan::operations::galera::chosen_bootstrap_node::RecoveryRequest;
+use plan::operations::galera::progress::BootstrapChoice;
+use plan::operations::galera::recover::stages::{
+    RecoveryStage, ensure_all_members_synced, other_recovery_stages,
+};
 
 use super::args::{BootstrapArgs, BootstrapFlags, RecoverArgs};
 use crate::common::context::CommandContext;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use clap::{ArgGroup, Args};
 
-use diagnose::sessions::kill::{KillRequest, SessionSelector};
+use diagnose::servers::sessions::kill::{KillRequest, SessionSelector};
 use model::cluster::sessions::clients::short_kind;
 use model::failure::Exit;
 use model::kubernetes::target_name::TargetName;

@@ -2,8 +2,8 @@
 
 use serde::Serialize;
 
-use diagnose::sessions::count_of;
-use diagnose::sessions::kill::{
+use diagnose::servers::sessions::count_of;
+use diagnose::servers::sessions::kill::{
     KillPlan, KillProgress, KillRequest, SelectedSession, SessionSelector, SkipReason,
 };
 use model::cluster::sessions::MemberSessions;

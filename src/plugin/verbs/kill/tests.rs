@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use diagnose::sessions::kill::{KillRequest, SessionSelector, plan_kill};
+use diagnose::servers::sessions::kill::{KillRequest, SessionSelector, plan_kill};
 use model::cluster::sessions::clients::ClientDirectory;
 use model::cluster::sessions::testing::*;
 use model::cluster::snapshot::Snapshot;

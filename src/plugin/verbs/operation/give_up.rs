@@ -13,7 +13,7 @@ use observe::find_operation_target;
 use plan::lifecycle::give_up::{plan_manual_completion, refusal_to_give_up};
 use plan::lifecycle::journal::Operation;
 use plan::lifecycle::resumption::lock_held_refusal;
-use plan::replication::switchover::outcome::describe_writable_servers;
+use plan::operations::replication::switchover::outcome::describe_writable_servers;
 
 use super::args::ResumeArgs;
 use crate::common::context::CommandContext;

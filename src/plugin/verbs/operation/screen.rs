@@ -3,10 +3,10 @@
 use jiff::Timestamp;
 use serde::Serialize;
 
-use diagnose::finding::NextCommand;
+use diagnose::report::finding::NextCommand;
 use model::cluster::journal_summary::OperationResult;
 use model::names::Target;
-use plan::decision::StepId;
+use plan::engine::decision::StepId;
 use plan::lifecycle::journal;
 use plan::lifecycle::journal::Outcome;
 

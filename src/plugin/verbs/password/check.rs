@@ -4,7 +4,7 @@ use api::Api;
 use api::connection::connect;
 use api::process::run_async;
 use api::secret::with_password_from_secret;
-use diagnose::version::unsupported::ensure_is_supported;
+use diagnose::servers::version::unsupported::ensure_is_supported;
 use model::cluster::snapshot::Snapshot;
 use model::failure::{Exit, Failure};
 use model::names::Target;

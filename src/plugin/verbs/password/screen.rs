@@ -2,8 +2,8 @@
 
 use serde::Serialize;
 
-use diagnose::finding::Severity;
 use diagnose::passwords::{login_findings, unchecked_logins};
+use diagnose::report::finding::Severity;
 use diagnose::{MissingFacts, verdict_exit_code};
 use model::cluster::snapshot::Snapshot;
 use model::failure::Exit;

@@ -2,7 +2,7 @@
 
 use clap::Args;
 
-use diagnose::server_choice::ServerSelector;
+use diagnose::servers::server_choice::ServerSelector;
 use model::failure::Exit::{Forbidden, Refused, Unobserved};
 
 use crate::flags::manual::ManualPage;

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use api::exec::Tunnel;
 use api::{Api, PodRef};
-use diagnose::server_choice::{ServerSelector, SqlEffect, choose_server, synced_members};
+use diagnose::servers::server_choice::{ServerSelector, SqlEffect, choose_server, synced_members};
 use model::client_access::settings::DEFAULT_PORT;
 use model::cluster::member_lookup::{member_pod, responding_server};
 use model::cluster::snapshot::Snapshot;

@@ -2,9 +2,9 @@
 
 use serde::Serialize;
 
-use diagnose::finding::NextCommand;
+use diagnose::report::finding::NextCommand;
 use model::cluster::snapshot::Snapshot;
-use model::image_profile::CredentialRole;
+use model::containers::image_profile::CredentialRole;
 use model::names::Ordinal;
 use model::passwords::{Credential, ValueOrigin};
 

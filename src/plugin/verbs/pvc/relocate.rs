@@ -2,10 +2,10 @@
 
 use api::Api;
 use api::process::{Clock, run_until_interrupted};
-use diagnose::finding::NextCommand;
-use diagnose::helper::memory::ClientProgram;
-use diagnose::refusal::Refusal;
-use diagnose::rules::volumes::NOT_MOVABLE;
+use diagnose::manifests::helper::memory::ClientProgram;
+use diagnose::report::finding::NextCommand;
+use diagnose::report::refusal::Refusal;
+use diagnose::report::rules::volumes::NOT_MOVABLE;
 use diagnose::volumes::pod_loss::{copies_running_server, unmovable_refusal};
 use execute::client_site::ClientTarget;
 use execute::maintenance::read_move_facts;
@@ -17,7 +17,7 @@ use model::names::Target;
 use observe::observe_cluster;
 use observe::volumes::new_volume::ensure_volume_can_be_had;
 use plan::lifecycle::intent::Intent;
-use plan::pvc::relocate::begin::{MoveRequest, MoveTarget};
+use plan::operations::pvc::relocate::begin::{MoveRequest, MoveTarget};
 
 use super::args::PvcMoveArgs;
 use crate::common::context::CommandContext;

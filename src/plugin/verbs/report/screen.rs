@@ -16,9 +16,9 @@ use serde_json::Value;
 
 use diagnose::MissingFacts;
 use model::cluster::snapshot::Snapshot;
-use model::logs::{LogKind, LogLine, LogSource};
+use model::containers::logs::{LogKind, LogLine, LogSource};
+use model::containers::redaction::{KnownSecrets, TextRedactor, redact_document, redact_object};
 use model::names::Target;
-use model::redaction::{KnownSecrets, TextRedactor, redact_document, redact_object};
 
 use crate::flags::global::OutputFormat;
 use crate::output::CommandOutput;

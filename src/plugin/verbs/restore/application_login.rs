@@ -2,9 +2,9 @@
 
 use api::Api;
 use api::process::run_until_interrupted;
-use diagnose::finding::NextCommand;
 use diagnose::passwords::reset_command;
 use diagnose::passwords::restored::{RestoredLogin, judge_restored_login};
+use diagnose::report::finding::NextCommand;
 use execute::passwords::read_settable_credentials;
 use model::cluster::snapshot::Snapshot;
 use model::failure::{Exit, Failure};
@@ -14,7 +14,7 @@ use model::passwords::account::ServerAccount;
 use observe::observe_cluster;
 use plan::lifecycle::intent::Intent;
 use plan::lifecycle::task::Task;
-use plan::passwords::begin::PasswordMode;
+use plan::operations::passwords::begin::PasswordMode;
 
 use crate::common::operation::context::OperationContext;
 use crate::common::operation::new_operation::begin_operation;

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use model::backup::encryption::KeySource;
 use model::backup::place::BackupLocation;
-use plan::restore::logical::scope::RestoreSelection;
+use plan::operations::restore::logical::scope::RestoreSelection;
 
 use crate::flags::backup::location_parser;
 use crate::flags::manual::{ManualPage, WRITE_COMMAND_EXITS};

@@ -9,10 +9,10 @@ use diagnose::backup::operator_restore::{
     DumpedTables, OperatorRestoreError, build_restore_object, decompressed_copy_path,
     restore_runs_to_replace,
 };
+use diagnose::manifests::schedules::object_reference;
 use diagnose::operation::lock::{Conflict, ensure_unlocked};
-use diagnose::schedules::object_reference;
-use diagnose::server_choice::{ServerSelector, SqlEffect, choose_server};
-use diagnose::version::unsupported::ensure_is_supported;
+use diagnose::servers::server_choice::{ServerSelector, SqlEffect, choose_server};
+use diagnose::servers::version::unsupported::ensure_is_supported;
 use execute::backup::job::{JobClient, JobError};
 use execute::backup::reader::read_sql_file;
 use execute::backup::storage::Storage;
@@ -23,7 +23,7 @@ use model::cluster::snapshot::Snapshot;
 use model::failure::{Exit, Failure, FailureKind};
 use model::operator::BackupKind;
 use observe::objects::restores::list_restores;
-use plan::restore::logical::scope::RestoreSelection;
+use plan::operations::restore::logical::scope::RestoreSelection;
 
 use super::args::RestoreArgs;
 use super::screen::OperatorRestoreReport;

@@ -5,7 +5,7 @@ use futures::future::join_all;
 use api::PodRef;
 use api::process::{SignalListener, run_async};
 use api::sql::client::SqlSessionError;
-use diagnose::server_choice::{ChosenServerRole, SqlEffect, ensure_has_members};
+use diagnose::servers::server_choice::{ChosenServerRole, SqlEffect, ensure_has_members};
 use model::failure::{Exit, Failure};
 use model::names::Ordinal;
 use sql::statement::{Quoting, SplitStatement};

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use clap::Args;
 
-use diagnose::server_choice::ServerSelector;
+use diagnose::servers::server_choice::ServerSelector;
 use model::failure::Exit;
 use model::kubernetes::target_name::TargetName;
 

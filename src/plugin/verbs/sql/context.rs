@@ -4,10 +4,12 @@ use api::connection::connect;
 use api::process::{Clock, Process};
 use api::sql::client::SqlLogin;
 use api::{Api, PodRef, secret};
-use diagnose::helper::memory::{ClientProgram, ORDINARY_STATEMENT_BYTES};
-use diagnose::passwords::limited_account::limited_account;
-use diagnose::server_choice::{ChosenServerRole, ServerSelector, SqlEffect, choose_server};
-use diagnose::version::unsupported::ensure_is_mariadb;
+use diagnose::manifests::helper::memory::{ClientProgram, ORDINARY_STATEMENT_BYTES};
+use diagnose::servers::limited_account::limited_account;
+use diagnose::servers::server_choice::{
+    ChosenServerRole, ServerSelector, SqlEffect, choose_server,
+};
+use diagnose::servers::version::unsupported::ensure_is_mariadb;
 use execute::client_site::ClientTarget;
 use model::cluster::snapshot::Snapshot;
 use model::failure::Failure;

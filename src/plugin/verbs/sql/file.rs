@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use memchr::memmem;
 
-use diagnose::server_choice::{ensure_only_reads, no_statement_failure};
+use diagnose::servers::server_choice::{ensure_only_reads, no_statement_failure};
 use execute::backup::reader::{SharedFileReader, read_sql_file, read_sql_stream};
 use model::failure::Failure;
 use sql::dump;

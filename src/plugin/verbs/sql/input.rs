@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use api::process::Process;
-use diagnose::helper::memory::ClientProgram;
-use diagnose::server_choice::{SqlEffect, split_and_check_statements};
+use diagnose::manifests::helper::memory::ClientProgram;
+use diagnose::servers::server_choice::{SqlEffect, split_and_check_statements};
 use model::failure::Failure;
 use sql::dump::DumpLocation;
 use sql::statement::{Quoting, SplitStatement, is_server_local};

@@ -10,7 +10,7 @@ use api::sql::client::{
     ClientSession, SessionStatus, SqlLogin, SqlSessionError, StatementOutcome, StatementOutput,
     kill_connection, kill_query,
 };
-use diagnose::server_choice::{ChosenServerRole, ServerSelector, SqlEffect};
+use diagnose::servers::server_choice::{ChosenServerRole, ServerSelector, SqlEffect};
 use model::failure::{Exit, Failure, FailureKind};
 use sql::statement::SplitStatement;
 

@@ -5,7 +5,7 @@ use std::time::Instant;
 use api::PodRef;
 use api::lookup::workloads::list_pods_of;
 use api::process::{SignalListener, run_async};
-use diagnose::server_choice::{
+use diagnose::servers::server_choice::{
     ChosenServerRole, ServerSelector, SqlEffect, ensure_no_data_change, ensure_only_reads,
 };
 use model::failure::{Exit, Failure};

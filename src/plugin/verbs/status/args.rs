@@ -2,7 +2,7 @@
 
 use clap::{Args, ValueEnum};
 
-use diagnose::finding::Severity;
+use diagnose::report::finding::Severity;
 use model::failure::Exit;
 use model::kubernetes::target_name::TargetName;
 

@@ -12,7 +12,7 @@ use model::cluster::peer_sets::without_declared_peers;
 use model::cluster::snapshot::Snapshot;
 use model::failure::{Exit, Failure, FailureKind};
 use observe::ObserveOptions;
-use observe::client_access::survey::SurveyWatch;
+use observe::inspect::client_access::survey::SurveyWatch;
 use observe::watch::{ClusterWatch, ClustersView, WatchSelection};
 
 use super::args::StatusArgs;

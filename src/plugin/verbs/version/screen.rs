@@ -2,8 +2,8 @@
 
 use serde::Serialize;
 
-use diagnose::version;
-use diagnose::version::{VersionGroup, VersionRemark};
+use diagnose::servers::version;
+use diagnose::servers::version::{VersionGroup, VersionRemark};
 use model::fact::Fact;
 use model::failure::Exit;
 use model::names::Target;

@@ -7,7 +7,7 @@ use clap::Args;
 
 use model::failure::Exit;
 use model::kubernetes::target_name::TargetName;
-use plan::wait::WaitCondition;
+use plan::inspect::wait::WaitCondition;
 
 use crate::flags::duration;
 use crate::flags::manual::ManualPage;

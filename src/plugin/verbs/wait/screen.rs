@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 
 use model::failure::Exit;
-use plan::wait::WaitCondition;
+use plan::inspect::wait::WaitCondition;
 
 use crate::output::style::TextStyle;
 use crate::output::styled::{Span, StyledText};

@@ -1,5 +1,5 @@
 use super::*;
-use crate::finding::NextCommand;
+use crate::report::finding::NextCommand;
 use model::cluster::failing_container::FailingContainer;
 use model::passwords::denied_login::DeniedLogin;
 

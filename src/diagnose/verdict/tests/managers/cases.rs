@@ -1,7 +1,7 @@
 use model::operator::MaintenanceMode;
 
 use super::*;
-use crate::rules::{backup, managers as rule};
+use crate::report::rules::{backup, managers as rule};
 
 pub fn manager_cases() -> Vec<RuleCase> {
     [
@@ -109,7 +109,7 @@ fn operator_cases() -> Vec<RuleCase> {
         },
         // No advice is given that the operator would undo within 10 s.
         RuleCase {
-            rule: &crate::rules::replication::PRIMARY_READ_ONLY,
+            rule: &crate::report::rules::replication::PRIMARY_READ_ONLY,
             base: managed_replication,
             trigger: |snapshot| {
                 (0..3).for_each(|ordinal| server_report_mut(snapshot, ordinal).read_only = true);

@@ -1,6 +1,6 @@
 use std::path::{Path, PathBuf};
 
-use diagnose::version::unsupported::old_version_finding;
+use diagnose::servers::version::unsupported::old_version_finding;
 use model::fact::{Fact, Why};
 use model::testing::single_server_snapshot;
 use model::version::unsupported::UnsupportedServer;

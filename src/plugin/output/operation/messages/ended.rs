@@ -2,19 +2,19 @@
 
 use std::collections::BTreeMap;
 
-use diagnose::finding::{NextCommand, Verb};
-use diagnose::helper::bootstrap_pod::bootstrap_pod_name;
+use diagnose::manifests::helper::bootstrap_pod::bootstrap_pod_name;
 use diagnose::operation::goal::Goal;
-use diagnose::refusal::Refusal;
-use diagnose::rules::operations as rules;
-use diagnose::rules::start::RESTORE_INCOMPLETE;
+use diagnose::report::finding::{NextCommand, Verb};
+use diagnose::report::refusal::Refusal;
+use diagnose::report::rules::operations as rules;
+use diagnose::report::rules::start::RESTORE_INCOMPLETE;
 use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 use model::failure::Exit;
 use model::names::Ordinal;
+use plan::engine::procedure::OperationSummary;
 use plan::lifecycle::events::{OperationEnd, StopPoint};
 use plan::lifecycle::journal::{Journal, Operation};
-use plan::procedure::OperationSummary;
 
 use super::{OperationMessages, OperationOutput};
 use crate::output::operation::OperationReport;

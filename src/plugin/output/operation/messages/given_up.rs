@@ -4,8 +4,8 @@ use diagnose::operation::goal::Goal;
 use model::cluster::journal_summary::journal_name;
 use model::failure::Exit;
 use model::names::Target;
-use plan::briefing::Briefing;
-use plan::gitops::pause::PausePlan;
+use plan::engine::gitops::pause::PausePlan;
+use plan::lifecycle::briefing::Briefing;
 use plan::lifecycle::give_up::ManualCompletion;
 use plan::lifecycle::journal::{GIVEN_UP_OPERATION_KEY, Operation};
 

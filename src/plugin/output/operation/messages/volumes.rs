@@ -1,12 +1,12 @@
 //! The results of operations on PVCs, which have a line for each PVC. Every function returns `None`
 //! for other operations.
 
-use diagnose::finding::Verb;
 use diagnose::pvc::report::{PvcOperationOutcome, PvcOperationReport};
-use diagnose::refusal::Refusal;
-use diagnose::rules::volumes::CHANGED_MEANWHILE;
+use diagnose::report::finding::Verb;
+use diagnose::report::refusal::Refusal;
+use diagnose::report::rules::volumes::CHANGED_MEANWHILE;
 use model::failure::{Exit, Failure, FailureKind};
-use plan::decision::Plan;
+use plan::engine::decision::Plan;
 use plan::lifecycle::events::OperationEnd;
 
 use super::{NO_TERMINAL_MESSAGE, OperationMessages, OperationOutput};

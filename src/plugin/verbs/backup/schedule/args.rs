@@ -2,12 +2,12 @@
 
 use clap::{Args, ValueEnum};
 
-use diagnose::schedules::{BinlogCopySchedule, ScheduleName, StorageAddress};
+use diagnose::manifests::schedules::{BinlogCopySchedule, ScheduleName, StorageAddress};
 use model::backup::encryption::KeySource;
 use model::kubernetes::target_name::TargetName;
+use model::names::secret_key::SecretKey;
 use model::schedules::cron::Cron;
 use model::schedules::retention::Retention;
-use model::secret_key::SecretKey;
 use model::volumes::quantity::Quantity;
 
 use crate::flags::manual::{ManualPage, WRITE_COMMAND_EXITS};

@@ -3,7 +3,9 @@
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use diagnose::schedules::{ScheduleName, SchedulePlan, ScheduleStorage, object_reference};
+use diagnose::manifests::schedules::{
+    ScheduleName, SchedulePlan, ScheduleStorage, object_reference,
+};
 use model::names::Target;
 
 use crate::flags::global::OutputFormat;

@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use diagnose::backup::logs::RestorableRange;
 use diagnose::backup::operator_restore::RestoreRun;
-use diagnose::schedules::{BackupSchedule, OutdatedSchedule, ScheduleState};
+use diagnose::manifests::schedules::{BackupSchedule, OutdatedSchedule, ScheduleState};
 use model::backup::BackupDescription;
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};

@@ -3,11 +3,11 @@
 use jiff::Timestamp;
 use serde::Serialize;
 
-use diagnose::finding::{NextCommand, Verb};
+use diagnose::report::finding::{NextCommand, Verb};
 use model::cluster::replication_source::external_replica_count;
 use model::names::Ordinal;
 use model::replication::gtid::GtidList;
-use plan::binlog::{
+use plan::operations::binlog::{
     ExpiryObstacle, LogAccess, PurgeGoal, PurgePlan, ServerPurge, Shortfall, expiry_obstacle,
     log_access, operation_needing_logs,
 };

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use diagnose::finding::{NextCommand, Rule};
 use diagnose::galera::bootstrap_election::outside::{
     ExternalMemberConflict, compare_external_members_with_elected_node,
 };
@@ -11,13 +10,14 @@ use diagnose::galera::bootstrap_election::{
     GaleraPositionOrigin, NoElectionReason, OperatorBootstrapChoice, election_exit_code,
 };
 use diagnose::galera::grastate_report::{GrastateReport, HelperSkipReason};
-use diagnose::helper::HelperKind;
-use diagnose::rules;
+use diagnose::manifests::helper::HelperKind;
+use diagnose::report::finding::{NextCommand, Rule};
+use diagnose::report::rules;
 use model::cluster::galera::GaleraComponents;
 use model::failure::Exit;
 use model::names::Ordinal;
 use model::volumes::disk::{DataDirState, ServerProcess};
-use plan::galera::outside_members::recovery_arguments;
+use plan::operations::galera::outside_members::recovery_arguments;
 
 use super::{NoElectionReasonStatus, plugin_command};
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use diagnose::galera::bootstrap_election::elect_bootstrap_node;
-use diagnose::helper::{HelperBuilder, HelperKind};
+use diagnose::manifests::helper::{HelperBuilder, HelperKind};
 use model::cluster::manager::{ClusterManager, OperatorObjects};
 use model::cluster::snapshot::Snapshot;
 use model::fact::Fact;

@@ -9,10 +9,10 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use diagnose::MissingFacts;
-use diagnose::finding::Severity;
+use diagnose::report::finding::Severity;
 use model::cluster::snapshot::Snapshot;
 use model::failure::Exit;
-use plan::logs::{Incident, IncidentKind};
+use plan::inspect::logs::{Incident, IncidentKind};
 
 use super::{describe_unread_fact, exit_for_unread, unread_facts};
 use crate::output::CommandOutput;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use diagnose::arrows::only_shows;
-use diagnose::finding::{NextCommand, Verb};
-use diagnose::rules::storage;
+use diagnose::report::arrows::only_shows;
+use diagnose::report::finding::{NextCommand, Verb};
+use diagnose::report::rules::storage;
 use diagnose::{compute_verdict, exit_code_of_unread};
 use model::cluster::folders::StorageMedium;
 use model::cluster::member_lookup::responding_server;

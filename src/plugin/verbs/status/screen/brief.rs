@@ -2,10 +2,10 @@
 //! next command and the pods. `-o wide` shows what it leaves out.
 
 use diagnose::ClusterState;
-use diagnose::arrows::only_shows;
-use diagnose::finding::Severity;
-use diagnose::rules::kubernetes::GITOPS_PAUSED;
-use diagnose::rules::unreadable::EXTRAS_UNREADABLE;
+use diagnose::report::arrows::only_shows;
+use diagnose::report::finding::Severity;
+use diagnose::report::rules::kubernetes::GITOPS_PAUSED;
+use diagnose::report::rules::unreadable::EXTRAS_UNREADABLE;
 use diagnose::verdict::Verdict;
 
 use super::{ClusterStatusReport, EvidenceStatus, FindingStatus, blocks, table};

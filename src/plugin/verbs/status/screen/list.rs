@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use diagnose::finding::Severity;
+use diagnose::report::finding::Severity;
 use diagnose::{ClusterState, MissingFact};
 use model::failure::Exit;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use diagnose::finding::Severity;
-use diagnose::{ClusterState, rules};
+use diagnose::report::finding::Severity;
+use diagnose::{ClusterState, report::rules};
 use model::fact::Why;
 
 use super::pod::{PodStatus, ServerStatus};

@@ -5,11 +5,11 @@ use jiff::Timestamp;
 use proptest::prelude::{ProptestConfig, proptest};
 
 use api::process::Process;
-use diagnose::arrows::only_shows;
 use diagnose::compute_verdict;
-use diagnose::finding::Severity;
-use diagnose::refusal::Refusal;
-use diagnose::rules::all_rules;
+use diagnose::report::arrows::only_shows;
+use diagnose::report::finding::Severity;
+use diagnose::report::refusal::Refusal;
+use diagnose::report::rules::all_rules;
 use diagnose::verdict::tests::case_snapshots;
 use diagnose::verdict::tests::properties::damaged_snapshots;
 use model::cluster::snapshot::Snapshot;

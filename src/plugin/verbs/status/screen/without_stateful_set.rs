@@ -1,6 +1,6 @@
 //! The `status` document of a `MariaDB` object that has no StatefulSet.
 
-use diagnose::finding::Severity;
+use diagnose::report::finding::Severity;
 use diagnose::verdict::verdict_without_statefulset;
 use diagnose::{MissingFact, MissingFacts};
 use model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;

@@ -2,12 +2,12 @@
 
 use serde::Serialize;
 
-use diagnose::load::MIN_THROTTLED_SHARE;
+use diagnose::servers::load::MIN_THROTTLED_SHARE;
 use model::cluster::snapshot::Snapshot;
 use model::cluster::transfer::ByteSize;
+use model::containers::usage::Millicores;
 use model::fact::Why;
 use model::names::Ordinal;
-use model::usage::Millicores;
 
 use super::{TopReport, TopServer};
 use crate::output::style::TextStyle;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use diagnose::sessions::{count_of, shorten};
+use diagnose::servers::sessions::{count_of, shorten};
 
 use super::resources::render_resources;
 use super::{BlockerReport, SessionGroup, TopReport, TopServer, WaitingSession};

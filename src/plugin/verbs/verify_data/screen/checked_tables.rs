@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use diagnose::verify_data::damaged_table_findings;
+use diagnose::servers::verify_data::damaged_table_findings;
 use model::cluster::snapshot::Snapshot;
-use model::verify_data::table_check::{MemberTables, TableCondition};
+use model::cluster::verify_data::table_check::{MemberTables, TableCondition};
 
 use crate::output::command_line::InheritedFlags;
 use crate::output::style::TextStyle;

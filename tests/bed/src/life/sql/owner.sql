@@ -1,7 +1,7 @@
 -- What the owner has added once. Only a backup brings it back.
 CREATE DEFINER = writer@'%' TRIGGER log_payment AFTER UPDATE ON orders FOR EACH ROW
   INSERT INTO order_log VALUES (NEW.id, NOW());
-CREATE DEFINER = writer@'%' VIEW unpaid AS SELECT id, total FROM orders WHERE NOT is_paid;
+CREATE DEFINER = writer@'%' VIEW unpaid AS SELECT id, total FROM orders WHERE is_paid = 0;
 CREATE DEFINER = writer@'%' PROCEDURE forget_sessions()
   BEGIN DELETE FROM sessions WHERE expires < '2001-01-01'; END;
 CREATE DEFINER = writer@'%' EVENT tidy ON SCHEDULE EVERY 1 DAY DO CALL forget_sessions();

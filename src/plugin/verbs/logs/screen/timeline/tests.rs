@@ -5,12 +5,12 @@ use jiff::tz::Offset;
 
 use diagnose::MissingFacts;
 use model::cluster::snapshot::Snapshot;
+use model::containers::logs::times::LineClock;
+use model::containers::logs::{LogKind, LogLine, LogSource};
 use model::fact::Fact;
 use model::kubernetes::{ContainerTermination, Event};
-use model::logs::times::LineClock;
-use model::logs::{LogKind, LogLine, LogSource};
 use model::testing::{healthy_galera, noon, operator_managed_replication};
-use plan::logs::TimelineBuilder;
+use plan::inspect::logs::TimelineBuilder;
 
 use super::Timeline;
 use crate::output::CommandOutput as _;

@@ -1,0 +1,548 @@
+//! Checks a wish to change settings, and works out what it takes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use model::cluster::member_lookup::responding_server;
+use model::cluster::settings::{Variable, VariableValue, canonical_name};
+use model::cluster::topology::Topology;
+use model::cluster::transfer::ByteSize;
+use model::containers::redaction::is_secret_name;
+use model::failure::Failure;
+use model::names::Ordinal;
+
+use super::ClusterConfig;
+use super::declarations::MemberConfig;
+pub use super::edits::SettingsEdit;
+use super::edits::{EditCollector, as_argument};
+use super::values::{
+    Assignment, BUFFER_POOL, check_value, expand_number, has_value, is_free_text, is_number,
+    is_secret, normalize_name, setting_key, shorten_size, suggest_name, why_fixed,
+};
+use crate::manifests::helper::memory::BASE_MEMORY_BYTES;
+use crate::servers::limited_account::limited_account;
+use crate::servers::next_start::{noticeable_effect, parse_number};
+
+const MAX_SETTINGS: usize = 50;
+/// The beginnings of variables that a replica cannot change while it replicates.
+const REPLICATION_SETTINGS: [&str; 4] = [
+    "replicate_",
+    "slave_parallel_",
+    "slave_domain_parallel_",
+    "gtid_",
+];
+/// The only values with which other pods can connect.
+const OPEN_VALUES: [(&str, &[&str]); 2] = [
+    ("bind_address", &["*", "0.0.0.0", "::"]),
+    ("skip_networking", &["OFF"]),
+];
+const GALERA_VALUES: [(&str, &[&str]); 2] = [
+    ("binlog_format", &["ROW"]),
+    ("innodb_autoinc_lock_mode", &["2"]),
+];
+/// A value, or `*` for any, and its risk.
+const RISKS: [(&str, &str, &str); 7] = [
+    (
+        "innodb_flush_log_at_trx_commit",
+        "0",
+        "a crash of the server can lose the last second of commits",
+    ),
+    (
+        "innodb_flush_log_at_trx_commit",
+        "2",
+        "a crash of the node can lose the last second of commits",
+    ),
+    (
+        "innodb_doublewrite",
+        "OFF",
+        "a crash of the node can damage pages",
+    ),
+    (
+        "general_log",
+        "ON",
+        "every statement is logged, which can fill the volume",
+    ),
+    (
+        "skip_name_resolve",
+        "ON",
+        "accounts with a host name other than localhost stop working",
+    ),
+    (
+        "init_connect",
+        "*",
+        "if the statement fails, no application can connect",
+    ),
+    ("log_bin", "OFF", "point-in-time recovery ends"),
+];
+
+/// The memory that a server uses at least once its buffer pool is full.
+#[must_use]
+pub const fn memory_needed(pool: u64) -> u64 {
+    pool + pool / 10 + BASE_MEMORY_BYTES
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct ConfigChange {
+    /// With the names and values as options take them.
+    pub assignments: Vec<Assignment>,
+    /// For each running server that changes: the new values, and the present ones.
+    pub live: BTreeMap<Ordinal, (Vec<VariableValue>, Vec<VariableValue>)>,
+    /// What each server has in the end.
+    pub expected: BTreeMap<Ordinal, Vec<VariableValue>>,
+    /// The settings that only a restart changes.
+    pub static_names: BTreeSet<String>,
+    pub session_names: BTreeSet<String>,
+    pub edits: Vec<SettingsEdit>,
+    /// Whether only a start can show that the server accepts the options.
+    pub needs_rehearsal: bool,
+    pub warnings: Vec<String>,
+    pub undo: BTreeSet<Assignment>,
+}
+
+impl ConfigChange {
+    /// Whether a server has the change only after a start.
+    #[must_use]
+    pub fn needs_start(&self) -> bool {
+        !self.static_names.is_empty() || self.edits.iter().any(|edit| !edit.is_option_file)
+    }
+
+    /// The options for a rehearsal.
+    #[must_use]
+    pub fn arguments(&self) -> Vec<String> {
+        self.assignments.iter().filter_map(as_argument).collect()
+    }
+}
+
+impl ClusterConfig<'_> {
+    /// # Errors
+    /// A name or a value is wrong, or the change is not safe, or could not last.
+    pub fn plan_change(&self, wishes: &[Assignment]) -> Result<ConfigChange, Failure> {
+        if wishes.len() > MAX_SETTINGS {
+            return Err(Failure::usage(format!(
+                "one command changes at most {MAX_SETTINGS} settings"
+            )));
+        }
+        let mut change = ConfigChange::default();
+        let mut by_key = BTreeMap::new();
+        for wish in wishes {
+            let assignment = self.check_wish(wish)?;
+            if by_key
+                .insert(setting_key(&assignment.name).to_owned(), assignment)
+                .is_some()
+            {
+                return Err(Failure::usage(format!("{} is given twice", wish.name)));
+            }
+        }
+        change.assignments = by_key.into_values().collect();
+
+        let may_set_global = limited_account(self.snapshot).is_none();
+        let mut edits = EditCollector::default();
+        for assignment in change.assignments.clone() {
+            for (member, config) in &self.members {
+                let variable = config
+                    .variable(&assignment.name)
+                    .map(|(_, variable)| variable);
+                edits.add((*member, config), &assignment, |name, declared| {
+                    let wanted = variable.zip(assignment.value.as_deref());
+                    let is_same_text = assignment.value.as_deref() == Some(declared);
+                    name == assignment.name.trim_start_matches("loose_")
+                        && (is_same_text
+                            || wanted.is_some_and(|(variable, value)| {
+                                is_equivalent(name, variable, declared, value)
+                            }))
+                })?;
+                change.add_running_value((*member, config), &assignment, may_set_global)?;
+            }
+            change.warnings.extend(self.warn_of(&assignment));
+        }
+        for (member, config) in &self.members {
+            change.keep_collation(*member, config);
+        }
+        change.edits = edits.into_edits();
+        change.warnings.extend(self.warn_of_reloader(&change));
+        Ok(change)
+    }
+
+    fn check_wish(&self, wish: &Assignment) -> Result<Assignment, Failure> {
+        let typed = normalize_name(&wish.name);
+        let name = canonical_name(typed.trim_start_matches("loose_")).to_owned();
+        let cluster = &self.snapshot.target.name;
+        let edit_by_hand = format!(
+            "if you must, change it in your manifest; `kubectl mariadb config show {cluster} {name}` shows where it is set"
+        );
+        if let Some(reason) = why_fixed(&name) {
+            return Err(
+                Failure::refused(format!("{name} is not changed, because it {reason}"))
+                    .with_hint(edit_by_hand),
+            );
+        }
+        let mut value = None;
+        for (member, config) in &self.members {
+            let variable = config.variable(&name).map(|(_, variable)| variable);
+            let texts = [
+                wish.value.as_deref(),
+                variable.map(|variable| variable.value.as_str()),
+            ];
+            if texts
+                .into_iter()
+                .flatten()
+                .any(|text| is_secret(&name, variable, text))
+                || (variable.is_none() && is_secret_name(&name))
+            {
+                return Err(Failure::refused(format!(
+                    "{name} may hold a secret, which would be stored in the clear"
+                ))
+                .with_hint("put it into an option file that a Secret provides"));
+            }
+            match (variable, &wish.value) {
+                (Some(variable), Some(text)) => value = Some(check_value(&name, variable, text)?),
+                (Some(_), None) => {}
+                // For a later version: this one ignores it.
+                (None, Some(text)) if typed.starts_with("loose_") => {
+                    value = Some(check_value(&name, &Variable::default(), text)?);
+                }
+                (None, None) if config.declarations_of(&name).next().is_some() => {}
+                (None, _) => {
+                    let hint = match suggest_name(config.settings, &name) {
+                        Some(meant) => format!("did you mean {meant}?"),
+                        None => format!(
+                            "`kubectl mariadb config show {cluster} '*'` lists all settings"
+                        ),
+                    };
+                    return Err(Failure::usage(format!(
+                        "{} has no setting {typed}",
+                        self.snapshot.pod_name(*member)
+                    ))
+                    .with_hint(hint));
+                }
+            }
+        }
+        let value = self.complete_value(&name, value)?;
+        let is_unknown = self
+            .members
+            .values()
+            .any(|config| config.variable(&name).is_none());
+        let name = if is_unknown && value.is_some() {
+            format!("loose_{name}")
+        } else {
+            name
+        };
+        let assignment = Assignment { name, value };
+        self.ensure_safe(&assignment)?;
+        Ok(assignment)
+    }
+
+    /// Adds what the new declaration would otherwise lose: other flags, or the name of the binary log.
+    fn complete_value(&self, name: &str, value: Option<String>) -> Result<Option<String>, Failure> {
+        let (Some(value), Some(first)) = (&value, self.members.values().next()) else {
+            return Ok(value);
+        };
+        if name == "log_bin" && value == "ON" {
+            let names = BTreeSet::from_iter(self.members.values().filter_map(|config| {
+                let path = &config.variable("log_bin_basename")?.1.value;
+                let name = path
+                    .strip_prefix(&config.variable("datadir")?.1.value)
+                    .unwrap_or(path);
+                Some(name).filter(|name| !name.is_empty())
+            }));
+            if names.len() > 1 {
+                return Err(Failure::refused("the binary logs of the members have different names, and one option would rename them").with_hint("add log_bin to the option file of the members that lack it"));
+            }
+            return Ok(Some(
+                names.first().copied().unwrap_or("mariadb-bin").to_owned(),
+            ));
+        }
+        if first
+            .variable(name)
+            .is_some_and(|(_, variable)| variable.data_type == "FLAGSET")
+        {
+            let declared = first
+                .declarations_of(name)
+                .map(|declared| declared.value.as_str());
+            let flags = declared
+                .chain([value.as_str()])
+                .flat_map(|text| text.split(','));
+            let flags = BTreeMap::from_iter(flags.filter_map(|flag| flag.trim().split_once('=')));
+            return Ok(Some(
+                Vec::from_iter(flags.iter().map(|(flag, state)| format!("{flag}={state}")))
+                    .join(","),
+            ));
+        }
+        Ok(Some(value.clone()))
+    }
+
+    fn ensure_safe(&self, Assignment { name, value }: &Assignment) -> Result<(), Failure> {
+        let (snapshot, value) = (self.snapshot, value.as_deref());
+        let required = |table: &[(&str, &'static [&'static str])]| {
+            let (_, values) = table.iter().find(|(listed, _)| listed == name)?;
+            value
+                .is_none_or(|value| !values.contains(&value))
+                .then_some(values[0])
+        };
+        if let Some(open) = required(&OPEN_VALUES).filter(|_| value.is_some()) {
+            return Err(Failure::refused(format!(
+                "other pods could not connect unless {name} is {open}"
+            ))
+            .with_hint("restrict clients with a NetworkPolicy"));
+        }
+        if Topology::from_snapshot(snapshot) == Topology::Galera
+            && let Some(needed) = required(&GALERA_VALUES)
+        {
+            return Err(Failure::refused(format!("Galera requires {name}={needed}")));
+        }
+        if name == "log_bin"
+            && value.is_none_or(|value| value == "OFF")
+            && matches!(
+                Topology::from_snapshot(snapshot),
+                Topology::Replication { .. }
+            )
+        {
+            return Err(
+                Failure::refused("replication requires the binary log").with_hint(format!(
+                    "to free space, run `kubectl mariadb binlog purge {} --keep 1d`",
+                    snapshot.target.name
+                )),
+            );
+        }
+        if name == BUFFER_POOL
+            && let Some(pool) = value.and_then(parse_number)
+        {
+            for (member, config) in &self.members {
+                let present = config
+                    .variable(name)
+                    .and_then(|(_, variable)| parse_number(&variable.value));
+                let needed = memory_needed(pool as u64);
+                let own_limit = snapshot.memory_limit_of(*member);
+                if let Some(limit) = own_limit
+                    .or(config.settings.node_memory_bytes)
+                    .filter(|limit| needed > *limit)
+                    && present.is_none_or(|present| pool > present)
+                {
+                    let fitting = (limit.saturating_sub(BASE_MEMORY_BYTES) / 11 * 10) >> 23 << 3;
+                    let (pod, needed) = (snapshot.pod_name(*member), ByteSize(needed));
+                    let (room, hint) = match own_limit {
+                        Some(_) => (
+                            "its limit is",
+                            format!(
+                                "choose at most {fitting}M, or first raise resources.limits.memory"
+                            ),
+                        ),
+                        None => (
+                            "its node has",
+                            "choose a size that leaves room for the other pods of that node"
+                                .to_owned(),
+                        ),
+                    };
+                    let message = format!(
+                        "{pod} would be OOMKilled: this buffer pool takes {needed} of memory, and {room} {}",
+                        ByteSize(limit)
+                    );
+                    return Err(Failure::refused(message).with_hint(hint));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn warn_of(&self, assignment: &Assignment) -> Option<String> {
+        let (name, value) = (assignment.name.as_str(), assignment.value.as_deref()?);
+        if name == "max_connections" {
+            let servers = self
+                .members
+                .keys()
+                .filter_map(|member| responding_server(self.snapshot, *member));
+            let used = servers
+                .map(|server| {
+                    server
+                        .connections
+                        .limit
+                        .saturating_sub(server.connections.available())
+                })
+                .max()?;
+            return (parse_number(value)? < used as f64).then(|| {
+                format!("{used} connections are open now: further clients are rejected.")
+            });
+        }
+        let risk = RISKS
+            .iter()
+            .find(|(listed, risky, _)| *listed == name && (*risky == value || *risky == "*"));
+        let effect = risk
+            .map(|(.., risk)| *risk)
+            .or_else(|| noticeable_effect(name).filter(|_| name != "max_allowed_packet"))?;
+        Some(format!("{name}: {effect}."))
+    }
+
+    fn warn_of_reloader(&self, change: &ConfigChange) -> Option<String> {
+        let sources = self
+            .members
+            .values()
+            .filter_map(|config| Some(config.objects.as_ref()?.sources));
+        let mut annotations = sources
+            .filter_map(|sources| sources.workload["metadata"]["annotations"].as_object())
+            .flatten();
+        let has_reloader = annotations.any(|(name, _)| name.contains("reloader.stakater.com/"));
+        (has_reloader && !change.edits.is_empty())
+            .then(|| "Reloader may restart the pods when their ConfigMap changes.".to_owned())
+    }
+}
+
+fn is_equivalent(name: &str, variable: &Variable, declared: &str, wanted: &str) -> bool {
+    if variable.data_type == "FLAGSET" || (is_free_text(variable) && name != "log_bin") {
+        return declared == wanted;
+    }
+    let value = if is_number(variable) {
+        expand_number(declared)
+    } else {
+        declared.to_owned()
+    };
+    has_value(
+        name,
+        &Variable {
+            value,
+            block_size: 0,
+            ..variable.clone()
+        },
+        wanted,
+    )
+}
+
+impl ConfigChange {
+    fn add_running_value(
+        &mut self,
+        (member, config): (Ordinal, &MemberConfig<'_>),
+        assignment: &Assignment,
+        may_set_global: bool,
+    ) -> Result<(), Failure> {
+        let name = assignment.name.as_str();
+        let own = config
+            .declarations_of(name)
+            .rfind(|declared| !declared.spots.is_empty());
+        let fixed = config
+            .declarations_of(name)
+            .rfind(|declared| declared.spots.is_empty());
+        if let (None, None, Some(fixed)) = (&assignment.value, own, fixed)
+            && config
+                .variable(name)
+                .is_none_or(|(_, variable)| !variable.is_set_by_sql)
+        {
+            return Err(Failure::refused(format!(
+                "{name} is set in {}, from which this command cannot remove it",
+                fixed.place
+            ))
+            .with_hint("`config set` can override it"));
+        }
+        // After `unset`, a declaration in the image counts.
+        let (name, wanted) = match (&assignment.value, fixed) {
+            (None, Some(fixed)) => (fixed.name.as_str(), Some(fixed.value.as_str())),
+            (value, _) => (name, value.as_deref()),
+        };
+        let Some((variable_name, variable)) = config.variable(name) else {
+            self.static_names
+                .extend(own.filter(|_| wanted.is_none()).map(|_| name.to_owned()));
+            self.undo.extend(wanted.map(|_| Assignment {
+                name: name.to_owned(),
+                value: None,
+            }));
+            return Ok(());
+        };
+        let is_number = is_number(variable);
+        let as_value = |text: Option<&str>| VariableValue {
+            name: variable_name.to_owned(),
+            value: text.map(|text| {
+                if is_number {
+                    expand_number(text)
+                } else {
+                    text.to_owned()
+                }
+            }),
+            is_number,
+        };
+        let was_declared = own.is_some() || variable.is_set_by_sql;
+        if self.undo.iter().all(|undo| undo.name != name) {
+            self.undo.insert(Assignment {
+                name: name.to_owned(),
+                value: match own {
+                    // The server may not run with it.
+                    Some(own) if is_number && !variable.is_set_by_sql => Some(own.value.clone()),
+                    _ => was_declared.then(|| shorten_size(name, &variable.value)),
+                },
+            });
+        }
+        self.expected
+            .entry(member)
+            .or_default()
+            .push(as_value(wanted));
+        self.needs_rehearsal |= wanted.is_some() && (is_free_text(variable) || !variable.is_option);
+
+        let is_running = wanted.map_or(
+            !was_declared || variable.value == variable.default,
+            |value| has_value(name, variable, value),
+        );
+        if is_running {
+            return Ok(());
+        }
+        if !may_set_global || is_static(config, name, variable, wanted) {
+            self.static_names.insert(name.to_owned());
+        } else {
+            let (new, old) = self.live.entry(member).or_default();
+            new.push(as_value(wanted));
+            old.push(as_value(Some(&variable.value)));
+            self.session_names
+                .extend(variable.has_session_value.then(|| name.to_owned()));
+        }
+        Ok(())
+    }
+
+    /// `SET GLOBAL character_set_server` also resets the collation.
+    fn keep_collation(&mut self, member: Ordinal, config: &MemberConfig<'_>) {
+        const COLLATION: &str = "collation_server";
+        let Some((new, old)) = self.live.get_mut(&member) else {
+            return;
+        };
+        let has = |name: &str| new.iter().any(|value| value.name == name);
+        if has("character_set_server")
+            && !has(COLLATION)
+            && let Some((_, present)) = config.variable(COLLATION)
+        {
+            let as_value = |text: &str| VariableValue {
+                name: COLLATION.to_owned(),
+                value: Some(text.to_owned()),
+                is_number: false,
+            };
+            let wish = self
+                .assignments
+                .iter()
+                .find(|assignment| assignment.name == COLLATION);
+            let declared = config
+                .declarations_of(COLLATION)
+                .next_back()
+                .map(|declared| declared.value.as_str());
+            new.extend(
+                wish.map_or(declared, |wish| wish.value.as_deref())
+                    .map(as_value),
+            );
+            old.push(as_value(&present.value));
+        }
+    }
+}
+
+fn is_static(
+    config: &MemberConfig<'_>,
+    name: &str,
+    variable: &Variable,
+    wanted: Option<&str>,
+) -> bool {
+    if name == BUFFER_POOL {
+        // Earlier versions resize it in the background, and block clients meanwhile.
+        let most = config
+            .variable("innodb_buffer_pool_size_max")
+            .and_then(|(_, most)| parse_number(&most.value));
+        let wanted = parse_number(&wanted.unwrap_or(&variable.default).to_uppercase());
+        return most.zip(wanted).is_none_or(|(most, wanted)| wanted > most);
+    }
+    variable.is_read_only
+        || [Some(variable.value.as_str()), wanted].contains(&Some("DISABLED"))
+        || (name != "gtid_strict_mode"
+            && REPLICATION_SETTINGS
+                .iter()
+                .any(|start| name.starts_with(start)))
+}

@@ -1,0 +1,168 @@
+//! Whether backup schedules work, and if not, why.
+
+use jiff::Timestamp;
+
+use model::cluster::snapshot::Snapshot;
+use model::operator::{BackupKind, MariaDbObject, OperatorBackup};
+use model::schedules::{BackupCronJob, SCHEDULE_LABEL, is_overdue};
+
+use crate::manifests::schedules::OutdatedSchedule;
+use crate::report::finding::Finding;
+use crate::report::rules::audit::SCHEDULE_FAILS;
+
+/// A Kubernetes object that makes backups, and its state.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BackupSchedule {
+    /// The object, as `KIND/NAME`.
+    pub object_reference: String,
+    /// The cron expression, or `None` if the object runs only once.
+    pub cron: Option<String>,
+    pub storage: Option<String>,
+    pub last_success: Option<Timestamp>,
+    pub state: ScheduleState,
+    /// Whether the object copies binary logs instead of making backups.
+    pub copies_binlogs: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ScheduleState {
+    Ok,
+    /// The schedule has not run yet, and is not late.
+    Pending,
+    Running,
+    Suspended,
+    Failed(String),
+    Late(String),
+}
+
+impl BackupSchedule {
+    /// Determines the state of a `Backup` or `PhysicalBackup` object.
+    #[must_use]
+    pub fn from_operator_backup(
+        backup: &OperatorBackup,
+        view: Option<&MariaDbObject>,
+        now: Timestamp,
+    ) -> Self {
+        let is_waiting_for_ready = backup
+            .complete_condition
+            .as_ref()
+            .is_some_and(|complete| complete.is_waiting_for_cluster());
+        let state = match backup.last_failure_time_and_reason() {
+            _ if backup.is_suspended => ScheduleState::Suspended,
+            Some((_, why)) => ScheduleState::Failed(why),
+            None if is_waiting_for_ready || backup.is_overdue_at(now) => {
+                ScheduleState::Late(match view {
+                    Some(view) if view.spec.is_suspended => {
+                        "mariadb-operator is suspended for this cluster".to_owned()
+                    }
+                    Some(view) if view.status.is_condition_false("Ready") => {
+                        format!(
+                            "mariadb-operator waits until the cluster is Ready: {}",
+                            view.describe_status()
+                        )
+                    }
+                    _ => "mariadb-operator has started no Job, and gives no reason".to_owned(),
+                })
+            }
+            None if backup.is_running() => ScheduleState::Running,
+            None => backup
+                .last_success()
+                .map_or(ScheduleState::Pending, |_| ScheduleState::Ok),
+        };
+
+        let kind = if backup.kind == BackupKind::Logical {
+            "backup"
+        } else {
+            "physicalbackup"
+        };
+        let object_reference = format!("{kind}/{}", backup.name);
+        let cron = backup.schedule.clone();
+        let storage = backup.storage_location.clone();
+        Self {
+            object_reference,
+            cron,
+            storage,
+            last_success: backup.last_success(),
+            state,
+            copies_binlogs: false,
+        }
+    }
+
+    #[must_use]
+    pub fn from_cron_job(job: &BackupCronJob, now: Timestamp) -> Self {
+        let is_late = job
+            .last_success_at
+            .or(job.created_at)
+            .is_some_and(|since| is_overdue(&job.cron, since, now));
+        let state = match job.last_scheduled_at {
+            _ if job.is_suspended => ScheduleState::Suspended,
+            Some(at) if job.is_running && is_late => {
+                ScheduleState::Late(format!("its Job of {at} has not ended"))
+            }
+            _ if job.is_running => ScheduleState::Running,
+            Some(at) if job.last_success_at < Some(at) => {
+                ScheduleState::Failed(format!("its Job of {at} did not succeed"))
+            }
+            _ if is_late => ScheduleState::Late(
+                "Kubernetes has started no Job: the events of the CronJob show why".to_owned(),
+            ),
+            _ => job
+                .last_success_at
+                .map_or(ScheduleState::Pending, |_| ScheduleState::Ok),
+        };
+
+        let object_reference = format!("cronjob/{}", job.name);
+        let cron = Some(job.cron.clone());
+        Self {
+            object_reference,
+            cron,
+            storage: job.storage_location.clone(),
+            last_success: job.last_success_at,
+            state,
+            copies_binlogs: job.copies_binlogs,
+        }
+    }
+}
+
+pub fn failed_job_finding(job: &BackupCronJob, now: Timestamp) -> Option<Finding> {
+    let selector = format!(
+        "--selector {SCHEDULE_LABEL}={}",
+        job.installed.as_ref()?.name
+    );
+    let schedule = BackupSchedule::from_cron_job(job, now);
+    let object = schedule.object_reference;
+    let (problem, command) = match schedule.state {
+        ScheduleState::Failed(why) => (why, format!("logs {selector} -c backup --tail 5")),
+        ScheduleState::Late(why) => (why, format!("describe {object}")),
+        _ => return None,
+    };
+
+    let subject = if job.copies_binlogs {
+        "copy of binary logs"
+    } else {
+        "backup"
+    };
+    let summary = format!(
+        "the scheduled {subject} to {} fails",
+        schedule.storage.as_deref().unwrap_or("its storage")
+    );
+    let finding = Finding::new(&SCHEDULE_FAILS, summary).with_evidence(object, problem);
+    Some(finding.suggest_kubectl(&command))
+}
+
+/// What `status` says about the CronJobs of `backup schedule`.
+pub(crate) fn schedule_findings(snapshot: &Snapshot) -> Vec<Finding> {
+    let jobs = &snapshot.objects.schedules;
+    let misfits = OutdatedSchedule::find_misfits(jobs, snapshot);
+    let failures = jobs
+        .iter()
+        .filter_map(|it| failed_job_finding(it, snapshot.taken_at));
+    misfits
+        .iter()
+        .map(OutdatedSchedule::to_finding)
+        .chain(failures)
+        .collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,9 @@
+//! What the user is told: findings and refusals, their rules, and the commands that they suggest.
+
+pub mod advice;
+pub mod age;
+pub mod arrows;
+pub mod check;
+pub mod finding;
+pub mod refusal;
+pub mod rules;

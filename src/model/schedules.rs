@@ -1,0 +1,109 @@
+//! Schedules of backups.
+
+pub mod cron;
+pub mod retention;
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+
+use crate::names::secret_key::SecretKey;
+
+/// The label with the schedule's name, on the objects that `backup schedule` creates.
+pub const SCHEDULE_LABEL: &str = "kubectl-mariadb/backup-schedule";
+/// The label with the cluster's name, on the objects that `backup schedule` creates.
+pub const CLUSTER_LABEL: &str = "kubectl-mariadb/backup-of";
+/// The kind of workload that a schedule backs up, unless that is a StatefulSet. A StatefulSet that
+/// takes the name of a Deployment must not take over its schedule.
+pub const KIND_LABEL: &str = "kubectl-mariadb/kind";
+/// The annotation on a backup CronJob that says where its backups are stored, in the form that
+/// `backup list` accepts.
+pub const STORAGE_ANNOTATION: &str = "kubectl-mariadb/storage";
+/// The annotation that marks the CronJob that copies binary logs.
+pub const BINLOG_COPY_JOB_ANNOTATION: &str = "kubectl-mariadb/copies-logs";
+/// The annotation on a backup CronJob that identifies the version of its script.
+pub const SCRIPT_DIGEST_ANNOTATION: &str = "kubectl-mariadb/script-digest";
+
+/// A CronJob that runs a backup program and refers to the cluster by name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BackupCronJob {
+    pub name: String,
+    pub cron: String,
+    pub is_suspended: bool,
+    pub is_running: bool,
+    pub created_at: Option<Timestamp>,
+    /// When the last Job was started. One that a user has started counts once it has failed.
+    pub last_scheduled_at: Option<Timestamp>,
+    pub last_success_at: Option<Timestamp>,
+    /// The first PVC that the CronJob mounts, as `pvc/NAME`.
+    pub storage_location: Option<String>,
+    /// Whether the CronJob copies binary logs instead of making backups.
+    pub copies_binlogs: bool,
+    /// `None` if another tool created the CronJob.
+    pub installed: Option<InstalledSchedule>,
+}
+
+impl BackupCronJob {
+    #[must_use]
+    pub const fn is_copying_logs(&self) -> bool {
+        self.copies_binlogs && !self.is_suspended
+    }
+
+    pub fn uses_application_account(&self) -> bool {
+        let installed = self.installed.as_ref().filter(|_| !self.is_suspended);
+        installed.is_some_and(|it| it.variables.contains_key("APPLICATION_ACCOUNT"))
+    }
+}
+
+/// What `backup schedule` has written into a CronJob.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct InstalledSchedule {
+    pub name: String,
+    pub cluster: String,
+    pub image: String,
+    /// `None` for the script of a release that recorded no digest.
+    pub script_digest: Option<String>,
+    pub pod_metadata: serde_json::Value,
+    /// The environment variables that have literal values.
+    pub variables: BTreeMap<String, String>,
+    /// The user of its Jobs and the Secret with the password, if the CronJob names both.
+    pub login: Option<(String, SecretKey)>,
+}
+
+/// Whether more than two intervals of the `cron` schedule lie between `since` and `now`.
+#[must_use]
+pub fn is_overdue(cron: &str, since: Timestamp, now: Timestamp) -> bool {
+    max_interval_hours(cron)
+        .is_some_and(|interval| now.duration_since(since).as_hours() > 2 * interval)
+}
+
+/// An upper bound on the time between two runs, in hours. `None` if the schedule is not understood.
+fn max_interval_hours(cron: &str) -> Option<i64> {
+    let schedule = cron.trim();
+    match schedule {
+        "@hourly" => return Some(1),
+        "@daily" | "@midnight" => return Some(24),
+        "@weekly" => return Some(7 * 24),
+        "@monthly" => return Some(31 * 24),
+        _ => {}
+    }
+
+    // Kubernetes reads `?` as `*`.
+    let schedule = schedule.replace('?', "*");
+    let fields: Vec<&str> = schedule.split_whitespace().collect();
+    let [_, hour, day, month, weekday] = fields[..] else {
+        return None;
+    };
+
+    // A list or a step runs more often, which only makes the bound looser.
+    Some(match (hour, day, month, weekday) {
+        (_, _, month, _) if month != "*" => 366 * 24,
+        (_, day, _, _) if day != "*" => 31 * 24,
+        (_, _, _, weekday) if weekday != "*" => 7 * 24,
+        (hour, _, _, _) if hour != "*" => 24,
+        _ => 1,
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,248 @@
+//! Reads the configuration that `doctor` audits, in one round of parallel requests, and then the load.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures::future::{join_all, try_join_all};
+
+use api::lookup::disruption::list_disruption_budgets;
+use api::lookup::other_writers::find_other_controllers;
+use api::objects::NamespaceScope;
+use api::sql::connection::SqlConnection;
+use api::sql::xml::SqlValue;
+use api::writes::{ChangeFailure, read_object};
+use api::{Api, PodRef};
+use model::cluster::audit::{
+    AuditFacts, GlobalVariables, ProvisioningClass, SetDefinition, UnusualTable, UnusualTables,
+};
+use model::cluster::member_lookup::{galera_state_of, responding_server};
+use model::cluster::programs::ServerPrograms;
+use model::cluster::snapshot::Snapshot;
+use model::fact::{Fact, Why};
+use model::kubernetes::{Node, Workload};
+use model::names::Ordinal;
+
+use crate::config::read_config_sources;
+use crate::inspect::load::read_load;
+use crate::next_start::read_server_settings;
+
+use crate::inspect::programs::query_programs;
+use crate::objects::cron_jobs::list_backup_cron_jobs;
+use crate::options::unknown_on_timeout;
+use crate::passwords::check_stored_logins;
+
+/// Lists the tables outside InnoDB or without a primary key, from their definitions alone. A join
+/// of the two lists would take quadratic time. The first column of each table is selected so that a
+/// table which is dropped meanwhile does not seem to lack its key.
+const UNUSUAL_TABLES_QUERY: &str = "SELECT TABLE_SCHEMA, TABLE_NAME, MAX(ENGINE), MAX(has_key) \
+    FROM (SELECT TABLE_SCHEMA, TABLE_NAME, ENGINE, NULL AS has_key FROM information_schema.TABLES \
+    WHERE TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') \
+    AND TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') \
+    UNION ALL SELECT TABLE_SCHEMA, TABLE_NAME, NULL, COLUMN_KEY = 'PRI' \
+    FROM information_schema.COLUMNS \
+    WHERE TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') \
+    AND (COLUMN_KEY = 'PRI' OR ORDINAL_POSITION = 1)) AS definitions \
+    GROUP BY BINARY TABLE_SCHEMA, BINARY TABLE_NAME \
+    HAVING MAX(ENGINE) IS NOT NULL AND (MAX(ENGINE) <> 'InnoDB' OR MAX(has_key) = 0)";
+
+const ER_STATEMENT_TIMEOUT: u32 = 1969;
+
+/// Reads what an audit requires beside `snapshot`. What is not read within `limit` is unknown.
+/// `nodes` and `classes` are shared by all clusters.
+pub async fn read_audit_facts(
+    api: &Api,
+    snapshot: &Snapshot,
+    nodes: impl Future<Output = Fact<Vec<Node>>>,
+    classes: impl Future<Output = Fact<Vec<ProvisioningClass>>>,
+    limit: Duration,
+) -> AuditFacts {
+    let scope = NamespaceScope::Namespace(&snapshot.target.namespace);
+    let ordinals = snapshot.members.keys().copied();
+    let variables = ordinals
+        .filter(|ordinal| responding_server(snapshot, *ordinal).is_some())
+        .map(|ordinal| async move {
+            let variables = read_within(limit, query_variables(api, snapshot, ordinal));
+            let variables = variables.await;
+            let settings = match &variables {
+                Fact::Known(_) => read_server_settings(api, snapshot, ordinal, limit).await,
+                Fact::Unknown(why) => Fact::Unknown(why.clone()),
+            };
+            ((ordinal, variables), (ordinal, settings))
+        });
+
+    let (
+        unusual_tables,
+        variables,
+        definitions,
+        budgets,
+        backup_cron_jobs,
+        nodes,
+        provisioning_classes,
+        credentials,
+        config_sources,
+        programs,
+    ) = tokio::join!(
+        Box::pin(read_unusual_tables(api, snapshot, limit)),
+        join_all(variables),
+        Box::pin(read_within(limit, read_definitions(api, snapshot))),
+        Box::pin(unknown_on_timeout(
+            limit,
+            list_disruption_budgets(api, scope)
+        )),
+        Box::pin(unknown_on_timeout(
+            limit,
+            list_backup_cron_jobs(api, snapshot)
+        )),
+        nodes,
+        classes,
+        Box::pin(check_stored_logins(api, snapshot, limit)),
+        Box::pin(read_within(limit, read_config_sources(api, snapshot))),
+        Box::pin(read_programs(api, snapshot, limit)),
+    );
+    let (variables, settings) = variables.into_iter().unzip();
+    AuditFacts {
+        credentials,
+        load: Box::pin(read_load(api, snapshot, limit)).await,
+        programs,
+        definitions,
+        memory_limits: Fact::Known(
+            snapshot
+                .members
+                .keys()
+                .filter_map(|it| Some((*it, snapshot.memory_limit_of(*it)?)))
+                .collect(),
+        ),
+        hidden_databases: Fact::Unknown(Why::NotRequested),
+        undeclared_account: Fact::Unknown(Why::NotRequested),
+        missing_backup_keys: Vec::new(),
+        helper_rejection: Fact::Unknown(Why::NotRequested),
+        next_pod_rejection: Fact::Unknown(Why::NotRequested),
+        budgets,
+        nodes,
+        provisioning_classes,
+        backup_cron_jobs,
+        variables,
+        settings,
+        config_sources,
+        unusual_tables,
+    }
+}
+
+async fn read_within<T>(
+    limit: Duration,
+    read: impl Future<Output = Result<T, ChangeFailure>>,
+) -> Fact<T> {
+    let reason = |failure| match failure {
+        ChangeFailure::SqlError {
+            code: ER_STATEMENT_TIMEOUT,
+            ..
+        } => Why::TimedOut(limit),
+        ChangeFailure::OutcomeUnknown(reason) => Why::Failed(reason),
+        failure => Why::from(failure),
+    };
+    unknown_on_timeout(limit, async { read.await.map_err(reason).into() }).await
+}
+
+async fn read_definitions(
+    api: &Api,
+    snapshot: &Snapshot,
+) -> Result<BTreeMap<String, SetDefinition>, ChangeFailure> {
+    let sets = snapshot.workloads();
+    let definitions = try_join_all(sets.map(|set| read_definition(api, set))).await?;
+    Ok(definitions.into_iter().collect())
+}
+
+async fn read_definition(
+    api: &Api,
+    set: &Workload,
+) -> Result<(String, SetDefinition), ChangeFailure> {
+    let object = read_object(api, set.kind.into(), &set.namespace, &set.object_name).await?;
+    let definition = SetDefinition {
+        controllers: find_other_controllers(api, &set.namespace, &object).await,
+        pod_template: object["spec"].get("template").unwrap_or(&object).clone(),
+    };
+    Ok((set.name.clone(), definition))
+}
+
+async fn query_variables(
+    api: &Api,
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+) -> Result<GlobalVariables, ChangeFailure> {
+    let pod = PodRef::for_member(snapshot, ordinal);
+    let mut connection = SqlConnection::open_read_only(api, &pod).await?;
+    let rows = connection.execute("SHOW GLOBAL VARIABLES").await?;
+    connection.close();
+
+    let variables = rows.into_iter().filter_map(|row| {
+        let [name, value]: [SqlValue; 2] = row.try_into().ok()?;
+        Some((name?, value.unwrap_or_default()))
+    });
+    Ok(GlobalVariables(variables.collect()))
+}
+
+/// The server would otherwise continue a query after this command has given up.
+async fn open_with_limit(
+    api: &Api,
+    snapshot: &Snapshot,
+    member: Ordinal,
+    limit: Duration,
+) -> Result<SqlConnection, ChangeFailure> {
+    let pod = PodRef::for_member(snapshot, member);
+    let mut connection = SqlConnection::open_read_only(api, &pod).await?;
+    let set_limit = format!("SET SESSION max_statement_time = {}", limit.as_secs_f64());
+    connection.execute(&set_limit).await?;
+    Ok(connection)
+}
+
+async fn read_programs(
+    api: &Api,
+    snapshot: &Snapshot,
+    limit: Duration,
+) -> BTreeMap<Ordinal, Fact<ServerPrograms>> {
+    let reads = snapshot.servers_by_member().map(async |(member, _)| {
+        let read = async {
+            let mut connection = open_with_limit(api, snapshot, member, limit).await?;
+            let programs = query_programs(&mut connection).await;
+            connection.close();
+            programs
+        };
+        (member, read_within(limit, read).await)
+    });
+    join_all(reads).await.into_iter().collect()
+}
+
+/// Reads the tables of one Synced member: Galera gives all members the same definitions. The last
+/// one is chosen, because writers usually go to the first.
+async fn read_unusual_tables(
+    api: &Api,
+    snapshot: &Snapshot,
+    limit: Duration,
+) -> Fact<UnusualTables> {
+    let is_synced = |ordinal: &Ordinal| {
+        galera_state_of(snapshot, *ordinal).is_some_and(|galera| galera.status.is_synced())
+    };
+    let Some(member) = snapshot.members.keys().copied().rfind(is_synced) else {
+        return Fact::Unknown(Why::NotRunning("no member is Synced".to_owned()));
+    };
+
+    read_within(limit, async {
+        let mut connection = open_with_limit(api, snapshot, member, limit).await?;
+        let rows = connection.execute(UNUSUAL_TABLES_QUERY).await?;
+        connection.close();
+
+        let tables = rows.into_iter().filter_map(parse_unusual_table).collect();
+        Ok(UnusualTables { member, tables })
+    })
+    .await
+}
+
+fn parse_unusual_table(row: Vec<SqlValue>) -> Option<UnusualTable> {
+    let [database, name, engine, has_key]: [SqlValue; 4] = row.try_into().ok()?;
+    Some(UnusualTable {
+        database: database?,
+        name: name?,
+        engine: engine?,
+        lacks_primary_key: has_key.as_deref() == Some("0"),
+    })
+}

@@ -1,0 +1,153 @@
+//! The guards of data: it outlives its pod, and a copy of it is sound and fits.
+
+use diagnose::replication::copy_source::ensure_replica_is_sound;
+use diagnose::replication::errant::find_replication_primary;
+use diagnose::report::finding::NextCommand;
+use diagnose::report::refusal::Refusal;
+use diagnose::report::rules::operations::NO_CLAIM;
+use diagnose::report::rules::primary::CANNOT_REBUILD_REPLICA;
+use diagnose::volumes::pod_loss::{
+    doomed_claims, doomed_claims_refusal, ephemeral_data_refusal, returns_with_next_pod,
+};
+use model::cluster::folders::StorageMedium;
+use model::cluster::member_lookup::{member_datadir_state, member_pod, responding_server};
+use model::cluster::snapshot::Snapshot;
+use model::fact::Why;
+use model::names::Ordinal;
+
+use crate::engine::checks::donor::bytes_needed_for_copy;
+use crate::engine::decision::effect::Effect;
+
+use super::{Impact, Objection};
+
+/// Safety B2, B3 and B11.
+pub(super) fn keep_data(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
+    let snapshot = impact.snapshot;
+    let off_pvc =
+        |it| ephemeral_data_refusal(snapshot, it).or_else(|| other_node_refusal(snapshot, it));
+    if let Some(refusal) = impact
+        .stopped()
+        .into_iter()
+        .filter(|it| !impact.has(Effect::Relocates(*it)))
+        .find_map(off_pvc)
+    {
+        return Ok(Some(Objection::Refusal(refusal)));
+    }
+
+    let (mut members, mut mounted) = (Vec::new(), Vec::new());
+    for effect in &impact.effects {
+        match *effect {
+            // The remaining members then have the only current copies.
+            Effect::Removes(it) if impact.may_serve(it) => {
+                members.extend(snapshot.desired_ordinals());
+            }
+            Effect::Replaces(it) | Effect::Holds(it) | Effect::Starts(it) | Effect::Removes(it) => {
+                members.push(it);
+            }
+            Effect::Mounts(it) => mounted.push(it),
+            Effect::Copies { .. }
+            | Effect::Opens(_)
+            | Effect::BlocksWrites(_)
+            | Effect::Relocates(_)
+            | Effect::ResumesOperator => {}
+        }
+    }
+
+    // No further pod can mount a PVC that is being deleted.
+    let mut claims = doomed_claims(snapshot, &mounted)?;
+    members.retain(|it| !mounted.contains(it));
+    let others = doomed_claims(snapshot, &members)?.into_iter();
+    claims.extend(others.filter(|it| !returns_with_next_pod(snapshot, it)));
+    claims.retain(|it| !impact.deletes_pvc(&it.uid));
+    Ok(doomed_claims_refusal(snapshot, &claims).map(Objection::Refusal))
+}
+
+pub(super) fn keep_data_from_operator(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
+    let snapshot = impact.snapshot;
+    // A user who may not list PVCs must still be able to resume the operator.
+    if !impact.has(Effect::ResumesOperator)
+        || matches!(
+            snapshot.objects.claims.required(),
+            Err(Why::Forbidden { .. })
+        )
+    {
+        return Ok(None);
+    }
+    let mut claims = doomed_claims(snapshot, &Vec::from_iter(snapshot.desired_ordinals()))?;
+    claims.retain(|it| {
+        !returns_with_next_pod(snapshot, it)
+            && !snapshot.is_node_down(it)
+            && !impact.deletes_pvc(&it.uid)
+    });
+    let reason = "mariadb-operator may replace the pod as soon as it is resumed".to_owned();
+    Ok(doomed_claims_refusal(snapshot, &claims)
+        .map(|it| Objection::Refusal(it.with_evidence([reason]))))
+}
+
+fn other_node_refusal(snapshot: &Snapshot, member: Ordinal) -> Option<Refusal> {
+    let folder = snapshot.server_folders(member).into_iter().find(|it| {
+        matches!(
+            it.medium,
+            StorageMedium::HostPath {
+                is_pod_pinned_to_node: false,
+                ..
+            }
+        )
+    })?;
+    let set = snapshot.workload_of(member);
+    let summary = format!(
+        "a pod of {} may start on another node, without its data",
+        set.name
+    );
+    let refusal = Refusal::new(&NO_CLAIM, summary)
+        .with_evidence([format!("{} is on: {}", folder.path, folder.medium)]);
+
+    Some(match &member_pod(snapshot, member)?.node {
+        Some(node) if set.replicas == 1 => refusal.with_command(NextCommand::merge_into_spec(
+            set,
+            serde_json::json!(
+                {"template": {"spec": {"nodeSelector": {"kubernetes.io/hostname": node}}}}
+            ),
+        )),
+        _ => refusal,
+    })
+}
+
+pub(super) fn require_sound_donor(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
+    let snapshot = impact.snapshot;
+    Ok(impact.copies().find_map(|(donor, _)| {
+        let primary = find_replication_primary(snapshot);
+        responding_server(snapshot, donor)
+            .filter(|it| !it.channels.is_empty() && primary != Some(donor))?;
+        let flaw = ensure_replica_is_sound(snapshot, donor, primary).err()?;
+        Some(Objection::Wait(format!(
+            "{} cannot be copied: {flaw}",
+            snapshot.pod_name(donor)
+        )))
+    }))
+}
+
+pub(super) fn require_room(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
+    let snapshot = impact.snapshot;
+    Ok(impact.copies().find_map(|(donor, member)| {
+        let needed_bytes = bytes_needed_for_copy(snapshot, donor)?;
+        let space = &member_datadir_state(snapshot, member)?.disk_space;
+        let missing_bytes = needed_bytes
+            .checked_sub(space.available_bytes)
+            .filter(|it| *it > 0)?;
+
+        let pod = snapshot.pod_name(member);
+        let summary = format!("the volume of {pod} has no room for a copy beside the old data");
+        let size_gib = (space.total_bytes + missing_bytes).div_ceil(1 << 30);
+        let refusal = Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
+            .with_evidence([
+                format!("space for the copy: {} MiB", needed_bytes >> 20),
+                format!("free: {} MiB", space.available_bytes >> 20),
+            ])
+            .suggest_plugin_command(&format!(
+                "pvc expand {} --size {size_gib}Gi",
+                member.workload_name()
+            ));
+        Some(Objection::Refusal(refusal))
+    }))
+}

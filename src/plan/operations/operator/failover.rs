@@ -1,0 +1,463 @@
+//! `failover` on a cluster of mariadb-operator, when the operator does not do it.
+//!
+//! The operator chooses among Ready replicas, and none is Ready some seconds after its source has
+//! failed. Given a `podIndex`, it would leave those replicas on the old primary. So the operator is
+//! suspended for the plain failover, and finds the new primary in its object when it is resumed.
+//! In a Galera cluster, it only has to point its Services to another member.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+
+use diagnose::evidence::witnesses::proof_of_life;
+use diagnose::galera::component::verify_member_synced;
+use diagnose::manager::conditions::waits_for_partition;
+use diagnose::manager::{self, mariadb_object, max_scale};
+use diagnose::replication::primary_services::primary_services;
+use diagnose::report::refusal::Refusal;
+use diagnose::report::rules::operations::CHANGED_OUTSIDE;
+use diagnose::report::rules::primary::{
+    NO_PROMOTABLE_REPLICA, OPERATOR_CANNOT_SWITCH, PRIMARY_RESPONDS,
+};
+use model::cluster::galera::GaleraComponents;
+use model::cluster::member_lookup::{member_pod, responding_server};
+use model::cluster::replication_source::{
+    ReplicationSource, resolve_channel_source, upstream_channel,
+};
+use model::cluster::snapshot::Snapshot;
+use model::fact::Why;
+use model::names::Ordinal;
+use model::operator::{ClusterMode, MariaDbObject};
+
+use crate::engine::decision::action::Action;
+use crate::engine::decision::begin_decision::BeginDecision;
+use crate::engine::decision::memo::Memo;
+use crate::engine::decision::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
+use crate::engine::decision::{Decision, Note, Step, StepId};
+use crate::engine::operator_settings;
+use crate::engine::procedure::Procedure;
+use crate::operations::replication::primary_move::routing::ensure_endpoints_updated;
+use crate::operations::replication::primary_move::{ReplicationProgress, replication_progress};
+use crate::operations::replication::switchover::failover::{FailoverRequest, begin_failover};
+use crate::operations::replication::switchover::{Switchover, SwitchoverMethod};
+
+/// How long a failover that the operator has begun may take before the plugin takes over.
+const OPERATOR_FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long to wait for the operator to confirm its suspension. A hanging primary blocks it for
+/// 30 s. An operator that needs longer is taken not to run.
+const SUSPENSION_TIMEOUT: Duration = Duration::from_secs(45);
+/// How long after the promotion the operator stays suspended while other servers are waited for.
+const ATTACH_TIMEOUT: Duration = Duration::from_secs(90);
+
+/// Decides how a failover begins, with or without mariadb-operator.
+///
+/// # Errors
+/// Required information about the cluster could not be read.
+pub(crate) fn begin_failover_around_operator(
+    request: &FailoverRequest,
+    snapshot: &Snapshot,
+) -> Result<BeginDecision<Switchover>, Why> {
+    let Some(view) = mariadb_object(snapshot) else {
+        return begin_failover(request, snapshot);
+    };
+    if let Some(refusal) = max_scale::failover_refusal(snapshot) {
+        return Ok(BeginDecision::Refuse(refusal));
+    }
+    if view.spec.mode != ClusterMode::Replication {
+        return begin_galera_failover(request, snapshot, view)
+            .map_or_else(|| begin_failover(request, snapshot), Ok);
+    }
+
+    let decision = begin_failover(request, snapshot).map(|decision| {
+        decision.map_memo(|memo| operator_settings::with_operator_settings(snapshot, memo))
+    });
+    if view.spec.is_suspended || view.spec.auto_failover == Some(false) {
+        return decision;
+    }
+
+    let switched = view.status.condition("PrimarySwitched");
+    let recent_switch = switched
+        .filter(|switched| is_within(snapshot, switched.since, OPERATOR_FAILOVER_TIMEOUT))
+        .and_then(|switched| switched.status);
+    let is_switch_requested = view.spec.primary_index != view.status.current_primary_index;
+    let wait = |operation_after_timeout| BeginDecision::Wait {
+        why: format!(
+            "mariadb-operator has begun a failover: {}",
+            view.describe_status()
+        ),
+        limit: OPERATOR_FAILOVER_TIMEOUT,
+        operation_after_timeout,
+    };
+
+    match decision {
+        Ok(BeginDecision::Begin(memo, failover)) if is_switch_requested => {
+            Ok(wait(Some((memo, failover))))
+        }
+        _ if is_switch_requested && recent_switch == Some(false) => Ok(wait(None)),
+        Ok(BeginDecision::Refuse(refusal))
+            if (refusal.rule == &PRIMARY_RESPONDS && recent_switch == Some(true)
+                || refusal.rule == &NO_PROMOTABLE_REPLICA
+                    && has_left_replica_behind(snapshot, view))
+                && (request.to.is_none() || request.to == view.status.current_primary) =>
+        {
+            let name = &snapshot.target.name;
+            let pod = view.status.current_primary.as_deref();
+            Ok(BeginDecision::NothingToDo(format!(
+                "mariadb-operator has made {} the primary of {name}. It may have left replicas \
+                 behind: run `kubectl mariadb status {name}`",
+                pod.unwrap_or("another server")
+            )))
+        }
+        decision => decision,
+    }
+}
+
+/// Whether the operator's primary accepts writes, while a replica still follows another pod.
+fn has_left_replica_behind(snapshot: &Snapshot, view: &MariaDbObject) -> bool {
+    let Some(primary) = view.status.current_primary_index else {
+        return false;
+    };
+    let follows_other_pod = |member: &Ordinal| {
+        upstream_channel(snapshot, *member).is_some_and(|channel| {
+            let source = resolve_channel_source(snapshot, *member, channel);
+            matches!(source, ReplicationSource::Pod(source) if source != primary)
+        })
+    };
+    responding_server(snapshot, primary)
+        .is_some_and(|server| !server.read_only && server.channels.is_empty())
+        && snapshot.members.keys().any(follows_other_pod)
+}
+
+/// Begins to move the writers of a Galera cluster to another member. `None` if the operator's
+/// primary serves them, or no other member could.
+fn begin_galera_failover(
+    request: &FailoverRequest,
+    snapshot: &Snapshot,
+    view: &MariaDbObject,
+) -> Option<BeginDecision<Switchover>> {
+    let groups = GaleraComponents::from_snapshot(snapshot);
+    let [component] = groups.primary_components().collect::<Vec<_>>()[..] else {
+        return None;
+    };
+    let serves_clients = |member: &Ordinal| {
+        member_pod(snapshot, *member).is_some_and(|pod| pod.is_ready)
+            && verify_member_synced(snapshot, *member, component.state_uuid).is_ok()
+    };
+
+    let from = view.status.current_primary_index;
+    let from = from.filter(|from| !serves_clients(from) && view.spec.max_scale_ref.is_none())?;
+    if proof_of_life(snapshot, from).is_some() && member_pod(snapshot, from)?.is_ready {
+        return None;
+    }
+    let is_requested = |member: &Ordinal| {
+        request
+            .to
+            .as_ref()
+            .is_none_or(|pod| *pod == snapshot.pod_name(*member))
+    };
+    let mut members = snapshot.desired_ordinals();
+    let to = members.find(|member| serves_clients(member) && is_requested(member))?;
+
+    if view.spec.is_suspended {
+        let name = &snapshot.target.name;
+        let summary =
+            format!("mariadb-operator is suspended for {name}: it would not move its Services");
+        return Some(BeginDecision::Refuse(
+            Refusal::new(&OPERATOR_CANNOT_SWITCH, summary)
+                .suggest_plugin_command(&format!("unsuspend {name}"))
+                .suggest_plugin_command(&format!("failover {name}")),
+        ));
+    }
+    let failover = Switchover::new(from, to, SwitchoverMethod::DelegateToOperator {});
+    Some(BeginDecision::begin_from_snapshot(snapshot, failover))
+}
+
+/// Decides the next step of a failover, with the steps that concern the operator.
+///
+/// # Errors
+/// Required information about the cluster could not be read.
+pub(crate) fn decide_failover_around_operator(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    failover: &Switchover,
+) -> Result<Decision, Why> {
+    let is_delegated = failover.method == SwitchoverMethod::DelegateToOperator {};
+    if !is_delegated && memo.original_operator_settings.is_none() {
+        return failover.decide(snapshot, memo);
+    }
+    let Some(view) = mariadb_object(snapshot) else {
+        return Ok(operator_settings::wait_for_operator_object());
+    };
+
+    let is_recorded = view.spec.primary_index == Some(failover.to)
+        && view.status.current_primary_index == Some(failover.to);
+    if is_delegated && !is_recorded {
+        failover.decide(snapshot, memo)
+    } else if failover.primary_move.is_some() {
+        decide_until_promoted(snapshot, memo, view, failover)
+    } else if !is_recorded {
+        let steps = hand_back_steps(snapshot, memo, failover.to);
+        Ok(Decision::Done.with_steps_appended(steps))
+    } else if view.spec.is_suspended {
+        decide_before_resuming(snapshot, memo, failover)
+    } else {
+        Ok(wait_until_adopted(snapshot, view, failover))
+    }
+}
+
+fn decide_until_promoted(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    view: &MariaDbObject,
+    failover: &Switchover,
+) -> Result<Decision, Why> {
+    if failover.is_failover_before_promotion() {
+        if let Some(decision) = operator_settings::check_settings_unchanged(snapshot, memo) {
+            return Ok(decision);
+        }
+        if let Some(refusal) = promoted_by_operator_refusal(snapshot, view, failover) {
+            return Ok(Decision::Refuse(refusal));
+        }
+
+        let failed_primary = failover.failed_primary.as_ref();
+        let suspended_at = failed_primary.and_then(|failed| failed.operator_suspended_at);
+        if view.spec.is_suspended
+            && is_within(snapshot, suspended_at, SUSPENSION_TIMEOUT)
+            && let Err(why) = operator_settings::ensure_operator_suspended(view)
+        {
+            return Ok(wait_decision(why, 2 * SUSPENSION_TIMEOUT));
+        }
+    }
+
+    let mut plan = match failover.decide(snapshot, memo)? {
+        Decision::Proceed(plan) => plan,
+        other => return Ok(other),
+    };
+    if !view.spec.is_suspended {
+        plan.steps
+            .insert(0, operator_settings::suspend_operator_step(view));
+    }
+    plan.steps
+        .extend(hand_back_steps(snapshot, memo, failover.to));
+    plan.notes
+        .extend(binary_log_note(snapshot, failover).map(Note::detail));
+    plan.notes
+        .push(Note::warning(late_return_note(snapshot, failover)));
+    Ok(Decision::Proceed(plan))
+}
+
+/// Refuses if the operator has completed a failover of its own before it was suspended.
+fn promoted_by_operator_refusal(
+    snapshot: &Snapshot,
+    view: &MariaDbObject,
+    failover: &Switchover,
+) -> Option<Refusal> {
+    let primary = view.status.current_primary_index.filter(|primary| {
+        *primary != failover.from
+            && responding_server(snapshot, *primary)
+                .is_some_and(|server| server.channels.is_empty())
+    })?;
+
+    let name = &snapshot.target.name;
+    let summary = format!(
+        "mariadb-operator has made {} the primary of {name} in the meantime",
+        snapshot.pod_name(primary)
+    );
+    Some(Refusal::new(&CHANGED_OUTSIDE, summary).suggest_plugin_command(&format!("status {name}")))
+}
+
+/// The steps that name the new primary in the `MariaDB` object and resume the operator. They need
+/// no new confirmation if another replica is elected.
+fn hand_back_steps(snapshot: &Snapshot, memo: &Memo, primary: Ordinal) -> Vec<Step> {
+    let steps = [record_primary_step(snapshot, primary)]
+        .into_iter()
+        .chain(resume_step(snapshot, memo));
+    steps.map(without_confirmation).collect()
+}
+
+pub(crate) fn record_primary_step(snapshot: &Snapshot, primary: Ordinal) -> Step {
+    let description = format!(
+        "name {} as the primary in the spec and the status of MariaDB {}",
+        snapshot.pod_name(primary),
+        snapshot.target.name
+    );
+    Step::new(
+        StepId::SetOperatorPrimary,
+        description,
+        Action::RecordOperatorPrimary { ordinal: primary },
+    )
+}
+
+/// The step that moves the Services of a Galera cluster to the member that the spec names. While
+/// its rollout is held, the operator requests that when its primary fails, but never does it.
+pub(crate) fn complete_galera_switchover_step(snapshot: &Snapshot) -> Option<Step> {
+    let view = mariadb_object(snapshot)?;
+    let requested = view.spec.primary_index?;
+    let is_due = view.spec.mode == ClusterMode::Galera
+        && !view.spec.is_suspended
+        && view.spec.max_scale_ref.is_none()
+        && waits_for_partition(snapshot, view)
+        && view.status.current_primary_index != Some(requested)
+        && member_pod(snapshot, requested)?.is_ready;
+    is_due.then(|| record_primary_step(snapshot, requested).into_unconfirmed())
+}
+
+fn resume_step(snapshot: &Snapshot, memo: &Memo) -> Option<Step> {
+    let original = memo.original_operator_settings.clone()?;
+    let range = memo.original_ordinal_range;
+    operator_settings::resume_operator_steps(snapshot, mariadb_object(snapshot)?, original, range)
+        .pop()
+}
+
+fn without_confirmation(step: Step) -> Step {
+    step.into_unconfirmed()
+}
+
+/// Lets the plain failover attach the old primary, and then resumes the operator.
+fn decide_before_resuming(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    failover: &Switchover,
+) -> Result<Decision, Why> {
+    let may_wait = is_within(snapshot, failover.promotion_started_at, ATTACH_TIMEOUT);
+    match failover.decide(snapshot, memo)? {
+        decision @ Decision::Proceed(_) => return Ok(decision),
+        decision @ Decision::Wait { .. } if may_wait => return Ok(decision),
+        Decision::Wait { .. } | Decision::Done | Decision::Refuse(_) => {}
+    }
+
+    let resume =
+        resume_step(snapshot, memo).filter(|_| !failover.has_old_primary_diverged(snapshot));
+    let steps = reset_binary_log_step(snapshot, failover)
+        .into_iter()
+        .chain(resume);
+    Ok(Decision::Done.with_steps_appended(steps.map(without_confirmation)))
+}
+
+fn binary_log_note(snapshot: &Snapshot, failover: &Switchover) -> Option<String> {
+    let old = snapshot.pod_name(failover.from);
+    match manager::resets_binary_logs(snapshot) {
+        _ if manager::point_in_time_recovery_name(snapshot).is_some() => None,
+        Some(false) => None,
+        Some(true) => Some(format!(
+            "When {old} has become a replica, its binary logs are deleted: mariadb-operator before \
+             26.10 requires that."
+        )),
+        None => Some(format!(
+            "The version of mariadb-operator is unknown, so {old} keeps its binary logs. If it is \
+             older than 26.10, run RESET MASTER on {old} once it is a replica: a switchover to it \
+             would fail with error 1948."
+        )),
+    }
+}
+
+/// The step that empties the binary log of the old primary once it is a replica, as an operator
+/// before 26.10 does unless it archives them. Its next switchover to this server would otherwise
+/// fail with error 1948, and leave no server writable.
+fn reset_binary_log_step(snapshot: &Snapshot, failover: &Switchover) -> Option<Step> {
+    let ordinal = failover.from;
+    let logged = &responding_server(snapshot, ordinal)?
+        .gtid_variables
+        .binlog_pos;
+    let received = &responding_server(snapshot, failover.to)?
+        .gtid_variables
+        .slave_pos;
+    let is_needed = manager::resets_binary_logs(snapshot) == Some(true)
+        && !logged.is_empty()
+        && received.covers(logged)
+        && replication_progress(snapshot, ordinal, failover.to) == ReplicationProgress::Replicating
+        && manager::point_in_time_recovery_name(snapshot).is_none();
+
+    let pod = snapshot.pod_name(ordinal);
+    is_needed.then(|| {
+        Step::new(
+            StepId::ResetBinlog(ordinal),
+            format!("delete the binary logs of {pod}, as mariadb-operator does on a new replica"),
+            Action::ResetBinaryLog { ordinal },
+        )
+    })
+}
+
+/// Waits until the operator works again, and clients reach the new primary.
+fn wait_until_adopted(
+    snapshot: &Snapshot,
+    view: &MariaDbObject,
+    failover: &Switchover,
+) -> Decision {
+    let pod = snapshot.pod_name(failover.to);
+    let service = format!("{}-primary", view.name);
+    let why = if view.status.is_suspended() {
+        "mariadb-operator has not resumed its work yet".to_owned()
+    } else if responding_server(snapshot, failover.to).is_none_or(|server| server.read_only) {
+        format!("{pod} does not accept writes")
+    } else if primary_services(snapshot, failover.from).is_ok_and(|names| names.contains(&service))
+    {
+        format!("Service {service} does not select {pod} yet")
+    } else if let Err(why) = ensure_endpoints_updated(snapshot, failover.to) {
+        why.to_string()
+    } else {
+        return Decision::Done;
+    };
+    wait_decision(why, CONVERGENCE_TIMEOUT)
+}
+
+fn late_return_note(snapshot: &Snapshot, failover: &Switchover) -> String {
+    let name = &snapshot.target.name;
+    let old = snapshot.pod_name(failover.from);
+    let new = snapshot.pod_name(failover.to);
+    let deletion = match manager::resets_binary_logs(snapshot) {
+        Some(false) => {
+            return format!(
+                "If {old} returns after this command, mariadb-operator makes it a replica and keeps \
+                 its binary logs. `kubectl mariadb status {name}` then shows transactions that {new} lacks."
+            );
+        }
+        Some(true) => "deletes",
+        None => "may delete",
+    };
+    format!(
+        "If {old} returns after this command, mariadb-operator {deletion} its binary logs and makes it \
+         a replica, even if it has rows that {new} lacks: `kubectl mariadb verify-data {name}` finds \
+         them. To save such transactions instead, run `kubectl mariadb suspend {name}` before {old} \
+         returns."
+    )
+}
+
+/// What the user has to know about the operator when a failover has ended.
+#[must_use]
+pub(crate) fn operator_remark(
+    snapshot: &Snapshot,
+    memo: &Memo,
+    failover: &Switchover,
+) -> Option<String> {
+    memo.original_operator_settings
+        .as_ref()
+        .filter(|_| failover.is_promotion_done_or_requested)?;
+    let name = &snapshot.target.name;
+    let old = snapshot.pod_name(failover.from);
+
+    Some(if manager::is_operator_active(snapshot) {
+        let manages = format!("mariadb-operator manages {name} again.");
+        match responding_server(snapshot, failover.from) {
+            Some(_) => manages,
+            None => format!("{manages} {}", late_return_note(snapshot, failover)),
+        }
+    } else if failover.has_old_primary_diverged(snapshot) {
+        format!(
+            "mariadb-operator stays suspended, because it would make {old} a replica as it is. After \
+             the rebuild, run `kubectl mariadb unsuspend {name}`."
+        )
+    } else {
+        format!(
+            "mariadb-operator stays suspended, as it was before: `kubectl mariadb unsuspend {name}` resumes it."
+        )
+    })
+}
+
+/// Whether `since` is known, and less than `limit` before the snapshot.
+fn is_within(snapshot: &Snapshot, since: Option<Timestamp>, limit: Duration) -> bool {
+    since.is_some_and(|since| snapshot.taken_at < since + limit)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,456 @@
+//! The `copy` command: a backup of the source and a restore into the target, under one plan.
+
+pub mod args;
+mod clients;
+mod relocation;
+mod screen;
+
+use std::time::Duration;
+
+use api::process::deadline::Deadline;
+use api::process::presence::outlive_terminal;
+use api::process::{Process, run_until_interrupted};
+use api::writes::ChangeFailure;
+use api::{Api, PodRef};
+use diagnose::backup::databases::select_databases;
+use diagnose::backup::source::CatchUpTarget;
+use diagnose::copy::CopyRequest;
+use execute::backup::storage::local::remove_local_backup;
+use execute::backup::{BackupTask, read_server_contents};
+use execute::client_site::{ClientTarget, NoClientSite};
+use model::backup::place::BackupLocation;
+use model::backup::{BackupDescription, Database};
+use model::cluster::snapshot::Snapshot;
+use model::failure::{Exit, Failure, FailureKind};
+use model::names::{Ordinal, Target};
+use plan::engine::decision::Note;
+use plan::lifecycle::intent::Intent;
+
+use self::args::CopyArgs;
+use self::relocation::Relocation;
+use self::screen::{CopyMessages, CopyStep};
+use crate::common::backup::cluster::ClusterHandle;
+use crate::common::confirm::ensure_confirmed;
+use crate::common::context::CommandContext;
+use crate::common::operation::context::{
+    OperationContext, add_nothing_changed_note, present_plan, run_with_context,
+};
+use crate::common::operation::new_operation::begin_operation;
+use crate::flags::global::GlobalArgs;
+use crate::flags::write::{ClusterChangeArgs, DryRun};
+use crate::output::operation::{OperationOutput, OperationReport, ProgressEvent};
+use crate::output::transfer::ExpectedSize;
+use crate::verbs::backup::create::prepare_backup_task;
+use crate::verbs::restore::args::{RestoreArgs, RestoreMethod};
+use crate::verbs::restore::logical::{LocalRestoreFiles, RestoreSource};
+
+/// Why a copy has ended early.
+enum EarlyEnd {
+    Failure(Failure),
+    /// The restore was refused, or has not reached its end.
+    Output(Box<OperationOutput>),
+}
+
+impl From<Failure> for EarlyEnd {
+    fn from(failure: Failure) -> Self {
+        Self::Failure(failure)
+    }
+}
+
+pub fn run_copy(args: &CopyArgs, context: &mut CommandContext) -> Result<Exit, Failure> {
+    let global = &context.global.clone();
+    run_with_context(
+        (Some(&args.target), args.write),
+        context,
+        async |context, api, target| {
+            let preparing = Box::pin(CopyRun::prepare(global, args, context.process, api, target));
+            let run = run_until_interrupted(context.process.signals, preparing)
+                .await
+                .map_err(add_nothing_changed_note)?;
+            match Box::pin(run.run(context)).await {
+                Ok(output) => Ok(output),
+                Err(EarlyEnd::Output(output)) => Ok(*output),
+                Err(EarlyEnd::Failure(failure)) => Err(failure),
+            }
+        },
+    )
+}
+
+struct Side<'a> {
+    cluster: ClusterHandle<'a>,
+    snapshot: Snapshot,
+}
+
+impl<'a> Side<'a> {
+    async fn observe(cluster: ClusterHandle<'a>, global: &GlobalArgs) -> Result<Self, Failure> {
+        Ok(Self {
+            snapshot: cluster.observe(global.pod_timeout).await?,
+            cluster,
+        })
+    }
+
+    fn client_target<'b>(
+        &'b self,
+        member: Ordinal,
+        databases: &'b [Database],
+        process: &Process,
+    ) -> ClientTarget<'b> {
+        ClientTarget {
+            api: &self.cluster.api,
+            snapshot: &self.snapshot,
+            member,
+            clock: process.clock,
+            databases,
+        }
+    }
+
+    fn pod(&self, member: Ordinal) -> PodRef {
+        PodRef::for_member(&self.snapshot, member)
+    }
+}
+
+struct CopyRun<'a> {
+    global: &'a GlobalArgs,
+    args: &'a CopyArgs,
+    source: Side<'a>,
+    target: Side<'a>,
+    /// The server of the source that is dumped.
+    server: Ordinal,
+    restore_args: RestoreArgs,
+    files: LocalRestoreFiles,
+    messages: CopyMessages,
+}
+
+fn unread(error: ChangeFailure) -> Failure {
+    Failure::other(error.to_string())
+}
+
+fn memory_failure(error: NoClientSite) -> Failure {
+    match error {
+        NoClientSite::NoRoom(why) => Failure::refused(why),
+        NoClientSite::Unmeasured(failure) => unread(failure),
+    }
+}
+
+impl<'a> CopyRun<'a> {
+    async fn prepare(
+        global: &'a GlobalArgs,
+        args: &'a CopyArgs,
+        process: &'a Process,
+        api: &Api,
+        target: &Target,
+    ) -> Result<Self, Failure> {
+        let source_line = args.source_line(global);
+        let source = ClusterHandle::find(&source_line, Some(&args.source), None, process).await?;
+        let (source, target) = tokio::try_join!(
+            Side::observe(source, global),
+            Side::observe(
+                ClusterHandle::new(api.clone(), target.clone(), process).await?,
+                global
+            )
+        )?;
+        let copy = CopyRequest {
+            source: &source.snapshot,
+            target: &target.snapshot,
+            is_final: args.is_final,
+            into: args.into.as_deref(),
+            pod: args.from.as_ref().map(|it| it.0.as_str()),
+        };
+        let server = copy.choose_server()?;
+        let pod = source.pod(server);
+        let all = read_server_contents(&source.cluster.api, &pod, &CatchUpTarget::Nothing)
+            .await
+            .map_err(unread)?
+            .databases;
+        let selected = select_databases(all.clone(), &args.database, &pod.name)?;
+        copy.check_databases(&select_databases(all, &[], &pod.name)?, &selected)?;
+        // The pause of the writes runs further clients in the container, before the dump checks this.
+        if args.is_final {
+            let dumped = source.client_target(server, &selected, process);
+            Box::pin(dumped.ensure_dump_is_safe())
+                .await
+                .map_err(memory_failure)?;
+        }
+
+        let mut restore_args = RestoreArgs {
+            // The local files are named after this.
+            from: BackupLocation::Local(
+                format!(
+                    "{}-{}",
+                    target.cluster.target.namespace, target.cluster.target.name
+                )
+                .into(),
+            ),
+            decrypt_with: None,
+            method: RestoreMethod::Logical,
+            to_time: None,
+            database: args.database.clone(),
+            table: Vec::new(),
+            into: args.into.clone(),
+            replace: false,
+            accounts: true,
+            ignore_writers: false,
+            map_collations: false,
+            save_to: args.save_to.clone(),
+            replicas: None,
+            skip_rehearsal: false,
+            cluster_change: ClusterChangeArgs {
+                target: Some(args.target.clone()),
+                gitops_paused: args.gitops_paused,
+                write: args.write,
+            },
+        };
+        let files = LocalRestoreFiles::from_args(&restore_args, process)?;
+        restore_args.from =
+            BackupLocation::Local(format!("the dump of {}", source.cluster.target.name).into());
+        let messages = CopyMessages::new(
+            (&source_line, &source.snapshot),
+            (global, &target.snapshot),
+            &files.dump_path,
+        );
+        Ok(Self {
+            global,
+            args,
+            source,
+            target,
+            server,
+            restore_args,
+            files,
+            messages,
+        })
+    }
+
+    async fn run(&self, context: &mut OperationContext<'_>) -> Result<OperationOutput, EarlyEnd> {
+        let predicting = async { self.backup_task().await?.predict().await.map_err(unread) };
+        let (expected, broken_views) = Limits::of(context)
+            .apply(predicting)
+            .await
+            .map_err(add_nothing_changed_note)?;
+        let intent = self
+            .restore_intent(context, RestoreSource::DescriptionOnly(expected.clone()))
+            .await?;
+        let restore = match self.preview(context, &self.target.cluster, &intent).await? {
+            OperationOutput::Planned(plan) => plan,
+            other => return Ok(other),
+        };
+        let replaced = match &intent {
+            Intent::LogicalRestore(it) => it.dump_and_cluster_contents.as_ref().ok(),
+            _ => None,
+        };
+        let mut plan = self.messages.plan(restore, &expected, replaced);
+        let relocation = if self.args.is_final {
+            Some(
+                Box::pin(Relocation::prepare(
+                    self,
+                    context,
+                    (&expected, broken_views),
+                    &mut plan,
+                ))
+                .await?,
+            )
+        } else {
+            plan.notes
+                .push(Note::warning(self.messages.stays_in_service()));
+            None
+        };
+        if self.args.write.dry_run != DryRun::None {
+            return Ok(OperationOutput::Planned(plan));
+        }
+
+        let question = self.messages.question(self.args.is_final);
+        ensure_confirmed(present_plan(context, &plan, (&question, None)).await?)?;
+        let signals = context.process.signals;
+        if signals {
+            outlive_terminal();
+        }
+        if self.args.is_final {
+            let dumped = self.source.client_target(
+                self.server,
+                &expected.contents.databases,
+                context.process,
+            );
+            let checking = async {
+                Box::pin(dumped.ensure_dump_completes())
+                    .await
+                    .map_err(memory_failure)
+            };
+            Limits::of(context)
+                .apply(checking)
+                .await
+                .map_err(add_nothing_changed_note)?;
+        }
+        context.enclosing_steps = plan.steps.into_iter().map(|it| it.id).collect();
+        let report = match relocation {
+            Some(relocation) => Box::pin(relocation.run(context)).await?,
+            None => Box::pin(self.transfer(context)).await?.1,
+        };
+        Ok(OperationOutput::Ended(report))
+    }
+
+    async fn backup_task(&self) -> Result<BackupTask<'_>, Failure> {
+        let mut task = Box::pin(prepare_backup_task(
+            &self.source.cluster,
+            &self.source.snapshot,
+            self.server,
+            &self.args.database,
+            true,
+        ))
+        .await?;
+        // No position is needed, and reading one may wait for a lock.
+        task.has_binlog = false;
+        task.options.has_no_concurrent_writes = self.args.is_final;
+        Ok(task)
+    }
+
+    async fn restore_intent(
+        &self,
+        context: &mut OperationContext<'_>,
+        dump: RestoreSource,
+    ) -> Result<Intent, Failure> {
+        let mut restore = dump
+            .into_request(
+                self.global,
+                &self.restore_args,
+                &self.files,
+                &self.target.cluster,
+                context.printer,
+            )
+            .await?;
+        (restore.backup_source_name, restore.backup_time) =
+            (self.restore_args.from.to_string(), String::new());
+        restore.backup_selection_flags = " --from FILE".to_owned();
+        // The accounts that the target has get their grants on the copied databases, too.
+        if let Ok(inputs) = &mut restore.dump_and_cluster_contents {
+            inputs.is_new_installation = true;
+        }
+        Ok(Intent::LogicalRestore(Box::new(restore)))
+    }
+
+    /// The plan of one of the operations, or why there is none.
+    async fn preview(
+        &self,
+        context: &mut OperationContext<'_>,
+        cluster: &ClusterHandle<'_>,
+        intent: &Intent,
+    ) -> Result<OperationOutput, Failure> {
+        context.change_flags.dry_run = DryRun::Client;
+        let output = self.operate(context, cluster, intent).await;
+        context.change_flags.dry_run = self.args.write.dry_run;
+        output
+    }
+
+    async fn operate(
+        &self,
+        context: &mut OperationContext<'_>,
+        cluster: &ClusterHandle<'_>,
+        intent: &Intent,
+    ) -> Result<OperationOutput, Failure> {
+        Box::pin(begin_operation(
+            context,
+            &cluster.api,
+            &cluster.target,
+            intent,
+            self.args.gitops_paused,
+        ))
+        .await
+    }
+
+    fn announce(&self, context: &mut OperationContext<'_>, step: CopyStep) {
+        context.last_step_number += 1;
+        let (step, number) = (self.messages.step(step), context.last_step_number);
+        context
+            .printer
+            .print_operation_progress(&ProgressEvent::step(
+                &step.id,
+                &step.description,
+                number,
+                context.enclosing_steps.len().max(number),
+            ));
+    }
+
+    /// Dumps the source, and restores that into the target.
+    async fn transfer(
+        &self,
+        context: &mut OperationContext<'_>,
+    ) -> Result<(BackupDescription, OperationReport), EarlyEnd> {
+        self.announce(context, CopyStep::Dump);
+        let file = &self.files.dump_path;
+        let limits = Limits::of(context);
+        let dumping = async {
+            let task = self.backup_task().await?;
+            let report_bytes = context
+                .printer
+                .transfer_progress_reporter(ExpectedSize::Uncompressed(task.contents.data_bytes()));
+            Ok(task.create_local_file(file, report_bytes).await?)
+        };
+        let dump = limits.apply(dumping).await.map_err(|it| {
+            it.with_detail(&format!("{} was not changed", self.messages.target_name))
+        })?;
+
+        let step_before = context.last_step_number;
+        let output = match self
+            .restore_intent(
+                context,
+                RestoreSource::Dump(file.clone(), Some(dump.clone())),
+            )
+            .await
+        {
+            Ok(intent) => self.operate(context, &self.target.cluster, &intent).await,
+            Err(failure) => Err(failure),
+        };
+        let is_done = matches!(&output, Ok(OperationOutput::Ended(it)) if it.outcome == "done");
+        if is_done
+            || context.last_step_number == step_before
+            || self
+                .target
+                .cluster
+                .is_known_to_be_idle(self.global.pod_timeout)
+                .await
+        {
+            remove_local_backup(file);
+        } else {
+            super::restore::announce_kept_file(&file.display(), context.printer);
+        }
+        match output? {
+            OperationOutput::Ended(report) if is_done => {
+                let report = self
+                    .messages
+                    .copied(report, &dump, self.args.into.as_deref());
+                Ok((dump, report))
+            }
+            other => Err(EarlyEnd::Output(Box::new(other))),
+        }
+    }
+}
+
+/// Ctrl-C and `--timeout`, for the steps outside of an operation.
+struct Limits {
+    signals: bool,
+    was_interrupted: bool,
+    deadline: Deadline,
+}
+
+impl Limits {
+    fn of(context: &OperationContext<'_>) -> Self {
+        Self {
+            signals: context.process.signals,
+            was_interrupted: context.interrupt_count.get() > 0,
+            deadline: context.deadline.clone(),
+        }
+    }
+
+    async fn apply<T>(self, work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+        if self.was_interrupted {
+            return Err(Failure::new(FailureKind::Interrupted, "interrupted"));
+        }
+        let expiry = async {
+            while !self.deadline.has_passed() {
+                tokio::time::sleep(Duration::from_millis(200)).await;
+            }
+        };
+        tokio::select! {
+            result = run_until_interrupted(self.signals, Box::pin(work)) => result,
+            () = expiry => Err(Failure::new(FailureKind::TimedOut, "--timeout has passed")),
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! `explain`: the text of a finding or an exit code, offline.
+
+pub mod args;
+pub mod screen;
+#[cfg(test)]
+mod tests;
+
+use diagnose::report::rules;
+use model::failure::{Exit, Failure};
+
+use self::args::ExplainArgs;
+use self::screen::{Explanation, ExplanationList};
+use crate::common::context::CommandContext;
+
+pub fn run_explain(args: &ExplainArgs, context: &mut CommandContext) -> Result<Exit, Failure> {
+    Ok(match &args.code {
+        None => context.printer.print_result(&list_explanations()),
+        Some(code) => context.printer.print_result(&explain_code(code)?),
+    })
+}
+
+/// Lists the codes of all findings, and all exit codes.
+#[must_use]
+pub fn list_explanations() -> ExplanationList {
+    let findings = rules::all_rules()
+        .iter()
+        .map(|rule| Explanation::from(*rule));
+    ExplanationList {
+        items: findings
+            .chain(Exit::ALL.into_iter().map(Explanation::from))
+            .collect(),
+    }
+}
+
+/// Explains an exit code, or the code of a finding in upper or lower case. For an unknown code, the
+/// failure suggests similar ones.
+pub fn explain_code(code: &str) -> Result<Explanation, Failure> {
+    if let Some(exit) = Exit::ALL
+        .into_iter()
+        .find(|exit| exit.code().to_string() == code)
+    {
+        return Ok(Explanation::from(exit));
+    }
+    if let Some(rule) = rules::find_rule(code) {
+        return Ok(Explanation::from(rule));
+    }
+
+    let similar = similar_codes(code);
+    let all = "all codes: kubectl mariadb explain";
+    let hint = if similar.is_empty() {
+        all.to_owned()
+    } else {
+        format!("codes like it: {}; {all}", similar.join(", "))
+    };
+    Err(Failure::usage(format!(
+        "'{code}' is neither the code of a finding nor an exit code"
+    ))
+    .with_hint(hint))
+}
+
+/// Returns up to five known codes that are spelled like `code`, the most similar first.
+fn similar_codes(code: &str) -> Vec<&'static str> {
+    let code = code.to_ascii_uppercase();
+    let mut found: Vec<_> = rules::all_rules()
+        .iter()
+        .map(|rule| (edit_distance(&code, rule.code), rule.code))
+        .collect();
+    found.retain(|(distance, _)| *distance <= 2);
+    found.sort_unstable();
+    found.into_iter().take(5).map(|(_, code)| code).collect()
+}
+
+/// Levenshtein distance of two short words.
+fn edit_distance(left: &str, right: &str) -> usize {
+    let right: Vec<char> = right.chars().collect();
+    let mut row: Vec<usize> = (0..=right.len()).collect();
+    for (row_index, letter) in left.chars().enumerate() {
+        let mut diagonal = std::mem::replace(&mut row[0], row_index + 1);
+        for (column, other) in right.iter().enumerate() {
+            let replaced = diagonal + usize::from(letter != *other);
+            diagonal = row[column + 1];
+            row[column + 1] = replaced.min(diagonal + 1).min(row[column] + 1);
+        }
+    }
+    row[right.len()]
+}
