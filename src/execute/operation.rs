@@ -146,11 +146,13 @@ pub async fn take_snapshot_for_goal(
     ))
     .await?;
 
-    let is_without_galera = || {
-        !snapshot.target_workload().is_stateful_set()
+    let may_bootstrap = || {
+        let is_without_galera = !snapshot.target_workload().is_stateful_set()
             || (bootstrap_node.is_none()
                 && !snapshot.members.is_empty()
-                && Topology::from_snapshot(&snapshot) != Topology::Galera)
+                && Topology::from_snapshot(&snapshot) != Topology::Galera);
+        let only_scales = goal.kind().starts_stopped_cluster && is_without_galera;
+        !only_scales && !GaleraComponents::from_snapshot(&snapshot).has_primary()
     };
     match goal.kind().also_reads {
         ExtraFacts::Arbitrator if has_arbitrator(&snapshot) => {
@@ -174,10 +176,7 @@ pub async fn take_snapshot_for_goal(
             ))
             .await;
         }
-        ExtraFacts::OutsideMembers
-            if !(goal.kind().starts_stopped_cluster && is_without_galera())
-                && !GaleraComponents::from_snapshot(&snapshot).has_primary() =>
-        {
+        ExtraFacts::OutsideMembers if may_bootstrap() => {
             *snapshot.members_outside_stateful_set = Box::pin(
                 observe::observe_members_outside_stateful_set(api, target, observe_options),
             )

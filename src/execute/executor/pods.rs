@@ -118,7 +118,7 @@ impl StepExecutor<'_> {
 
         if !pod.has_replacement_blocking_finalizer {
             self.edit_finalizers(snapshot, pod, |names| {
-                names.push(json!(BLOCK_REPLACEMENT_FINALIZER))
+                names.push(json!(BLOCK_REPLACEMENT_FINALIZER));
             })
             .await?;
         }
@@ -157,7 +157,7 @@ impl StepExecutor<'_> {
 
         match self
             .edit_finalizers(snapshot, pod, |names| {
-                names.retain(|name| name != BLOCK_REPLACEMENT_FINALIZER)
+                names.retain(|name| name != BLOCK_REPLACEMENT_FINALIZER);
             })
             .await
         {

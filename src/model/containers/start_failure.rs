@@ -116,10 +116,21 @@ pub fn log_message_suffix(failure: &Fact<Option<StartFailure>>) -> String {
     }
 }
 
-/// The line of a donor's log that shows that its server rejected the account of the last state
-/// transfer.
+/// Why a state transfer has failed, as far as only the donor's log shows it, with the line.
 #[must_use]
-pub fn find_sst_login_refusal(log: &str) -> Option<String> {
+pub fn find_cause_in_donor_log(log: &str) -> Option<(LoggedFailureCause, String)> {
+    if let Some(line) = find_sst_login_refusal(log) {
+        return Some((LoggedFailureCause::SstLoginRejected, line));
+    }
+    let is_denial = |line: &&str| {
+        line.starts_with("rsync: [receiver] open ") && line.contains("Permission denied")
+    };
+    let line = log.lines().rfind(is_denial)?;
+    Some((LoggedFailureCause::SstFileUnwritable, redact_log_line(line)))
+}
+
+/// The line that shows that the donor has rejected the account of the last state transfer.
+fn find_sst_login_refusal(log: &str) -> Option<String> {
     let lines: Vec<&str> = log.lines().collect();
     let failure_index = lines.iter().rposition(|line| {
         line.starts_with("WSREP_SST: [ERROR]") && line.contains("finished with error")

@@ -16,7 +16,7 @@ use model::cluster::pending_start::{LastLogLine, PendingStart};
 use model::cluster::snapshot::Snapshot;
 use model::containers::start_failure::certificate_error::find_join_certificate_error;
 use model::containers::start_failure::{
-    LoggedFailureCause, StartFailure, find_sst_login_refusal, parse_start_failure,
+    LoggedFailureCause, StartFailure, find_cause_in_donor_log, parse_start_failure,
 };
 use model::fact::Fact;
 use model::galera::recovered::{LastStartOutcome, parse_last_start};
@@ -237,7 +237,7 @@ pub(crate) async fn add_failure_reasons(
         .collect();
 
     if !start_times.is_empty()
-        && let Some((donor, line)) = find_sst_login_rejection(
+        && let Some(failure) = search_donor_logs(
             api,
             snapshot,
             start_times.into_iter().flatten().min(),
@@ -247,12 +247,7 @@ pub(crate) async fn add_failure_reasons(
         .await
     {
         for start in starts.iter_mut().filter(|start| transfer_failed(start)) {
-            let failure = StartFailure {
-                cause: Some(LoggedFailureCause::SstLoginRejected),
-                log_line: line.clone(),
-                logged_by_pod: Some(donor.clone()),
-            };
-            start.failure = Fact::Known(Some(failure));
+            start.failure = Fact::Known(Some(failure.clone()));
         }
     }
 
@@ -354,15 +349,14 @@ fn parse_failing_container(snapshot: &Snapshot, run_log: &FailedRunLog) -> Faili
     }
 }
 
-/// Searches the servers' logs, from the time `since`, for a rejected login of the SST account.
-/// Returns the pod name and the log line.
-async fn find_sst_login_rejection(
+/// Searches the servers' logs, from the time `since`, for the cause of a failed SST.
+async fn search_donor_logs(
     api: &Api,
     snapshot: &Snapshot,
     since: Option<Timestamp>,
     limit: Duration,
     permits: Option<&Semaphore>,
-) -> Option<(String, String)> {
+) -> Option<StartFailure> {
     let container = &snapshot.target_workload().pod_layout.server_container;
     let part = since.map_or(LogPart::Latest, LogPart::Since);
     let donors = snapshot
@@ -379,8 +373,12 @@ async fn find_sst_login_rejection(
             permits,
         )
         .await;
-        let line = find_sst_login_refusal(log.known()?)?;
-        Some((pod, line))
+        let (cause, log_line) = find_cause_in_donor_log(log.known()?)?;
+        Some(StartFailure {
+            cause: Some(cause),
+            log_line,
+            logged_by_pod: Some(pod),
+        })
     });
     join_all(reads).await.into_iter().flatten().next()
 }

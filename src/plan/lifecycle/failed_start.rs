@@ -191,7 +191,9 @@ impl Operation {
         // A further attempt could get the canary as its donor.
         let has_chosen_donor_in_vain = cause == Some(LoggedFailureCause::SstFailed)
             && (self.started_steps.iter()).any(|step| matches!(step.id, StepId::Desync(_)));
-        let is_repeated = (self.expects_plain_start() || has_chosen_donor_in_vain)
+        let has_copied_in_vain = pod.created_at >= self.started_at
+            && (has_chosen_donor_in_vain || cause == Some(LoggedFailureCause::SstFileUnwritable));
+        let is_repeated = (self.expects_plain_start() || has_copied_in_vain)
             && container.restart_count >= REPEATED_FAILURE_COUNT;
 
         (cause.is_some_and(LoggedFailureCause::is_permanent) || lacks_program || is_repeated).then(

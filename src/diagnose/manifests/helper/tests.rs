@@ -506,6 +506,33 @@ fn run_write_script(datadir: &std::path::Path, change: &GrastateChange) -> (Opti
     )
 }
 
+#[cfg(unix)]
+#[test]
+fn marking_data_removes_only_the_data_files_that_the_server_cannot_write() {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    let files = [
+        ("ibdata1", 0o000, false),
+        ("shop/orders.ibd", 0o440, false),
+        ("ib_logfile0", 0o660, true),
+        ("keys.enc", 0o400, true),
+    ];
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::create_dir(folder.path().join("shop")).unwrap();
+    for (name, mode, _) in files {
+        let file = std::fs::File::create(folder.path().join(name)).unwrap();
+        let mode = std::fs::Permissions::from_mode(mode);
+        file.set_permissions(mode).unwrap();
+    }
+    let mut script = std::process::Command::new("sh");
+    script.args(["-c", include_str!("reset.sh"), "reset"]);
+    let output = script.arg(folder.path()).arg("seqno: -1").output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    for (name, _, stays) in files {
+        assert_eq!(folder.path().join(name).exists(), stays, "{name}");
+    }
+}
+
 #[test]
 fn a_state_is_written_only_over_what_was_seen_and_can_be_reverted() {
     let folder = tempfile::tempdir().unwrap();

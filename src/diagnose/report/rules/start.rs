@@ -185,7 +185,8 @@ start tries again. Usual causes: the donor stopped, a NetworkPolicy blocks port 
 full, the image lacks `socat` or `rsync`, or a probe killed the container.
 
 Find the cause in the logs of both sides: `kubectl mariadb logs NAME` includes those of the SST. \
-If they say `previous SST script still running`, remove `wsrep_sst.pid` from the data directory.";
+If they say `previous SST script still running`, remove `wsrep_sst.pid` from the data directory. \
+If rsync may not open a file of this member, `kubectl mariadb rebuild POD` deletes that file.";
 
     NO_PRIMARY_COMPONENT = "MDB183", Error, "The member found no primary component to join",
     "The server searched for a primary component for about 30 s, and ended.

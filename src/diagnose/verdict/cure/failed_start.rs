@@ -56,8 +56,18 @@ pub(super) fn suggest_repair(
                 .any(|it| responding_server(snapshot, it).is_some());
         return is_old_pod_serving.then(|| SpecChange::UndoRollout.of(set.path()));
     }
+    let cause = match &fault {
+        StartFault::Logged(failure) => failure.cause,
+        _ => None,
+    };
+    if cause == Some(LoggedFailureCause::SstFileUnwritable) {
+        return Some(NextCommand::plugin(&format!(
+            "rebuild {}",
+            context.pod_name(ordinal)
+        )));
+    }
     if let Some(canary) = newer_galera_member(snapshot, ordinal)
-        && matches!(&fault, StartFault::Logged(failure) if failure.cause == Some(LoggedFailureCause::SstFailed))
+        && cause == Some(LoggedFailureCause::SstFailed)
     {
         let (pod, canary) = (context.pod_name(ordinal), context.pod_name(canary));
         finding.summary = format!(

@@ -378,6 +378,13 @@ causes! {
         advice: "Correct wsrep_sst_auth, or create that account on a running member",
         code: "MDB181", recurrence: Likely, cure: Cure::Manual,
     }
+    // Only the donor's log shows this.
+    SstFileUnwritable {
+        patterns: &[],
+        explanation: "the state transfer (SST) cannot replace one of its files (LINE)",
+        advice: "`rebuild` deletes that file, and copies the data again",
+        code: "MDB182", recurrence: Likely, cure: Cure::Manual,
+    }
     SstFailed {
         patterns: &[
             "Will never receive state",

@@ -317,3 +317,16 @@ fn an_error_of_the_start_script_is_a_cause_only_if_the_start_ended_over_it() {
         LoggedFailureCause::NoPrimaryComponent
     );
 }
+
+#[test]
+fn a_file_that_rsync_cannot_replace_is_found_in_the_log_of_the_donor() {
+    let denial = "open \"ibdata1\" (in rsync_sst-data_dir) failed: Permission denied (13)";
+    let line = format!("rsync: [receiver] {denial}");
+    let log = format!("{line}\nWSREP_SST: [ERROR] rsync innodb_data_home_dir returned code 23\n");
+    let cause = LoggedFailureCause::SstFileUnwritable;
+    assert_eq!(find_cause_in_donor_log(&log), Some((cause, line)));
+    assert_eq!(
+        find_cause_in_donor_log(&format!("rsync: [sender] {denial}")),
+        None
+    );
+}
