@@ -111,7 +111,7 @@ pub struct Kind {
     pub also_reads: ExtraFacts,
     /// Whether it decides from what the servers report.
     pub needs_exec: bool,
-    /// Whether it cannot go on while the cluster is down.
+    /// Whether it cannot continue while the cluster is down.
     pub needs_running_cluster: bool,
     /// Whether it is refused for a Deployment or a bare pod.
     pub needs_stateful_set: bool,

@@ -14,7 +14,7 @@ use model::cluster::snapshot::Snapshot;
 use crate::engine::procedure::{Leftovers, plugin_command};
 
 /// After `--give-up`, `start` does the rest. If all workloads are stopped, one command starts them all.
-fn leftovers(snapshot: &Snapshot) -> Leftovers {
+fn leftovers_of_stopped_workloads(snapshot: &Snapshot) -> Leftovers {
     let is_down = snapshot.desired_member_count() == 0;
     let stopped = snapshot.workloads().filter(|set| set.replicas == 0);
     let stopped = stopped.take(if is_down { 1 } else { usize::MAX });

@@ -10,8 +10,8 @@ rm -f "$datadir/gvwstate.dat" || refuse "gvwstate.dat cannot be removed"
 # An SST keeps this file, and a damaged one would end every start.
 rm -f "$datadir/tc.log" || refuse "tc.log cannot be removed"
 # rsync writes into the old data files, so it fails at one that the server may not write. Under root, the server runs as their owner.
-set -- "$datadir" -maxdepth 2 -type f '(' -name 'ibdata*' -o -name 'ib_logfile*' -o -name 'undo[0-9][0-9][0-9]' -o -name 'aria_log*' \
-  -o -name galera.cache -o -name '*.ibd' -o -name '*.frm' -o -name '*.M[AY][DI]' ')'
+set -- "$datadir" -maxdepth 2 -type f '(' -name 'ibdata[0-9]' -o -name 'ib_logfile[0-9]' -o -name 'undo[0-9][0-9][0-9]' \
+  -o -name 'aria_log.????????' -o -name aria_log_control -o -name galera.cache -o -name '*.ibd' -o -name '*.frm' -o -name '*.M[AY][DI]' ')'
 if [ "$(id -u)" = 0 ]; then find "$@" ! -perm -600 -exec rm -f {} + 2>/dev/null
 else find "$@" 2>/dev/null | while IFS= read -r f; do { [ -r "$f" ] && [ -w "$f" ]; } || rm -f "$f"; done; fi
 sync "$datadir"

@@ -516,6 +516,7 @@ fn marking_data_removes_only_the_data_files_that_the_server_cannot_write() {
         ("shop/orders.ibd", 0o440, false),
         ("ib_logfile0", 0o660, true),
         ("keys.enc", 0o400, true),
+        ("ibdata1.bak", 0o400, true),
     ];
     let folder = tempfile::tempdir().unwrap();
     std::fs::create_dir(folder.path().join("shop")).unwrap();

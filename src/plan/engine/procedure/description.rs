@@ -37,7 +37,7 @@ pub struct Traits<'a> {
     pub has_undo: bool,
     /// Whether it is such an undo.
     pub is_undo: bool,
-    /// Whether it has found that it cannot go on, and has taken back all its changes.
+    /// Whether it has found that it cannot continue, and has taken back all its changes.
     pub has_withdrawn: bool,
     pub new_settings: Option<NewSettings<'a>>,
     pub restore: Option<RestoreTraits<'a>>,

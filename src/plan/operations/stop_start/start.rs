@@ -383,7 +383,7 @@ impl Procedure for StartServers {
     }
 
     fn leftovers(&self, given_up: &GivenUp<'_>) -> Leftovers {
-        super::leftovers(given_up.snapshot)
+        super::leftovers_of_stopped_workloads(given_up.snapshot)
     }
 
     fn completion_summary(

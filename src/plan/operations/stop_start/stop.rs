@@ -250,7 +250,7 @@ impl Procedure for StopServers {
     }
 
     fn leftovers(&self, given_up: &GivenUp<'_>) -> Leftovers {
-        super::leftovers(given_up.snapshot)
+        super::leftovers_of_stopped_workloads(given_up.snapshot)
     }
 
     fn completion_summary(

@@ -440,7 +440,7 @@ pub(crate) fn upgrade_notes(
         ));
     } else if crosses_series && upgrade.is_galera() && upgrade.to.partition > 1 {
         warnings.push(
-            "Until the upgrade ends, wsrep_sst_donor in an option file keeps older members from copying a canary."
+            "Older members must not copy a canary, so wsrep_sst_donor is set until the upgrade ends. After a crash, run `status`."
                 .to_owned(),
         );
     }

@@ -39,7 +39,7 @@ pub(super) async fn finish_completed(
     remarks.extend(Box::pin(super::schedules::refresh(context, api, goal, snapshot)).await);
     if goal.kind().may_change_accounts {
         let mut logins = StoredLogins::check(api, snapshot).await;
-        // `restore` goes on to admit the application of mariadb-operator.
+        // `restore` itself then admits the application of mariadb-operator.
         if snapshot.operator().is_some() && goal.restores_backup() {
             let credentials = &mut logins.checked.credentials;
             credentials.retain(|checked| checked.credential.role != CredentialRole::Application);
