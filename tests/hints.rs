@@ -74,6 +74,14 @@ async fn from_any_state_the_printed_commands_lead_to_a_healthy_cluster() {
     assert_all_end_healthy(seeds().into_iter().map(generate).collect()).await;
 }
 
+#[tokio::test]
+#[ignore = "sweep"]
+async fn beside_a_held_canary_the_printed_commands_lead_to_a_healthy_cluster() {
+    let scenarios = Scenario::with_held_canary().into_iter().enumerate();
+    let labelled = scenarios.map(|(index, scenario)| (format!("canary {index}"), scenario));
+    assert_all_end_healthy(labelled.collect()).await;
+}
+
 /// In each of these, the repair of one fault has to take the other one into account.
 #[tokio::test]
 #[ignore = "sweep"]
@@ -129,6 +137,13 @@ async fn a_hint_that_leads_nowhere_is_detected() {
     let status = "kubectl mariadb status db -n shop --context prod";
     let result = with_wrong_hint(Fault::StoppedReplica, "db-2", status).await;
     assert!(matches!(result, Err(Defect::Loop)), "{result:?}");
+}
+
+#[tokio::test]
+async fn a_hint_that_is_refused_is_detected() {
+    let failover = "kubectl mariadb failover db -n shop --context prod";
+    let result = with_wrong_hint(Fault::StoppedReplica, "db-2", failover).await;
+    assert!(matches!(result, Err(Defect::Refused(_))), "{result:?}");
 }
 
 #[tokio::test]

@@ -60,6 +60,7 @@ pub async fn connect(
     let server = cluster.server.clone().unwrap_or_default();
     let url = parse_server_url(&server)?;
 
+    let identity = (flags.kubeconfig.clone(), server.clone(), user_name.clone());
     let exec = user.exec.take();
     let oidc = user
         .auth_provider
@@ -84,7 +85,7 @@ pub async fn connect(
         (None, None) => None,
     };
     let credential = match source {
-        Some(source) => Some(obtain_first_credential(source).await?),
+        Some(source) => Some(flags.login.credential(identity, source).await?),
         None => None,
     };
 
@@ -113,6 +114,38 @@ pub async fn connect(
         known_logins: PodMemory::default(),
         mode: crate::Mode::Live,
     })
+}
+
+/// The credential of the last connection. A further connection of the same user to the same server
+/// takes it over, so that the user logs in only once.
+#[derive(Clone, Default)]
+pub struct SharedLogin(Arc<tokio::sync::Mutex<Option<(Identity, RenewableCredential)>>>);
+
+/// The kubeconfig file, the server, and the name of the user entry.
+type Identity = (Option<std::path::PathBuf>, String, String);
+
+impl SharedLogin {
+    async fn credential(
+        &self,
+        identity: Identity,
+        source: CredentialSource,
+    ) -> Result<RenewableCredential, Failure> {
+        let mut last = self.0.lock().await;
+        if let Some((owner, credential)) = &*last
+            && *owner == identity
+        {
+            return Ok(credential.clone());
+        }
+        let credential = obtain_first_credential(source).await?;
+        *last = Some((identity, credential.clone()));
+        Ok(credential)
+    }
+}
+
+impl std::fmt::Debug for SharedLogin {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("SharedLogin")
+    }
 }
 
 async fn obtain_first_credential(source: CredentialSource) -> Result<RenewableCredential, Failure> {

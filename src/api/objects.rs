@@ -81,10 +81,20 @@ pub struct OwnedPod {
 impl OwnedPod {
     /// Whether the pod is a member of a workload in its namespace. A pod with a fitting name may
     /// belong to an older StatefulSet, and a Deployment keeps its evicted pods without counting them.
+    /// A pod that has a member's name and PVCs is that member, even if the selector misses it.
     #[must_use]
     pub fn belongs_to(&self, workload: &Workload) -> bool {
         match workload.kind {
-            WorkloadKind::StatefulSet => self.controller_uid.as_ref() == Some(&workload.uid),
+            WorkloadKind::StatefulSet => match &self.controller_uid {
+                Some(uid) => *uid == workload.uid,
+                None => workload
+                    .ordinal_of_pod(&self.pod.name)
+                    .is_some_and(|member| {
+                        let mut claims = workload.claim_names(member);
+                        !workload.labels_missing_on(&self.pod).is_empty()
+                            && claims.all(|claim| self.pod.claim_names.contains(&claim))
+                    }),
+            },
             WorkloadKind::Deployment => {
                 self.deployment.as_ref() == Some(&workload.object_name)
                     && !matches!(self.pod.phase.as_str(), "Failed" | "Succeeded")

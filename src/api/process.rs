@@ -340,7 +340,22 @@ async fn wait_for_signal() -> &'static str {
 /// Returns `user@host` for the current process. A part that cannot be determined is `?`.
 fn user_at_host() -> String {
     let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
-    let user = variable("USER").or_else(|| variable("USERNAME"));
+    let user = variable("USER")
+        .or_else(|| variable("USERNAME"))
+        .or_else(|| variable("LOGNAME"));
+    // Containers and cron often set none of these.
+    #[cfg(unix)]
+    let user = user.or_else(|| {
+        let uid = rustix::process::getuid().as_raw().to_string();
+        let accounts = std::fs::read_to_string("/etc/passwd").unwrap_or_default();
+        let own = accounts
+            .lines()
+            .find(|line| line.split(':').nth(2) == Some(&uid));
+        Some(
+            own.and_then(|line| line.split(':').next())
+                .map_or_else(|| format!("uid-{uid}"), str::to_owned),
+        )
+    });
     #[cfg(unix)]
     let host = rustix::system::uname()
         .nodename()

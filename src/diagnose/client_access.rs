@@ -18,8 +18,9 @@ use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 
 use crate::report::check::{AuditFinding, Check, CheckOutcome, Fix};
+use crate::report::command::NextCommand;
 use crate::report::finding::Evidence;
-use crate::report::finding::{Finding, NextCommand};
+use crate::report::finding::Finding;
 
 use self::login::LoginAttempt;
 

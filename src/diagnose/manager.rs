@@ -20,7 +20,7 @@ use model::operator::{
 use model::version::Series;
 
 use crate::report::advice::SpecChange;
-use crate::report::finding::NextCommand;
+use crate::report::command::NextCommand;
 use crate::report::refusal::Refusal;
 use crate::report::rules::primary::OPERATOR_CANNOT_SWITCH;
 

@@ -22,7 +22,8 @@ use sql::quote::quote_string;
 use crate::MissingFact;
 use crate::manifests::schedules::denied_schedule_findings;
 use crate::report::advice::SpecChange;
-use crate::report::finding::{Finding, NextCommand, Verb};
+use crate::report::command::{NextCommand, Verb};
+use crate::report::finding::Finding;
 use crate::report::rules::logins as rule;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,7 +42,7 @@ pub fn reset_command(snapshot: &Snapshot, user: &str) -> NextCommand {
     if user != "root" {
         words.extend(["--account", user]);
     }
-    NextCommand::Plugin(words.into_iter().map(str::to_owned).collect())
+    NextCommand::from_words(words)
 }
 
 /// Adds the repair to a failure whose reason is a rejected password.
@@ -232,18 +233,12 @@ fn problem_finding(
         LoginProblem::SecondPassword => (
             &rule::SECOND_PASSWORD,
             format!("{user} still has a second password on {pods}"),
-            Some(NextCommand::plugin(&format!(
-                "password rotate {} --finish",
-                snapshot.target.name
-            ))),
+            Some(Verb::RotatePassword.command(&format!("{} --finish", snapshot.target.name))),
         ),
         LoginProblem::OutdatedContainer => (
             &rule::CONTAINER_OUTDATED,
             format!("the password of {user} in {origin} has changed since the start of {pods}"),
-            Some(NextCommand::plugin(&format!(
-                "restart {}",
-                snapshot.target.name
-            ))),
+            Some(Verb::Restart.command(&snapshot.target.name)),
         ),
         LoginProblem::Refused(outcome @ (NoAccount | Locked | Expired | Blocked)) => (
             &rule::ACCOUNT_UNUSABLE,

@@ -4,6 +4,8 @@ pub mod advice;
 pub mod age;
 pub mod arrows;
 pub mod check;
+pub mod command;
 pub mod finding;
 pub mod refusal;
 pub mod rules;
+pub mod way_on;

@@ -35,7 +35,8 @@ use model::kubernetes::Pod;
 use crate::manifests::schedules::schedule_findings;
 
 use crate::evidence::exit::ServerAvailability;
-use crate::report::finding::{Finding, NextCommand, Rule, Severity};
+use crate::report::command::NextCommand;
+use crate::report::finding::{Finding, Rule, Severity};
 use crate::report::rules;
 
 use context::{VerdictContext, join_with_and};

@@ -11,7 +11,8 @@ use api::objects::get_nodes;
 use api::writes::ChangeFailure;
 use diagnose::evidence::start_fault::StartFault;
 use diagnose::manifests::helper::MaintenancePurpose as Purpose;
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
 use model::cluster::member_lookup::member_pod;
 use model::cluster::snapshot::Snapshot;
 use model::containers::start_failure::parse_start_failure;
@@ -134,10 +135,8 @@ impl StepExecutor<'_> {
                 )
             }
             Maintenance::Apply(remedy) => {
-                let other_image = NextCommand::plugin(&format!(
-                    "repair {} --image IMAGE",
-                    ordinal.workload_name()
-                ));
+                let other_image =
+                    Verb::Repair.command(&format!("{} --image IMAGE", ordinal.workload_name()));
                 let treatment = match remedy {
                     Remedy::RecoverWith(_) => Treatment::Refer(vec![other_image]),
                     Remedy::Salvage(_) => Treatment::Refer(member.commands_without_salvage()),
@@ -344,7 +343,7 @@ impl HeldMember<'_> {
     }
 
     fn shell_command(&self) -> NextCommand {
-        NextCommand::plugin(&format!("repair {} --shell", self.ordinal.workload_name()))
+        Verb::Repair.command(&format!("{} --shell", self.ordinal.workload_name()))
     }
 }
 

@@ -7,4 +7,5 @@ pub mod context;
 pub mod helper_consent;
 pub mod missing_password;
 pub mod operation;
+pub mod planners;
 pub mod stored_logins;

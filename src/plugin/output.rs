@@ -1,6 +1,7 @@
 //! The only place that writes to the terminal, and the screens that several verbs share.
 
 pub mod age;
+pub mod arrow;
 mod checklist;
 pub mod command_line;
 pub mod crash;
@@ -24,6 +25,7 @@ pub mod unknown;
 use std::io;
 use std::io::Write;
 
+use diagnose::report::way_on::Prospect;
 use serde::Serialize;
 
 use api::connection::log::RequestLog;
@@ -53,6 +55,11 @@ pub trait CommandOutput: Serialize {
 
     fn exit_status(&self) -> Exit {
         Exit::Ok
+    }
+
+    /// What this result of a dry run says about the real run.
+    fn prospect(&self) -> Prospect {
+        Prospect::Possible
     }
 }
 
@@ -92,6 +99,8 @@ pub struct Printer {
     symbols: &'static Symbols,
     clock: Clock,
     connection_flags: InheritedFlags,
+    /// That of the last result.
+    pub prospect: Prospect,
 }
 
 impl Drop for Printer {
@@ -124,6 +133,7 @@ impl Printer {
             live_screen: LiveScreen::default(),
             clock: process.clock,
             connection_flags: InheritedFlags::default(),
+            prospect: Prospect::Possible,
             has_stdout_colour: uses_colour(process.terminal.stdout_is),
             has_stderr_colour: uses_colour(process.terminal.stderr_is),
             stdout: std::mem::replace(&mut process.stdout, Box::new(io::sink())),
@@ -154,6 +164,7 @@ impl Printer {
     /// Prints the result of a command, and returns its exit code. A closed pipe is not a failure,
     /// and does not change that code.
     pub fn print_result<S: CommandOutput>(&mut self, result: &S) -> Exit {
+        self.prospect = result.prospect();
         let text = structured::serialize_document(self.options.format, S::KIND, result)
             .unwrap_or_else(|| self.render_human_readable(result));
         self.write_final_output(&text, result.exit_status())
@@ -300,15 +311,19 @@ impl Printer {
         self.print_if_jsonl(event);
     }
 
-    /// Shows the further progress as a checklist, if the terminal and the output format allow it.
-    pub fn begin_checklist(&mut self, phases: &[operation::PlannedPhase]) {
+    #[must_use]
+    pub const fn can_show_checklist(&self) -> bool {
         let is_live = self.terminal.own && self.terminal.stderr_is && self.can_move_cursor;
-        if is_live
+        is_live
             && !matches!(
                 self.options.format,
                 OutputFormat::Wide | OutputFormat::Jsonl
             )
-        {
+    }
+
+    /// Shows the further progress as a checklist, if the terminal and the output format allow it.
+    pub fn begin_checklist(&mut self, phases: &[operation::PlannedPhase]) {
+        if self.can_show_checklist() {
             self.checklist = Some(Checklist::new(phases, self.symbols, self.has_stderr_colour));
         }
     }
@@ -343,9 +358,22 @@ impl Printer {
         }
     }
 
+    /// The lines of `text`, which leave `room` columns of the terminal free. A log gets one line.
+    #[must_use]
+    pub fn wrap_for_stderr(&self, text: &str, room: usize) -> Vec<String> {
+        match self.terminal.width.map(usize::from) {
+            Some(width) if self.terminal.stderr_is && text.chars().count() + room > width => {
+                styled::wrap_text(text, width.saturating_sub(room))
+            }
+            _ => vec![text.to_owned()],
+        }
+    }
+
     /// Prints a dimmed line on stderr, without a timestamp.
     pub fn print_remark(&mut self, text: &str) {
-        let text = text.replace(char::is_control, " ");
+        let text = self
+            .wrap_for_stderr(&text.replace(char::is_control, " "), 0)
+            .join("\n");
         let text = TextStyle::Faint.paint(&text, self.has_stderr_colour) + "\n";
         // If stderr is closed, the failure cannot be reported.
         let _ = self

@@ -201,6 +201,25 @@ impl Scenario {
         single_faults().len() as u64
     }
 
+    /// Each single fault of a cluster, while a canary of the next series is held.
+    pub fn with_held_canary() -> Vec<Self> {
+        let canary = (
+            Fault::Completed("upgrade db --image mariadb:12.3.3 --partition 2"),
+            0,
+        );
+        let mut faults = single_faults();
+        faults.retain(|(shape, fault)| {
+            // A stopped Galera volume of the model world does not tell its series.
+            (*shape, *fault) != (Shape::Galera, Fault::ScaledToZero)
+                && matches!(shape, Shape::Galera | Shape::Replication)
+                && !matches!(fault, Fault::Completed(_) | Fault::Interrupted(_))
+        });
+        faults
+            .into_iter()
+            .map(|(shape, fault)| Self::of(shape, &[canary, (fault, 1)]))
+            .collect()
+    }
+
     /// These faults in this order, each on the given ordinal.
     pub fn of(shape: Shape, faults: &[(Fault, u32)]) -> Self {
         let event = |&(fault, ordinal)| Event {

@@ -30,6 +30,8 @@ pub enum Defect {
     Loop,
     /// A command waits for something that does not happen, and names no real obstacle.
     EndlessWait,
+    /// The command of `status` is refused, and the screen has announced no decision.
+    Refused(String),
     /// A command does not work as it is printed.
     Unusable(String),
     /// The screen of `status` does not fit the terminal, or has several commands.
@@ -123,10 +125,15 @@ impl User {
             is_optional: false,
         };
 
+        let mut may_be_refused = screen.contains("A decision is required");
         loop {
             match self.follow_advice(&advice).await? {
                 Next::Follow(next) => {
+                    let is_first = !std::mem::replace(&mut may_be_refused, true);
                     if next.text.starts_with("refused") {
+                        if is_first && next.text.contains("Nothing was changed") {
+                            return Err(Defect::Refused(next.text));
+                        }
                         self.last_refusal.clone_from(&next.text);
                     }
                     advice = next;

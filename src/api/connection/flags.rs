@@ -3,10 +3,11 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use super::SharedLogin;
 use super::log::RequestLog;
 
 /// The connection flags of kubectl, as the user typed them.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct ConnectionFlags {
     /// The only kubeconfig file to read (`--kubeconfig`).
     pub kubeconfig: Option<PathBuf>,
@@ -38,6 +39,7 @@ pub struct ConnectionFlags {
     /// Whether the run cannot prompt the user and may be cut short, as a completion is.
     pub is_unattended: bool,
     pub request_log: RequestLog,
+    pub login: SharedLogin,
 }
 
 impl Default for ConnectionFlags {
@@ -64,6 +66,7 @@ impl Default for ConnectionFlags {
             slow_server_timeout: Duration::ZERO,
             is_unattended: false,
             request_log: RequestLog::default(),
+            login: SharedLogin::default(),
         }
     }
 }

@@ -81,6 +81,7 @@ struct ProbeSpec {
     initial_delay_seconds: u32,
     period_seconds: u32,
     failure_threshold: u32,
+    timeout_seconds: Option<u32>,
     exec: Option<ExecAction>,
     http_get: Option<HttpGetAction>,
 }
@@ -132,6 +133,7 @@ impl ProbeSpec {
             initial_delay_seconds: self.initial_delay_seconds,
             period_seconds: self.period_seconds,
             failure_threshold: self.failure_threshold,
+            timeout_seconds: self.timeout_seconds.unwrap_or(1),
             handler,
         }
     }

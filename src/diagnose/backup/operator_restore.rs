@@ -16,6 +16,7 @@ use sql::statement::database_name::is_builtin_database;
 use crate::manifests::helper::variables::array_items;
 use crate::manifests::schedules::on_demand::{MAX_OBJECT_NAME_LENGTH, name_with_suffix};
 use crate::manifests::schedules::{common_job_spec, existing_pvc_storage_spec};
+use crate::report::command::Verb;
 use crate::report::refusal::Refusal;
 use crate::report::rules::operations::OPERATOR_BUSY;
 
@@ -294,7 +295,7 @@ pub fn running_restore_refusal(cluster: &str, runs: &[RestoreRun]) -> Option<Ref
                 "wait for its end; deleting that object leaves the databases half loaded"
                     .to_owned(),
             ])
-            .suggest_plugin_command(&format!("backup show {cluster}")),
+            .suggest(Verb::ShowBackup, cluster),
     )
 }
 

@@ -11,7 +11,7 @@ use sql::quote::quote_string;
 
 use super::Remedy;
 use super::login::{quote_account, run_on_primary};
-use crate::report::finding::NextCommand;
+use crate::report::command::NextCommand;
 
 /// The cause and its remedy, unless the password is all that is left. `show_log` is the command
 /// where only the user can help.

@@ -23,8 +23,9 @@ use super::services::ClusterServices;
 use super::{ClientCheck, ClientContext, Remedy, check_client};
 use crate::passwords::reset_command;
 use crate::report::check::{AuditFinding, Check, CheckOutcome};
+use crate::report::command::NextCommand;
+use crate::report::command::Verb;
 use crate::report::finding::Finding;
-use crate::report::finding::NextCommand;
 use crate::report::rules::kubernetes::CLIENTS_DENIED;
 use crate::report::rules::on_request::{
     CLIENT_FAILS, CLIENT_LOGIN, CLIENT_ROUTE, NO_NETWORK_ACCOUNT,
@@ -123,7 +124,7 @@ fn first_finding(snapshot: &Snapshot, outcome: &CheckOutcome) -> Option<Finding>
         .pods
         .retain(|it| snapshot.ordinal_of_pod(it).is_some());
     let finding = Remedy::new(fix?.description, []).for_status(finding);
-    let status = NextCommand::plugin(&format!("status {}", snapshot.target.name));
+    let status = Verb::Status.command(&snapshot.target.name);
     (finding.next_commands != [status]).then_some(finding)
 }
 

@@ -19,7 +19,9 @@ use super::route::ClientRoute;
 use super::{ClientContext, Remedy, StepResult};
 use crate::passwords::user_objects::account_name;
 use crate::report::check::CheckOutcome;
-use crate::report::finding::{Finding, NextCommand};
+use crate::report::command::NextCommand;
+use crate::report::command::Verb;
+use crate::report::finding::Finding;
 use crate::report::rules::on_request::{CLIENT_DATABASE, CLIENT_FAILS, CLIENT_LOGIN};
 
 /// Behind these sidecars, the server sees another address than that of the client.
@@ -351,8 +353,7 @@ pub(super) fn check_password(attempt: &LoginAttempt) -> StepResult {
     } else if credentials.is_empty() {
         context.edit_field(SettingField::Password, "set the password of the account")
     } else {
-        let command =
-            NextCommand::plugin(&format!("password check {}", context.snapshot.target.name));
+        let command = Verb::CheckPasswords.command(&context.snapshot.target.name);
         Remedy::new(
             "The cluster itself uses this account. Check its passwords first.",
             [command],
@@ -567,10 +568,7 @@ pub(super) fn explain_rejection(
             format!("{pod} closes the connections of {client}, because init_connect fails"),
             Remedy::new(
                 "Correct this setting, or empty it.",
-                [NextCommand::plugin(&format!(
-                    "config set {} init_connect=",
-                    snapshot.target.name
-                ))],
+                [Verb::SetConfig.command(&format!("{} init_connect=", snapshot.target.name))],
             ),
         ),
         LoggedRejection::Privilege {
@@ -622,9 +620,5 @@ pub(crate) fn with_database_fix(mut finding: Finding, snapshot: &Snapshot, error
 }
 
 pub(super) fn run_on_primary(snapshot: &Snapshot, statement: &str) -> NextCommand {
-    NextCommand::Plugin(
-        ["sql", &snapshot.target.name, "--write", "-e", statement]
-            .map(str::to_owned)
-            .to_vec(),
-    )
+    Verb::WriteSql.with_arguments([&snapshot.target.name, "--write", "-e", statement])
 }

@@ -21,7 +21,9 @@ use crate::manager::mariadb_object;
 use crate::replication::binary_log_setup::append_options_patch;
 use crate::report::advice::SpecChange;
 use crate::report::check::CheckOutcome;
-use crate::report::finding::{Finding, NextCommand};
+use crate::report::command::NextCommand;
+use crate::report::command::Verb;
+use crate::report::finding::Finding;
 use crate::report::rules::kubernetes::{ACCEPTS_NO_NETWORK, CONNECTIONS_USED_UP};
 use crate::report::rules::on_request::CLIENT_ROUTE;
 
@@ -451,7 +453,7 @@ pub(crate) fn with_listener_fix(finding: Finding, snapshot: &Snapshot, member: O
 fn open_listener(snapshot: &Snapshot, member: Ordinal) -> Remedy {
     override_listener(snapshot, member).unwrap_or_else(|| {
         let edit = edit_options_command(snapshot, member);
-        let restart = NextCommand::plugin(&format!("restart {}", snapshot.target.name));
+        let restart = Verb::Restart.command(&snapshot.target.name);
         let commands = match edit {
             Some(edit) => vec![edit, restart],
             None => vec![NextCommand::kubectl(&format!(

@@ -16,8 +16,9 @@ use model::names::Ordinal;
 
 use super::Remedy;
 use crate::report::check::CheckOutcome;
+use crate::report::command::NextCommand;
+use crate::report::command::Verb;
 use crate::report::finding::Finding;
-use crate::report::finding::NextCommand;
 use crate::report::rules::on_request::CLIENT_ROUTE;
 use crate::servers::server_choice::ServerSelector;
 use crate::servers::server_choice::SqlEffect;
@@ -138,7 +139,7 @@ impl<'a> ClusterServices<'a> {
     }
 
     pub(crate) fn show_status(&self) -> Remedy {
-        let command = NextCommand::plugin(&format!("status {}", self.snapshot.target.name));
+        let command = Verb::Status.command(&self.snapshot.target.name);
         Remedy::new("Repair the cluster first.", [command])
     }
 

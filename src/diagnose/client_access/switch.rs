@@ -8,7 +8,8 @@ use super::ClientCheck;
 use super::route::ClientRoute;
 use super::{ClientContext, check_on_route};
 use crate::report::check::{Check, CheckOutcome};
-use crate::report::finding::NextCommand;
+use crate::report::command::NextCommand;
+use crate::report::command::Verb;
 
 #[derive(Debug, Default)]
 pub struct ClientSwitch {
@@ -82,9 +83,9 @@ pub fn plan_switch(
                     client.path()
                 )));
             }
-            switch.commands.push(NextCommand::plugin(&format!(
-                "password check {name} --client {client}"
-            )));
+            switch
+                .commands
+                .push(Verb::CheckPasswords.command(&format!("{name} --client {client}")));
         }
         _ => {
             switch.commands.retain(|_| can_reach_services);

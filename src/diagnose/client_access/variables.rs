@@ -15,7 +15,8 @@ use model::passwords::ValueOrigin;
 use super::services::is_headless;
 use super::{ClientContext, Remedy, StepResult, combine_results};
 use crate::report::check::CheckOutcome;
-use crate::report::finding::{Finding, NextCommand};
+use crate::report::command::NextCommand;
+use crate::report::finding::Finding;
 use crate::report::rules::on_request::CLIENT_SETTINGS;
 
 const BASE64_HINT: &str = " The editor shows the value in base64; encode it with `echo -n`.";

@@ -13,7 +13,8 @@ use model::version::{Version, image_repository};
 use model::volumes::disk::ServerProcess;
 
 use super::exit::{ServerAvailability, database_container, server_availability};
-use crate::report::finding::NextCommand;
+use crate::report::command::NextCommand;
+use crate::report::command::Verb;
 
 /// How long a start script may run without any server process.
 const SETUP_SECONDS: i64 = 45;
@@ -37,6 +38,8 @@ pub enum StartFault {
     HealthcheckDenied,
     /// The volume was full at the last start, and has been expanded since.
     VolumeWasFull,
+    /// The server runs, but the pod is not Ready, so its StatefulSet never gives it the new template.
+    UnreadyAndOutdated,
     Logged(StartFailure),
     /// The server ends without an error in the log.
     Hidden,
@@ -58,9 +61,7 @@ pub fn upgrade_to_rejoin(snapshot: &Snapshot, ordinal: Ordinal) -> Option<NextCo
         None => format!("{}:{version}", image_repository(&newest.image)),
     };
     let name = &snapshot.workload_of(ordinal).name;
-    Some(NextCommand::plugin(&format!(
-        "upgrade {name} --image {image}"
-    )))
+    Some(Verb::Upgrade.command(&format!("{name} --image {image}")))
 }
 
 /// The command that takes back the new image of this member, while older pods lack it.
@@ -73,7 +74,7 @@ pub(crate) fn undo_upgrade_command(snapshot: &Snapshot, member: Ordinal) -> Opti
     };
     let has_older_pod = (set.desired_ordinals()).any(|other| has_new_image(other) == Some(false));
     (has_older_pod && has_new_image(member)?)
-        .then(|| NextCommand::plugin(&format!("upgrade {} --undo", set.name)))
+        .then(|| Verb::Upgrade.command(&format!("{} --undo", set.name)))
 }
 
 /// Describes an option of the current configuration that a member rejects. No recovery that
@@ -116,6 +117,9 @@ impl StartFault {
                     .any(|it| has_words(&it.message)),
             }
         };
+        if is_unready_and_outdated(snapshot, ordinal, pod) {
+            return Some(Self::UnreadyAndOutdated);
+        }
         if !pod.is_ready && probe_says(&["mysql", "not found"]) {
             return Some(Self::ProgramMissing);
         }
@@ -215,11 +219,7 @@ impl StartFault {
             _ if is_killed && let Some(limit) = snapshot.small_cpu_limit_of(ordinal) => {
                 Self::TooLittleCpu(limit)
             }
-            _ if is_killed
-                && (probe_says(&["Can't connect"]) || probe_says(&["connection refused"])) =>
-            {
-                Self::KilledWhileStarting
-            }
+            _ if is_killed_before_start(pod, events) => Self::KilledWhileStarting,
             Some(failure) if !hides_errors || !failure.log_line.contains("==>") => {
                 Self::Logged(failure.clone())
             }
@@ -248,6 +248,7 @@ impl StartFault {
             Self::ProbeLacksShell => {
                 "a probe has no shell to expand the variable with its password".to_owned()
             }
+            Self::UnreadyAndOutdated => "its server runs, but it does not become Ready".to_owned(),
             Self::ProbeDenied => "it rejects the password of its probe".to_owned(),
             Self::Logged(failure) if failure.cause.is_some() => failure.explain(),
             Self::Logged(failure) => format!(
@@ -267,6 +268,47 @@ impl StartFault {
             _ => None,
         }
     }
+}
+
+/// Whether the probe that ends the container cannot connect. Every start fails the first attempts
+/// of a startup probe, so these say nothing about a kill by the liveness probe.
+fn is_killed_before_start(pod: &Pod, events: &[Event]) -> bool {
+    ["Startup", "Liveness"].into_iter().any(|kind| {
+        let kill = format!("failed {} probe", kind.to_lowercase());
+        let cannot_connect = |event: &Event| {
+            event.message.starts_with(kind)
+                && ["Can't connect", "connection refused"]
+                    .iter()
+                    .any(|words| event.message.contains(words))
+        };
+        pod.events_with_reason(events, "Killing")
+            .any(|event| event.message.contains(&kill))
+            && pod
+                .events_with_reason(events, "Unhealthy")
+                .any(cannot_connect)
+    })
+}
+
+/// A member that is busy with a state transfer, or a replica that catches up, is unready for a
+/// reason. So beside a Ready pod, this one must have a revision that was given up.
+fn is_unready_and_outdated(snapshot: &Snapshot, ordinal: Ordinal, pod: &Pod) -> bool {
+    let set = snapshot.workload_of(ordinal);
+    let is_given_up = pod.revision.as_ref() != Some(&set.current_revision);
+    let is_serving = responding_server(snapshot, ordinal).is_some_and(|server| {
+        server.uptime.as_secs() > SETUP_SECONDS.unsigned_abs()
+            && server
+                .galera
+                .as_ref()
+                .is_none_or(|galera| galera.status.is_synced())
+    });
+    let has_ready_pod = snapshot
+        .members
+        .keys()
+        .any(|member| member_pod(snapshot, *member).is_some_and(|pod| pod.is_ready));
+    !pod.is_ready
+        && is_serving
+        && has_outdated_pod(snapshot, ordinal)
+        && (is_given_up || !has_ready_pod)
 }
 
 /// Whether the last end of a running container says nothing about this start, which may be a long

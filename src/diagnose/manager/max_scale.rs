@@ -9,6 +9,7 @@ use model::names::Ordinal;
 use model::operator::{ClusterMode, MariaDbObject};
 
 use crate::report::advice::SpecChange;
+use crate::report::command::Verb;
 use crate::report::refusal::Refusal;
 use crate::report::rules::primary::OPERATOR_CANNOT_SWITCH;
 
@@ -86,7 +87,7 @@ pub fn switchover_refusal(snapshot: &Snapshot, to: Option<Ordinal>) -> Option<Re
             .suggest_kubectl(&max_scale.maintenance_command(snapshot, from));
     }
 
-    Some(refusal.suggest_plugin_command(&format!("status {}", snapshot.target.name)))
+    Some(refusal.suggest(Verb::Status, &snapshot.target.name))
 }
 
 /// Refuses a failover, which the monitor of MaxScale does if `auto_failover` is on.
@@ -98,7 +99,7 @@ pub fn failover_refusal(snapshot: &Snapshot) -> Option<Refusal> {
         max_scale
             .refusal()
             .suggest_kubectl(&max_scale.patch_command("merge", &patch))
-            .suggest_plugin_command(&format!("status {} --watch", snapshot.target.name)),
+            .suggest(Verb::Status, &format!("{} --watch", snapshot.target.name)),
     )
 }
 
@@ -111,7 +112,10 @@ pub fn restart_refusal(snapshot: &Snapshot, pods: &[Ordinal]) -> Option<Refusal>
 
     let name = &snapshot.target.name;
     let restart = |refusal: Refusal, pod: &Ordinal| {
-        refusal.suggest_plugin_command(&format!("restart {name} --pod {}", snapshot.pod_name(*pod)))
+        refusal.suggest(
+            Verb::Restart,
+            &format!("{name} --pod {}", snapshot.pod_name(*pod)),
+        )
     };
     let replicas = pods.iter().filter(|pod| **pod != primary);
     let refusal = replicas
@@ -137,7 +141,7 @@ pub fn upgrade_refusal(snapshot: &Snapshot, image: Option<&str>) -> Option<Refus
             .refusal()
             .with_evidence(["the operator's own rollout has MaxScale move the primary, but cannot stop at a partition".to_owned()])
             .with_command(command)
-            .suggest_plugin_command(&format!("status {name} --watch")),
+            .suggest(Verb::Status, &format!("{name} --watch")),
     )
 }
 

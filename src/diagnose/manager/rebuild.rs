@@ -7,7 +7,8 @@ use model::names::Ordinal;
 
 use crate::manager::replica_backup::missing_backup_template_refusal;
 use crate::report::advice::SpecChange;
-use crate::report::finding::NextCommand;
+use crate::report::command::NextCommand;
+use crate::report::command::Verb;
 use crate::report::refusal::Refusal;
 use crate::report::rules::primary::CANNOT_REBUILD_REPLICA;
 
@@ -61,7 +62,7 @@ pub fn operator_rebuild_refusal(
         );
         let mut refusal = refuse(summary)
             .with_evidence([read_only_hint])
-            .suggest_plugin_command(&format!("suspend {name}"));
+            .suggest(Verb::Suspend, name);
         refusal.suggested_commands.push(NextCommand::sql_write(
             name,
             &primary_pod,
@@ -69,8 +70,8 @@ pub fn operator_rebuild_refusal(
         ));
         return Some(
             refusal
-                .suggest_plugin_command(&format!("rebuild {pod}"))
-                .suggest_plugin_command(&format!("unsuspend {name}")),
+                .suggest(Verb::Rebuild, &pod)
+                .suggest(Verb::Unsuspend, name),
         );
     }
 
@@ -103,11 +104,11 @@ pub fn operator_rebuild_refusal(
 
     let refusal = refuse(summary)
         .with_evidence([because])
-        .suggest_plugin_command(&format!("suspend {name}"));
+        .suggest(Verb::Suspend, name);
     Some(
         refusal
-            .suggest_plugin_command(&format!("rebuild {pod}"))
-            .suggest_plugin_command(&format!("unsuspend {name}")),
+            .suggest(Verb::Rebuild, &pod)
+            .suggest(Verb::Unsuspend, name),
     )
 }
 
@@ -121,7 +122,7 @@ fn enabled_recovery_refusal(snapshot: &Snapshot, ordinal: Ordinal, refusal: Refu
     }) {
         return refusal
             .with_evidence([format!("the volume of {pod} is not known to be lost")])
-            .suggest_plugin_command(&format!("rebuild {pod}"));
+            .suggest(Verb::Rebuild, &pod);
     }
     refusal
         .with_evidence([format!("its recovery is enabled, and begins when {pod} runs on an empty volume; what only the old one has is lost")])

@@ -5,7 +5,7 @@ use model::fact::{Fact, Why};
 use model::operator::ClusterMode;
 
 use crate::operation::goal::Goal;
-use crate::report::finding::Verb;
+use crate::report::command::Verb;
 use crate::report::refusal::Refusal;
 use crate::report::rules::operations as rules;
 use crate::report::rules::volumes::DESIRED_MEMBERS_NOT_RUNNING;
@@ -32,7 +32,7 @@ pub fn operator_scale_refusal(snapshot: &Snapshot, replicas: u32) -> Option<Refu
     Some(if view.spec.replicas > 2 {
         refusal.suggest(Verb::Scale, &format!("{name} --replicas 2"))
     } else {
-        refusal.suggest_plugin_command(&format!("status {name}"))
+        refusal.suggest(Verb::Status, name)
     })
 }
 
@@ -109,6 +109,6 @@ pub(crate) fn volume_prune_refusal(snapshot: &Snapshot) -> Result<Option<Refusal
     Ok((desired > replicas).then(|| {
         let summary = format!("mariadb-operator is to run {desired} members of {name}, but the StatefulSet has {replicas}");
         let because = format!("spec.replicas of MariaDB {}: {desired}", operator.name);
-        Refusal::new(&DESIRED_MEMBERS_NOT_RUNNING, summary).with_evidence([because]).suggest_plugin_command(&format!("status {name}"))
+        Refusal::new(&DESIRED_MEMBERS_NOT_RUNNING, summary).with_evidence([because]).suggest(Verb::Status, name)
     }))
 }

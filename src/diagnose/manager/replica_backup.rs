@@ -5,7 +5,7 @@ use model::fact::Why;
 use model::kubernetes::Claim;
 use model::operator::{BackupKind, MariaDbObject, OperatorBackup};
 
-use crate::report::finding::Verb;
+use crate::report::command::Verb;
 use crate::report::refusal::Refusal;
 use crate::report::rules::operations as rules;
 

@@ -10,7 +10,8 @@ use model::operator::MariaDbObject;
 
 use crate::report::advice::SpecChange;
 use crate::report::age::format_age;
-use crate::report::finding::NextCommand;
+use crate::report::command::NextCommand;
+use crate::report::command::Verb;
 use crate::report::refusal::Refusal;
 use crate::report::rules::operations as rules;
 
@@ -156,7 +157,7 @@ pub fn ensure_partition_is_respected(snapshot: &Snapshot) -> Result<RolloutSetti
                 );
                 refusal
                     .with_evidence([advice])
-                    .suggest_plugin_command(&format!("can-stop {}", pod.name))
+                    .suggest(Verb::CanStop, &pod.name)
                     .with_command(NextCommand::delete_pods([&pod.name]))
             }
             None => {
@@ -195,8 +196,7 @@ fn operator_rollout_refusal(snapshot: &Snapshot, view: &MariaDbObject) -> Option
     if view.spec.is_suspended {
         let summary =
             format!("mariadb-operator is suspended for {name}: it would not apply the image");
-        return refuse(summary)
-            .map(|refusal| refusal.suggest_plugin_command(&format!("unsuspend {name}")));
+        return refuse(summary).map(|refusal| refusal.suggest(Verb::Unsuspend, name));
     }
 
     if operator_update_strategy(view) == "Never" {

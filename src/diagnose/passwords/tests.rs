@@ -56,7 +56,7 @@ fn an_account_without_a_password_is_not_just_unlocked() {
     let checked = application_with(&json!({"account_locked": true}));
     assert_eq!(
         login_findings(&healthy_replication(), &checked)[0].next_commands,
-        [NextCommand::plugin("password reset db --account app")]
+        [Verb::ResetPassword.command("db --account app")]
     );
 }
 

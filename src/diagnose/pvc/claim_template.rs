@@ -6,7 +6,7 @@ use serde_json::json;
 use model::cluster::snapshot::Snapshot;
 use model::volumes::quantity::Quantity;
 
-use crate::report::finding::NextCommand;
+use crate::report::command::NextCommand;
 use crate::volumes::data_volume::data_claim_template;
 
 /// An entry of `spec.volumeClaimTemplates`.

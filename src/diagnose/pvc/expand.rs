@@ -7,7 +7,7 @@ use model::volumes::claims::{PvcDetails, StorageClass};
 use model::volumes::quantity::Quantity;
 
 use crate::manager::refusals;
-use crate::report::finding::NextCommand;
+use crate::report::command::Verb;
 use crate::report::refusal::Refusal;
 use crate::report::rules::operations as rules;
 use crate::report::rules::volumes::{CLAIM_NOT_EXPANDABLE, CLASS_NOT_EXPANDABLE, NEVER_SHRINKS};
@@ -71,10 +71,8 @@ pub fn decide_expansion(
             .known_items()
             .all(|it| it.phase == "Bound" && it.deletion_timestamp.is_none())
     {
-        refusal.suggested_commands = vec![NextCommand::plugin(&format!(
-            "pvc move {} --size {size}",
-            snapshot.target.name
-        ))];
+        refusal.suggested_commands =
+            vec![Verb::MovePvc.command(&format!("{} --size {size}", snapshot.target.name))];
     }
     Ok(decision)
 }
@@ -122,7 +120,7 @@ fn find_expansions(
             .map(|(name, why)| format!("{name}: {why}"));
         let refusal = Refusal::new(&CLAIM_NOT_EXPANDABLE, summary).with_evidence(because);
         return Ok(ExpansionDecision::Refuse(
-            refusal.suggest_plugin_command(&format!("pvc list {name}")),
+            refusal.suggest(Verb::ListPvcs, name),
         ));
     }
 
@@ -139,8 +137,9 @@ fn find_expansions(
             format!("requests.storage of {}: {current_size}", volume.name)
         });
         let refusal = Refusal::new(&NEVER_SHRINKS, summary).with_evidence(because);
-        return Ok(ExpansionDecision::Refuse(refusal.suggest_plugin_command(
-            &format!("pvc expand {name} --size {current_size}"),
+        return Ok(ExpansionDecision::Refuse(refusal.suggest(
+            Verb::ExpandPvcs,
+            &format!("{name} --size {current_size}"),
         )));
     }
 

@@ -15,6 +15,7 @@ use model::volumes::disk::DataDirState;
 
 use crate::galera::stop_record::ClusterStopRecord;
 use crate::manager::refusals;
+use crate::report::command::Verb;
 use crate::report::refusal::Refusal;
 use crate::report::refusal::loss_token::DataLossToken;
 use crate::report::rules::operations as rules;
@@ -164,7 +165,7 @@ pub fn stateful_set_refusal(snapshot: &Snapshot) -> Result<Option<Refusal>, Why>
         return Ok(Some(
             Refusal::new(&DESIRED_MEMBERS_NOT_RUNNING, summary)
                 .with_evidence([because])
-                .suggest_plugin_command(&format!("pvc prune {name}")),
+                .suggest(Verb::PrunePvcs, name),
         ));
     }
 

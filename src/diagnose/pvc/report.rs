@@ -6,7 +6,8 @@ use model::fact::{Fact, Why};
 use model::names::Ordinal;
 use model::volumes::claims::PvcDetails;
 
-use crate::report::finding::{NextCommand, Rule};
+use crate::report::command::NextCommand;
+use crate::report::finding::Rule;
 use crate::report::refusal::loss_token::DataLossToken;
 
 #[derive(Clone, Debug)]

@@ -8,8 +8,9 @@ use model::kubernetes::{ServerArguments, UpdateStrategy};
 use model::names::Ordinal;
 
 use crate::report::advice::SpecChange;
+use crate::report::command::Verb;
 
-use crate::report::finding::NextCommand;
+use crate::report::command::NextCommand;
 
 /// Whether a server responds, and has no binary log.
 #[must_use]
@@ -34,7 +35,7 @@ pub fn commands_to_enable_binary_log(snapshot: &Snapshot, primary: Ordinal) -> V
     match set.desired_ordinals().find(is_down) {
         Some(down) if !is_outdated || down < primary => {
             let pod = snapshot.pod_name(down);
-            return vec![NextCommand::plugin(&format!("rebuild {pod}"))];
+            return vec![Verb::Rebuild.command(&pod)];
         }
         _ if is_outdated => {}
         _ => {
@@ -53,10 +54,7 @@ pub fn commands_to_enable_binary_log(snapshot: &Snapshot, primary: Ordinal) -> V
     } else {
         NextCommand::replace_pod(snapshot, primary)
     });
-    commands.push(NextCommand::plugin(&format!(
-        "status {}",
-        snapshot.target.name
-    )));
+    commands.push(Verb::Status.command(&snapshot.target.name));
     commands
 }
 

@@ -9,7 +9,8 @@ use model::names::Ordinal;
 use crate::report::refusal::Refusal;
 
 use super::roles::restore_roles_arguments;
-use crate::report::finding::{Finding, NextCommand};
+use crate::report::command::NextCommand;
+use crate::report::finding::Finding;
 use crate::{manager, report::rules};
 
 /// Returns the candidates if several servers could be the replication primary. `None` if there is

@@ -13,7 +13,7 @@ use model::kubernetes::{LabelledRole, POD_INDEX_LABEL, POD_NAME_LABEL, RoleLabel
 use model::names::Ordinal;
 
 use crate::manager;
-use crate::report::finding::NextCommand;
+use crate::report::command::NextCommand;
 
 /// Returns the names of the Services that select a single pod, by the ordinal of that pod. Services
 /// for readers and per-pod Services for external access are excluded, because they do not follow

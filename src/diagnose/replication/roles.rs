@@ -1,4 +1,4 @@
-//! Restoring the roles of a replication cluster without an operator. A restart resets `read_only`
+//! Restoring the roles of a replication cluster. A restart resets `read_only`
 //! to the server's configuration, which may not match the role that the server has now.
 
 use model::cluster::member_lookup::responding_server;
@@ -49,4 +49,27 @@ pub fn replica_ahead_of_primary(
         let mut lost = written_by_primary.into_iter().chain(beyond_position);
         Some((ordinal, lost.next()?))
     })
+}
+
+/// Whether mariadb-operator has made `primary` the primary, while a replica still follows another
+/// pod. The operator repoints only the replicas that are Ready during its switch (safety F4a).
+#[must_use]
+pub fn has_operator_left_replica_behind(snapshot: &Snapshot, primary: Ordinal) -> bool {
+    let follows_other_pod = |member: &Ordinal| {
+        upstream_channel(snapshot, *member).is_some_and(|channel| {
+            let source = resolve_channel_source(snapshot, *member, channel);
+            matches!(source, ReplicationSource::Pod(source) if source != primary)
+        })
+    };
+    let has_switched = snapshot.mariadb_object().is_some_and(|object| {
+        object.status.current_primary_index == Some(primary)
+            && object
+                .spec
+                .primary_index
+                .is_none_or(|wanted| wanted == primary)
+    });
+    has_switched
+        && responding_server(snapshot, primary)
+            .is_some_and(|server| !server.read_only && server.channels.is_empty())
+        && snapshot.members.keys().any(follows_other_pod)
 }

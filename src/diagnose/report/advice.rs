@@ -9,7 +9,7 @@ use model::kubernetes::{RESTARTED_AT_ANNOTATION, Workload, WorkloadKind};
 use model::names::Ordinal;
 use model::operator::OperatorApiGroup;
 
-use crate::report::finding::NextCommand;
+use crate::report::command::NextCommand;
 
 pub const ADMINISTRATOR_HINT: &str = "name the root password with --password-from secret/NAME:KEY; `kubectl mariadb explain MDB910` shows a way without it";
 
@@ -213,6 +213,21 @@ impl NextCommand {
             spec["strategy"] = json!({"type": "Recreate", "rollingUpdate": null});
         }
         SpecChange::Merge(spec).of(set.reference())
+    }
+
+    /// Merges `fields` into the server's container, in the object that declares the member's pod.
+    #[must_use]
+    pub fn patch_server_container(snapshot: &Snapshot, member: Ordinal, mut fields: Value) -> Self {
+        if let Some(object) = snapshot.mariadb_object() {
+            return SpecChange::Merge(fields).of_mariadb(object.api_group, &object.name);
+        }
+        let set = snapshot.workload_of(member);
+        fields["name"] = json!(set.pod_layout.server_container);
+        let mut spec = json!({"template": {"spec": {"containers": [fields]}}});
+        if set.overlapping_strategy.is_some() {
+            spec["strategy"] = json!({"type": "Recreate", "rollingUpdate": null});
+        }
+        SpecChange::MergeByKeys(spec).of(set.reference())
     }
 
     /// Safety B12.

@@ -1,5 +1,7 @@
 //! How the suggested commands of one screen relate: as a sequence, as a choice, or as further reading.
 
+use super::command::{NextCommand, Question, Verb};
+
 /// How a command follows those above it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Link {
@@ -27,76 +29,51 @@ impl Link {
     }
 }
 
-/// Commands that answer the same question, so that the user runs only one of them. Commands for
-/// one member, such as `rebuild`, are run for each.
-const CHOICES: &[&[&str]] = &[
-    &["operation resume", "operation abort", "upgrade"],
-    &["binlog purge", "pvc expand", "pvc move"],
-    &["galera recover", "galera bootstrap"],
-    &["restore", "kubectl delete pvc"],
-    &["top", "sql"],
-    &["failover"],
-    &["kill"],
-    &["pvc prune"],
-    &["scale"],
-    &["start"],
-    &["switchover"],
-];
-
-const SHOWING_COMMANDS: &[&str] = &[
-    "backup list",
-    "backup show",
-    "doctor",
-    "explain",
-    "galera grastate",
-    "kubectl auth",
-    "kubectl describe",
-    "kubectl get",
-    "kubectl logs",
-    "kubectl top",
-    "logs",
-    "operation show",
-    "password check",
-    "pvc list",
-    "pvc usage",
-    "status",
-    "top",
-];
-
-fn is_one_of(line: &str, commands: &[&str]) -> bool {
-    let line = line.strip_prefix("kubectl mariadb ").unwrap_or(line);
-    let mut rests = commands.iter().filter_map(|it| line.strip_prefix(it));
-    rests.any(|rest| rest.is_empty() || rest.starts_with(' '))
+fn is_choice(earlier: &NextCommand, command: &NextCommand) -> bool {
+    // Giving up makes room for another command.
+    let is_step = earlier.verb() == Some(Verb::GiveUp) && !command.is_about_operation();
+    let has_same_question =
+        earlier.question().is_some() && earlier.question() == command.question();
+    let discards_instead =
+        earlier.question() == Some(Question::WhatBecomesOfOldData) && command.deletes_pvcs();
+    command.goes_back() || discards_instead || (has_same_question && !is_step)
 }
 
-/// Whether a command line neither changes nor saves anything.
+/// The link of each command.
 #[must_use]
-pub fn only_shows(line: &str) -> bool {
-    let is_query = is_one_of(line, &["sql"]) && !line.contains(" --write");
-    is_query || (is_one_of(line, SHOWING_COMMANDS) && !line.contains(" > "))
-}
-
-fn is_choice(earlier: &str, line: &str) -> bool {
-    let are_both = |commands: &[&str]| is_one_of(earlier, commands) && is_one_of(line, commands);
-    // Giving up makes room for another command, and statements or deletions add up.
-    let is_step = (earlier.contains(" --give-up") && !is_one_of(line, &["operation"]))
-        || are_both(&["sql", "kubectl"]);
-    let goes_back = line.contains(" --roll-back") || line.contains(" rollout undo ");
-    goes_back || (!is_step && CHOICES.iter().any(|it| are_both(it)))
-}
-
-/// The link of each of the command lines.
-#[must_use]
-pub fn link_commands(lines: &[String]) -> Vec<Link> {
-    let link = |(index, line): (usize, &String)| match index {
-        _ if lines.len() == 1 => Link::Only,
-        _ if lines[index..].iter().all(|it| only_shows(it)) => Link::See,
-        0 if is_choice(line, &lines[1]) => Link::Either,
+pub fn link_commands(commands: &[NextCommand]) -> Vec<Link> {
+    let link = |(index, command): (usize, &NextCommand)| match index {
+        _ if commands.len() == 1 => Link::Only,
+        _ if commands[index..].iter().all(NextCommand::only_shows) => Link::See,
+        0 if is_choice(command, &commands[1]) => Link::Either,
         0 => Link::First,
-        _ if lines[..index].iter().any(|it| is_choice(it, line)) => Link::Or,
+        _ if commands[..index]
+            .iter()
+            .any(|earlier| is_choice(earlier, command)) =>
+        {
+            Link::Or
+        }
         _ => Link::Then,
     };
-    lines.iter().enumerate().map(link).collect()
+    commands.iter().enumerate().map(link).collect()
+}
+
+/// The commands that apply to the present state: the first that does something, and the choices
+/// beside it. All others depend on what these change.
+pub(super) fn opening_commands(commands: &[NextCommand]) -> Vec<NextCommand> {
+    let mut acting = commands.iter().filter(|command| !command.only_shows());
+    let Some(first) = acting.next() else {
+        return Vec::new();
+    };
+    let choices = acting.take_while(|command| is_choice(first, command));
+    std::iter::once(first).chain(choices).cloned().collect()
+}
+
+/// How many of the commands are run as one chain. Those that only show more are no part of it.
+#[must_use]
+pub fn chain_length(commands: &[NextCommand]) -> usize {
+    let last_acting = commands.iter().rposition(|command| !command.only_shows());
+    last_acting.map_or(commands.len().min(1), |index| index + 1)
 }
 
 #[cfg(test)]

@@ -4,7 +4,8 @@ use serde_json::Value;
 
 use model::fact::Why;
 
-use crate::report::finding::{Finding, NextCommand};
+use crate::report::command::NextCommand;
+use crate::report::finding::Finding;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Check {

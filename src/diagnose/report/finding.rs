@@ -1,8 +1,8 @@
 //! Findings: the parts of a verdict.
 
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 
-use crate::report::advice::{ManualChange, can_stop_server};
+use crate::report::command::{NextCommand, Verb};
 
 /// How serious a finding is. Each rule has a fixed severity, so a problem that can be more or less
 /// serious needs two rules.
@@ -79,6 +79,8 @@ pub struct Finding {
     pub next_commands: Vec<NextCommand>,
     /// What the user may choose instead of all those. Each is a choice of its own.
     pub alternatives: Vec<NextCommand>,
+    /// What stands in the way of the commands, according to their planner.
+    pub obstacle: Option<String>,
     /// Why a container does not start, from its log.
     pub start_error: Option<LoggedStartError>,
     /// Whether the kubelet ends the server because of its liveness probe.
@@ -104,6 +106,7 @@ impl Finding {
             evidence: Vec::new(),
             next_commands: Vec::new(),
             alternatives: Vec::new(),
+            obstacle: None,
             start_error: None,
             is_liveness_kill: false,
         }
@@ -160,139 +163,4 @@ impl Finding {
 pub struct Evidence {
     pub source: String,
     pub value: String,
-}
-
-/// A command that a finding or refusal suggests to the user.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum NextCommand {
-    /// A command that decisions recognise, with the arguments after its verb.
-    Known(Verb, String),
-    /// Any other `kubectl mariadb` command, given as its arguments.
-    Plugin(Vec<String>),
-    /// A `kubectl` command that changes a workload or its pods.
-    Change(ManualChange),
-    /// Any other `kubectl` command, given as its arguments.
-    Kubectl(Vec<String>),
-    /// A `kubectl` command whose output is redirected to a file.
-    KubectlToFile { args: Vec<String>, file: String },
-    /// A `kubectl create` that gets this manifest on stdin.
-    Create(String),
-}
-
-/// The suggested commands that a decision looks for. No decision reads the words of a command.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub enum Verb {
-    Resume,
-    Abort,
-    GiveUp,
-    ShowOperation,
-    StopOperation,
-    Scale,
-    PurgeBinlogs,
-    Explain,
-    CreateBackup,
-}
-
-impl Verb {
-    /// The arguments are separated by spaces.
-    #[must_use]
-    pub fn command(self, arguments: &str) -> NextCommand {
-        NextCommand::Known(self, arguments.to_owned())
-    }
-}
-
-impl NextCommand {
-    #[must_use]
-    pub const fn verb(&self) -> Option<Verb> {
-        match self {
-            Self::Known(verb, _) => Some(*verb),
-            _ => None,
-        }
-    }
-
-    /// Whether the program is `kubectl mariadb`, and not `kubectl` itself.
-    #[must_use]
-    pub fn is_plugin(&self) -> bool {
-        matches!(self, Self::Plugin(_) | Self::Known(..))
-    }
-
-    /// Whether this is one of the `operation …` commands.
-    #[must_use]
-    pub const fn is_about_operation(&self) -> bool {
-        use Verb::{Abort, GiveUp, Resume, ShowOperation, StopOperation};
-        matches!(
-            self.verb(),
-            Some(Resume | Abort | GiveUp | ShowOperation | StopOperation)
-        )
-    }
-
-    /// The words after the program.
-    #[must_use]
-    pub fn words(&self) -> Vec<String> {
-        let line = match self {
-            Self::Known(Verb::Resume, name) => format!("operation resume {name}"),
-            Self::Known(Verb::Abort, name) => format!("operation abort {name}"),
-            Self::Known(Verb::GiveUp, name) => format!("operation abort {name} --give-up"),
-            Self::Known(Verb::ShowOperation, name) => format!("operation show {name}"),
-            Self::Known(Verb::StopOperation, name) => format!("operation stop {name}"),
-            Self::Known(Verb::Scale, arguments) => format!("scale {arguments}"),
-            Self::Known(Verb::PurgeBinlogs, arguments) => format!("binlog purge {arguments}"),
-            Self::Known(Verb::Explain, code) => format!("explain {code}"),
-            Self::Known(Verb::CreateBackup, arguments) => format!("backup create {arguments}"),
-            Self::Create(_) => "create -f -".to_owned(),
-            Self::Change(change) => return change.words(),
-            Self::Plugin(args) | Self::Kubectl(args) | Self::KubectlToFile { args, .. } => {
-                return args.clone();
-            }
-        };
-        line.split(' ').map(str::to_owned).collect()
-    }
-
-    /// A `kubectl mariadb` command that has no [`Verb`]. The arguments are separated by spaces.
-    #[must_use]
-    pub fn plugin(arguments: &str) -> Self {
-        Self::Plugin(arguments.split(' ').map(str::to_owned).collect())
-    }
-
-    /// A `kubectl` command that stops no server. The arguments are separated by spaces.
-    #[must_use]
-    pub fn kubectl(arguments: &str) -> Self {
-        debug_assert!(!can_stop_server(arguments), "{arguments}");
-        Self::Kubectl(arguments.split(' ').map(str::to_owned).collect())
-    }
-
-    /// A `kubectl` command whose output is redirected to `file`.
-    #[must_use]
-    pub fn kubectl_to_file(arguments: &str, file: &str) -> Self {
-        Self::KubectlToFile {
-            args: arguments.split(' ').map(str::to_owned).collect(),
-            file: file.to_owned(),
-        }
-    }
-
-    /// Whether this is `kubectl mariadb explain`, which prints a text and talks to no API server.
-    #[must_use]
-    pub fn is_explain(&self) -> bool {
-        self.verb() == Some(Verb::Explain)
-    }
-
-    /// The command that runs a statement with `sql --write` on one pod of a cluster.
-    #[must_use]
-    pub fn sql_write(cluster: &str, pod: &str, statement: &str) -> Self {
-        Self::Plugin(
-            [
-                "sql",
-                cluster,
-                "--on",
-                pod,
-                "--write",
-                "--execute",
-                statement,
-            ]
-            .map(str::to_owned)
-            .to_vec(),
-        )
-    }
 }

@@ -5,7 +5,8 @@ pub mod loss_token;
 
 use model::fact::Why;
 
-use crate::report::finding::{Finding, NextCommand, Rule, Verb};
+use crate::report::command::{NextCommand, Verb};
+use crate::report::finding::{Finding, Rule};
 use crate::report::rules::galera::{NOT_IN_VIEW, PRIMARY_UNCERTAIN};
 
 /// The reason why a command refuses to act on a cluster, with its evidence and the commands to run

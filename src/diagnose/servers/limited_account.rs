@@ -4,8 +4,8 @@ use model::cluster::snapshot::Snapshot;
 
 use crate::evidence::start_fault::system_tables_version;
 use crate::report::advice::{ADMINISTRATOR_HINT, SpecChange};
+use crate::report::command::{NextCommand, Verb};
 use crate::report::finding::Finding;
-use crate::report::finding::{NextCommand, Verb};
 use crate::report::refusal::Refusal;
 use crate::report::rules::unreadable::LIMITED_ACCOUNT;
 

@@ -4,7 +4,9 @@ use model::cluster::snapshot::Snapshot;
 use model::cluster::topology::{ReplicationPrimary, Topology};
 use model::cluster::verify_data::table_check::{MemberTables, StoredTable};
 
-use crate::report::finding::{Finding, NextCommand};
+use crate::report::command::NextCommand;
+use crate::report::command::Verb;
+use crate::report::finding::Finding;
 use crate::report::rules::on_request::DAMAGED_TABLES;
 use crate::servers::server_choice::synced_members;
 
@@ -44,7 +46,7 @@ pub fn damaged_table_findings(snapshot: &Snapshot, members: &[MemberTables]) -> 
             Some(source) if !is_primary => {
                 return finding
                     .with_evidence("intact on", source)
-                    .suggest_plugin_command(&format!("rebuild {pod}"));
+                    .suggest(Verb::Rebuild, &pod);
             }
             Some(replica) => {
                 finding = finding.with_evidence("intact on", format!(
@@ -64,7 +66,7 @@ pub fn damaged_table_findings(snapshot: &Snapshot, members: &[MemberTables]) -> 
                 name => words.extend(["--table".to_owned(), name]),
             }
         }
-        finding.next_commands.push(NextCommand::Plugin(words));
+        finding.next_commands.push(NextCommand::from_words(words));
         finding
     };
     damaged.into_iter().map(finding_for).collect()

@@ -7,7 +7,9 @@ use model::cluster::sessions::waits::{BlockerTree, LONG_COMMIT_WAIT, WaitCause};
 use model::cluster::sessions::{MemberSessions, SLOW_STATEMENT_TIME, Session, SessionKind};
 use model::replication::replica::IoThreadState;
 
-use crate::report::finding::{Finding, NextCommand, Rule, Severity};
+use crate::report::command::NextCommand;
+use crate::report::command::Verb;
+use crate::report::finding::{Finding, Rule, Severity};
 use crate::report::rules::sessions as rule;
 use crate::servers::sessions::kill::command_without_blocking_session;
 use crate::servers::sessions::{
@@ -149,7 +151,7 @@ fn lock_finding(context: &VerdictContext, member: &MemberSessions, tree: &Blocke
             finding.next_commands.extend(command);
         }
     }
-    finding.suggest_plugin_command(&format!("top {name}"))
+    finding.suggest(Verb::Top, name)
 }
 
 /// If `has_error` is set and no replica lacks only the setting, the finding gets no commands here:
@@ -198,7 +200,7 @@ fn semi_sync_finding(
         let statement = "SET GLOBAL rpl_semi_sync_master_enabled=OFF";
         finding = finding
             .with_evidence("without semi-sync", "a failover may lose acknowledged rows")
-            .suggest_plugin_command(&format!("top {name}"));
+            .suggest(Verb::Top, name);
         finding
             .next_commands
             .push(NextCommand::sql_write(name, primary, statement));

@@ -12,8 +12,10 @@ use crate::client_access::health::application_findings;
 use crate::client_access::health::may_have_local_client;
 use crate::client_access::route::with_listener_fix;
 use crate::copy::pause::RELEASE_SQL;
+use crate::report::command::NextCommand;
+use crate::report::command::Verb;
+use crate::report::finding::Finding;
 use crate::report::finding::Rule;
-use crate::report::finding::{Finding, NextCommand};
 use crate::report::rules::kubernetes as rule;
 use crate::report::rules::on_request;
 use crate::verdict::ClusterState;
@@ -169,9 +171,7 @@ fn check_client_access(
             "-e",
             statement,
         ];
-        finding
-            .next_commands
-            .push(NextCommand::Plugin(args.map(str::to_owned).to_vec()));
+        finding.next_commands.push(NextCommand::from_words(args));
         let raise = format!(
             "config set {} max_connections={}",
             context.snapshot.target.name,
@@ -301,7 +301,7 @@ pub(super) fn way_in_findings(context: &VerdictContext, findings: &[Finding]) ->
         format!("no pod of {name} is Ready yet, so its Services have no server for clients");
     let finding = Finding::new(&rule::STARTING, summary)
         .with_pods(context.pods().map(|(_, it)| &it.name))
-        .suggest_plugin_command(&format!("wait {name} --for healthy"));
+        .suggest(Verb::Wait, &format!("{name} --for healthy"));
     Vec::from_iter((state == ClusterState::Healthy).then_some(finding))
 }
 

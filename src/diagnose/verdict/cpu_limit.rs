@@ -3,7 +3,8 @@
 use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 
-use crate::report::finding::{Evidence, Finding, NextCommand, Rule};
+use crate::report::command::Verb;
+use crate::report::finding::{Evidence, Finding, Rule};
 use crate::report::rules::{kubernetes, unreadable};
 
 const SIGNS_OF_SLOWNESS: [&Rule; 5] = [
@@ -39,8 +40,13 @@ pub(super) fn name_small_limits(snapshot: &Snapshot, findings: &mut [Finding]) {
             continue;
         }
         finding.summary += &format!("; its CPU limit is only {limit}");
-        if is_responding || finding.rule == &unreadable::POD_UNRESPONSIVE {
-            let doctor = NextCommand::plugin(&format!("doctor {}", snapshot.target.name));
+        // The patch of a probe ends the restarts, whatever makes the probe slow.
+        let has_fix = finding
+            .evidence
+            .iter()
+            .any(|evidence| evidence.source == "fix");
+        if (is_responding && !has_fix) || finding.rule == &unreadable::POD_UNRESPONSIVE {
+            let doctor = Verb::Doctor.command(&snapshot.target.name);
             finding.next_commands.insert(0, doctor);
             let value = "Measure whether the limit throttles the server.".to_owned();
             finding.evidence.insert(

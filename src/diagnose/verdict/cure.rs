@@ -12,7 +12,8 @@ use model::names::Ordinal;
 use model::volumes::quantity::Quantity;
 
 use crate::evidence::start_fault::{StartFault, upgrade_to_rejoin};
-use crate::report::finding::{Finding, NextCommand, Rule, Severity, Verb};
+use crate::report::command::{NextCommand, Verb};
+use crate::report::finding::{Finding, Rule, Severity};
 use crate::report::rules::{galera as cluster, kubernetes, managers, sessions, start, storage};
 use crate::volumes::data_volume::{
     data_claim_in_pod_template, data_claim_template, list_restore_pvcs_command,
@@ -50,7 +51,7 @@ pub(super) fn add_next_commands(context: &VerdictContext, findings: &mut Vec<Fin
         finding.next_commands.push(explain);
     }
 
-    super::kubernetes::denied_probes::lead_with_denied_probes(context, findings);
+    super::kubernetes::denied_probes::lead_with_probe_fault(context, findings);
     operation::put_operation_command_first(context, findings);
 }
 
@@ -69,14 +70,14 @@ fn put_failed_start_before_missing_pods(context: &VerdictContext, findings: &mut
 
 fn repair_commands(context: &VerdictContext, finding: &Finding) -> Vec<NextCommand> {
     let name = &context.snapshot.target.name;
-    let plugin = |verb: &str| vec![NextCommand::plugin(&format!("{verb} {name}"))];
+    let plugin = |verb: Verb| vec![verb.command(name)];
     let cause = finding.start_error.as_ref().and_then(|reason| reason.rule);
 
     match *cause.unwrap_or(finding.rule) {
         cluster::NO_PRIMARY
         | cluster::ALL_DOWN
         | cluster::WAITS_FOR_MEMBERS
-        | cluster::NEEDS_RECOVERY => plugin("galera recover"),
+        | cluster::NEEDS_RECOVERY => plugin(Verb::Recover),
         cluster::STATE_DIFFERS
         | cluster::DISCONNECTED
         | cluster::INCONSISTENT
@@ -87,19 +88,19 @@ fn repair_commands(context: &VerdictContext, finding: &Finding) -> Vec<NextComma
             if galera::has_primary_component(context) {
                 rebuild_commands(&finding.pods)
             } else {
-                plugin("galera recover")
+                plugin(Verb::Recover)
             }
         }
         // Members with a zero UUID cannot be the donors of a rebuild.
         cluster::SPLIT_BRAIN | cluster::TWO_CLUSTERS
             if context.components.has_primary_with_zero_uuid() =>
         {
-            plugin("galera recover")
+            plugin(Verb::Recover)
         }
         cluster::SPLIT_BRAIN | cluster::TWO_CLUSTERS => rebuild_lone_member_command(context)
-            .map_or_else(|| plugin("galera recover"), |command| vec![command]),
-        cluster::SEVERAL_SAFE_TO_BOOTSTRAP => plugin("galera grastate"),
-        cluster::ZERO_UUID => [plugin("galera recover"), plugin("verify-data")].concat(),
+            .map_or_else(|| plugin(Verb::Recover), |command| vec![command]),
+        cluster::SEVERAL_SAFE_TO_BOOTSTRAP => plugin(Verb::Grastate),
+        cluster::ZERO_UUID => [plugin(Verb::Recover), plugin(Verb::VerifyData)].concat(),
 
         kubernetes::SCALED_TO_ZERO if !has_plugin_command(finding) => {
             pods::commands_to_start_from_zero(context)
@@ -142,8 +143,8 @@ fn repair_commands(context: &VerdictContext, finding: &Finding) -> Vec<NextComma
                 .chain(purge)
                 .collect()
         }
-        managers::SUSPENDED => plugin("unsuspend"),
-        managers::OLD_CLAIMS => [plugin("pvc list"), plugin("pvc prune")].concat(),
+        managers::SUSPENDED => plugin(Verb::Unsuspend),
+        managers::OLD_CLAIMS => [plugin(Verb::ListPvcs), plugin(Verb::PrunePvcs)].concat(),
 
         _ => replication::replication_repair_commands(context, finding),
     }
@@ -152,9 +153,7 @@ fn repair_commands(context: &VerdictContext, finding: &Finding) -> Vec<NextComma
 fn expand_command(context: &VerdictContext, finding: &Finding) -> Option<NextCommand> {
     let name = &context.snapshot.target.name;
     let size = suggested_volume_size(context, finding)?;
-    Some(NextCommand::plugin(&format!(
-        "pvc expand {name} --size {size}"
-    )))
+    Some(Verb::ExpandPvcs.command(&format!("{name} --size {size}")))
 }
 
 fn has_plugin_command(finding: &Finding) -> bool {
@@ -162,7 +161,7 @@ fn has_plugin_command(finding: &Finding) -> bool {
 }
 
 fn rebuild_commands(pods: &[String]) -> Vec<NextCommand> {
-    let rebuild = |pod| NextCommand::plugin(&format!("rebuild {pod}"));
+    let rebuild = |pod: &String| Verb::Rebuild.command(pod);
     pods.iter().map(rebuild).collect()
 }
 
@@ -192,8 +191,7 @@ fn rebuild_lone_member_command(context: &VerdictContext) -> Option<NextCommand> 
     };
 
     let pod = context.pod_name(*smaller.ordinals.first()?);
-    (smaller.ordinals.len() == 1 && larger.ordinals.len() > 1)
-        .then(|| NextCommand::plugin(&format!("rebuild {pod}")))
+    (smaller.ordinals.len() == 1 && larger.ordinals.len() > 1).then(|| Verb::Rebuild.command(&pod))
 }
 
 /// The diagnostic rules whose findings are only a symptom of another error. That other error must

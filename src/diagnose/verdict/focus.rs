@@ -3,7 +3,9 @@
 
 use std::cmp::Reverse;
 
-use crate::report::finding::{Finding, NextCommand, Rule, Severity};
+use crate::report::arrows::chain_length;
+use crate::report::command::NextCommand;
+use crate::report::finding::{Finding, Rule, Severity};
 use crate::report::rules::{backup, galera, kubernetes, managers, storage, unreadable};
 
 use super::cure::may_borrow_commands;
@@ -28,9 +30,13 @@ const CLUSTER_SYMPTOM_RULES: &[&Rule] = &[
     &backup::WAITS_FOR_READY,
 ];
 
+/// The rules whose commands also end the restarts and the outage that follow from them.
+const PROBE_RULES: [&Rule; 2] = [&kubernetes::PROBE_DENIED, &kubernetes::PROBE_KILLS];
+
 /// The rules whose commands help only together, so that none of them may be left out.
 const RULES_WITH_COMMAND_SEQUENCE: &[&Rule] = &[
     &kubernetes::ACCEPTS_NO_NETWORK,
+    &kubernetes::POD_NOT_SELECTED,
     &galera::STOPPED_MEMBER_AHEAD,
     &storage::MOVE_UNDONE,
     &storage::MOVED_AWAY,
@@ -42,6 +48,7 @@ const RULES_WITH_COMMAND_SEQUENCE: &[&Rule] = &[
 /// The rules whose commands save data or restore writes, and so come before those of equally severe
 /// findings.
 const URGENT_RULES: &[&Rule] = &[
+    &kubernetes::POD_NOT_SELECTED,
     &galera::STOPPED_MEMBER_AHEAD,
     &storage::CLAIMS_GO_WITH_SET,
     &storage::CLAIM_DELETED,
@@ -87,7 +94,7 @@ impl Verdict {
         let worst = &findings[*problems.first()?];
         let lends_command = |index: &usize| {
             let other = &findings[*index];
-            (may_borrow_commands(worst.rule) || other.rule == &kubernetes::PROBE_DENIED)
+            (may_borrow_commands(worst.rule) || PROBE_RULES.contains(&other.rule))
                 && !may_borrow_commands(other.rule)
                 && other.rule != &kubernetes::OPERATION_UNFINISHED
                 && first_command(other).is_some_and(|command| worst.next_commands.contains(command))
@@ -96,13 +103,14 @@ impl Verdict {
             .find(lends_command)
             .unwrap_or(problems[0]);
 
-        let command_chain = match first_command(&findings[0]) {
+        let mut command_chain = match first_command(&findings[0]) {
             Some(command) if command.is_about_operation() => vec![command.clone()],
             // The saved manifest is only the first step in creating the PVC again.
             Some(NextCommand::KubectlToFile { .. }) if worst.rule == &storage::CLAIM_DELETED => {
                 worst.next_commands.clone()
             }
             Some(NextCommand::Create(_)) => worst.next_commands.clone(),
+            _ if is_probe_patch(&findings[cause]) => findings[cause].next_commands.clone(),
             _ if !findings[cause].alternatives.is_empty() => findings[cause].next_commands.clone(),
             _ if RULES_WITH_COMMAND_SEQUENCE.contains(&worst.rule)
                 || super::clients::APPLICATION_RULES.contains(&worst.rule) =>
@@ -111,6 +119,8 @@ impl Verdict {
             }
             _ => Vec::from_iter(first_command(worst).cloned()),
         };
+
+        command_chain.truncate(chain_length(&command_chain));
 
         let is_separate = |index: &usize| {
             *index != cause && !is_solved_by(&findings[*index], command_chain.first())
@@ -121,6 +131,16 @@ impl Verdict {
             command_chain,
         })
     }
+}
+
+/// The patch of a probe may be followed by the deletion of the pod, which then gets it.
+fn is_probe_patch(finding: &Finding) -> bool {
+    let rules = [
+        &kubernetes::PROBE_KILLS,
+        &kubernetes::NO_POD_READY,
+        &kubernetes::HEALTHY_BUT_NOT_READY,
+    ];
+    rules.contains(&finding.rule) && matches!(first_command(finding), Some(NextCommand::Change(_)))
 }
 
 /// The first command of a finding that does more than `explain`, or else that one.

@@ -7,14 +7,17 @@ pub(crate) mod events;
 mod nodes;
 mod operation;
 mod pods;
+mod probe_faults;
 mod readiness;
 
 use model::cluster::member_lookup::creator_of_pods;
 use model::kubernetes::{Pod, PodManagement, UpdateStrategy, Workload};
 use model::names::Ordinal;
 
+use crate::evidence::unselected_pods::check_unselected_pods;
 use crate::manifests::helper::bootstrap_pod::bootstrap_pod_name;
-use crate::report::finding::{Finding, NextCommand};
+use crate::report::command::Verb;
+use crate::report::finding::Finding;
 use crate::report::rules::kubernetes as rule;
 
 use crate::evidence::exit::ServerAvailability;
@@ -36,6 +39,7 @@ pub(super) fn kubernetes_findings(context: &VerdictContext) -> Vec<Finding> {
         findings.extend(operation::check_unfinished_operation(context));
     }
     findings.extend(operation::check_gitops_pauses(context));
+    findings.extend(check_unselected_pods(context.snapshot));
 
     let (node_findings, on_bad_nodes) = nodes::node_findings_and_affected_members(context);
     findings.extend(node_findings);
@@ -235,6 +239,7 @@ fn check_rollout_state(context: &VerdictContext, set: &Workload) -> Option<Findi
         .pods()
         .filter(|(ordinal, pod)| {
             set.includes_ordinal(*ordinal)
+                && !(pod.is_orphan && set.is_stateful_set())
                 && pod
                     .revision
                     .as_ref()
@@ -314,11 +319,11 @@ fn check_rollout_state(context: &VerdictContext, set: &Workload) -> Option<Findi
     }
 
     if has_older_image && context.snapshot.held_rollout(set).is_some() {
-        let undo = NextCommand::plugin(&format!("upgrade {} --undo", set.name));
+        let undo = Verb::Upgrade.command(&format!("{} --undo", set.name));
         finding.alternatives.push(undo);
     }
     let finding = if rule == &rule::PARTITION_PAUSED {
-        finding.suggest_plugin_command(&format!("upgrade {}", set.name))
+        finding.suggest(Verb::Upgrade, &set.name)
     } else {
         finding
     };

@@ -4,7 +4,8 @@ use model::cluster::journal_summary::MoveRecord;
 use model::cluster::snapshot::Snapshot;
 
 use crate::report::age::format_age;
-use crate::report::finding::{Finding, Verb};
+use crate::report::command::Verb;
+use crate::report::finding::Finding;
 use crate::report::rules::{kubernetes, storage};
 
 fn describe_move(snapshot: &Snapshot, moved: &MoveRecord) -> String {
@@ -31,7 +32,7 @@ pub(super) fn check_running_source(snapshot: &Snapshot) -> Option<Finding> {
             format!("`kubectl mariadb start {name}` forgets the move"),
         )
         .suggest(Verb::CreateBackup, name);
-    Some(finding.suggest_plugin_command(&format!("stop {name}")))
+    Some(finding.suggest(Verb::Stop, name))
 }
 
 /// The finding for a cluster that is scaled to zero, if it is the source of a move.
@@ -51,7 +52,10 @@ pub(super) fn check_stopped_source(snapshot: &Snapshot) -> Option<Finding> {
         );
     Some(if moved.is_in_same_context {
         let (new_name, namespace) = (&moved.name, &moved.namespace);
-        finding.suggest_plugin_command(&format!("operation show {new_name} -n {namespace} -o wide"))
+        finding.suggest(
+            Verb::ShowOperation,
+            &format!("{new_name} -n {namespace} -o wide"),
+        )
     } else {
         finding.suggest(Verb::Explain, storage::MOVED_AWAY.code)
     })

@@ -16,7 +16,8 @@ use crate::copy::pause::set_read_only_transactions_sql;
 use crate::galera::signs::has_signs_of_galera;
 use crate::replication::errant::find_replication_primary;
 use crate::report::age::{format_age, format_seconds, seconds_since};
-use crate::report::finding::{Finding, NextCommand, Verb};
+use crate::report::command::{NextCommand, Verb};
+use crate::report::finding::Finding;
 use crate::report::refusal::Refusal;
 use crate::report::rules::storage::VOLUME_REPLACED;
 use crate::volumes::missing_claims::{
@@ -280,7 +281,7 @@ fn commands_to_go_back(
                 .map(|it| Verb::Scale.command(&format!("{} --replicas 0", it.name))),
         );
         let name = if is_split { &last.name } else { name };
-        commands.push(NextCommand::plugin(&format!("stop {name}")));
+        commands.push(Verb::Stop.command(name));
     }
     let names = Vec::from_iter(claims.iter().map(|it| it.name.as_str())).join(" ");
     commands.push(NextCommand::kubectl(&format!("delete pvc {names}")));

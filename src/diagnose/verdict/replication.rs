@@ -18,7 +18,9 @@ use model::replication::replica::ReplicationChannel;
 
 use crate::replication::disputed_primary::{ambiguous_primary_finding, make_read_only_command};
 use crate::replication::roles::{replica_ahead_of_primary, restore_roles_arguments};
-use crate::report::finding::{Finding, NextCommand, Rule};
+use crate::report::command::NextCommand;
+use crate::report::command::Verb;
+use crate::report::finding::{Finding, Rule};
 use crate::report::rules::replication as rule;
 
 use super::galera::check_mixed_versions;
@@ -337,8 +339,7 @@ fn writability_findings(
             if has_operator {
                 finding
             } else {
-                finding
-                    .suggest_plugin_command(&format!("failover {}", context.snapshot.target.name))
+                finding.suggest(Verb::Failover, &context.snapshot.target.name)
             }
         }
         (None, _) => Finding {

@@ -5,7 +5,8 @@ use model::containers::start_failure::{Cure, LoggedFailureCause, Recurrence, Sta
 use model::kubernetes::{Container, ContainerState};
 
 use crate::report::age::format_seconds;
-use crate::report::finding::{Evidence, Finding, LoggedStartError, NextCommand, Verb};
+use crate::report::command::{NextCommand, Verb};
+use crate::report::finding::{Evidence, Finding, LoggedStartError};
 use crate::report::rules::{find_rule, galera, kubernetes, start as rule};
 
 use crate::evidence::exit::ServerAvailability;
@@ -176,10 +177,8 @@ fn explain_start_failure(
     set_cause(finding, &subject, start, failure);
 
     if failure.cure() == Some(Cure::GaleraRecovery) {
-        let recover = ["galera", "recover", &context.snapshot.target.name].map(str::to_owned);
-        finding
-            .next_commands
-            .insert(0, NextCommand::Plugin(recover.to_vec()));
+        let recover = Verb::Recover.command(&context.snapshot.target.name);
+        finding.next_commands.insert(0, recover);
     }
 }
 

@@ -1,8 +1,9 @@
 //! Volumes and PVCs.
 
 use crate::report::advice::SpecChange;
-use crate::report::finding::NextCommand;
-use crate::report::finding::{Finding, Rule, Verb};
+use crate::report::command::NextCommand;
+use crate::report::command::Verb;
+use crate::report::finding::{Finding, Rule};
 use crate::report::rules::storage as rule;
 use crate::verdict::replaced_volumes::{check_replaced_volumes, stop_writes_command};
 use crate::volumes::missing_claims::{
@@ -160,7 +161,7 @@ fn check_terminating_claims(
         if context.availability(member) == ServerAvailability::Responding {
             finding = finding.suggest(Verb::CreateBackup, &snapshot.target.name);
         }
-        finding = finding.suggest_plugin_command(&format!("status {}", snapshot.target.name));
+        finding = finding.suggest(Verb::Status, &snapshot.target.name);
     }
     Some(finding.with_pods([&pod.name]))
 }

@@ -14,7 +14,8 @@ use model::volumes::disk::Certificate;
 use super::context::{VerdictContext, join_with_and};
 use crate::evidence::exit::ServerAvailability;
 use crate::evidence::restarts::is_in_back_off;
-use crate::report::finding::{Finding, NextCommand, Rule};
+use crate::report::command::NextCommand;
+use crate::report::finding::{Finding, Rule};
 use crate::report::rules::{galera, kubernetes, managers, replication};
 
 /// What a rejected certificate looks like to the other checks.

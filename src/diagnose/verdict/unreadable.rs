@@ -7,7 +7,8 @@ use model::names::Ordinal;
 use crate::evidence::exit::{ServerAvailability, missing_facts};
 use crate::evidence::witnesses::proof_of_life;
 use crate::passwords::reset_command;
-use crate::report::finding::{Finding, Rule, Verb};
+use crate::report::command::Verb;
+use crate::report::finding::{Finding, Rule};
 use crate::report::rules::unreadable as rule;
 use crate::servers::limited_account::limited_account_finding;
 use crate::servers::version::unsupported::{old_version_finding, other_product_finding};
@@ -171,10 +172,13 @@ fn read_failure_finding(
             "SQL that allows the container's user to log in without a password",
             SOCKET_LOGIN_GRANTS,
         );
-        finding = finding.suggest_plugin_command(&format!(
-            "status {} --password-from secret/NAME:KEY",
-            context.snapshot.target.name
-        ));
+        finding = finding.suggest(
+            Verb::Status,
+            &format!(
+                "{} --password-from secret/NAME:KEY",
+                context.snapshot.target.name
+            ),
+        );
     } else if let (true, Some(name)) = (
         FINDING_CODES_SUGGESTING_LOGS.contains(&rule.code),
         names.first(),

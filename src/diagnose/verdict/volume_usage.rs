@@ -6,7 +6,8 @@ use model::names::Ordinal;
 use model::volumes::file_system::{FILLING_PERCENT, NEARLY_FULL_PERCENT};
 use model::volumes::quantity::Quantity;
 
-use crate::report::finding::{Finding, NextCommand, Rule, Verb};
+use crate::report::command::{NextCommand, Verb};
+use crate::report::finding::{Finding, Rule};
 use crate::report::rules::storage as rule;
 
 use super::context::{VerdictContext, join_with_and};
@@ -191,5 +192,5 @@ fn purge_command(context: &VerdictContext, pods: &[String], volume_bytes: u64) -
 }
 
 fn usage_command(context: &VerdictContext) -> NextCommand {
-    NextCommand::plugin(&format!("pvc usage {}", context.snapshot.target.name))
+    Verb::ShowUsage.command(&context.snapshot.target.name)
 }

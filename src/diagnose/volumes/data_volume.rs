@@ -7,7 +7,7 @@ use model::cluster::snapshot::Snapshot;
 use model::kubernetes::ordinal_range::OrdinalRange;
 use model::kubernetes::{Claim, VolumeSource, Workload};
 
-use crate::report::finding::{NextCommand, Verb};
+use crate::report::command::{NextCommand, Verb};
 
 /// The label on the PVCs that a restore creates. Its value is the restore's ID.
 pub const RESTORE_ID_LABEL: &str = "kubectl-mariadb/restore";

@@ -9,7 +9,7 @@ use model::kubernetes::Claim;
 use model::volumes::claims::ReservedVolume;
 
 use crate::report::age::format_age;
-use crate::report::finding::NextCommand;
+use crate::report::command::NextCommand;
 use crate::volumes::pod_loss::reserve_volume_command;
 
 /// The missing PVCs of the pods, or of the first pod that a start would create.

@@ -19,7 +19,8 @@ use model::volumes::quantity::Quantity;
 use crate::evidence::exit::{ServerAvailability, server_availability};
 use crate::manager::has_operator;
 use crate::report::advice::{ManualChange, SpecChange};
-use crate::report::finding::{Finding, NextCommand, Verb};
+use crate::report::command::{NextCommand, Verb};
+use crate::report::finding::Finding;
 use crate::report::refusal::Refusal;
 use crate::report::rules::operations as rules;
 use crate::report::rules::volumes::NOT_MOVABLE;
@@ -106,8 +107,8 @@ pub(crate) fn commands_to_save_files(
         &format!("exec {pod} -c {container} -- tar -c -f - -C {path} ."),
         archive,
     ));
-    commands.push(NextCommand::plugin(&format!(
-        "backup verify {archive} --level start --like {}",
+    commands.push(Verb::VerifyBackup.command(&format!(
+        "{archive} --level start --like {}",
         member.workload_name()
     )));
     commands
@@ -203,7 +204,7 @@ pub fn doomed_claims_refusal(snapshot: &Snapshot, claims: &[&Claim]) -> Option<R
         Refusal::new(&rules::CLAIM_BEING_DELETED, summary)
             .with_evidence(evidence)
             .with_commands(commands_to_keep_volumes(snapshot, claims))
-            .suggest_plugin_command(&format!("status {}", snapshot.target.name)),
+            .suggest(Verb::Status, &snapshot.target.name),
     )
 }
 
@@ -263,7 +264,7 @@ pub(crate) fn commands_to_renew_claims(
             .filter(|it| !is_from_claim_template(snapshot, it)),
     );
     if handmade.is_empty() {
-        let restart = || NextCommand::plugin(&format!("restart {} --pod {pod}", set.name));
+        let restart = || Verb::Restart.command(&format!("{} --pod {pod}", set.name));
         return vec![release.unwrap_or_else(restart)];
     }
     if set.kind == WorkloadKind::Pod || set.replicas > 1 {
@@ -282,10 +283,7 @@ pub(crate) fn commands_to_renew_claims(
         creating.push(NextCommand::kubectl(&format!("create -f {file}")));
     }
     let scale = |replicas| vec![SpecChange::Scale(replicas).of(set.reference())];
-    let wait = vec![NextCommand::plugin(&format!(
-        "wait {} --for healthy",
-        set.name
-    ))];
+    let wait = vec![Verb::Wait.command(&format!("{} --for healthy", set.name))];
     [
         saving,
         scale(0),
@@ -425,7 +423,7 @@ pub fn unmovable_refusal(snapshot: &Snapshot) -> Option<Refusal> {
                 &NOT_MOVABLE,
                 format!("{name} is stopped, so it is unknown where its data is"),
             )
-            .suggest_plugin_command(&format!("start {name}")),
+            .suggest(Verb::Start, name),
         );
     } else if may_lose_data_to_probe(snapshot, member) {
         "its liveness probe may write, and a restart would delete the data"
@@ -480,7 +478,7 @@ pub fn copies_running_server(snapshot: &Snapshot, member: Ordinal) -> bool {
 pub fn rescuing_move(snapshot: &Snapshot) -> Option<NextCommand> {
     (copies_running_server(snapshot, snapshot.ordinal_range().first)
         && unmovable_refusal(snapshot).is_none())
-    .then(|| NextCommand::plugin(&format!("pvc move {}", snapshot.target.name)))
+    .then(|| Verb::MovePvc.command(&snapshot.target.name))
 }
 
 /// Whether a stop of writes could make the liveness probe restart a container that has the only data.

@@ -9,7 +9,8 @@ use model::names::Ordinal;
 use model::version::format_series;
 
 use crate::report::advice::{ManualChange, SpecChange};
-use crate::report::finding::NextCommand;
+use crate::report::command::NextCommand;
+use crate::report::command::Verb;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -62,10 +63,10 @@ impl SeriesChange {
 #[must_use]
 pub fn finish_or_undo_commands(snapshot: &Snapshot, set: &Workload) -> Vec<NextCommand> {
     let name = &set.name;
-    let mut commands = vec![NextCommand::plugin(&format!("upgrade {name}"))];
+    let mut commands = vec![Verb::Upgrade.command(name)];
     let rollout = snapshot.held_rollout(set);
     if rollout.is_none_or(|rollout| rollout.old.image != rollout.new.image) {
-        commands.push(NextCommand::plugin(&format!("upgrade {name} --undo")));
+        commands.push(Verb::Upgrade.command(&format!("{name} --undo")));
     }
     commands
 }
@@ -105,7 +106,7 @@ pub(super) fn withdraw_series_changes(snapshot: &Snapshot, commands: &mut Vec<Ne
         };
         let (set, pod) = (snapshot.workload_of(member), snapshot.pod_name(member));
         if matches!(manual, ManualChange::DeletePods(_)) {
-            commands[index] = NextCommand::plugin(&format!("restart {} --pod {pod}", set.name));
+            commands[index] = Verb::Restart.command(&format!("{} --pod {pod}", set.name));
         } else {
             commands.splice(index.., finish_or_undo_commands(snapshot, set));
             return;

@@ -3,6 +3,7 @@
 use diagnose::backup::databases::select_databases;
 use diagnose::backup::route::MemberTrafficEncryption;
 use diagnose::backup::saved_accounts::AccountScope;
+use diagnose::report::command::Verb;
 use model::containers::start_failure::redact_log_line;
 use sql::quote::{quote_name, shell_quote, shell_quote_if_needed};
 use std::path::Path;
@@ -10,7 +11,7 @@ use std::path::Path;
 use api::sql::connection::SqlConnection;
 use api::writes::ChangeFailure;
 use diagnose::report::age::format_age;
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
 use model::backup::BackupCreationMethod;
 use model::backup::catalog::QualifiedName;
 use model::backup::place::BackupLocation;
@@ -170,11 +171,7 @@ impl HeldMember<'_> {
     }
 
     fn replace_command(&self, file: &str) -> NextCommand {
-        NextCommand::Plugin(
-            ["repair", self.ordinal.workload_name(), "--from", file]
-                .map(str::to_owned)
-                .to_vec(),
-        )
+        Verb::Repair.with_arguments([self.ordinal.workload_name(), "--from", file])
     }
 
     pub(super) fn commands_without_salvage(&self) -> Vec<NextCommand> {
@@ -194,7 +191,7 @@ impl HeldMember<'_> {
                     "last-backup.sql",
                 ];
                 vec![
-                    NextCommand::Plugin(extract.map(str::to_owned).to_vec()),
+                    NextCommand::from_words(extract),
                     self.replace_command("last-backup.sql"),
                 ]
             }

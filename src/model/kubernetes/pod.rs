@@ -20,6 +20,8 @@ pub struct Pod {
     /// Whether the pod has [`BLOCK_REPLACEMENT_FINALIZER`], which keeps the StatefulSet from
     /// replacing it.
     pub has_replacement_blocking_finalizer: bool,
+    /// Whether it has no controller.
+    pub is_orphan: bool,
     /// The grace period of the pod's pending deletion (`deletionGracePeriodSeconds`).
     pub deletion_grace_seconds: Option<u32>,
     /// `terminationGracePeriodSeconds`: how long its containers may take to stop.

@@ -164,6 +164,7 @@ pub struct Probe {
     pub initial_delay_seconds: u32,
     pub period_seconds: u32,
     pub failure_threshold: u32,
+    pub timeout_seconds: u32,
     pub handler: ProbeHandler,
 }
 

@@ -8,6 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use serde::Serialize;
 use serde_json::Value;
 
+use super::Pod;
 use super::ordinal_range::OrdinalRange;
 use super::revision::HeldRollout;
 use super::{Claim, PodLayout};
@@ -246,6 +247,18 @@ impl Workload {
             .iter()
             .map(|(key, value)| format!("{key}={value}"));
         labels.collect::<Vec<_>>().join(",")
+    }
+
+    /// The labels of the selector that `pod` lacks, each as `key=value`.
+    #[must_use]
+    pub fn labels_missing_on(&self, pod: &Pod) -> Vec<String> {
+        let missing = self
+            .selector
+            .iter()
+            .filter(|(key, value)| pod.labels.get(*key) != Some(value));
+        missing
+            .map(|(key, value)| format!("{key}={value}"))
+            .collect()
     }
 
     #[must_use]

@@ -28,6 +28,7 @@ pub fn running_pod(ordinal: u32) -> Pod {
         created_at: noon(),
         deletion_timestamp: None,
         has_replacement_blocking_finalizer: false,
+        is_orphan: false,
         deletion_grace_seconds: None,
         termination_grace_seconds: Some(30),
         node: Some(format!("node-{ordinal}")),

@@ -43,7 +43,8 @@ file() { # file NAME: prints this file of the data directory, or why it cannot b
 # aria_log_control when it exits; /dev/termination-log is new after every start of a container.
 has_died() {
   [ -z "$busy" ] || return 1
-  [ -n "$dead" ] && return 0
+  # Each process is a zombie for a moment, also the one that recovers Galera's position before a start.
+  [ -n "$dead" ] && { sleep 0.2 2>/dev/null; [ -e "/proc/$dead" ]; return; }
   ran=''
   for f in ibtmp1 aria_log_control; do
     [ -e /dev/termination-log ] && [ "$datadir/$f" -nt /dev/termination-log ] || continue

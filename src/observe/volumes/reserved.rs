@@ -10,7 +10,7 @@ use api::objects::ByNamespace;
 use api::sql::connection::SqlConnection;
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::verdict::replaced_volumes::{check_replaced_volumes, new_claims};
 use diagnose::volumes::missing_claims::missing_claims;
 use model::cluster::snapshot::Snapshot;

@@ -24,6 +24,7 @@ use diagnose::galera::stop_record::ClusterStopRecord;
 use diagnose::recover::{
     RecoveryStrategy, are_all_members_synced, are_probes_denied, choose_recovery_strategy,
 };
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::kubernetes::{PROBE_DENIED, SCALED_TO_ZERO};
 use diagnose::report::rules::operations as rules;
@@ -201,7 +202,7 @@ pub(crate) fn begin_operator_recovery(
         let summary =
             format!("{name} was stopped with `kubectl mariadb stop`: there is nothing to recover");
         return Some(BeginDecision::Refuse(
-            Refusal::new(&SCALED_TO_ZERO, summary).suggest_plugin_command(&format!("start {name}")),
+            Refusal::new(&SCALED_TO_ZERO, summary).suggest(Verb::Start, name),
         ));
     }
 
@@ -214,8 +215,8 @@ pub(crate) fn begin_operator_recovery(
             );
             return Some(BeginDecision::Refuse(
                 refusal
-                    .suggest_plugin_command(&format!("suspend {name}"))
-                    .suggest_plugin_command(&format!("galera recover {name}")),
+                    .suggest(Verb::Suspend, name)
+                    .suggest(Verb::Recover, name),
             ));
         }
         if are_probes_denied(snapshot) {
@@ -224,7 +225,7 @@ pub(crate) fn begin_operator_recovery(
             );
             let refusal = Refusal::new(&PROBE_DENIED, summary);
             return Some(BeginDecision::Refuse(
-                refusal.suggest_plugin_command(&format!("password reset {name}")),
+                refusal.suggest(Verb::ResetPassword, name),
             ));
         }
         let why = format!(

@@ -8,7 +8,8 @@ pub(crate) mod undo;
 use jiff::Timestamp;
 
 use diagnose::pvc::report::{PvcOperationOutcome, PvcOperationReport};
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 use model::kubernetes::disruption::DisruptionBudget;
@@ -237,10 +238,16 @@ impl OperationSummary {
         self
     }
 
-    /// Adds a `kubectl mariadb` command to run next.
     #[must_use]
-    pub fn suggest_plugin_command(mut self, arguments: &str) -> Self {
-        self.next_commands.push(NextCommand::plugin(arguments));
+    pub fn with_command(mut self, command: NextCommand) -> Self {
+        self.next_commands.push(command);
+        self
+    }
+
+    /// Adds a command to run next. The arguments are separated by spaces.
+    #[must_use]
+    pub fn suggest(mut self, verb: Verb, arguments: &str) -> Self {
+        self.next_commands.push(verb.command(arguments));
         self
     }
 }

@@ -23,6 +23,7 @@ use std::cmp::Reverse;
 
 use diagnose::manager::rollout::is_rolling_out;
 use diagnose::report::check::{AuditFinding, Check, CheckOutcome};
+use diagnose::report::finding::Finding;
 use diagnose::verdict::{compute_verdict, verdict_without_statefulset};
 use diagnose::{MissingFact, MissingFacts, missing_facts};
 use model::cluster::audit::AuditFacts;
@@ -48,6 +49,18 @@ impl Audit {
     pub fn findings(&self) -> Vec<&AuditFinding> {
         let mut findings: Vec<_> = self.checks.iter().flat_map(Check::findings).collect();
         findings.sort_by_key(|found| Reverse(found.finding.rule.severity));
+        findings
+    }
+
+    /// In the same order, without their fixes.
+    pub fn findings_mut(&mut self) -> Vec<&mut Finding> {
+        let mut findings = Vec::new();
+        for check in &mut self.checks {
+            if let Ok(CheckOutcome::Found(found)) = &mut check.result {
+                findings.extend(found.iter_mut().map(|found| &mut found.finding));
+            }
+        }
+        findings.sort_by_key(|finding| Reverse(finding.rule.severity));
         findings
     }
 }

@@ -1,6 +1,6 @@
 //! Aborts an operation, as long as nothing irreversible was begun.
 
-use diagnose::report::finding::{NextCommand, Verb};
+use diagnose::report::command::{NextCommand, Verb};
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use model::cluster::snapshot::Snapshot;

@@ -11,7 +11,7 @@ use model::version::Version;
 use diagnose::galera::stop_record::ClusterStopRecord;
 use diagnose::manager::has_operator;
 use diagnose::replication::errant::find_replication_primary;
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::primary::REPLICATION_BROKEN;
 
@@ -39,7 +39,7 @@ fn with_state_of_rollout(snapshot: &Snapshot, mut summary: OperationSummary) -> 
     if !is_held_back(set.first_ordinal()) {
         if set.has_partition() || has_operator(snapshot) {
             summary.message += " `upgrade` restores the settings of the rollout.";
-            summary = summary.suggest_plugin_command(&format!("upgrade {name} --image {image}"));
+            summary = summary.suggest(Verb::Upgrade, &format!("{name} --image {image}"));
         }
     } else if find_replication_primary(snapshot).is_some_and(|primary| !is_held_back(primary)) {
         summary.message += &format!(
@@ -71,7 +71,7 @@ impl Operation {
             && !self.task.has_missed_goal(snapshot)
         {
             summary.message += " `start` restores the rest of what `stop` has changed.";
-            let start = NextCommand::plugin(&format!("start {}", snapshot.target.name));
+            let start = Verb::Start.command(&snapshot.target.name);
             summary.next_commands.insert(0, start);
         }
         if self.memo.held_rollout.is_some() || !self.confirmed_plan.series_changes.is_empty() {

@@ -3,7 +3,7 @@
 use diagnose::evidence::start_fault::{logged_failure, upgrade_to_rejoin};
 use diagnose::passwords::reset_command;
 use diagnose::report::age::seconds_since;
-use diagnose::report::finding::{NextCommand, Verb};
+use diagnose::report::command::{NextCommand, Verb};
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use diagnose::report::rules::start::RESTORE_INCOMPLETE;

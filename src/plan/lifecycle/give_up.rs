@@ -7,7 +7,7 @@ use serde_json::json;
 
 use diagnose::manifests::helper::BootstrapTestResult;
 use diagnose::report::advice::SpecChange;
-use diagnose::report::finding::{NextCommand, Verb};
+use diagnose::report::command::{NextCommand, Verb};
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use diagnose::volumes::pod_loss::{commands_to_keep_volumes, doomed_claims};
@@ -126,10 +126,7 @@ pub fn plan_manual_completion(snapshot: &Snapshot, journal: Option<&Journal>) ->
             }
         }
     };
-    commands.push(NextCommand::plugin(&format!(
-        "status {}",
-        snapshot.target.name
-    )));
+    commands.push(Verb::Status.command(&snapshot.target.name));
     ManualCompletion {
         state_lines,
         commands,
@@ -313,8 +310,7 @@ impl ManualCommandList<'_> {
             self.push_commands_to_restore_settings(operation);
         }
         if !is_same_data {
-            self.commands
-                .retain(|it| !matches!(it, NextCommand::Plugin(words) if words[0] == "restore"));
+            self.commands.retain(|it| it.verb() != Some(Verb::Restore));
         }
     }
 

@@ -1,7 +1,7 @@
 //! Keeps an unfinished restore, and its abort, away from data for which it was not confirmed.
 
 use diagnose::backup::data_location::DataLocation;
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations::CHANGED_OUTSIDE;
 use diagnose::volumes::data_volume::is_provisioned_after;
@@ -43,7 +43,7 @@ impl Operation {
                                 first, or keep the present data with `operation abort --give-up`";
                 Refusal::new(&CHANGED_OUTSIDE, summary)
                     .with_evidence([reason, if_same.to_owned(), if_other.to_owned()])
-                    .suggest_plugin_command(&format!("operation show {name}"))
+                    .suggest(Verb::ShowOperation, name)
             }
         };
         Ok(Some(refusal))
@@ -65,7 +65,7 @@ impl Operation {
         Ok(Some(
             Refusal::new(&CHANGED_OUTSIDE, summary)
                 .with_evidence([reason, advice.to_owned()])
-                .suggest_plugin_command(&format!("status {name}")),
+                .suggest(Verb::Status, name),
         ))
     }
 

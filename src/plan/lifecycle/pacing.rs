@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use model::cluster::snapshot::Snapshot;
@@ -254,7 +255,7 @@ fn cluster_changing_refusal(target: &Target, why: &str) -> Refusal {
     let summary = format!("{} is changing now", target.name);
     Refusal::new(&rules::UNHEALTHY_FOR_STOP, summary)
         .with_evidence([why.to_owned()])
-        .suggest_plugin_command(&format!("status {}", target.name))
+        .suggest(Verb::Status, &target.name)
 }
 
 fn other_controller_notes(controllers: &OtherControllers) -> Vec<String> {

@@ -6,7 +6,7 @@ use diagnose::manager::edit_options_command;
 use diagnose::manager::has_operator;
 use diagnose::manifests::helper::rehearsal::{RehearsalOutcome, RehearsalRequest};
 use diagnose::report::age::seconds_since;
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use model::cluster::member_lookup::responding_server;
@@ -142,7 +142,7 @@ impl RehearsalReport {
                 choices
                     .filter_map(image_for)
                     .fold(refusal, |refusal, image| {
-                        refusal.suggest_plugin_command(&format!("upgrade {name} --image {image}"))
+                        refusal.suggest(Verb::Upgrade, &format!("{name} --image {image}"))
                     }),
             );
         }

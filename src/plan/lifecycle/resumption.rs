@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use diagnose::report::age::format_age;
-use diagnose::report::finding::{NextCommand, Verb};
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::{PreconditionFailure, Refusal};
 use diagnose::report::rules::operations as rules;
 use model::cluster::journal_summary::is_heartbeat_recent;
@@ -121,13 +121,13 @@ impl Operation {
                 let summary =
                     format!("another client has scaled {name} to 0, so the {verb} cannot end");
                 let way_out = if self.can_be_suspended_for(Goal::Start) {
-                    NextCommand::plugin(&format!("start {name}"))
+                    Verb::Start.command(name)
                 } else {
                     Verb::GiveUp.command(name)
                 };
                 Err(Refusal::new(&rules::CHANGED_OUTSIDE, summary)
                     .with_command(way_out)
-                    .suggest_plugin_command(&format!("status {name}"))
+                    .suggest(Verb::Status, name)
                     .into())
             }
             Decision::Wait { .. } => {

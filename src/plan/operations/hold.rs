@@ -8,7 +8,8 @@ use diagnose::galera::signs::has_signs_of_galera;
 use diagnose::manager;
 use diagnose::manifests::helper::{HelperKind, helper_name};
 use diagnose::report::advice::{ManualChange, SpecChange};
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations::NOT_REPAIRABLE;
 use model::cluster::galera::GaleraComponents;
@@ -129,7 +130,7 @@ impl ServerHold {
                     "mariadb-operator may start a recovery on the volumes of {name} at any time"
                 ),
             )
-            .suggest_plugin_command(&format!("suspend {name}"))
+            .suggest(Verb::Suspend, name)
         })
     }
 

@@ -17,7 +17,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use diagnose::galera::stop_record::ClusterStopRecord;
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
 use model::cluster::member_lookup::galera_state_of;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
@@ -243,7 +244,7 @@ impl Procedure for PasswordChange {
                 "The password of {users} could not be confirmed on {}.",
                 members.join(", ")
             ))
-            .suggest_plugin_command(&format!("{verb} {name}"));
+            .with_command(NextCommand::plugin(&format!("{verb} {name}")));
         }
         let rest = if self.accounts.users_keeping_old.is_empty() {
             if self.accounts.is_reset {
@@ -291,7 +292,7 @@ impl Procedure for PasswordChange {
         _: OperationSummary,
     ) -> OperationSummary {
         OperationSummary::new("The operation has ended, and holds no server. A declared password that was already set stays valid.".to_owned())
-            .suggest_plugin_command(&format!("password check {}", snapshot.target.name))
+            .suggest(Verb::CheckPasswords, &snapshot.target.name)
     }
 
     fn tolerates_failed_start(&self, member: Ordinal) -> bool {

@@ -25,7 +25,7 @@ use uuid::Uuid;
 use diagnose::evidence::wait_reason::WaitReason;
 use diagnose::galera::component::verify_member_synced;
 use diagnose::manifests::helper::exclusive_mount_conflict;
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::loss_token::DataLossToken;
 use diagnose::report::refusal::{PreconditionFailure, Refusal};
 use diagnose::report::rules::operations as rules;
@@ -579,7 +579,7 @@ fn split_brain_refusal(snapshot: &Snapshot, rebuild: &GaleraRebuild) -> Refusal 
     );
     Refusal::new(&rules::SECOND_CLUSTER, summary)
         .with_evidence([format!("rebuilt: {pod}")])
-        .suggest_plugin_command(&format!("status {set}"))
+        .suggest(Verb::Status, set)
         .suggest(Verb::Resume, set)
 }
 

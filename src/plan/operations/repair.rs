@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 use diagnose::evidence::exit::{ServerAvailability, server_availability};
 use diagnose::evidence::start_fault::{StartFault, outdated_system_tables};
 use diagnose::galera::stop_record::ClusterStopRecord;
-use diagnose::report::finding::{NextCommand, Verb};
+use diagnose::report::command::{NextCommand, Verb};
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations::IRREVERSIBLE;
 use model::cluster::snapshot::Snapshot;
@@ -140,10 +140,7 @@ impl StartRepair {
     }
 
     fn repair_command(&self, flags: &str) -> NextCommand {
-        NextCommand::plugin(&format!(
-            "repair {}{flags}",
-            self.hold.ordinal.workload_name()
-        ))
+        Verb::Repair.command(&format!("{}{flags}", self.hold.ordinal.workload_name()))
     }
 
     fn last_resorts(&self) -> Vec<NextCommand> {
@@ -357,7 +354,7 @@ impl Procedure for StartRepair {
                 next_commands,
             },
             _ => OperationSummary::new(format!("{server} is running and Ready."))
-                .suggest_plugin_command(&format!("status {}", snapshot.target.name)),
+                .suggest(Verb::Status, &snapshot.target.name),
         }
     }
 

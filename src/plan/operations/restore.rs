@@ -11,7 +11,7 @@ mod tests;
 
 use diagnose::report::advice::ADMINISTRATOR_HINT;
 use diagnose::report::advice::SpecChange;
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::restore as rules;
 use diagnose::servers::server_choice::{ServerSelector, SqlEffect, choose_server};
@@ -214,7 +214,7 @@ fn cannot_load_refusal(snapshot: &Snapshot, reason: String) -> Refusal {
         format!("the backup cannot be loaded into {name} now"),
     )
     .with_evidence([reason])
-    .suggest_plugin_command(&format!("status {name}"))
+    .suggest(Verb::Status, name)
 }
 
 /// The size in bytes of the databases that are restored in full, according to the backup's
@@ -259,8 +259,7 @@ fn ensure_dump_suits_server(
             server.version
         );
         let set = snapshot.workload_of(target);
-        let finish = (snapshot.held_rollout(set))
-            .map(|_| NextCommand::plugin(&format!("upgrade {}", set.name)));
+        let finish = (snapshot.held_rollout(set)).map(|_| Verb::Upgrade.command(&set.name));
         return Err(
             Refusal::new(&rules::NEWER_BACKUP, summary).with_commands(Vec::from_iter(finish))
         );
@@ -295,11 +294,11 @@ fn no_space_refusal(snapshot: &Snapshot, shortage: &SpaceShortage) -> Refusal {
         format!("{available} are free, and the tables that it replaces have {replaced}"),
         "free some space, expand the volume, or restore a part with -D or --table".to_owned(),
     ])
-    .suggest_plugin_command(&format!("pvc usage {name}"))
-    .suggest_plugin_command(&format!(
-        "pvc expand {name} --size {}Gi",
-        shortage.sufficient_gibibytes()
-    ))
+    .suggest(Verb::ShowUsage, name)
+    .suggest(
+        Verb::ExpandPvcs,
+        &format!("{name} --size {}Gi", shortage.sufficient_gibibytes()),
+    )
 }
 
 /// `saved_data` is the file that gets what is replaced.

@@ -29,6 +29,7 @@ use jiff::Timestamp;
 use uuid::Uuid;
 
 use diagnose::evidence::wait_reason::WaitReason;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::{PreconditionFailure, Refusal};
 use model::cluster::member_lookup::galera_state_of;
 use model::cluster::snapshot::Snapshot;
@@ -198,7 +199,7 @@ fn replica_count_refusal(
     if current.replicas == 0 && !has_peer_members {
         return Some(
             unhealthy_cluster_refusal(snapshot, ["spec.replicas: 0".to_owned()])
-                .suggest_plugin_command(&format!("start {}", snapshot.target.name)),
+                .suggest(Verb::Start, &snapshot.target.name),
         );
     }
     (current.with_replicas(request.replicas).end() > ORDINAL_LIMIT)

@@ -24,6 +24,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use diagnose::manager::is_mariadb_object_unreadable;
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use model::cluster::member_lookup::responding_server;
@@ -333,7 +335,7 @@ pub(crate) fn begin_upgrade(
         let refusal = Refusal::new(&rules::UNHEALTHY_FOR_RESTART, summary)
             .mark_as_transient()
             .with_evidence([why.into()])
-            .suggest_plugin_command(&format!("status {}", set.name));
+            .suggest(Verb::Status, &set.name);
         return Ok(BeginDecision::Refuse(refusal));
     }
     if let Some(refusal) = pods::unsafe_pod_replacement_refusal(snapshot, &outdated, &broken, &to) {
@@ -391,14 +393,14 @@ fn desired_rollout(
                     "image of the pod template, and of every pod: {}",
                     from.image
                 )])
-                .suggest_plugin_command(&format!("upgrade {name} --image IMAGE")));
+                .suggest(Verb::Upgrade, &format!("{name} --image IMAGE")));
         }
     };
 
     if image.is_empty() || image.contains(char::is_whitespace) {
         let summary = format!("`{image}` is not a valid image name");
         return Err(Refusal::new(&rules::IMAGE_OR_PARTITION_INVALID, summary)
-            .suggest_plugin_command(&format!("upgrade {name} --image IMAGE")));
+            .suggest(Verb::Upgrade, &format!("{name} --image IMAGE")));
     }
 
     let lowest = request.partition.unwrap_or(set.start_ordinal);
@@ -488,7 +490,7 @@ impl Procedure for Upgrade {
         match self.to.partition.checked_sub(1) {
             None if self.is_undo => completion,
             None => match stages::next_stage_command(snapshot, self) {
-                Some(command) => completion.suggest_plugin_command(&command),
+                Some(command) => completion.with_command(NextCommand::plugin(&command)),
                 None => completion,
             },
             Some(below) => {
@@ -504,7 +506,7 @@ impl Procedure for Upgrade {
                 );
                 completion
                     .with_remarks(&[way_back])
-                    .suggest_plugin_command(&format!("upgrade {}{flags}", set.name))
+                    .suggest(Verb::Upgrade, &format!("{}{flags}", set.name))
             }
         }
     }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
+use api::connection::SharedLogin;
 use api::connection::flags::ConnectionFlags;
 use api::connection::log::RequestLog;
 use diagnose::servers::progress::STALL_TIMEOUT;
@@ -33,6 +34,9 @@ pub struct GlobalArgs {
     pub pod_timeout: Duration,
     #[arg(skip)]
     pub is_pod_timeout_given: bool,
+    /// Whether another command runs this one, only to learn whether it would be refused.
+    #[arg(skip)]
+    pub is_trial_of_advice: bool,
     /// Secret with the password of root or of --db-user, as secret/NAME:KEY
     #[arg(
         long,
@@ -139,6 +143,8 @@ pub struct ConnectionArgs {
     /// Takes the lines that `verbosity` selects.
     #[arg(skip)]
     pub log: RequestLog,
+    #[arg(skip)]
+    pub login: SharedLogin,
     /// The `--timeout` of the command, if the command line has one.
     #[arg(skip)]
     pub explicit_timeout: Option<Duration>,
@@ -177,6 +183,7 @@ impl From<&ConnectionArgs> for ConnectionFlags {
             slow_server_timeout: args.slow_server_timeout,
             is_unattended: false,
             request_log: args.log,
+            login: args.login,
         }
     }
 }

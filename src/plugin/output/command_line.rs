@@ -4,10 +4,11 @@ mod grammar;
 #[cfg(test)]
 mod tests;
 
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
 use model::names::secret_key::SecretKey;
 use sql::quote::{shell_join, shell_quote_if_needed};
 
+use super::arrow::Arrow;
 use crate::flags::global::{ConnectionArgs, GlobalArgs};
 
 const PLUGIN_COMMAND_PREFIX: &str = "kubectl mariadb";
@@ -67,6 +68,7 @@ impl InheritedFlags {
             verbosity: _,
             db_user,
             log: _,
+            login: _,
             explicit_timeout: _,
             slow_server_timeout: _,
         } = connection;
@@ -124,30 +126,22 @@ impl InheritedFlags {
 
     /// Formats a suggested command about a cluster in `namespace` as a line for the user's shell.
     #[must_use]
-    pub fn format_command(&self, command: &NextCommand, namespace: &str) -> String {
+    pub fn format_command(&self, command: &NextCommand, namespace: &str) -> Arrow {
         debug_assert!(
             grammar::is_valid_command(command),
             "this command cannot be run: {command:?}"
         );
 
-        let args = command.words();
         let program = if command.is_plugin() {
             PLUGIN_COMMAND_PREFIX
         } else {
             "kubectl"
         };
-
-        // What follows `--` belongs to another program.
-        let end = args.iter().position(|arg| arg == "--");
-        let (own_args, foreign_args) = args.split_at(end.unwrap_or(args.len()));
-        let namespace = (self.is_all_namespaces || self.namespace.is_some()).then_some(namespace);
-        let flags = self.flags_for(program == PLUGIN_COMMAND_PREFIX, own_args, namespace);
         let line = format!(
             "{program} {}",
-            shell_join(&[own_args, &flags, foreign_args].concat())
+            shell_join(&self.words_with_flags(command, namespace))
         );
-
-        match command {
+        let line = match command {
             NextCommand::KubectlToFile { file, .. } => {
                 format!("{line} > {}", shell_quote_if_needed(file))
             }
@@ -155,7 +149,31 @@ impl InheritedFlags {
                 format!("echo {} | {line}", shell_quote_if_needed(manifest))
             }
             _ => line,
+        };
+        Arrow {
+            command: command.clone(),
+            line,
         }
+    }
+
+    #[must_use]
+    pub fn format_commands(&self, commands: &[NextCommand], namespace: &str) -> Vec<Arrow> {
+        commands
+            .iter()
+            .map(|command| self.format_command(command, namespace))
+            .collect()
+    }
+
+    /// The words after the program, as they are printed.
+    #[must_use]
+    pub fn words_with_flags(&self, command: &NextCommand, namespace: &str) -> Vec<String> {
+        let args = command.words();
+        // What follows `--` belongs to another program.
+        let end = args.iter().position(|arg| arg == "--");
+        let (own_args, foreign_args) = args.split_at(end.unwrap_or(args.len()));
+        let namespace = (self.is_all_namespaces || self.namespace.is_some()).then_some(namespace);
+        let flags = self.flags_for(command.is_plugin(), own_args, namespace);
+        [own_args, &flags, foreign_args].concat()
     }
 
     /// Adds the user's connection flags to each command that `text` quotes in backquotes. Without

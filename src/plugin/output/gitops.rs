@@ -1,5 +1,6 @@
 //! What is left to do in the repository of a cluster, and with its pause.
 
+use crate::output::arrow::Arrow;
 use serde::Serialize;
 
 use plan::engine::gitops::commit::commit_parts;
@@ -19,7 +20,7 @@ pub struct GitOpsReport {
     pub commit: Vec<CommitLines>,
     /// The commands that end the pause, after the commit.
     #[serde(rename = "next")]
-    pub next_commands: Vec<String>,
+    pub next_commands: Vec<Arrow>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -7,6 +7,8 @@ mod refusal;
 mod tests;
 pub mod volume_change;
 
+use crate::output::arrow::Arrow;
+use diagnose::report::way_on::Prospect;
 use serde::Serialize;
 
 use model::failure::Exit;
@@ -46,7 +48,7 @@ pub struct OperationReport {
     pub notes: Vec<String>,
     /// The commands to run next.
     #[serde(rename = "next")]
-    pub next_commands: Vec<String>,
+    pub next_commands: Vec<Arrow>,
     /// Only for a cluster that Argo CD or Flux applies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gitops: Option<Box<GitOpsReport>>,
@@ -84,8 +86,8 @@ impl OperationReport {
     }
 
     #[must_use]
-    pub fn with_next_command(mut self, line: String) -> Self {
-        self.next_commands.push(line);
+    pub fn with_next_command(mut self, arrow: Arrow) -> Self {
+        self.next_commands.push(arrow);
         self
     }
 
@@ -126,6 +128,14 @@ impl CommandOutput for OperationReport {
 
     fn exit_status(&self) -> Exit {
         self.exit
+    }
+
+    fn prospect(&self) -> Prospect {
+        if self.outcome == "nothingToDo" {
+            Prospect::Pointless(self.message.clone())
+        } else {
+            Prospect::Possible
+        }
     }
 }
 

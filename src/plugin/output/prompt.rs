@@ -16,6 +16,9 @@ use api::process::{Process, Terminal, keys};
 use super::Printer;
 use super::operation::PlanOutput;
 
+/// With less room for the answer, it gets a line of its own.
+const ANSWER_COLUMNS: usize = 6;
+
 /// Asks for a password without echoing it. Uses the terminal directly, not the streams of the
 /// process.
 ///
@@ -134,6 +137,15 @@ impl Prompter {
     /// The answer, which is empty at the end of the input. `None` without a terminal.
     async fn ask(&mut self, prompt: &str, printer: &mut Printer) -> Option<String> {
         printer.hide_checklist();
+        let mut prompt = prompt;
+        if printer.wrap_for_stderr(prompt, ANSWER_COLUMNS).len() > 1
+            && !matches!(self.0, AnswerSource::NoTerminal)
+            && let Some((question, choices)) = prompt.rsplit_once("? ")
+        {
+            let lines = printer.wrap_for_stderr(&format!("{question}?"), 0);
+            printer.print_part_to_stderr(&(lines.join("\n") + "\n"));
+            prompt = choices;
+        }
         let answer = match self.0 {
             AnswerSource::NoTerminal => return None,
             AnswerSource::InputStream(_) => {

@@ -7,6 +7,7 @@ use comfy_table::{ContentArrangement, Table, presets};
 
 use diagnose::report::arrows::link_commands;
 
+use super::arrow::{Arrow, commands_of, lines_of};
 use super::command_line::{InheritedFlags, TextPart, split_at_commands};
 use super::style::TextStyle;
 
@@ -186,11 +187,20 @@ impl StyledText {
     }
 
     /// Appends suggested commands. Each of several says how it follows those above it.
-    pub fn push_arrows(&mut self, commands: &[String]) {
-        let width = if commands.len() > 1 { 7 } else { 1 };
-        for (link, command) in link_commands(commands).into_iter().zip(commands) {
+    pub fn push_arrows(&mut self, arrows: &[Arrow]) {
+        let width = if arrows.len() > 1 { 7 } else { 1 };
+        for (link, arrow) in link_commands(&commands_of(arrows)).into_iter().zip(arrows) {
             self.push_plain(format!("{:>width$} → ", link.word()))
-                .push_line(TextStyle::Command, command);
+                .push_line(TextStyle::Command, &arrow.line);
+        }
+    }
+
+    /// Appends commands as one line, which stops at the first that fails.
+    pub fn push_chain(&mut self, arrows: &[Arrow]) {
+        if !arrows.is_empty() {
+            let lines = lines_of(arrows);
+            self.push_plain("  → ")
+                .push_line(TextStyle::Command, lines.join(" && "));
         }
     }
 
@@ -326,7 +336,7 @@ fn text_width(text: &str) -> usize {
 
 /// Wraps text at spaces. A word longer than `width` stays whole, so that commands and names can be
 /// copied.
-fn wrap_text(text: &str, width: usize) -> Vec<String> {
+pub(super) fn wrap_text(text: &str, width: usize) -> Vec<String> {
     let mut lines = Vec::new();
     for paragraph in text.lines() {
         let mut line = String::new();

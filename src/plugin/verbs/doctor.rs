@@ -13,8 +13,11 @@ use api::process::{Process, run_async};
 use api::secret::with_password_from_secret;
 use api::writes::{ChangeFailure, ResourceKind, read_object};
 use api::{Api, Password};
+use diagnose::ClusterState;
 use diagnose::backup::undeclared_accounts::schedule_without_accounts;
 use diagnose::manifests::helper::{HelperBuilder, HelperKind};
+use diagnose::report::way_on::correct_findings;
+use diagnose::verdict::compute_verdict;
 use execute::helper::HelperRunner;
 use execute::helper::pod_admission::find_obstacle_to_next_pod;
 use execute::schedules::account::read_undeclared_account;
@@ -23,6 +26,7 @@ use model::cluster::member_lookup::member_pod;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 use model::failure::{Exit, Failure};
+use model::names::Target;
 use model::names::secret_key::SecretKey;
 use model::schedules::BackupCronJob;
 use observe::backup::schemas::read_hidden_databases;
@@ -34,6 +38,7 @@ use self::args::DoctorArgs;
 use self::screen::{AuditList, AuditReport};
 use crate::common::context::CommandContext;
 use crate::common::missing_password::prompt_if_password_missing;
+use crate::common::planners::DryRuns;
 use crate::flags::global::GlobalArgs;
 use crate::output::command_line::InheritedFlags;
 use crate::output::progress::with_spinner;
@@ -54,8 +59,14 @@ pub fn run_doctor(args: &DoctorArgs, context: &mut CommandContext) -> Result<Exi
     let password_from = global.password_from.as_ref();
     let flags = InheritedFlags::new(&global.connection, password_from, args.all_namespaces);
     let fail_on = args.fail_on.min_severity();
+    let is_single = fleet.clusters.len() == 1 && !args.all_namespaces;
     let audited = fleet.clusters.iter().zip(&facts).map(|(snapshot, facts)| {
-        let audit = audit_cluster(snapshot, facts);
+        let mut audit = audit_cluster(snapshot, facts);
+        if is_single && compute_verdict(snapshot).state != ClusterState::Healthy {
+            let Target { namespace, name } = &snapshot.target;
+            let mut planners = DryRuns::new((global, process), &flags, namespace);
+            correct_findings(audit.findings_mut(), name, &mut planners);
+        }
         AuditReport::new(&snapshot.target, snapshot.taken_at, &audit, fail_on, &flags)
     });
     let uncreated = fleet.clusters_without_stateful_set.iter().map(|cluster| {

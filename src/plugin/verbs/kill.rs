@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use api::process::{Process, run_async, run_until_interrupted, with_time_limit};
 use api::{Api, PodRef};
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
 use diagnose::servers::limited_account::limited_account_finding;
 use diagnose::servers::progress::Backlog;
 use diagnose::servers::sessions::kill::{

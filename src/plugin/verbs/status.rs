@@ -7,14 +7,16 @@ pub mod watch;
 
 use std::collections::BTreeSet;
 
-use api::process::run_async;
+use api::process::{Process, run_async};
 use api::{Api, Password};
 use diagnose::MissingFact;
+use diagnose::report::way_on::correct_findings;
 use diagnose::verdict::compute_verdict;
 use model::cluster::snapshot::Snapshot;
 use model::cluster::uncreated_cluster::ClusterWithoutStatefulSet;
 use model::failure::{Exit, Failure};
 use model::kubernetes::target_name::TargetName;
+use model::names::Target;
 use observe::inspect::client_access::survey::{may_keep_clients_out, observe_with_survey};
 use observe::objects::cron_jobs::ScheduleCronJobs;
 use observe::{Fleet, ObserveOptions};
@@ -26,6 +28,8 @@ use self::watch::run_status_watch;
 use crate::common::cluster::{connect_with_password, no_cluster_failure, resolve_target};
 use crate::common::context::CommandContext;
 use crate::common::missing_password;
+use crate::common::planners::DryRuns;
+use crate::flags::global::GlobalArgs;
 use crate::output::Printer;
 use crate::output::command_line::InheritedFlags;
 use crate::output::progress::with_spinner;
@@ -46,14 +50,7 @@ pub fn run_status(args: &StatusArgs, context: &mut CommandContext) -> Result<Exi
         printer,
     } = context;
     let flags = InheritedFlags::of(global, args.all_namespaces);
-    let cluster_status = |snapshot: &Snapshot| {
-        ClusterStatusReport::new(
-            snapshot,
-            &compute_verdict(snapshot),
-            args.fail_on.min_severity(),
-            &flags,
-        )
-    };
+    let cluster_status = |snapshot: &Snapshot| report_status(snapshot, args, None, &flags);
     let unmade_status = |unmade: &ClusterWithoutStatefulSet| {
         ClusterStatusReport::without_stateful_set(unmade, args.fail_on.min_severity(), &flags)
     };
@@ -123,9 +120,17 @@ pub fn run_status(args: &StatusArgs, context: &mut CommandContext) -> Result<Exi
         clusters_without_stateful_set,
         unlisted,
     } = observed?;
+    let is_single = clusters.len() == 1 && !args.all_namespaces;
     let items = clusters
         .iter()
-        .map(cluster_status)
+        .map(|snapshot| {
+            report_status(
+                snapshot,
+                args,
+                is_single.then_some((global, process)),
+                &flags,
+            )
+        })
         .chain(clusters_without_stateful_set.iter().map(unmade_status))
         .collect();
     Ok(show_statuses(
@@ -134,6 +139,25 @@ pub fn run_status(args: &StatusArgs, context: &mut CommandContext) -> Result<Exi
         args.all_namespaces,
         printer,
     ))
+}
+
+/// With `asking`, the planners of the suggested commands are asked.
+fn report_status(
+    snapshot: &Snapshot,
+    args: &StatusArgs,
+    asking: Option<(&GlobalArgs, &Process)>,
+    flags: &InheritedFlags,
+) -> ClusterStatusReport {
+    let mut verdict = compute_verdict(snapshot);
+    if let Some(context) = asking.filter(|_| !args.no_exec) {
+        let Target { namespace, name } = &snapshot.target;
+        correct_findings(
+            &mut verdict.findings,
+            name,
+            &mut DryRuns::new(context, flags, namespace),
+        );
+    }
+    ClusterStatusReport::new(snapshot, &verdict, args.fail_on.min_severity(), flags)
 }
 
 /// The clusters whose health a command reports.

@@ -181,7 +181,11 @@ fn execute_admin_statement(
         ClusterEngine::Gtid(replication) => {
             replication.execute_admin_statement(ordinal, text, ordinal_of_host)
         }
-        ClusterEngine::Galera(_) => None,
+        ClusterEngine::Galera(_) => {
+            let value = text.strip_prefix("SET GLOBAL wsrep_desync = ")?;
+            cluster.members.get_mut(&ordinal)?.is_desynced = value.starts_with('1');
+            Some(Ok(()))
+        }
     }
 }
 

@@ -97,6 +97,7 @@ pub struct SimMember {
     pub exec: ExecBehavior,
     pub sql: SqlBehavior,
     pub uptime: u64,
+    pub is_desynced: bool,
     pub used_percent: u64,
     /// How many of its oldest binary logs were deleted.
     pub purged_log_count: usize,
@@ -138,6 +139,7 @@ impl SimMember {
             exec: ExecBehavior::Responds,
             sql: SqlBehavior::Responds,
             uptime: 3600,
+            is_desynced: false,
             used_percent: 40,
             purged_log_count: 0,
             is_claim_deleted: false,

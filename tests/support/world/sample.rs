@@ -270,7 +270,10 @@ fn render_query_results(cluster: &SimCluster, ordinal: u32) -> String {
                 ("wsrep_provider", "/usr/lib/galera/libgalera_smm.so"),
                 ("wsrep_cluster_name", &galera.cluster_name),
                 ("wsrep_node_name", &pod),
-                ("wsrep_desync", "OFF"),
+                (
+                    "wsrep_desync",
+                    if member.is_desynced { "ON" } else { "OFF" },
+                ),
                 ("wsrep_sst_method", "mariabackup"),
                 (
                     "wsrep_provider_options",

@@ -35,7 +35,7 @@ find_server() {
     options=$(tr '\0' '\n' <"/proc/$p/cmdline") || continue
     case $options in
       # A zombie has no command line: the process has exited, and its parent has not read the exit code yet.
-      '') dead=yes; continue ;;
+      '') dead=$p; continue ;;
       *--verbose*|*--version|*wsrep?recover*) busy=yes; continue ;;
     esac
     pid=$p

@@ -228,6 +228,7 @@ impl RawPod {
             uid: metadata.uid,
             created_at: metadata.creation_timestamp?,
             deletion_timestamp: metadata.deletion_timestamp,
+            is_orphan: controller_uid.is_none(),
             has_replacement_blocking_finalizer: metadata
                 .finalizers
                 .iter()

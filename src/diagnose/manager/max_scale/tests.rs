@@ -1,5 +1,5 @@
 use super::*;
-use crate::report::finding::NextCommand;
+use crate::report::command::NextCommand;
 use model::testing::{operator_managed_galera, operator_managed_replication, operator_view_mut};
 
 fn behind_max_scale(mut snapshot: Snapshot) -> Snapshot {

@@ -6,7 +6,8 @@ use model::passwords::{CheckedCredential, CheckedCredentials, ScheduleLogin, Sec
 
 use super::login::ScheduleAccount;
 use super::request::ScheduleName;
-use crate::report::finding::{Finding, Verb};
+use crate::report::command::Verb;
+use crate::report::finding::Finding;
 use crate::report::rules::logins::SCHEDULE_DENIED;
 
 /// A change of what `backup schedule` has created.

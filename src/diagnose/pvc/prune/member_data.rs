@@ -4,6 +4,7 @@ use crate::evidence::stability::compare_snapshots;
 use crate::evidence::wait_reason::WaitReason;
 use crate::galera::component::verify_component_allowing_arbitrator;
 use crate::pvc::logs::BinlogHistory;
+use crate::report::command::Verb;
 use crate::report::finding::Severity;
 use crate::report::refusal::Refusal;
 use crate::report::rules::volumes::MEMBERS_UNHEALTHY;
@@ -220,5 +221,5 @@ pub fn unhealthy_cluster_refusal(snapshot: &Snapshot, problems: &[impl ToString]
         format!("{name} is not healthy: until it is, a left-over volume may be the best copy");
     Refusal::new(&MEMBERS_UNHEALTHY, summary)
         .with_evidence(problems.iter().map(ToString::to_string))
-        .suggest_plugin_command(&format!("status {name}"))
+        .suggest(Verb::Status, name)
 }

@@ -19,11 +19,14 @@ fn arrows_say_whether_they_are_a_sequence_or_a_choice() {
         let (words, commands): (Vec<&str>, Vec<&str>) = (expected.split("; "))
             .map(|arrow| arrow.split_once(' ').unwrap())
             .unzip();
-        let line = |command: &&str| match command.strip_prefix("kubectl ") {
-            Some(_) => (*command).to_owned(),
-            None => format!("kubectl mariadb {command}"),
+        let parse = |line: &&str| match line.strip_prefix("kubectl ") {
+            None => NextCommand::plugin(line),
+            Some(line) => match line.split_once(" > ") {
+                Some((arguments, file)) => NextCommand::kubectl_to_file(arguments, file),
+                None => NextCommand::kubectl(line),
+            },
         };
-        let links = link_commands(&Vec::from_iter(commands.iter().map(line)));
+        let links = link_commands(&Vec::from_iter(commands.iter().map(parse)));
         let linked = Vec::from_iter(links.into_iter().map(Link::word));
         assert_eq!(linked, words, "{expected}");
     }

@@ -1,7 +1,8 @@
 //! The command to suggest after a refusal that has none of its own (safety H2).
 
 use crate::report::advice::SpecChange;
-use crate::report::finding::{NextCommand, Rule, Verb};
+use crate::report::command::{NextCommand, Verb};
+use crate::report::finding::Rule;
 use crate::report::refusal::Refusal;
 use crate::report::rules::{operations, restore, volumes};
 
@@ -29,13 +30,13 @@ fn default_suggested_command(rule: &Rule, name: &str) -> NextCommand {
         operations::NO_TEMPLATE => SpecChange::Edit.of(format!("mariadb {name}")),
         operations::CANNOT_HOLD_TRAFFIC => NextCommand::kubectl("get services -o wide"),
         operations::NO_CLAIM => Verb::CreateBackup.command(name),
-        volumes::ONE_POD_ONLY => NextCommand::plugin(&format!("pvc list {name}")),
+        volumes::ONE_POD_ONLY => Verb::ListPvcs.command(name),
         // Only the user can choose the image. The placeholder is refused before anything changes.
         operations::IMAGE_UNUSABLE
         | operations::NO_PROVIDER
         | operations::DOWNGRADE
-        | restore::NEWER_BACKUP => NextCommand::plugin(&format!("upgrade {name} --image IMAGE")),
-        _ => NextCommand::plugin(&format!("status {name}")),
+        | restore::NEWER_BACKUP => Verb::Upgrade.command(&format!("{name} --image IMAGE")),
+        _ => Verb::Status.command(name),
     }
 }
 

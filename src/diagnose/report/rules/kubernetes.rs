@@ -27,6 +27,15 @@ down.
 `kubectl describe statefulset NAME` shows the reason in its events. Correct it, and the pods are \
 created. The data is intact: do not delete the PVCs or the StatefulSet.";
 
+    POD_NOT_SELECTED = "MDB155", Error, "A pod runs outside of its StatefulSet",
+    "The pod has the name and the PVC of a member, but lacks a label of the StatefulSet's selector. \
+That happens when a StatefulSet is deleted with `--cascade=orphan`, and created again with another \
+selector. Its server may still serve clients. But the pod gets no update, and blocks the one that \
+the StatefulSet would create.
+
+Add the label with `kubectl label pod`. The StatefulSet then adopts the pod, and restarts it with \
+its present template on the same PVC.";
+
     POD_MISSING = "MDB103", Error, "A pod of the cluster does not exist",
     "The pod was just deleted, or the controller cannot create it. With `podManagementPolicy: \
 OrderedReady` (the default), it is created only when all pods with a lower ordinal are Ready.
@@ -226,13 +235,13 @@ If that previous node is certainly off, taint it (MDB121), and Kubernetes detach
 once. Otherwise do not force anything: two servers on one volume destroy the data.";
 
     PROBE_KILLS = "MDB128", Error, "The kubelet ends the server because its probe fails",
-    "The startup or liveness probe fails, so the kubelet restarts the container. A server that \
-needs longer for a crash recovery or a state transfer than the probe allows never completes its \
-start.
+    "The startup or liveness probe fails, so the kubelet restarts the container. There are three \
+usual causes. A crash recovery or a state transfer takes longer than the probe allows. The probe \
+itself takes longer than its `timeoutSeconds`, which is 1 by default. Or it tests something wrong.
 
-Add a startup probe, or raise its `failureThreshold` (mariadb-operator: `spec.startupProbe`). If \
-the probe fails on a running server, check what it tests: a restart does not help a Galera member \
-outside of the primary component.";
+`status` prints the patch for the cause that it sees. For a slow start, raise the \
+`failureThreshold` of the startup probe. For a slow probe, raise `timeoutSeconds`. Otherwise check \
+what the probe tests: a restart does not help a Galera member outside of the primary component.";
 
     CONTROLLER_BEHIND = "MDB131", Warning, "Kubernetes has not acted on the last change",
     "The StatefulSet was changed, and its controller has not processed that yet \

@@ -404,8 +404,9 @@ StatefulSet that is scaled to 0, and must cover all members that have a PVC.";
 The servers do not replicate, or this StatefulSet is for the primary only. Ordinals above 8 are \
 not supported either.
 
-If the replicas have their own StatefulSet, scale that one. Otherwise set up Galera or replication \
-first. To remove an independent server, move its data, and use `kubectl scale`.";
+If the replicas have their own StatefulSet, scale that one. If the pods set up replication \
+themselves, and the primary has never purged a binary log, `kubectl scale` adds a replica. \
+Otherwise install a new cluster, and move the data with `copy`. To remove an independent server, move its data, and use `kubectl scale`.";
 
     NO_SEED = "MDB749", Error, "A new replica cannot be given a copy of the data",
     "A new replica needs a copy of another server, and the listed reason prevents that, or keeps \

@@ -140,8 +140,8 @@ serves old rows, even if both threads run and the lag is 0. Usually it missed a 
 switchover.
 
 Run `kubectl mariadb switchover NAME --to POD` with the primary's own pod, which attaches it. If \
-it has transactions of its own, or with mariadb-operator, run `kubectl mariadb rebuild POD` on it \
-instead. Do that soon: the operator's next switchover would hang with the primary read-only.";
+it has transactions of its own, run `kubectl mariadb rebuild POD` on it instead. With \
+mariadb-operator, do that soon: its next switchover would hang with the primary read-only.";
 
     EXTERNAL_SOURCE = "MDB336", Info, "A server replicates from outside of this StatefulSet",
     "The source of this server is not a pod or Service of this cluster. It may be another cluster, \

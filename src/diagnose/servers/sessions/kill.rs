@@ -12,7 +12,7 @@ use model::fact::Why;
 use model::names::Ordinal;
 use sql::quote::to_hex;
 
-use crate::report::finding::{NextCommand, Verb};
+use crate::report::command::{NextCommand, Verb};
 use crate::report::refusal::Refusal;
 use crate::report::rules::sessions as rule;
 
@@ -221,7 +221,7 @@ fn refuse_unproven_holder(snapshot: &Snapshot, clients: &ClientDirectory) -> Opt
             "{session} is not to be killed: {}",
             protection.reason()
         ));
-        commands.push(NextCommand::plugin(&format!("top {name} --watch")));
+        commands.push(Verb::Top.command(&format!("{name} --watch")));
     } else {
         evidence.push(
             "the most probable candidate is first, but any of them may be a bystander".to_owned(),
@@ -336,9 +336,9 @@ fn refuse_skipped_sessions(
     let SelectedSession { pod, session, .. } = first;
     let summary = format!("{pod}:{} is not killed: {}", session.id, reason.text());
     let evidence = plan.skipped.iter().map(|it| it.0.description.clone());
-    let watch = NextCommand::plugin(&format!("top {name} --watch"));
+    let watch = Verb::Top.command(&format!("{name} --watch"));
     let commands = match reason {
-        SkipReason::NoStatement => vec![NextCommand::plugin(&format!("kill {name} --blockers"))],
+        SkipReason::NoStatement => vec![Verb::Kill.command(&format!("{name} --blockers"))],
         SkipReason::Protected(Protection::Backup | Protection::MaintenancePod) => {
             vec![
                 watch,
@@ -366,7 +366,7 @@ fn refuse_waits_without_session(snapshot: &Snapshot, clients: &ClientDirectory) 
     );
     let blocker = describe_blocker(&member, &tree, clients);
     let command = command_without_blocking_session(snapshot, &member, &tree)
-        .unwrap_or_else(|| NextCommand::plugin(&format!("status {}", snapshot.target.name)));
+        .unwrap_or_else(|| Verb::Status.command(&snapshot.target.name));
     Some(
         Refusal::new(&rule::NO_BLOCKING_SESSION, summary)
             .with_evidence(blocker.map(|blocker| format!("blocker: {blocker}")))

@@ -6,7 +6,9 @@ use model::failure::Failure;
 use model::version::unsupported::UnsupportedServer;
 
 use crate::evidence::exit::database_container;
-use crate::report::finding::{Finding, NextCommand};
+use crate::report::command::NextCommand;
+use crate::report::command::Verb;
+use crate::report::finding::Finding;
 use crate::report::rules::unreadable as rules;
 
 /// Dumps an old server with the programs and the root password of its container.
@@ -42,7 +44,7 @@ pub fn old_version_finding(snapshot: &Snapshot) -> Option<Finding> {
         .find(|(_, _, server)| matches!(server, UnsupportedServer::OldMariaDb(_)))?;
     let container = &database_container(snapshot, member)?.name;
     let file = format!("{pod}.sql");
-    let restore = NextCommand::plugin(&format!("restore new-server --from {file}"));
+    let restore = Verb::Restore.command(&format!("new-server --from {file}"));
     let args = ["exec", &pod, "-c", container, "--", "sh", "-c", DUMP_SCRIPT]
         .map(str::to_owned)
         .to_vec();

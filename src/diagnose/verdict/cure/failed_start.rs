@@ -8,7 +8,9 @@ use model::names::Ordinal;
 
 use crate::evidence::start_fault::{StartFault, has_outdated_pod};
 use crate::report::advice::SpecChange;
-use crate::report::finding::{Finding, NextCommand, Rule};
+use crate::report::command::NextCommand;
+use crate::report::command::Verb;
+use crate::report::finding::{Finding, Rule};
 use crate::report::rules::kubernetes;
 use crate::verdict::context::VerdictContext;
 
@@ -33,9 +35,12 @@ pub(super) fn suggest_repair(
     finding: &mut Finding,
 ) -> Option<NextCommand> {
     let snapshot = context.snapshot;
+    let holds_up_rollout = |member: &Ordinal| {
+        finding.rule == &kubernetes::ROLLOUT_UNFINISHED
+            && StartFault::find(snapshot, *member) == Some(StartFault::UnreadyAndOutdated)
+    };
     let ordinal = super::affected_ordinals(context, finding)
-        .next()
-        .filter(|_| FAILED_START_RULES.contains(&finding.rule))?;
+        .find(|member| FAILED_START_RULES.contains(&finding.rule) || holds_up_rollout(member))?;
     let fault =
         StartFault::find(snapshot, ordinal).filter(|it| it.cure() != Some(Cure::GaleraRecovery))?;
     if finding.rule != &kubernetes::SERVER_DIED
@@ -61,10 +66,7 @@ pub(super) fn suggest_repair(
         _ => None,
     };
     if cause == Some(LoggedFailureCause::SstFileUnwritable) {
-        return Some(NextCommand::plugin(&format!(
-            "rebuild {}",
-            context.pod_name(ordinal)
-        )));
+        return Some(Verb::Rebuild.command(&context.pod_name(ordinal)));
     }
     if let Some(canary) = newer_galera_member(snapshot, ordinal)
         && cause == Some(LoggedFailureCause::SstFailed)
@@ -73,7 +75,7 @@ pub(super) fn suggest_repair(
         finding.summary = format!(
             "the state transfer to {pod} has failed, as it can if Galera chooses the newer {canary} as its donor"
         );
-        return Some(NextCommand::plugin(&format!("rebuild {pod}")));
+        return Some(Verb::Rebuild.command(&pod));
     }
     let is_outdated = has_outdated_pod(snapshot, ordinal)
         && !matches!(fault, StartFault::Hidden if context.is_galera());
@@ -86,9 +88,10 @@ pub(super) fn suggest_repair(
         }
         StartFault::Blocked(_) => has_new_template,
         StartFault::ProbeDenied => false,
-        StartFault::HealthcheckDenied | StartFault::ProbeLacksShell | StartFault::VolumeWasFull => {
-            true
-        }
+        StartFault::HealthcheckDenied
+        | StartFault::ProbeLacksShell
+        | StartFault::VolumeWasFull
+        | StartFault::UnreadyAndOutdated => true,
         StartFault::KilledWhileStarting | StartFault::TooLittleCpu(_) => is_single,
         StartFault::Logged(failure) => failure.cure().map_or(is_single, |it| it != Cure::Manual),
         StartFault::Hidden => set.pod_layout.profile.hidden_error_advice.is_some(),
@@ -107,10 +110,7 @@ pub(super) fn suggest_repair(
     ) {
         finding.summary = format!("{pod} does not start: {}", fault.explain());
     }
-    Some(NextCommand::plugin(&format!(
-        "repair {}",
-        snapshot.target.name
-    )))
+    Some(Verb::Repair.command(&snapshot.target.name))
 }
 
 fn newer_galera_member(snapshot: &Snapshot, member: Ordinal) -> Option<Ordinal> {

@@ -3,7 +3,8 @@
 use crate::evidence::start_fault::upgrade_to_rejoin;
 use crate::galera::signs::has_signs_of_galera;
 use crate::operation::goal::Goal;
-use crate::report::finding::{Finding, NextCommand, Verb};
+use crate::report::command::{NextCommand, Verb};
+use crate::report::finding::Finding;
 use crate::report::rules::{galera, kubernetes, replication, start, unreadable};
 use crate::verdict::context::VerdictContext;
 
@@ -15,7 +16,11 @@ pub(super) fn put_operation_command_first(context: &VerdictContext, findings: &m
     let resume = Verb::Resume.command(name);
     let show = Verb::ShowOperation.command(name);
 
-    let mut printed = findings.iter().flat_map(|finding| &finding.next_commands);
+    // The end of a pause of GitOps can wait, and must not displace the repair of a fault.
+    let others = findings
+        .iter()
+        .filter(|finding| finding.rule != &kubernetes::GITOPS_PAUSED);
+    let mut printed = others.flat_map(|finding| &finding.next_commands);
     let Some(command) = printed
         .find(|candidate| [&resume, &show].contains(candidate))
         .cloned()
@@ -28,9 +33,7 @@ pub(super) fn put_operation_command_first(context: &VerdictContext, findings: &m
         Some(deletion) => deletion.clone(),
         // A recovery or start suspends a restore.
         None if is_restore && findings.iter().any(needs_bootstrap) => return,
-        None if is_restore && context.snapshot.is_scaled_to_zero() => {
-            NextCommand::plugin(&format!("start {name}"))
-        }
+        None if is_restore && context.snapshot.is_scaled_to_zero() => Verb::Start.command(name),
         None if command == resume && must_be_cured_first(context, findings) => return,
         None if command == resume && would_resume_wait_forever(context, findings) => {
             Verb::GiveUp.command(name)
@@ -58,7 +61,7 @@ fn must_be_cured_first(context: &VerdictContext, findings: &[Finding]) -> bool {
         Some(Goal::LogicalRestore) => finding
             .next_commands
             .first()
-            .is_some_and(|it| it.is_plugin() && it.words()[0] == "repair"),
+            .is_some_and(|it| it.verb() == Some(Verb::Repair)),
         Some(Goal::Start) if is_half_restored => true,
         Some(Goal::Upgrade) => {
             finding.rule == &kubernetes::START_STUCK && super::has_plugin_command(finding)

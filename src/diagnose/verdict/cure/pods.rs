@@ -6,7 +6,9 @@ use model::kubernetes::{Claim, PodManagement};
 use model::names::Ordinal;
 use model::operator::ClusterMode;
 
-use crate::report::finding::{Finding, NextCommand};
+use crate::report::command::NextCommand;
+use crate::report::command::Verb;
+use crate::report::finding::Finding;
 use crate::verdict::context::VerdictContext;
 use crate::verdict::galera;
 use crate::volumes::data_volume::member_count_from_claims;
@@ -71,7 +73,7 @@ pub(super) fn restart_hung_server_commands(
         if can_continue_without(context, ordinal) {
             NextCommand::replace_pod(context.snapshot, ordinal)
         } else {
-            NextCommand::plugin(&format!("restart {name} --pod {pod}"))
+            Verb::Restart.command(&format!("{name} --pod {pod}"))
         }
     };
 

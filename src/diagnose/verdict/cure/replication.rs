@@ -16,8 +16,10 @@ use crate::evidence::witnesses::proof_of_life;
 use crate::replication::binary_log_setup::{commands_to_enable_binary_log, lacks_binary_log};
 use crate::replication::errant::find_replication_primary;
 use crate::replication::primary_services::select_pod_command;
-use crate::replication::roles::restore_roles_arguments;
-use crate::report::finding::{Finding, NextCommand, Rule};
+use crate::replication::roles::{has_operator_left_replica_behind, restore_roles_arguments};
+use crate::report::command::NextCommand;
+use crate::report::command::Verb;
+use crate::report::finding::{Finding, Rule};
 use crate::report::rules::replication as rule;
 use crate::verdict::context::VerdictContext;
 use crate::verdict::replication::gtids::transactions_lost_by_primary;
@@ -94,7 +96,7 @@ pub(super) fn failover_command(context: &VerdictContext, finding: &Finding) -> O
         .filter(|primary| context.availability(*primary) != ServerAvailability::Responding)
         .filter(|primary| proof_of_life(context.snapshot, *primary).is_none())?;
     let is_affected = affected_ordinals(context, finding).any(|ordinal| ordinal == primary);
-    is_affected.then(|| NextCommand::plugin(&format!("failover {}", context.snapshot.target.name)))
+    is_affected.then(|| Verb::Failover.command(&context.snapshot.target.name))
 }
 
 fn has_operator(context: &VerdictContext) -> bool {
@@ -108,7 +110,7 @@ pub(super) fn replication_repair_commands(
     let name = &context.snapshot.target.name;
     if finding.rule == &rule::INDEPENDENT {
         let mut commands = rebuild_commands(&context.pod_names(detached_replica(context)));
-        commands.push(NextCommand::plugin(&format!("verify-data {name}")));
+        commands.push(Verb::VerifyData.command(name));
         return commands;
     }
     let Some(primary) = intact_running_primary(context) else {
@@ -128,6 +130,9 @@ pub(super) fn replication_repair_commands(
             commands_to_enable_binary_log(context.snapshot, primary)
         }
         _ if RULES_REQUIRING_CHANGE_MASTER.contains(&finding.rule) && !has_operator(context) => {
+            vec![attach_replicas_command(context, primary)]
+        }
+        rule::WRONG_SOURCE if has_operator_left_replica_behind(context.snapshot, primary) => {
             vec![attach_replicas_command(context, primary)]
         }
         _ if RULES_REQUIRING_CHANGE_MASTER.contains(&finding.rule)
@@ -249,7 +254,7 @@ fn process_list_command(context: &VerdictContext, replica: Ordinal) -> NextComma
     let pod = context.pod_name(replica);
     let query = "SELECT user, time, state, info FROM information_schema.PROCESSLIST";
     let args = ["sql", name, "--on", &pod, "-e", query];
-    NextCommand::Plugin(args.map(str::to_owned).to_vec())
+    NextCommand::from_words(args)
 }
 
 fn start_replica_command(context: &VerdictContext, replica: Ordinal) -> NextCommand {

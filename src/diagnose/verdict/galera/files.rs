@@ -10,7 +10,9 @@ use model::names::Ordinal;
 use model::volumes::disk::{DataDirState, ServerProcess, StateFile};
 
 use crate::report::advice::SpecChange;
-use crate::report::finding::{Finding, NextCommand};
+use crate::report::command::NextCommand;
+use crate::report::command::Verb;
+use crate::report::finding::Finding;
 use crate::report::rules::galera as rule;
 use crate::report::rules::start::RESTORE_INCOMPLETE;
 
@@ -441,7 +443,7 @@ fn with_stop_commands(
 
     let is_suspended = (context.snapshot.mariadb_object()).is_some_and(|it| it.spec.is_suspended);
     let finding = if is_operator_owned && !is_suspended {
-        finding.suggest_plugin_command(&format!("suspend {name}"))
+        finding.suggest(Verb::Suspend, name)
     } else {
         finding
     };

@@ -6,6 +6,7 @@ use model::cluster::server::{GaleraState, Server};
 use model::galera::wsrep::LocalState;
 use model::names::Ordinal;
 
+use crate::report::command::Verb;
 use crate::report::finding::{Finding, Rule};
 use crate::report::rules::galera as rule;
 
@@ -49,7 +50,7 @@ fn finding_for_members(
         .collect();
     let finding = Finding::new(rule, format!("{summary_prefix} {}", join_with_and(&names)));
     let finding = with_member_evidence(context, finding, source, |_, galera| value_of(galera))
-        .suggest_plugin_command(&format!("top {}", context.snapshot.target.name));
+        .suggest(Verb::Top, &context.snapshot.target.name);
     (!names.is_empty()).then(|| finding.with_pods(names))
 }
 
@@ -87,8 +88,7 @@ fn check_flow_control(context: &VerdictContext) -> Option<Finding> {
             })
         },
     );
-    is_active
-        .then(|| finding.suggest_plugin_command(&format!("top {}", context.snapshot.target.name)))
+    is_active.then(|| finding.suggest(Verb::Top, &context.snapshot.target.name))
 }
 
 fn check_flow_control_pauses(context: &VerdictContext) -> Option<Finding> {

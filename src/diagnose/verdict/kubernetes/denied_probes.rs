@@ -14,7 +14,8 @@ use super::pods::{KUBELET_TOLERANCE_SECS, container_age_secs};
 use crate::evidence::start_fault::StartFault;
 use crate::passwords::reset_command;
 use crate::report::age::seconds_since;
-use crate::report::finding::{Finding, Rule};
+use crate::report::command::{NextCommand, Verb};
+use crate::report::finding::{Finding, Rule, Severity};
 use crate::report::rules::{galera, kubernetes as rule, managers, replication};
 use crate::verdict::context::{VerdictContext, join_with_and};
 
@@ -55,13 +56,43 @@ impl DenialProof<'_> {
     }
 }
 
-/// Puts the finding about denied probes before its consequences. `findings` are sorted.
-pub(in crate::verdict) fn lead_with_denied_probes(
+/// Puts the finding about a probe that is denied, or that has a patch, before its consequences.
+/// `findings` are sorted.
+pub(in crate::verdict) fn lead_with_probe_fault(
     context: &VerdictContext,
     findings: &mut Vec<Finding>,
 ) {
-    let Some(cause) = check_denied_probes(context, findings) else {
-        return;
+    let denial = check_denied_probes(context, findings);
+    let is_patch = |command: &NextCommand| matches!(command, NextCommand::Change(_));
+    let mut patched = None;
+    for index in 0..findings.len() {
+        let finding = &findings[index];
+        if finding.rule != &rule::PROBE_KILLS || !finding.next_commands.iter().any(is_patch) {
+            continue;
+        }
+        let has_other_cure = |other: &Finding| {
+            let is_cure =
+                |first: &NextCommand| !first.only_shows() && (other != finding || !is_patch(first));
+            other.rule.severity == Severity::Error
+                && other.pods.iter().any(|pod| finding.pods.contains(pod))
+                && other.next_commands.first().is_some_and(is_cure)
+        };
+        // The probe is then right to fail, or that cure changes it.
+        if denial.is_some() || findings.iter().any(has_other_cure) {
+            findings[index]
+                .next_commands
+                .retain(|command| !is_patch(command));
+            findings[index]
+                .evidence
+                .retain(|evidence| evidence.source != "fix");
+        } else {
+            patched = patched.or(Some(index));
+        }
+    }
+    let cause = match denial {
+        Some(denial) => denial,
+        None if let Some(index) = patched => findings.remove(index),
+        None => return,
     };
     let affects_all = cause.pods.len() == context.pods().count();
     let is_consequence = |finding: &Finding| {
@@ -132,24 +163,19 @@ fn check_denied_probes(context: &VerdictContext, findings: &[Finding]) -> Option
         fault,
         Some(StartFault::HealthcheckDenied | StartFault::ProbeLacksShell)
     ) {
-        return Some(
-            finding.suggest_plugin_command(&format!("repair {}", context.snapshot.target.name)),
-        );
+        return Some(finding.suggest(Verb::Repair, &context.snapshot.target.name));
     }
     if lacks_password || user == HEALTHCHECK_USER {
-        let explain = crate::report::finding::Verb::Explain;
         return Some(
             finding
-                .suggest(explain, rule::PROBE_DENIED.code)
+                .suggest(Verb::Explain, rule::PROBE_DENIED.code)
                 .suggest_kubectl(&format!("describe pod {first_pod}")),
         );
     }
     finding
         .next_commands
         .push(reset_command(context.snapshot, user));
-    Some(
-        finding.suggest_plugin_command(&format!("password check {}", context.snapshot.target.name)),
-    )
+    Some(finding.suggest(Verb::CheckPasswords, &context.snapshot.target.name))
 }
 
 fn find_proof<'a>(
@@ -261,7 +287,11 @@ fn newest_denial<'a>(
 }
 
 /// Whether an event is younger than the responding server, which follows any temporary one.
-fn is_from_this_server(context: &VerdictContext, member: Ordinal, event: &Event) -> bool {
+pub(super) fn is_from_this_server(
+    context: &VerdictContext,
+    member: Ordinal,
+    event: &Event,
+) -> bool {
     let server = responding_server(context.snapshot, member);
     server.zip(event.last_seen_at).is_some_and(|(server, at)| {
         seconds_since(context.snapshot.taken_at, at).unsigned_abs() < server.uptime.as_secs()

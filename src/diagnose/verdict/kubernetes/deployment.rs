@@ -4,7 +4,9 @@ use model::kubernetes::{Workload, WorkloadKind};
 
 use crate::evidence::exit::ServerAvailability;
 use crate::report::advice::SpecChange;
-use crate::report::finding::{Finding, NextCommand};
+use crate::report::command::NextCommand;
+use crate::report::command::Verb;
+use crate::report::finding::Finding;
 use crate::report::rules::kubernetes as rule;
 use crate::verdict::context::VerdictContext;
 use crate::volumes::data_volume::commands_to_save_each_server;
@@ -61,7 +63,7 @@ pub(super) fn check_several_servers(context: &VerdictContext, set: &Workload) ->
 
     // The new pod may have a fault of its own, and `upgrade` finds it before the server stops.
     if context.availability(set.first_ordinal()) != ServerAvailability::Down {
-        let finding = finding.suggest_plugin_command(&format!("upgrade {name}"));
+        let finding = finding.suggest(Verb::Upgrade, name);
         return Some(finding.with_command(SpecChange::UndoRollout.of(&reference)));
     }
     Some(finding.with_command(NextCommand::merge_into_spec(set, serde_json::json!({}))))

@@ -4,6 +4,7 @@ use model::cluster::member_lookup::responding_server;
 use model::kubernetes::{Container, ContainerState, ContainerTermination, Event, Pod};
 use model::names::Ordinal;
 
+use super::probe_faults::ProbeFault;
 use crate::report::age::{format_age, seconds_since};
 use crate::report::finding::Finding;
 use crate::report::rules::kubernetes as rule;
@@ -14,6 +15,11 @@ const MAX_EVENT_AGE_SECS: i64 = 900;
 
 /// The kubelet reports 25 events of a pod at once, and then one in five minutes.
 const MAX_REPORTED_FAILURES: u32 = 15;
+
+/// Until this many restarts, the kubelet has reported each kill.
+const MIN_UNREPORTED_KILLS: u32 = 3;
+/// A container that exits sooner has not run a server.
+const MIN_RUN_SECS: i64 = 5;
 
 /// The recent events of an object (`KIND/NAME`), without those of earlier objects of that name.
 fn recent_events<'a>(
@@ -75,9 +81,21 @@ pub(super) fn with_event(context: &VerdictContext, finding: Finding, event: &Eve
         format!(" (once{ago})")
     };
 
+    // The report of a time-out quotes the probe's command, which may contain a password.
+    let message = match (
+        event.message.split_once('"'),
+        event.message.rsplit_once('"'),
+    ) {
+        (Some((start, _)), Some((_, end)))
+            if event.message.contains(" timed out") && event.reason == "Unhealthy" =>
+        {
+            format!("{start}…{end}")
+        }
+        _ => event.message.trim().to_owned(),
+    };
     finding.with_evidence(
         format!("event {} of {}{times}", event.reason, event.involved_object),
-        event.message.trim(),
+        message,
     )
 }
 
@@ -93,8 +111,11 @@ pub(super) fn check_probe_kills(
         return None;
     }
 
-    let (probe_kind, evidence) = find_kill_event(context, pod, container)
-        .or_else(|| infer_probe_kill(context, pod, container))?;
+    let Some((probe_kind, evidence)) = find_kill_event(context, pod, container)
+        .or_else(|| infer_probe_kill(context, pod, container))
+    else {
+        return check_unreported_kills(context, ordinal, pod, container);
+    };
     let last_failure = newest_probe_failure(context, pod, probe_kind);
     if last_failure.is_some_and(|it| super::denied_probes::is_denial_over(context, ordinal, it)) {
         return None;
@@ -103,42 +124,85 @@ pub(super) fn check_probe_kills(
     if probe_kind == "startup" && container.is_ready {
         return None;
     }
+    let fault =
+        last_failure.and_then(|failure| ProbeFault::find(context, ordinal, probe_kind, failure));
     if has_outlived_liveness_kill(context, ordinal, last_failure.unwrap_or(evidence)) == Some(true)
+        && !fault.is_some_and(|fault| fault.recurs(context, ordinal, probe_kind))
     {
         return None;
     }
 
-    let summary = format!(
-        "the kubelet ends the server of {} because its {probe_kind} probe fails ({} restarts)",
-        pod.name, container.restart_count
-    );
-    let mut finding = with_event(context, Finding::new(&rule::PROBE_KILLS, summary), evidence);
-    finding.is_liveness_kill = probe_kind == "liveness";
-    if let Some(failure) = last_failure.filter(|failure| *failure != evidence) {
-        finding = with_event(context, finding, failure);
-    }
+    let events = [
+        last_failure.filter(|failure| *failure != evidence),
+        Some(evidence),
+    ];
+    Some(probe_kill_finding(
+        context,
+        (ordinal, pod),
+        probe_kind,
+        events.into_iter().flatten(),
+        fault,
+    ))
+}
 
-    let layout = context.snapshot.layout_of(ordinal);
-    let probe = if probe_kind == "startup" {
-        &layout.startup_probe
-    } else {
-        &layout.liveness_probe
+/// Kubernetes drops most events of a pod that keeps restarting. But a single server exits with 0
+/// again and again only if it is told to, and its liveness probe is what tells it.
+fn check_unreported_kills(
+    context: &VerdictContext,
+    ordinal: Ordinal,
+    pod: &Pod,
+    container: &Container,
+) -> Option<Finding> {
+    let snapshot = context.snapshot;
+    snapshot.layout_of(ordinal).liveness_probe.as_ref()?;
+    let end = container.last_termination.as_ref()?;
+    let is_repeated = container.restart_count >= MIN_UNREPORTED_KILLS
+        && seconds_since(snapshot.taken_at, end.finished_at?) < MAX_EVENT_AGE_SECS;
+    let has_served = seconds_since(end.finished_at?, end.started_at?) > MIN_RUN_SECS;
+    if end.exit_code != 0 || !is_repeated || !has_served || snapshot.desired_member_count() > 1 {
+        return None;
+    }
+    let failure = newest_probe_failure(context, pod, "liveness");
+    let fault = match failure {
+        Some(failure) => ProbeFault::find(context, ordinal, "liveness", failure)?,
+        None => {
+            Some(ProbeFault::Unreported).filter(|it| it.recurs(context, ordinal, "liveness"))?
+        }
     };
-    if let Some(probe) = probe {
+    Some(probe_kill_finding(
+        context,
+        (ordinal, pod),
+        "liveness",
+        failure,
+        Some(fault),
+    ))
+}
+
+fn probe_kill_finding<'e>(
+    context: &VerdictContext,
+    (ordinal, pod): (Ordinal, &Pod),
+    probe_kind: &str,
+    events: impl IntoIterator<Item = &'e Event>,
+    fault: Option<ProbeFault>,
+) -> Finding {
+    let name = &pod.name;
+    let summary =
+        format!("the kubelet ends the server of {name} because its {probe_kind} probe fails");
+    let mut finding = Finding::new(&rule::PROBE_KILLS, summary).with_pods([name]);
+    finding.is_liveness_kill = probe_kind == "liveness";
+    for event in events {
+        finding = with_event(context, finding, event);
+    }
+    if let Some(container) = context.database_container(ordinal) {
         finding = finding.with_evidence(
-            format!("{probe_kind} probe"),
-            format!(
-                "ends the container {} s after its start",
-                probe.seconds_until_kill()
-            ),
+            format!("restarts of the container in {name}"),
+            container.restart_count,
         );
     }
-
-    Some(
-        finding
-            .suggest_kubectl(&format!("describe pod {}", pod.name))
-            .with_pods([&pod.name]),
-    )
+    if let Some(fault) = fault {
+        fault.explain(context, ordinal, probe_kind, &mut finding);
+    }
+    finding.suggest_kubectl(&format!("describe pod {name}"))
 }
 
 /// Whether the new container has passed its probe for longer than a kill takes. After several

@@ -6,7 +6,8 @@ use model::fact::Why;
 use crate::manager::rollout::is_rolling_out;
 use crate::operation::goal::Goal;
 use crate::report::age::{format_age, seconds_since};
-use crate::report::finding::{Finding, Verb};
+use crate::report::command::Verb;
+use crate::report::finding::Finding;
 use crate::report::rules::kubernetes as rule;
 use crate::verdict::context::VerdictContext;
 use crate::verdict::moved::check_stopped_source;
@@ -59,8 +60,7 @@ pub(super) fn check_gitops_pauses(context: &VerdictContext) -> Vec<Finding> {
                 format!("{:.0}", pause.paused_at),
             );
             if can_resume || pause.holds_pods {
-                // Not `Verb::Resume`, which would displace the repair of any other finding.
-                finding.suggest_plugin_command(&format!("operation resume {}", pause.workload))
+                finding.suggest(Verb::Resume, &pause.workload)
             } else {
                 finding
             }
@@ -102,15 +102,22 @@ pub(super) fn scaled_to_zero_finding(context: &VerdictContext) -> Finding {
             return commands_to_recreate_claim(volume)
                 .into_iter()
                 .fold(finding, Finding::with_command)
-                .suggest_plugin_command(&format!("start {set}"));
+                .suggest(Verb::Start, set);
         }
     }
 
     let finding = match undertaking.map(|known| &known.stop_record) {
         Ok(Some(stopped)) => {
             let ago = format_age(snapshot.taken_at, stopped.stopped_at);
-            finding(&format!("; {} stopped it {ago} ago", stopped.stopped_by))
-                .suggest_plugin_command(&format!("start {set}"))
+            let summary = format!(
+                "{set} is stopped on purpose: {} ran `stop` {ago} ago",
+                stopped.stopped_by
+            );
+            return Finding {
+                summary,
+                ..finding("")
+            }
+            .suggest(Verb::Start, set);
         }
         Ok(None) | Err(Why::NotRequested) => finding(""),
         Err(why) => finding("").with_evidence(

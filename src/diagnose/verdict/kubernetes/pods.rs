@@ -1,6 +1,7 @@
 //! Pods and their containers: why a server does not run.
 
 use crate::evidence::start_fault::{StartFault, outdated_system_tables, system_tables_version};
+use crate::report::command::Verb;
 use crate::volumes::pod_loss::commands_to_save_files;
 use jiff::Timestamp;
 use model::cluster::member_lookup::responding_server;
@@ -498,7 +499,7 @@ pub(super) fn check_system_tables(
                 format!("last upgrade of the tables of {}", pod.name),
                 tables,
             )
-            .suggest_plugin_command(&format!("repair {}", snapshot.target.name))
+            .suggest(Verb::Repair, &snapshot.target.name)
             .with_pods([&pod.name]),
     )
 }

@@ -11,6 +11,7 @@ use crate::verdict::context::{VerdictContext, join_with_and, singular_or_plural}
 
 use super::events::{current_probe_failure, with_event};
 use super::pods::{KUBELET_TOLERANCE_SECS, container_age_secs};
+use super::probe_faults::ProbeFault;
 
 /// How many words of a probe's command are shown.
 const MAX_PROBE_WORDS: usize = 12;
@@ -134,6 +135,14 @@ fn with_unready_pods(
         if let Some(failure) = current_probe_failure(context, *ordinal, "readiness") {
             finding = with_event(context, finding, failure);
         }
+    }
+
+    let (member, _) = pods[0];
+    let failure = current_probe_failure(context, member, "readiness");
+    let fault = failure.and_then(|failure| ProbeFault::find(context, member, "readiness", failure));
+    // Without its readiness probe, a pod would get clients while it starts.
+    if let Some(fault @ ProbeFault::SlowProbe) = fault {
+        fault.explain(context, member, "readiness", &mut finding);
     }
 
     let names: Vec<&str> = pods.iter().map(|(_, pod)| pod.name.as_str()).collect();

@@ -9,7 +9,9 @@ use model::names::Ordinal;
 use model::operator::ClusterMode;
 
 use crate::report::advice::SpecChange;
-use crate::report::finding::{Finding, NextCommand};
+use crate::report::command::NextCommand;
+use crate::report::command::Verb;
+use crate::report::finding::Finding;
 use crate::report::rules::managers as rule;
 use crate::report::rules::replication::INDEPENDENT;
 use crate::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
@@ -262,10 +264,7 @@ fn check_primary_not_serving(context: &OperatorContext) -> Option<Finding> {
     Some(
         context
             .with_condition(finding, "GaleraReady")
-            .suggest_plugin_command(&format!(
-                "failover {}",
-                context.cluster.snapshot.target.name
-            ))
+            .suggest(Verb::Failover, &context.cluster.snapshot.target.name)
             .suggest_kubectl(&context.kubectl_describe_arguments())
             .with_pods([operator_primary]),
     )

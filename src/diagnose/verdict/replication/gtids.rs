@@ -6,7 +6,8 @@ use model::names::Ordinal;
 use model::replication::gtid::ErrantRange;
 
 use crate::replication::errant::transactions_missing_on_primary;
-use crate::report::finding::{Finding, Verb};
+use crate::report::command::Verb;
+use crate::report::finding::Finding;
 use crate::report::rules::replication as rule;
 use crate::verdict::context::{VerdictContext, join_with_and};
 

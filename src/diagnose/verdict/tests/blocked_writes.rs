@@ -1,4 +1,4 @@
-use crate::report::finding::NextCommand;
+use crate::report::command::Verb;
 use crate::report::rules::sessions as rule;
 use crate::verdict::{ClusterState, compute_verdict_ignoring_sessions};
 use model::cluster::sessions::testing::*;
@@ -109,7 +109,7 @@ fn a_blocked_applier_explains_the_commits_of_other_members() {
     );
     assert_eq!(
         finding.next_commands[0],
-        NextCommand::plugin("kill db --blockers")
+        Verb::Kill.command("db --blockers")
     );
 }
 

@@ -42,6 +42,7 @@ fn replica_in_back_off(log: &[&str], exit_code: i32) -> Snapshot {
         initial_delay_seconds: 20,
         period_seconds: 10,
         failure_threshold: 3,
+        timeout_seconds: 1,
         handler: ProbeHandler::Network("/liveness".to_owned()),
     });
     crash_loop(&mut snapshot, 2, "Completed", exit_code);

@@ -210,7 +210,7 @@ fn the_command_for_a_dead_server_never_deletes_its_data() {
     };
 
     assert!(
-        commands_after(no_change).contains(r#""restart", "db", "--pod", "db-0""#),
+        commands_after(no_change).contains(r#"Restart, ["db", "--pod", "db-0"]"#),
         "{}",
         commands_after(no_change)
     );
@@ -256,7 +256,7 @@ fn a_stateful_set_at_0_shows_the_reason() {
         ..JournalSummary::default()
     });
     assert!(
-        headline.ends_with("no server runs; eve@laptop stopped it 2 h ago"),
+        headline.ends_with("db is stopped on purpose: eve@laptop ran `stop` 2 h ago"),
         "{headline}"
     );
     assert_eq!(next, "start db");

@@ -5,7 +5,8 @@ use model::fact::SqlObstacle;
 use model::testing::{healthy_galera, healthy_replication, member_files_mut};
 
 use crate::compute_verdict;
-use crate::report::finding::NextCommand;
+use crate::report::command::NextCommand;
+use crate::report::command::Verb;
 use crate::report::rules::kubernetes::SERVER_HANGS;
 
 use super::obstruct_sql;
@@ -39,7 +40,7 @@ fn a_hung_pod_is_only_deleted_if_the_cluster_continues_without_it() {
         ("it is the primary", healthy_replication(), &[0]),
         ("it would accept writes", starts_writable, &[1]),
     ] {
-        let restart = NextCommand::plugin(&format!("restart db --pod db-{}", hung[0]));
+        let restart = Verb::Restart.command(&format!("db --pod db-{}", hung[0]));
         assert_eq!(first_command_for_hung(snapshot, hung), restart, "{case}");
     }
 }

@@ -5,7 +5,7 @@ use model::kubernetes::VolumeSource;
 use model::testing::deployment::deployment_with_pods;
 
 use super::*;
-use crate::report::finding::{NextCommand, Verb};
+use crate::report::command::Verb;
 use crate::report::rules::kubernetes as rule;
 
 fn remove_volume(snapshot: &mut Snapshot) {
@@ -57,6 +57,6 @@ fn the_server_that_works_during_a_stuck_rollout_is_used_and_not_stopped() {
         .find(|it| it.rule == &rule::SERVERS_SHARE_DATA);
     assert_eq!(
         finding.unwrap().next_commands[0],
-        NextCommand::plugin("upgrade db")
+        Verb::Upgrade.command("db")
     );
 }

@@ -537,6 +537,7 @@ fn sql_probe(failure_threshold: u32) -> Probe {
         initial_delay_seconds: 0,
         period_seconds: 1,
         failure_threshold,
+        timeout_seconds: 1,
         handler: ProbeHandler::Exec("mariadb -e SELECT 1".to_owned()),
     }
 }

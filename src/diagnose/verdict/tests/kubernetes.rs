@@ -1,5 +1,6 @@
 mod denied_probes;
 mod pod_states;
+mod probe_faults;
 
 use model::cluster::pending_start::{LastLogLine, PendingStart};
 use model::cluster::snapshot::Snapshot;
@@ -65,6 +66,7 @@ fn set_startup_probe(snapshot: &mut Snapshot, patience: u32) {
         initial_delay_seconds: 0,
         period_seconds: 1,
         failure_threshold: patience,
+        timeout_seconds: 1,
         handler: ProbeHandler::Exec("healthcheck.sh".into()),
     };
     snapshot.target_workload_mut().pod_layout.startup_probe = Some(probe);
@@ -166,6 +168,7 @@ fn a_liveness_probe_is_blamed_for_a_kill_only_after_enough_failures() {
             initial_delay_seconds: 0,
             period_seconds: 10,
             failure_threshold,
+            timeout_seconds: 1,
             handler: ProbeHandler::Exec("healthcheck.sh".into()),
         };
         snapshot.target_workload_mut().pod_layout.liveness_probe = Some(probe);
@@ -200,6 +203,7 @@ fn a_healthy_member_that_is_not_ready_has_its_probe_named_without_the_password()
         initial_delay_seconds: 0,
         period_seconds: 5,
         failure_threshold: 3,
+        timeout_seconds: 1,
         handler: ProbeHandler::Exec("mariadb-admin -uroot -p'top secret' status".to_owned()),
     });
 
@@ -275,6 +279,21 @@ pub(super) fn kubernetes_cases() -> Vec<RuleCase> {
             near_miss: |snapshot| {
                 remove_pod(snapshot, 1);
                 remove_pod(snapshot, 2);
+            },
+        },
+        RuleCase {
+            rule: &rule::POD_NOT_SELECTED,
+            base: single_server_snapshot,
+            trigger: |snapshot| {
+                pod_of(snapshot, 0).is_orphan = true;
+                snapshot
+                    .target_workload_mut()
+                    .selector
+                    .insert("tier".into(), "primary".into());
+            },
+            near_miss: |snapshot| {
+                pod_of(snapshot, 0).is_orphan = true;
+                snapshot.target_workload_mut().selector.clear();
             },
         },
         RuleCase {
@@ -683,6 +702,7 @@ fn a_liveness_kill_is_over_once_the_new_server_has_outlived_its_probe() {
             initial_delay_seconds: 0,
             period_seconds: 10,
             failure_threshold: 3,
+            timeout_seconds: 1,
             handler: ProbeHandler::Network("/liveness".into()),
         });
         let container = &mut pod_of(&mut snapshot, 2).containers[0];

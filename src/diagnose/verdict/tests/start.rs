@@ -15,7 +15,8 @@ use model::testing::member_files_mut;
 use model::testing::{healthy_galera, healthy_replication, single_server_snapshot};
 
 use super::*;
-use crate::report::finding::{Finding, NextCommand};
+use crate::report::command::Verb;
+use crate::report::finding::Finding;
 use crate::report::rules::{galera, kubernetes, start as rule};
 
 pub(super) fn start_cases() -> Vec<RuleCase> {
@@ -128,7 +129,7 @@ fn a_member_with_too_old_a_protocol_gets_the_image_of_the_others() {
     };
     assert_eq!(
         advice(&snapshot),
-        NextCommand::plugin("upgrade db --image docker.io/library/mariadb@sha256:0123"),
+        Verb::Upgrade.command("db --image docker.io/library/mariadb@sha256:0123"),
         "all pods have the same tag"
     );
     for ordinal in [1, 2] {
@@ -137,7 +138,7 @@ fn a_member_with_too_old_a_protocol_gets_the_image_of_the_others() {
     }
     assert_eq!(
         advice(&snapshot),
-        NextCommand::plugin("upgrade db --image db:new")
+        Verb::Upgrade.command("db --image db:new")
     );
 }
 

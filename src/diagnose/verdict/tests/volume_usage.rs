@@ -6,7 +6,7 @@ use model::testing::{healthy_replication, member_files_mut, server_report_mut};
 use model::volumes::file_system::FileSystemUsage;
 
 use crate::ClusterState;
-use crate::report::finding::{NextCommand, Verb};
+use crate::report::command::Verb;
 use crate::report::rules::storage as rule;
 
 use super::*;
@@ -95,7 +95,7 @@ fn a_primary_without_space_for_its_binary_log_is_critical_and_is_purged() {
         verdict.findings[0].next_commands,
         [
             Verb::PurgeBinlogs.command("db --free 20Gi --on db-0"),
-            NextCommand::plugin("pvc usage db")
+            Verb::ShowUsage.command("db")
         ]
     );
 }
@@ -119,6 +119,6 @@ fn no_purge_is_suggested_if_other_files_fill_the_volume() {
 
     assert_eq!(
         compute_verdict(&snapshot).findings[0].next_commands,
-        [NextCommand::plugin("pvc usage db")]
+        [Verb::ShowUsage.command("db")]
     );
 }

@@ -11,7 +11,8 @@ use diagnose::evidence::exit::database_container;
 use diagnose::evidence::stability::compare_snapshots;
 use diagnose::galera::component::verify_component_allowing_arbitrator;
 use diagnose::replication::disputed_primary::ambiguous_primary_refusal;
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::{PreconditionFailure, Refusal};
 use diagnose::report::rules::operations as rules;
 use model::cluster::member_lookup::{galera_state_of, member_pod, responding_server};
@@ -77,9 +78,7 @@ impl ExpectedTopology {
         let name = &snapshot.target.name;
         let refuse_as = |what: &str| {
             let refusal = Refusal::new(&rules::UNSUPPORTED_TOPOLOGY, format!("{name} is {what}"));
-            Err(refusal
-                .suggest_plugin_command(&format!("status {name}"))
-                .into())
+            Err(refusal.suggest(Verb::Status, name).into())
         };
 
         if let Some(refusal) = ambiguous_primary_refusal(snapshot) {
@@ -336,8 +335,8 @@ impl ExpectedTopology {
 fn single_member_restart_refusal(snapshot: &Snapshot, verb: &str) -> Refusal {
     let name = &snapshot.target.name;
     single_member_refusal(name, verb, "stop and start it")
-        .suggest_plugin_command(&format!("stop {name}"))
-        .suggest_plugin_command(&format!("start {name}"))
+        .suggest(Verb::Stop, name)
+        .suggest(Verb::Start, name)
 }
 
 /// The refusal to upgrade a Galera cluster of one member to `image`. `None` for any other cluster.
@@ -350,7 +349,7 @@ pub(crate) fn refuse_single_member_upgrade(snapshot: &Snapshot, image: &str) -> 
         .then(|| {
             single_member_refusal(name, "upgrade", "change its image and recover it")
                 .with_command(NextCommand::set_image(set, image))
-                .suggest_plugin_command(&format!("galera recover {name}"))
+                .suggest(Verb::Recover, name)
         })
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use diagnose::evidence::exit::missing_facts;
 use diagnose::evidence::wait_reason::WaitReason;
 use diagnose::report::advice::SpecChange;
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use model::cluster::galera::GaleraComponents;
@@ -72,7 +72,7 @@ pub(crate) fn refuse_if_bootstrapped_alone(
         let summary = format!("{pod} bootstrapped a cluster of its own after its restart, instead of joining the others");
         Refusal::new(&rules::BOOTSTRAPPED_APART, summary)
             .with_evidence([format!("wsrep_cluster_size on {pod}: 1"), "no other pod is restarted".to_owned()])
-            .suggest_plugin_command(&format!("status {name}"))
+            .suggest(Verb::Status, name)
     })
 }
 

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use diagnose::evidence::wait_reason::WaitReason;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::{PreconditionFailure, Refusal};
 use diagnose::report::rules::volumes as rules;
 use diagnose::volumes::data_volume::node_holding_data;
@@ -109,7 +110,7 @@ pub(crate) fn ensure_volume_reachable(
                 let refusal =
                     Refusal::new(&rules::NODE_UNAVAILABLE, summary).with_evidence([proof]);
                 return Err(refusal
-                    .suggest_plugin_command(&format!("rebuild {name} --new-volume"))
+                    .suggest(Verb::Rebuild, &format!("{name} --new-volume"))
                     .into());
             }
             NodeAvailability::NotReady => return Err(node_not_ready_refusal(&name, &node).into()),
@@ -172,9 +173,7 @@ pub(crate) fn find_lost_claims(
         });
         let evidence: Vec<String> = evidence.collect();
         let refusal = Refusal::new(&rules::VOLUME_NOT_REPLACEABLE, summary).with_evidence(evidence);
-        return Err(refusal
-            .suggest_plugin_command(&format!("rebuild {name}"))
-            .into());
+        return Err(refusal.suggest(Verb::Rebuild, &name).into());
     }
 
     Ok(lost_claims)
@@ -243,8 +242,7 @@ pub(crate) fn node_returned_refusal(
             let name = snapshot.pod_name(ordinal);
             let summary = format!("the node {node} is back, and with it the volume of {name}");
             return Ok(Some(
-                Refusal::new(&rules::VOLUME_NOT_REPLACEABLE, summary)
-                    .suggest_plugin_command(&format!("rebuild {name}")),
+                Refusal::new(&rules::VOLUME_NOT_REPLACEABLE, summary).suggest(Verb::Rebuild, &name),
             ));
         }
     }

@@ -1,6 +1,8 @@
 //! Whether an operation fits this kind of cluster. What its steps would harm is for the guards.
 
+use diagnose::evidence::unselected_pods::check_unselected_pods;
 use diagnose::report::advice::SpecChange;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use diagnose::servers::version::unsupported::{other_product_finding, unsupported_cluster_finding};
@@ -68,6 +70,9 @@ pub(crate) fn run_shared_preflight_checks(
         | GoalEffect::ChangesOperatorSettings => {}
     }
 
+    if let Some(finding) = check_unselected_pods(snapshot) {
+        return Some(Refusal::from_finding(&finding));
+    }
     let spec_refusal = || {
         if !request.goal.stops_or_starts_pods() {
             return None;
@@ -155,9 +160,9 @@ fn unfinished_rollout_refusal(request: &PreflightRequest, snapshot: &Snapshot) -
             refusal.suggest_kubectl(&format!("rollout status sts {name}"))
         }
         UpdateStrategy::OnDelete if manager::declared_cluster_mode(snapshot).is_some() => {
-            refusal.suggest_plugin_command(&format!("wait {name} --for=healthy"))
+            refusal.suggest(Verb::Wait, &format!("{name} --for=healthy"))
         }
-        _ => refusal.suggest_plugin_command(&format!("upgrade {name}")),
+        _ => refusal.suggest(Verb::Upgrade, name),
     }
 }
 

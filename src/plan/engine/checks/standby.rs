@@ -1,7 +1,7 @@
 //! Refuses to restore a standby, a cluster that replicates from another one. Its data would differ
 //! from that of its source, and what replication writes during the restore would be lost.
 
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::restore::STANDBY;
 use model::cluster::replication_source::{ReplicationSource, resolve_channel_source};

@@ -1,7 +1,7 @@
 //! What a Deployment or a single pod rules out.
 
 use diagnose::manager::rollout::is_rolling_out;
-use diagnose::report::finding::{NextCommand, Verb};
+use diagnose::report::command::{NextCommand, Verb};
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::{kubernetes, operations as rules};
 use diagnose::verdict::compute_verdict;
@@ -49,7 +49,7 @@ pub(super) fn refuse_for_workload_kind(
             refuse(format!(
                 "the Deployment {name} is stopped, and can run only one server"
             ))
-            .suggest_plugin_command(&format!("start {name}")),
+            .suggest(Verb::Start, name),
         )
     } else if request.desired_member_count == Some(0) {
         None

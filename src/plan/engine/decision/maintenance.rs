@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
 use model::containers::start_failure::FileRepair;
 pub use model::kubernetes::object_edit::{EditedObject, FieldChange, ObjectEdit, is_earlier_image};
 

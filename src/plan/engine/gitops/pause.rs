@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations::GITOPS;
 use model::fact::Why;

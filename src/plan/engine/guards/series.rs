@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use diagnose::operation::goal::Goal;
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use diagnose::report::rules::start::PROTOCOL_TOO_OLD;
@@ -133,12 +134,12 @@ fn downgrade_refusal(snapshot: &Snapshot, change: &SeriesChange) -> Refusal {
     let refusal = Refusal::new(&rules::DOWNGRADE, summary);
     match snapshot.volume_series(member).last_image {
         _ if snapshot.desired_member_count() == 1 && snapshot.servers().next().is_none() => {
-            refusal.suggest_plugin_command(&format!("repair {name}"))
+            refusal.suggest(Verb::Repair, name)
         }
         Some(image) if snapshot.servers().next().is_none() => {
             refusal.with_command(NextCommand::set_server_image(snapshot, member, &image))
         }
-        _ => refusal.suggest_plugin_command(&format!("upgrade {name} --undo")),
+        _ => refusal.suggest(Verb::Upgrade, &format!("{name} --undo")),
     }
 }
 

@@ -2,7 +2,7 @@ use proptest::prelude::*;
 use serde_json::json;
 
 use diagnose::report::advice::SpecChange;
-use diagnose::report::finding::{NextCommand, Verb};
+use diagnose::report::command::{NextCommand, Verb};
 use diagnose::report::rules::operations as rules;
 use diagnose::volumes::pod_loss::loss_with_pod;
 use model::cluster::snapshot::Snapshot;
@@ -186,11 +186,7 @@ fn advice_that_would_delete_the_data_is_withdrawn() {
         let commands = advising(harmful)
             .with_safe_advice(&ephemeral)
             .suggested_commands;
-        assert_eq!(
-            commands,
-            [NextCommand::plugin("pvc move db")],
-            "{harmful:?}"
-        );
+        assert_eq!(commands, [Verb::MovePvc.command("db")], "{harmful:?}");
     }
     for harmless in &[
         SpecChange::Edit.of("configmap/db"),
@@ -287,7 +283,7 @@ fn a_restart_is_refused_only_if_it_would_lock_a_probe_or_root_out() {
     };
     assert_eq!(
         refusal.suggested_commands,
-        [NextCommand::plugin("password reset db")]
+        [Verb::ResetPassword.command("db")]
     );
     assert!(matches!(
         judge(&snapshot, Effect::Removes, &changed),

@@ -2,7 +2,8 @@
 
 use diagnose::replication::copy_source::ensure_replica_is_sound;
 use diagnose::replication::errant::find_replication_primary;
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations::NO_CLAIM;
 use diagnose::report::rules::primary::CANNOT_REBUILD_REPLICA;
@@ -144,10 +145,10 @@ pub(super) fn require_room(impact: &Impact<'_>) -> Result<Option<Objection>, Why
                 format!("space for the copy: {} MiB", needed_bytes >> 20),
                 format!("free: {} MiB", space.available_bytes >> 20),
             ])
-            .suggest_plugin_command(&format!(
-                "pvc expand {} --size {size_gib}Gi",
-                member.workload_name()
-            ));
+            .suggest(
+                Verb::ExpandPvcs,
+                &format!("{} --size {size_gib}Gi", member.workload_name()),
+            );
         Some(Objection::Refusal(refusal))
     }))
 }

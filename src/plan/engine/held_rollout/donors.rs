@@ -5,7 +5,8 @@
 use std::collections::BTreeSet;
 
 use diagnose::operation::goal::Goal;
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use model::cluster::member_lookup::{galera_state_of, member_datadir_state, member_pod};
@@ -43,7 +44,7 @@ pub(crate) fn newer_donor_refusal(
                 "{pod} needs {copied} first, which cannot be undone"
             )])
             .with_command(NextCommand::set_server_image(snapshot, member, newer_image))
-            .suggest_plugin_command(&format!("rebuild {pod}"))
+            .suggest(Verb::Rebuild, &pod)
     })
 }
 
@@ -90,7 +91,7 @@ pub(crate) fn steer_donors_step(
     // A donor that is desynced can abort with "no such a transition JOINED -> JOINED".
     let is_due = |member: &Ordinal| {
         galera_state_of(snapshot, *member)
-            .is_some_and(|galera| galera.status.local_state == LocalState::Synced)
+            .is_some_and(|galera| galera.status.local_state == LocalState::Synced && !galera.desync)
             && desyncs_for_present_pods(snapshot, earlier, *member) < MAX_DESYNCS
     };
     let ordinal = unwanted.into_iter().find(is_due)?;

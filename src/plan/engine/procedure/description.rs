@@ -3,7 +3,7 @@
 
 use diagnose::manifests::config::values::Assignment;
 use diagnose::operation::goal::Goal;
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 
@@ -132,5 +132,5 @@ pub(crate) fn describe_field(name: &str, now: &str, before: &str) -> String {
 
 /// A `kubectl mariadb` command whose words may contain spaces.
 pub(crate) fn plugin_command(words: &[&str]) -> NextCommand {
-    NextCommand::Plugin(words.iter().map(|word| (*word).to_owned()).collect())
+    NextCommand::from_words(words.iter().map(|word| (*word).to_owned()))
 }

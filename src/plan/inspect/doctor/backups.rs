@@ -5,7 +5,8 @@ use diagnose::manifests::schedules::{
     OutdatedSchedule, ScheduleError, ScheduleName, failed_job_finding,
 };
 use diagnose::report::check::{AuditFinding, CheckOutcome};
-use diagnose::report::finding::{Finding, NextCommand, Verb};
+use diagnose::report::command::{NextCommand, Verb};
+use diagnose::report::finding::Finding;
 use diagnose::report::rules::audit::SCHEDULE_FAILS;
 use diagnose::servers::limited_account::limited_account;
 use diagnose::servers::version::unsupported::ensure_can_run_schedule;
@@ -122,12 +123,8 @@ fn check_saved_accounts(context: &AuditContext) -> Option<AuditFinding> {
     );
     let fix = "Run `backup schedule` with --by cronjob, or declare each account as a User object.";
     Some(
-        AuditFinding::new(finding.with_evidence("first such account", account), fix).with_commands(
-            [NextCommand::plugin(&format!(
-                "backup show {}",
-                context.cluster_name()
-            ))],
-        ),
+        AuditFinding::new(finding.with_evidence("first such account", account), fix)
+            .with_commands([Verb::ShowBackup.command(&context.cluster_name())]),
     )
 }
 
@@ -165,7 +162,7 @@ fn check_last_backup(context: &AuditContext) -> Result<CheckOutcome, Why> {
     let finding = if schedules.is_empty() {
         fix_by_schedule(context, finding)
     } else {
-        let show = NextCommand::plugin(&format!("backup show {}", context.cluster_name()));
+        let show = Verb::ShowBackup.command(&context.cluster_name());
         AuditFinding::new(
             finding,
             "Find out whether the schedule fails, or has not run yet.",
@@ -289,8 +286,8 @@ fn schedule_command(context: &AuditContext, class_flag: &str) -> NextCommand {
     let gibibytes = bytes.map_or(20, |bytes| bytes.div_ceil(1024 * MIB).max(1));
     // mariadb-operator deletes backups only by age.
     let unit = context.snapshot.operator().map_or("", |_| "d");
-    NextCommand::plugin(&format!(
-        "backup schedule {name} --cron @daily --to pvc/{name}-backups --size {gibibytes}Gi --keep \
+    Verb::Schedule.command(&format!(
+        "{name} --cron @daily --to pvc/{name}-backups --size {gibibytes}Gi --keep \
          {SUGGESTED_BACKUP_COUNT}{unit}{class_flag}"
     ))
 }

@@ -4,7 +4,8 @@ use serde_json::json;
 
 use diagnose::report::advice::SpecChange;
 use diagnose::report::check::{AuditFinding, CheckOutcome};
-use diagnose::report::finding::{Finding, NextCommand};
+use diagnose::report::command::NextCommand;
+use diagnose::report::finding::Finding;
 use diagnose::report::rules::audit as rules;
 use model::cluster::member_lookup::member_pod;
 use model::cluster::topology::Topology;

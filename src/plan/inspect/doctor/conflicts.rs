@@ -5,7 +5,9 @@ use serde_json::json;
 use diagnose::replication::primary_services::select_pod_command;
 use diagnose::report::advice::SpecChange;
 use diagnose::report::check::{AuditFinding, CheckOutcome, Snippet};
-use diagnose::report::finding::{Finding, NextCommand};
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
+use diagnose::report::finding::Finding;
 use diagnose::report::rules::audit as rules;
 use model::client_access::ClientKind;
 use model::cluster::applications::pods::{containers_of, is_live, workload_of_pod};
@@ -81,7 +83,7 @@ fn send_writers_to_one(
         let mut commands =
             spreading.map_or_else(Vec::new, |from| redirect_clients(snapshot, from, name));
         if commands.is_empty() {
-            commands.push(NextCommand::plugin(&format!("top {cluster} --by client")));
+            commands.push(Verb::Top.command(&format!("{cluster} --by client")));
         }
         commands
     };

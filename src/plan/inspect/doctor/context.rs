@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use diagnose::Verdict;
-use diagnose::report::finding::{NextCommand, Verb};
+use diagnose::report::command::{NextCommand, Verb};
 use diagnose::servers::load::ClusterLoad;
 use model::cluster::audit::{AuditFacts, GlobalVariables, SetDefinition, container_named};
 use model::cluster::snapshot::Snapshot;

@@ -4,7 +4,8 @@ use jiff::civil::{Date, date};
 use jiff::tz::TimeZone;
 
 use diagnose::report::check::{AuditFinding, CheckOutcome};
-use diagnose::report::finding::{Finding, NextCommand};
+use diagnose::report::command::Verb;
+use diagnose::report::finding::Finding;
 use diagnose::report::rules::audit as rules;
 use diagnose::report::rules::unreadable::VERSION_TOO_OLD;
 use model::cluster::member_lookup::responding_server;
@@ -109,9 +110,7 @@ pub(super) fn check_end_of_life(context: &AuditContext) -> Result<CheckOutcome, 
         let finding = AuditFinding::new(finding, fix).with_commands([context.backup_command()]);
         return Ok(CheckOutcome::Found(vec![finding]));
     };
-    let upgrade = [NextCommand::plugin(&format!(
-        "upgrade {name} --image {image}"
-    ))];
+    let upgrade = [Verb::Upgrade.command(&format!("{name} --image {image}"))];
     let finding = AuditFinding::new(finding, "Upgrade to the next long-term series.");
     Ok(CheckOutcome::Found(vec![finding.with_commands(upgrade)]))
 }

@@ -8,7 +8,9 @@ use diagnose::manager::{grace_period_field, mariadb_object};
 use diagnose::manifests::config::values::why_fixed;
 use diagnose::report::advice::SpecChange;
 use diagnose::report::check::{AuditFinding, Snippet};
-use diagnose::report::finding::{Finding, NextCommand};
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
+use diagnose::report::finding::Finding;
 use model::kubernetes::{Workload, WorkloadKind};
 
 use super::context::AuditContext;
@@ -105,7 +107,7 @@ pub(super) fn fix_by_pod_change<'a>(
         (Some(object), Some(spec)) => {
             let patch = json!({ "spec": spec });
             let command = SpecChange::Merge(spec).of_mariadb(object.api_group, name);
-            let wait = NextCommand::plugin(&format!("wait {name} --for healthy"));
+            let wait = Verb::Wait.command(&format!("{name} --for healthy"));
             (patch, vec![command, wait])
         }
         (None, _) => patch_pod_spec(set, &change.pod_spec),
@@ -179,10 +181,7 @@ fn patch_pod_spec(set: &Workload, pod_spec: &Value) -> (Value, Vec<NextCommand>)
         WorkloadKind::StatefulSet => {
             let mut held = patch.clone();
             held["spec"]["updateStrategy"] = json!({"rollingUpdate": {"partition": set.replicas}});
-            vec![
-                command(&held),
-                NextCommand::plugin(&format!("upgrade {}", set.name)),
-            ]
+            vec![command(&held), Verb::Upgrade.command(&set.name)]
         }
         WorkloadKind::Deployment => {
             patch["spec"]["strategy"] = recreate_strategy();
@@ -196,7 +195,7 @@ fn patch_pod_spec(set: &Workload, pod_spec: &Value) -> (Value, Vec<NextCommand>)
 pub(super) fn commands_to_await_pod(set: &Workload) -> Vec<NextCommand> {
     vec![
         NextCommand::kubectl(&format!("rollout status {}", set.path())),
-        NextCommand::plugin(&format!("wait {} --for healthy", set.name)),
+        Verb::Wait.command(&format!("{} --for healthy", set.name)),
     ]
 }
 
@@ -212,7 +211,7 @@ pub(super) fn fix_by_options<'a>(
         |option: &String| why_fixed(option.split('=').next().unwrap_or_default()).is_none();
     if !options.is_empty() && options.iter().all(is_settable) {
         let words = ["config", "set", context.cluster_name()].map(str::to_owned);
-        let command = NextCommand::Plugin(words.into_iter().chain(options.clone()).collect());
+        let command = NextCommand::from_words(words.into_iter().chain(options.clone()));
         return AuditFinding::new(finding, format!("{action}."))
             .with_snippet(Snippet::SetOptions(options))
             .with_commands([command]);

@@ -2,7 +2,8 @@
 
 use diagnose::manifests::helper::memory::BASE_MEMORY_BYTES;
 use diagnose::report::check::CheckOutcome;
-use diagnose::report::finding::{Finding, NextCommand};
+use diagnose::report::command::NextCommand;
+use diagnose::report::finding::Finding;
 use diagnose::report::rules::audit as rules;
 use model::cluster::transfer::ByteSize;
 use model::fact::Why;

@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 
 use diagnose::manager::chart::KnownChart;
 use diagnose::report::check::{AuditFinding, CheckOutcome};
-use diagnose::report::finding::{Finding, NextCommand};
+use diagnose::report::command::Verb;
+use diagnose::report::finding::Finding;
 use diagnose::report::rules::audit as rules;
 use model::cluster::galera::GaleraComponents;
 use model::cluster::member_lookup::member_pod;
@@ -139,7 +140,7 @@ fn fix_by_spreading(
     }
 
     let pod = snapshot.pod_name(mover);
-    let rebuild = NextCommand::plugin(&format!("rebuild {pod} --new-volume"));
+    let rebuild = Verb::Rebuild.command(&format!("{pod} --new-volume"));
     let keys = [HOSTNAME_LABEL]
         .into_iter()
         .chain(has_zones.then_some(ZONE_LABEL));

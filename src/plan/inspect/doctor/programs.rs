@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use diagnose::report::check::{AuditFinding, CheckOutcome};
-use diagnose::report::finding::{Finding, NextCommand};
+use diagnose::report::command::NextCommand;
+use diagnose::report::finding::Finding;
 use diagnose::report::rules::audit as rules;
 use model::cluster::programs::{ServerPrograms, StoredProgram, definer_statements};
 use model::fact::Why;
@@ -58,13 +59,7 @@ fn list_programs(programs: &[StoredProgram]) -> String {
 
 fn sql_command(context: &AuditContext, arguments: &[&str]) -> NextCommand {
     let words = ["sql", context.cluster_name()];
-    NextCommand::Plugin(
-        words
-            .iter()
-            .chain(arguments)
-            .map(ToString::to_string)
-            .collect(),
-    )
+    NextCommand::from_words(words.iter().chain(arguments).map(ToString::to_string))
 }
 
 fn find_missing_definers(context: &AuditContext, programs: &ServerPrograms) -> Vec<AuditFinding> {

@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 use diagnose::manifests::config::ClusterConfig;
 use diagnose::manifests::config::report::Gap;
 use diagnose::report::check::{AuditFinding, CheckOutcome};
-use diagnose::report::finding::{Finding, NextCommand};
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
+use diagnose::report::finding::Finding;
 use diagnose::report::rules::audit as rules;
 use diagnose::servers::next_start::{SettingChange, lost_settings};
 use model::cluster::audit::GlobalVariables;
@@ -237,10 +239,7 @@ pub(super) fn check_configured_settings(context: &AuditContext) -> Result<CheckO
                 "If you mean this value, set it where it counts.",
                 config_command(cluster, [&remedy]),
             ),
-            (None, Gap::AwaitsRestart) => (
-                "Restart the servers.",
-                NextCommand::plugin(&format!("restart {cluster}")),
-            ),
+            (None, Gap::AwaitsRestart) => ("Restart the servers.", Verb::Restart.command(cluster)),
             (None, _) => (
                 "Correct it, and restart the servers.",
                 NextCommand::kubectl(&format!("edit {object}")),

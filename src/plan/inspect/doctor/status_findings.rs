@@ -3,7 +3,8 @@
 use diagnose::manager::mariadb_object;
 use diagnose::manager::rollout::is_rolling_out;
 use diagnose::report::check::{AuditFinding, CheckOutcome};
-use diagnose::report::finding::{Finding, NextCommand, Severity, Verb};
+use diagnose::report::command::Verb;
+use diagnose::report::finding::{Finding, Severity};
 use diagnose::report::rules::audit::{SCHEDULE_FAILS, SCHEDULE_OUTDATED, is_advice};
 use diagnose::report::rules::{
     backup, galera, kubernetes, managers, replication, storage, unreadable,
@@ -48,7 +49,7 @@ pub(super) fn check_advice(context: &AuditContext) -> Result<CheckOutcome, Why> 
 fn add_fix(context: &AuditContext, original: &Finding) -> AuditFinding {
     let snapshot = context.snapshot;
     let mut finding = original.clone();
-    let doctor = NextCommand::plugin(&format!("doctor {}", context.cluster_name()));
+    let doctor = Verb::Doctor.command(&context.cluster_name());
     if finding.next_commands.first() == Some(&doctor) {
         finding.next_commands.remove(0);
         finding.evidence.retain(|evidence| evidence.source != "fix");
@@ -101,7 +102,7 @@ fn add_fix(context: &AuditContext, original: &Finding) -> AuditFinding {
                           after each start that this plugin does not make";
             let make_writable = context.primary().map(|primary| {
                 let (name, pod) = (context.cluster_name(), snapshot.pod_name(primary));
-                NextCommand::plugin(&format!("switchover {name} --to {pod}"))
+                Verb::Switchover.command(&format!("{name} --to {pod}"))
             });
             by_options(finding, action, &["read_only=1"]).with_commands(make_writable)
         }
@@ -110,7 +111,7 @@ fn add_fix(context: &AuditContext, original: &Finding) -> AuditFinding {
             by_options(finding, action, &["log_bin=ON", "log_slave_updates=ON"])
         }
         replication::SKIPS_ERRORS => {
-            let verify = NextCommand::plugin(&format!("verify-data {}", context.cluster_name()));
+            let verify = Verb::VerifyData.command(&context.cluster_name());
             let fix = "Remove the setting and restart the replica. Rebuild it if its rows differ.";
             AuditFinding::new(finding, fix).with_commands([verify])
         }
@@ -155,7 +156,7 @@ pub(super) fn running_rollout(context: &AuditContext) -> Option<Finding> {
             format!("a rollout is replacing the pods, now {}", pod.name),
         )
         .with_pods([&pod.name])
-        .suggest_plugin_command(&format!("wait {name} --for healthy"))
-        .suggest_plugin_command(&format!("doctor {name}"))
+        .suggest(Verb::Wait, &format!("{name} --for healthy"))
+        .suggest(Verb::Doctor, name)
     })
 }

@@ -4,7 +4,8 @@ use serde_json::json;
 
 use diagnose::manager::rollout::is_rolling_out;
 use diagnose::report::check::CheckOutcome;
-use diagnose::report::finding::{Finding, NextCommand};
+use diagnose::report::command::NextCommand;
+use diagnose::report::finding::Finding;
 use diagnose::report::rules::audit as rules;
 use model::fact::Why;
 

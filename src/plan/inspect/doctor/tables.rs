@@ -1,7 +1,8 @@
 //! Checks for tables that Galera replicates slowly, or not at all.
 
 use diagnose::report::check::{AuditFinding, CheckOutcome, Snippet};
-use diagnose::report::finding::{Finding, NextCommand, Rule};
+use diagnose::report::command::Verb;
+use diagnose::report::finding::{Finding, Rule};
 use diagnose::report::rules::audit as rules;
 use model::cluster::audit::{UnusualTable, UnusualTables};
 use model::fact::Why;
@@ -63,7 +64,7 @@ fn local_tables_finding(context: &AuditContext, tables: &[&UnusualTable]) -> Opt
         "outside InnoDB, so not replicated",
         tables,
     )?;
-    let verify = NextCommand::plugin(&format!("verify-data {}", context.cluster_name()));
+    let verify = Verb::VerifyData.command(&context.cluster_name());
 
     let fix = "Compare the members. Convert each table that is the same on all of them:";
     Some(

@@ -4,7 +4,8 @@ use std::time::Duration;
 use serde_json::json;
 
 use diagnose::report::check::Snippet;
-use diagnose::report::finding::{NextCommand, Rule, Severity};
+use diagnose::report::command::NextCommand;
+use diagnose::report::finding::{Rule, Severity};
 use diagnose::report::rules::audit::{self as rules, ADVICE_RULES};
 use model::cluster::audit::{GlobalVariables, SetDefinition, UnusualTable, UnusualTables};
 use model::cluster::settings::{ServerSettings, Variable};
@@ -197,6 +198,7 @@ impl Cluster {
             initial_delay_seconds,
             period_seconds: 10,
             failure_threshold: 3,
+            timeout_seconds: 1,
             handler: ProbeHandler::Exec(command.to_owned()),
         });
     }

@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use diagnose::manager::mariadb_object;
 use diagnose::manifests::config::change::{ConfigChange, SettingsEdit};
 use diagnose::manifests::config::values::Assignment;
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use model::cluster::settings::{ConfigSources, VariableValue};
@@ -50,7 +51,7 @@ pub fn config_command<'a>(
         "set"
     };
     let words = ["config", verb, cluster].map(str::to_owned).into_iter();
-    NextCommand::Plugin(words.chain(assignments.map(ToString::to_string)).collect())
+    NextCommand::from_words(words.chain(assignments.map(ToString::to_string)))
 }
 
 pub(super) fn step(text: String, action: Action) -> Step {
@@ -215,7 +216,7 @@ impl ConfigRequest {
             );
             let refusal = Refusal::new(&rules::NO_PARTITION_CONTROL, summary);
             return Ok(BeginDecision::Refuse(
-                refusal.suggest_plugin_command(&format!("unsuspend {name}")),
+                refusal.suggest(Verb::Unsuspend, name),
             ));
         }
 

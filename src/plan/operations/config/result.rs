@@ -5,7 +5,9 @@ use serde_json::json;
 use diagnose::manager::chart::{KnownRelease, place_options};
 use diagnose::manager::mariadb_object;
 use diagnose::report::advice::SpecChange;
-use diagnose::report::finding::{NextCommand, note_with_lines};
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
+use diagnose::report::finding::note_with_lines;
 use model::cluster::snapshot::Snapshot;
 
 use super::SettingsChange;
@@ -52,7 +54,7 @@ impl SettingsChange {
                 ));
             }
         };
-        OperationSummary::new(message).suggest_plugin_command(&format!("config show {cluster}"))
+        OperationSummary::new(message).suggest(Verb::ShowConfig, cluster)
     }
 
     /// What the user's manifest or Helm values need, so that their next use keeps the change.
@@ -135,10 +137,10 @@ impl SettingsChange {
                 .iter()
                 .filter_map(|step| release(&step.action)),
         );
-        commands.push(NextCommand::plugin(&format!("wait {name} --for=healthy")));
+        commands.push(Verb::Wait.command(&format!("{name} --for=healthy")));
         commands.push(match self.revert {
             None => config_command(name, &self.assignments),
-            Some(_) => NextCommand::plugin(&format!("config show {name}")),
+            Some(_) => Verb::ShowConfig.command(name),
         });
         commands
     }

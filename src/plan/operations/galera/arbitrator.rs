@@ -3,7 +3,7 @@
 
 use diagnose::galera::component::has_arbitrator;
 use diagnose::report::advice::SpecChange;
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use model::cluster::outside::ExternalMembersRecord;
@@ -19,7 +19,7 @@ pub(super) fn stop_refusal(snapshot: &Snapshot) -> Refusal {
         "the arbitrator (garbd) of {name} would remain as a primary component without data"
     );
     suggest_stopping(snapshot, Refusal::new(&rules::UNHEALTHY_FOR_STOP, summary))
-        .suggest_plugin_command(&format!("stop {name}"))
+        .suggest(Verb::Stop, name)
 }
 
 /// Holds back a plan that bootstraps while the joiners would connect to an arbitrator.

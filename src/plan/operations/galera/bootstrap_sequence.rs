@@ -14,7 +14,7 @@ use diagnose::galera::component::verify_component_allowing_external_members;
 use diagnose::manager::{edit_copied_options_command, edit_options_command};
 use diagnose::manifests::helper::BootstrapTestResult;
 use diagnose::recover::{RecoveryStrategy, choose_recovery_strategy};
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::galera::PRIMARY_UNCERTAIN;
 use diagnose::report::rules::operations as rules;
@@ -355,7 +355,7 @@ fn repeated_failure_refusal(snapshot: &Snapshot, member: Ordinal, pod: Option<&P
             "{name} was bootstrapped twice, and each time no member was Primary any more soon after"
         );
         return Refusal::new(&rules::BOOTSTRAP_ENDED, summary)
-            .suggest_plugin_command(&format!("status {name}"))
+            .suggest(Verb::Status, name)
             .suggest(Verb::Resume, name);
     };
 
@@ -658,7 +658,7 @@ pub(crate) fn second_cluster_refusal(snapshot: &Snapshot, step_id: &StepId) -> R
         format!("a pod of {name} bootstrapped a second cluster and was stopped again"),
     )
     .with_evidence([format!("step: {step_id}")])
-    .suggest_plugin_command(&format!("status {name}"))
+    .suggest(Verb::Status, name)
     .suggest(Verb::Resume, name)
 }
 

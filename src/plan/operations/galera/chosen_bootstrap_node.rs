@@ -9,7 +9,7 @@ use diagnose::galera::bootstrap_election::{
     BootstrapDataLoss, BootstrapEligibility, Disqualification, Election, ElectionCandidate,
     elect_bootstrap_node,
 };
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::refusal::loss_token::DataLossToken;
 use diagnose::report::rules::operations as rules;
@@ -82,7 +82,7 @@ pub(crate) fn validate_bootstrap_choice(
     let Some(candidate) = election.candidates.get(&ordinal) else {
         let summary = format!("{pod} has no data directory that could be bootstrapped");
         return Err(Refusal::new(&rules::UNUSABLE_DIRECTORY, summary)
-            .suggest_plugin_command(&format!("galera grastate {}", snapshot.target.name)));
+            .suggest(Verb::Grastate, &snapshot.target.name));
     };
 
     let refuse_unusable = || {
@@ -322,7 +322,7 @@ pub(crate) fn refuse_unusable_chosen_member(
     {
         return Some(
             pod_not_in_stateful_set_refusal(snapshot, &pod)
-                .suggest_plugin_command(&format!("status {}", snapshot.target.name)),
+                .suggest(Verb::Status, &snapshot.target.name),
         );
     }
 
@@ -360,7 +360,7 @@ fn unusable_data_refusal(snapshot: &Snapshot, pod: &str, candidate: &ElectionCan
         format!("the data of {pod} cannot be used to bootstrap the cluster"),
     )
     .with_evidence(evidence)
-    .suggest_plugin_command(&format!("galera grastate {name}"))
+    .suggest(Verb::Grastate, name)
 }
 
 fn describe_data_defect(bar: &Disqualification) -> String {

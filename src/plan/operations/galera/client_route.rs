@@ -6,7 +6,7 @@
 use diagnose::manager::is_operator_active;
 use diagnose::manifests::helper::bootstrap_pod::bootstrap_pod_name;
 use diagnose::replication::primary_services::{ordinal_selected_by_service, select_pod_command};
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
 use model::cluster::member_lookup::{galera_state_of, member_pod};
 use model::cluster::snapshot::Snapshot;
 use model::cluster::writer_service::writer_services;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use diagnose::manifests::helper::BootstrapTestResult;
 use diagnose::report::advice::SpecChange;
-use diagnose::report::finding::{NextCommand, Verb};
+use diagnose::report::command::{NextCommand, Verb};
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::galera::INIT_CONTAINER_BLOCKS;
 use model::cluster::member_lookup::member_pod;

@@ -10,7 +10,7 @@ use diagnose::galera::bootstrap_election::outside::{
     is_in_primary_component,
 };
 use diagnose::report::advice::SpecChange;
-use diagnose::report::finding::{NextCommand, Verb};
+use diagnose::report::command::{NextCommand, Verb};
 use diagnose::report::refusal::Refusal;
 use diagnose::report::refusal::loss_token::DataLossToken;
 use diagnose::report::rules::operations as rules;
@@ -97,7 +97,7 @@ pub(crate) fn refuse_if_primary_may_exist_elsewhere(
             primary_members.join(", ")
         );
         let refusal = Refusal::new(&rules::MEMBERS_ELSEWHERE, summary);
-        return Some(refusal.suggest_plugin_command(&format!("wait {name} --for=synced")));
+        return Some(refusal.suggest(Verb::Wait, &format!("{name} --for=synced")));
     }
 
     let observed: BTreeSet<String> = other_members()
@@ -125,7 +125,7 @@ pub(crate) fn refuse_if_primary_may_exist_elsewhere(
     Some(
         Refusal::new(&rules::MEMBERS_ELSEWHERE, summary)
             .with_evidence(evidence.chain([advice.to_owned()]))
-            .suggest_plugin_command(&format!("galera bootstrap {first_pod}")),
+            .suggest(Verb::Bootstrap, &first_pod),
     )
 }
 
@@ -478,7 +478,7 @@ impl<'a> ExternalMembersComparison<'a> {
             let replicas = self.memo.original_ordinal_range.replicas;
             commands.push(SpecChange::Scale(replicas).of_stateful_set(name));
         }
-        commands.push(NextCommand::plugin(&format!("wait {name} --for=synced")));
+        commands.push(Verb::Wait.command(&format!("{name} --for=synced")));
         commands
     }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use diagnose::manifests::helper::bootstrap_pod::bootstrap_pod_name;
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations::BOOTSTRAP_ENDED;
 use model::cluster::snapshot::Snapshot;

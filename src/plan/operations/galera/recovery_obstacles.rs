@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use model::cluster::snapshot::Snapshot;
@@ -71,7 +72,7 @@ fn refuse_image_older_than_data(
     });
     Some(match previous_image {
         Some(image) => refusal.with_command(NextCommand::set_image(set, image)),
-        None => refusal.suggest_plugin_command(&format!("status {}", set.name)),
+        None => refusal.suggest(Verb::Status, &set.name),
     })
 }
 

@@ -2,7 +2,8 @@
 //! number of members is no longer recorded.
 
 use diagnose::report::advice::SpecChange;
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::kubernetes::SCALED_TO_ZERO;
 use diagnose::report::rules::operations as rules;
@@ -192,7 +193,7 @@ fn check_remaining_pods(snapshot: &Snapshot) -> Option<BeginDecision<RecoveryPro
         .with_evidence(names.iter().map(|pod| format!("pod/{pod}")))
         .mark_as_transient();
     let refusal = refusal
-        .suggest_plugin_command(&format!("status {name}"))
+        .suggest(Verb::Status, name)
         .with_command(NextCommand::delete_pods(names));
     Some(BeginDecision::Refuse(refusal))
 }
@@ -207,7 +208,7 @@ fn refuse_chosen_ordinal_out_of_range(
         .as_ref()
         .filter(|choice| !range.ordinals().any(|ordinal| ordinal == choice.ordinal))?;
     let refusal = pod_not_in_stateful_set_refusal(snapshot, &snapshot.pod_name(choice.ordinal));
-    Some(refusal.suggest_plugin_command(&format!("galera grastate {}", snapshot.target.name)))
+    Some(refusal.suggest(Verb::Grastate, &snapshot.target.name))
 }
 
 fn unknown_member_count_refusal(
@@ -219,8 +220,7 @@ fn unknown_member_count_refusal(
     if stop_record.is_some() {
         let summary =
             format!("{name} was stopped with `kubectl mariadb stop`: there is nothing to recover");
-        return Refusal::new(&SCALED_TO_ZERO, summary)
-            .suggest_plugin_command(&format!("start {name}"));
+        return Refusal::new(&SCALED_TO_ZERO, summary).suggest(Verb::Start, name);
     }
 
     let summary = format!("StatefulSet {name} is scaled to 0: its number of members is unknown");
@@ -233,7 +233,7 @@ fn unknown_member_count_refusal(
     }
 
     refusal
-        .suggest_plugin_command(&format!("galera grastate {name}"))
+        .suggest(Verb::Grastate, name)
         .suggest_plugin_command(
             &RecoveryRequest {
                 member_count_from_user: Some(member_count_from_pvcs(snapshot)),

@@ -7,7 +7,8 @@ use serde_json::json;
 use diagnose::galera::bootstrap_election::outside::{BootstrapNodeState, LastPrimaryComponent};
 use diagnose::manager::mariadb_object;
 use diagnose::report::advice::SpecChange;
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use diagnose::volumes::data_volume::member_count_from_claims;
@@ -66,7 +67,7 @@ pub(crate) fn begin_start(
                     current_range.replicas,
                     current_range.start()
                 )])
-                .suggest_plugin_command(&format!("status {name}")),
+                .suggest(Verb::Status, name),
         ));
     }
 
@@ -123,9 +124,9 @@ pub(crate) fn missing_stop_record_refusal(snapshot: &Snapshot) -> Refusal {
             ])
             .with_command(SpecChange::Scale(1).of_stateful_set(name)),
         Some(members) => refusal
-            .suggest_plugin_command(&format!("galera grastate {name}"))
-            .suggest_plugin_command(&format!("galera recover {name} --replicas {members}")),
-        None => refusal.suggest_plugin_command(&format!("galera grastate {name}")),
+            .suggest(Verb::Grastate, name)
+            .suggest(Verb::Recover, &format!("{name} --replicas {members}")),
+        None => refusal.suggest(Verb::Grastate, name),
     }
 }
 
@@ -364,9 +365,9 @@ fn state_files_changed_refusal(
             format!("recorded at the stop: {recorded}"),
             format!("grastate.dat now: {}", current_grastate.describe()),
         ])
-        .suggest_plugin_command(&format!("galera grastate {name}"));
-    refusal.suggest_plugin_command(&format!(
-        "galera recover {name} --replicas {}",
-        memo.original_ordinal_range.replicas
-    ))
+        .suggest(Verb::Grastate, name);
+    refusal.suggest(
+        Verb::Recover,
+        &format!("{name} --replicas {}", memo.original_ordinal_range.replicas),
+    )
 }

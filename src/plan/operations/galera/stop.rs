@@ -10,7 +10,7 @@ use diagnose::galera::component::{
     has_arbitrator, verify_component_allowing_arbitrator, verify_single_primary_component,
 };
 use diagnose::report::advice::SpecChange;
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use model::cluster::member_lookup::galera_state_of;
@@ -71,7 +71,7 @@ pub(crate) fn begin_stop(
         Ok(BeginDecision::Refuse(
             Refusal::new(&rules::UNHEALTHY_FOR_STOP, summary)
                 .with_evidence([why])
-                .suggest_plugin_command(&format!("status {name}")),
+                .suggest(Verb::Status, name),
         ))
     };
 
@@ -234,7 +234,7 @@ impl Procedure for StopProcedure {
                 format!(" at {}", grastate.describe())
             });
         OperationSummary::new(format!("{name} is stopped. {last_pod} stopped last{position}: it has all data, and `start` begins with it."))
-            .suggest_plugin_command(&format!("start {name}"))
+            .suggest(Verb::Start, name)
     }
 
     fn plan_abort(
@@ -474,12 +474,12 @@ fn refuse_if_last_member_may_lack_data(
             ),
         )
         .with_evidence(evidence)
-        .suggest_plugin_command(&format!("galera grastate {name}"))
+        .suggest(Verb::Grastate, name)
         .suggest(Verb::GiveUp, name)
-        .suggest_plugin_command(&format!(
-            "galera recover {name} --replicas {}",
-            memo.original_ordinal_range.replicas
-        ))
+        .suggest(
+            Verb::Recover,
+            &format!("{name} --replicas {}", memo.original_ordinal_range.replicas),
+        )
     })
 }
 

@@ -14,6 +14,8 @@ use diagnose::galera::component::verify_member_synced;
 use diagnose::manager::conditions::waits_for_partition;
 use diagnose::manager::{self, mariadb_object, max_scale};
 use diagnose::replication::primary_services::primary_services;
+use diagnose::replication::roles::has_operator_left_replica_behind;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations::CHANGED_OUTSIDE;
 use diagnose::report::rules::primary::{
@@ -21,9 +23,6 @@ use diagnose::report::rules::primary::{
 };
 use model::cluster::galera::GaleraComponents;
 use model::cluster::member_lookup::{member_pod, responding_server};
-use model::cluster::replication_source::{
-    ReplicationSource, resolve_channel_source, upstream_channel,
-};
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 use model::names::Ordinal;
@@ -39,7 +38,8 @@ use crate::engine::procedure::Procedure;
 use crate::operations::replication::primary_move::routing::ensure_endpoints_updated;
 use crate::operations::replication::primary_move::{ReplicationProgress, replication_progress};
 use crate::operations::replication::switchover::failover::{FailoverRequest, begin_failover};
-use crate::operations::replication::switchover::{Switchover, SwitchoverMethod};
+use crate::operations::replication::switchover::roles::begin_restoring_roles;
+use crate::operations::replication::switchover::{Switchover, SwitchoverMethod, SwitchoverRequest};
 
 /// How long a failover that the operator has begun may take before the plugin takes over.
 const OPERATOR_FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -95,37 +95,29 @@ pub(crate) fn begin_failover_around_operator(
         }
         _ if is_switch_requested && recent_switch == Some(false) => Ok(wait(None)),
         Ok(BeginDecision::Refuse(refusal))
-            if (refusal.rule == &PRIMARY_RESPONDS && recent_switch == Some(true)
-                || refusal.rule == &NO_PROMOTABLE_REPLICA
-                    && has_left_replica_behind(snapshot, view))
-                && (request.to.is_none() || request.to == view.status.current_primary) =>
+            if request.to.is_none() || request.to == view.status.current_primary =>
         {
-            let name = &snapshot.target.name;
-            let pod = view.status.current_primary.as_deref();
-            Ok(BeginDecision::NothingToDo(format!(
-                "mariadb-operator has made {} the primary of {name}. It may have left replicas \
-                 behind: run `kubectl mariadb status {name}`",
-                pod.unwrap_or("another server")
-            )))
+            let has_switched = [&PRIMARY_RESPONDS, &NO_PROMOTABLE_REPLICA].contains(&refusal.rule);
+            Ok(match view.status.current_primary_index {
+                Some(primary)
+                    if has_switched && has_operator_left_replica_behind(snapshot, primary) =>
+                {
+                    begin_restoring_roles(snapshot, primary, &SwitchoverRequest::default())
+                }
+                Some(primary)
+                    if refusal.rule == &PRIMARY_RESPONDS && recent_switch == Some(true) =>
+                {
+                    let (pod, name) = (snapshot.pod_name(primary), &snapshot.target.name);
+                    BeginDecision::NothingToDo(format!(
+                        "mariadb-operator has made {pod} the primary of {name}. It does not repoint \
+                         a replica that is down now: run `kubectl mariadb status {name}` when all pods run"
+                    ))
+                }
+                _ => BeginDecision::Refuse(refusal),
+            })
         }
         decision => decision,
     }
-}
-
-/// Whether the operator's primary accepts writes, while a replica still follows another pod.
-fn has_left_replica_behind(snapshot: &Snapshot, view: &MariaDbObject) -> bool {
-    let Some(primary) = view.status.current_primary_index else {
-        return false;
-    };
-    let follows_other_pod = |member: &Ordinal| {
-        upstream_channel(snapshot, *member).is_some_and(|channel| {
-            let source = resolve_channel_source(snapshot, *member, channel);
-            matches!(source, ReplicationSource::Pod(source) if source != primary)
-        })
-    };
-    responding_server(snapshot, primary)
-        .is_some_and(|server| !server.read_only && server.channels.is_empty())
-        && snapshot.members.keys().any(follows_other_pod)
 }
 
 /// Begins to move the writers of a Galera cluster to another member. `None` if the operator's
@@ -164,8 +156,8 @@ fn begin_galera_failover(
             format!("mariadb-operator is suspended for {name}: it would not move its Services");
         return Some(BeginDecision::Refuse(
             Refusal::new(&OPERATOR_CANNOT_SWITCH, summary)
-                .suggest_plugin_command(&format!("unsuspend {name}"))
-                .suggest_plugin_command(&format!("failover {name}")),
+                .suggest(Verb::Unsuspend, name)
+                .suggest(Verb::Failover, name),
         ));
     }
     let failover = Switchover::new(from, to, SwitchoverMethod::DelegateToOperator {});
@@ -263,7 +255,7 @@ fn promoted_by_operator_refusal(
         "mariadb-operator has made {} the primary of {name} in the meantime",
         snapshot.pod_name(primary)
     );
-    Some(Refusal::new(&CHANGED_OUTSIDE, summary).suggest_plugin_command(&format!("status {name}")))
+    Some(Refusal::new(&CHANGED_OUTSIDE, summary).suggest(Verb::Status, name))
 }
 
 /// The steps that name the new primary in the `MariaDB` object and resume the operator. They need

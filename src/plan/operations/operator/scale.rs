@@ -44,7 +44,7 @@ use diagnose::manager;
 use diagnose::manager::conditions::{operator_busy_reasons, scale_blockers};
 use diagnose::manager::replica_backup::{scale_out_backup, scale_out_backup_claim};
 use diagnose::report::advice::SpecChange;
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use model::cluster::snapshot::Snapshot;
@@ -226,7 +226,7 @@ fn busy_operator_refusal(snapshot: &Snapshot, because: Vec<String>) -> Refusal {
     );
     Refusal::new(&rules::OPERATOR_BUSY, summary)
         .with_evidence(because)
-        .suggest_plugin_command(&format!("status {name}"))
+        .suggest(Verb::Status, name)
 }
 
 fn check_and_begin_scale(
@@ -309,7 +309,7 @@ fn suspended_operator_refusal(snapshot: &Snapshot, view: &MariaDbObject) -> Refu
         format!("mariadb-operator is suspended for {name}: it would scale only after `unsuspend`");
     Refusal::new(&rules::OPERATOR_BUSY, summary)
         .with_evidence([format!("spec.suspend of MariaDB {}: true", view.name)])
-        .suggest_plugin_command(&format!("unsuspend {name}"))
+        .suggest(Verb::Unsuspend, name)
 }
 
 /// Checks that every replica replicates from the primary, has caught up, is read-only and is Ready.

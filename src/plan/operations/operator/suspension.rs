@@ -10,6 +10,7 @@ use diagnose::galera::stop_record::ClusterStopRecord;
 use diagnose::operation::goal::Goal;
 use diagnose::replication::errant::find_replication_primary;
 use diagnose::report::advice::SpecChange;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use model::cluster::galera::GaleraComponents;
@@ -84,7 +85,7 @@ impl Procedure for SuspendOperator {
         OperationSummary::new(format!(
             "mariadb-operator is suspended for {name} until `kubectl mariadb unsuspend {name}`."
         ))
-        .suggest_plugin_command(&format!("unsuspend {name}"))
+        .suggest(Verb::Unsuspend, name)
     }
 }
 
@@ -270,7 +271,7 @@ fn unsuspend_refusal(
         let summary = format!(
             "{name} was stopped with `kubectl mariadb stop`: mariadb-operator would start members in any order"
         );
-        return Some(refuse(summary).suggest_plugin_command(&format!("start {name}")));
+        return Some(refuse(summary).suggest(Verb::Start, name));
     }
 
     let is_galera = view.spec.mode == ClusterMode::Galera;
@@ -282,7 +283,7 @@ fn unsuspend_refusal(
     {
         let summary =
             format!("no member of {name} is Primary: mariadb-operator would bootstrap one at once");
-        return Some(refuse(summary).suggest_plugin_command(&format!("galera recover {name}")));
+        return Some(refuse(summary).suggest(Verb::Recover, name));
     }
 
     // A forced bootstrap keeps the operator from scaling the cluster to 0, but would bootstrap a
@@ -296,8 +297,8 @@ fn unsuspend_refusal(
         return Some(
             refuse(summary)
                 .with_evidence([why.into()])
-                .suggest_plugin_command(&format!("galera recover {name}"))
-                .suggest_plugin_command(&format!("status {name}")),
+                .suggest(Verb::Recover, name)
+                .suggest(Verb::Status, name),
         );
     }
 
@@ -327,7 +328,7 @@ fn unsuspend_refusal(
         refuse(format!(
             "{pod} would bootstrap a cluster of its own at its next start"
         ))
-        .suggest_plugin_command(&format!("status {name}")),
+        .suggest(Verb::Status, name),
     )
 }
 

@@ -7,7 +7,8 @@ use serde_json::Value;
 use diagnose::evidence::start_fault::StartFault;
 use diagnose::passwords::user_objects::{account_name, pause_patch, resume_patch};
 use diagnose::report::advice::SpecChange;
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations::PASSWORD_UNCHANGEABLE;
 use model::cluster::applications::passwords::PasswordHolder;
@@ -249,7 +250,7 @@ impl PasswordFacts<'_> {
         let name = &self.snapshot.target.name;
         if let Some(missing) = named.iter().find(|it| it.credential.is_origin_missing) {
             return refuse(format!("{} does not exist", missing.credential.origin))
-                .suggest_plugin_command(&format!("password check {name}"));
+                .suggest(Verb::CheckPasswords, name);
         }
         let secret = &self.new_secret_name;
         refuse(format!(
@@ -259,9 +260,10 @@ impl PasswordFacts<'_> {
         .suggest_kubectl(&format!(
             "create secret generic {secret} --from-file=password=PASSWORD_FILE"
         ))
-        .suggest_plugin_command(&format!(
-            "password reset {name} --password-from secret/{secret}:password"
-        ))
+        .suggest(
+            Verb::ResetPassword,
+            &format!("{name} --password-from secret/{secret}:password"),
+        )
     }
 
     fn user_objects_of(&self, checked: &CheckedCredential) -> impl Iterator<Item = &Value> {
@@ -439,7 +441,7 @@ impl PasswordFacts<'_> {
                         .to_owned(),
                 ])
                 .with_commands(edit_commands(self.snapshot))
-                .suggest_plugin_command(&format!("password reset {name}")))
+                .suggest(Verb::ResetPassword, name))
             }
             _ => Ok(()),
         }
@@ -452,10 +454,10 @@ impl PasswordFacts<'_> {
             snapshot.pod_name(member)
         ));
         if self.is_locked_out(member) {
-            refusal.suggest_plugin_command(&format!(
-                "password reset {} --account root",
-                snapshot.target.name
-            ))
+            refusal.suggest(
+                Verb::ResetPassword,
+                &format!("{} --account root", snapshot.target.name),
+            )
         } else {
             refusal
         }
@@ -538,15 +540,13 @@ impl PasswordFacts<'_> {
             keeping
                 .iter()
                 .any(|it| it.credential.is_used_by_pods())
-                .then(|| NextCommand::plugin(&format!("restart {name}"))),
+                .then(|| Verb::Restart.command(name)),
         );
         if !keeping.is_empty() {
             notes.push(Note::warning(old_password_note(
                 keeping.iter().find_map(|it| self.pause_obstacle(it)),
             )));
-            next_commands.push(NextCommand::plugin(&format!(
-                "password rotate {name} --finish"
-            )));
+            next_commands.push(Verb::RotatePassword.command(&format!("{name} --finish")));
         }
         PasswordChange {
             accounts: AccountChange {

@@ -1,7 +1,8 @@
 //! The clients that would lose their password, and how they get the new one.
 
 use super::begin::{PasswordFacts, user_of};
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::logins::PASSWORD_IN_USE;
 use model::client_access::ClientKind;
@@ -156,11 +157,14 @@ impl PasswordFacts<'_> {
                 remedy.to_owned(),
                 way_out.to_owned(),
             ])
-            .suggest_plugin_command(&format!(
-                "password rotate {} --account {}",
-                self.snapshot.target.name,
-                user_of(checked).unwrap_or_default()
-            )))
+            .suggest(
+                Verb::RotatePassword,
+                &format!(
+                    "{} --account {}",
+                    self.snapshot.target.name,
+                    user_of(checked).unwrap_or_default()
+                ),
+            ))
     }
 
     pub(super) fn require_no_dependent_client(

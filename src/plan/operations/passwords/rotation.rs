@@ -8,6 +8,7 @@ use crate::engine::decision::Note;
 use crate::engine::decision::passwords::Rotation;
 use crate::operations::repair::running::can_administer;
 use diagnose::manager;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use model::cluster::applications::passwords::PasswordHolder;
 use model::cluster::member_lookup::responding_server;
@@ -31,7 +32,7 @@ impl PasswordFacts<'_> {
                     "{pod} does not accept the present password of {}",
                     checked.credential.origin
                 ))
-                .suggest_plugin_command(&format!("password reset {name}")));
+                .suggest(Verb::ResetPassword, name));
             }
         }
         match self
@@ -59,7 +60,7 @@ impl PasswordFacts<'_> {
                 .with_evidence([
                     "then give it to the servers at once, before their pods restart".to_owned(),
                 ])
-                .suggest_plugin_command(&format!("password reset {name}"))
+                .suggest(Verb::ResetPassword, name)
         };
         let (ValueOrigin::Secret(key), Fact::Known(password)) =
             (origin, &named.credential.password)
@@ -85,8 +86,8 @@ impl PasswordFacts<'_> {
                 server.path
             ))
             .with_evidence(["change the Secret yourself, then reset both at once".to_owned()])
-            .suggest_plugin_command(&format!("password reset {name}"))
-            .suggest_plugin_command(&format!("password reset {}", server.path)));
+            .suggest(Verb::ResetPassword, name)
+            .suggest(Verb::ResetPassword, &server.path));
         }
 
         let sharing = Vec::from_iter(
@@ -99,7 +100,7 @@ impl PasswordFacts<'_> {
             if checked.has_second_password() {
                 return Err(
                     refuse(format!("the last rotation of {key} is not finished"))
-                        .suggest_plugin_command(&format!("password rotate {name} --finish")),
+                        .suggest(Verb::RotatePassword, &format!("{name} --finish")),
                 );
             }
             let copies = [
@@ -237,8 +238,8 @@ impl PasswordFacts<'_> {
                     "the probes of {name} still use the old password of {}",
                     checked.credential.origin
                 ))
-                .suggest_plugin_command(&format!("restart {name}"))
-                .suggest_plugin_command(&format!("password rotate {name} --finish")));
+                .suggest(Verb::Restart, name)
+                .suggest(Verb::RotatePassword, &format!("{name} --finish")));
             }
         }
         if mode == PasswordMode::Finish {

@@ -16,7 +16,7 @@ use diagnose::pvc::report::{
     ClaimChangeState, ClaimReport, PvcOperationOutcome, PvcOperationReport, format_volume_count,
     was_or_were,
 };
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::volumes::NOT_EXPANDED;
 use diagnose::volumes::data_volume::data_claim_template;

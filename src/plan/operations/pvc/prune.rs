@@ -17,11 +17,13 @@ use diagnose::pvc::report::{
     ClaimChangeState, ClaimReport, PvcOperationOutcome, PvcOperationReport, format_volume_count,
     was_or_were,
 };
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::loss_token::DataLossToken;
 use diagnose::report::refusal::{PreconditionFailure, Refusal};
 use diagnose::report::rules::volumes::{CHANGED_MEANWHILE, NO_DELETABLE_VOLUME};
 use model::cluster::snapshot::Snapshot;
+use model::cluster::topology::Topology;
 use model::fact::{Fact, Why};
 use model::kubernetes::other_controllers::OtherControllers;
 use model::names::Ordinal;
@@ -109,6 +111,16 @@ pub(crate) fn begin_prune(
         .flat_map(|leftover| initial_reports(snapshot, leftover))
         .collect();
 
+    let has_data = !leftovers.iter().all(LeftoverVolumes::is_blank);
+    if has_data
+        && snapshot.desired_member_count() == 1
+        && Topology::from_snapshot(snapshot) != Topology::Galera
+    {
+        notes.push(format!(
+            "Afterwards, `scale` cannot add a replica to {}: only these volumes have the replication settings.",
+            set.name
+        ));
+    }
     if set.deletes_claims_when_scaled {
         let older = if pvc_reports.is_empty() {
             ""
@@ -210,7 +222,7 @@ impl PruneProcedure {
             );
             Err(refusal
                 .with_evidence([reason])
-                .suggest_plugin_command(&format!("pvc list {}", set.name))
+                .suggest(Verb::ListPvcs, &set.name)
                 .into())
         };
 
@@ -407,9 +419,7 @@ impl PruneProcedure {
         losses.dedup();
         losses
             .iter()
-            .map(|loss| {
-                NextCommand::plugin(&format!("pvc prune {name} --accept-data-loss={}", loss.0))
-            })
+            .map(|loss| Verb::PrunePvcs.command(&format!("{name} --accept-data-loss={}", loss.0)))
             .collect()
     }
 
@@ -434,7 +444,7 @@ impl PruneProcedure {
             .with_evidence(reasons)
             .with_commands(self.commands_to_accept_losses(name));
         if refusal.suggested_commands.is_empty() {
-            refusal.suggest_plugin_command(&format!("pvc list {name}"))
+            refusal.suggest(Verb::ListPvcs, name)
         } else {
             refusal
         }

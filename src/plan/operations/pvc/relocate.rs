@@ -13,7 +13,8 @@ use diagnose::evidence::exit::{ServerAvailability, server_availability};
 use diagnose::evidence::start_fault::StartFault;
 use diagnose::galera::stop_record::ClusterStopRecord;
 use diagnose::report::advice::SpecChange;
-use diagnose::report::finding::{NextCommand, Verb, note_with_lines};
+use diagnose::report::command::{NextCommand, Verb};
+use diagnose::report::finding::note_with_lines;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations::CHANGED_OUTSIDE;
 use model::cluster::folders::StorageMedium;
@@ -509,7 +510,7 @@ impl Procedure for MoveProcedure {
                 self.plan.final_claim()
             )
         });
-        OperationSummary::new(message).suggest_plugin_command(&format!("status {name}"))
+        OperationSummary::new(message).suggest(Verb::Status, name)
     }
 
     fn abort_summary(

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use diagnose::evidence::exit::{ServerAvailability, database_container, server_availability};
 use diagnose::recover::find_server_down_proof;
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::{PreconditionFailure, Refusal};
 use diagnose::report::rules::operations as rules;
 use diagnose::report::rules::start::TRANSFER_REFUSED;
@@ -121,9 +121,7 @@ pub(crate) fn find_donor_component(
         let refusal = Refusal::new(&rules::CANNOT_STOP_MEMBER, summary)
             .mark_as_transient()
             .with_evidence(describe_components(snapshot, &groups));
-        return Err(refusal
-            .suggest_plugin_command(&format!("status {}", snapshot.target.name))
-            .into());
+        return Err(refusal.suggest(Verb::Status, &snapshot.target.name).into());
     }
 
     let [component] = primaries[..] else {
@@ -256,7 +254,7 @@ fn describe_components(snapshot: &Snapshot, groups: &GaleraComponents) -> Vec<St
 fn no_donor_refusal(snapshot: &Snapshot, summary: String, because: Vec<String>) -> Refusal {
     Refusal::new(&rules::NO_DONOR, summary)
         .with_evidence(because)
-        .suggest_plugin_command(&format!("status {}", snapshot.target.name))
+        .suggest(Verb::Status, &snapshot.target.name)
 }
 
 /// Builds the refusal for a rebuild during which the other members' state UUID has changed.
@@ -308,7 +306,7 @@ pub(crate) fn member_stop_refusal(
         Refusal::new(&rules::CANNOT_STOP_MEMBER, summary)
             .mark_as_transient()
             .with_evidence(reasons)
-            .suggest_plugin_command(&format!("can-stop {name}")),
+            .suggest(Verb::CanStop, &name),
     ))
 }
 

@@ -1,6 +1,6 @@
 //! The data that only the rebuilt Galera member has, as far as that is known.
 
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::refusal::loss_token::DataLossToken;
 use diagnose::report::rules::operations as rules;
@@ -140,7 +140,10 @@ pub(crate) fn unaccepted_loss_refusal(
     } else {
         refusal
     };
-    Some(refusal.suggest_plugin_command(&format!("rebuild {name} --accept-data-loss={}", loss.0)))
+    Some(refusal.suggest(
+        Verb::Rebuild,
+        &format!("{name} --accept-data-loss={}", loss.0),
+    ))
 }
 
 /// Returns a note for the plan if the member to rebuild is outside the primary component. The note

@@ -9,7 +9,7 @@ use diagnose::manager;
 use diagnose::replication::binary_log_setup::lacks_binary_log;
 use diagnose::replication::disputed_primary::ambiguous_primary_refusal;
 use diagnose::replication::errant::find_replication_primary;
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::{PreconditionFailure, Refusal};
 use diagnose::report::rules::operations::CHANGED_OUTSIDE;
 use diagnose::report::rules::primary::CANNOT_REBUILD_REPLICA;
@@ -141,12 +141,12 @@ fn prepare_replica_rebuild(
         let source = snapshot.pod_name(primary);
         let summary = format!("{source}, the primary of {name}, does not respond");
         return Err(Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
-            .suggest_plugin_command(&format!("status {name}"))
+            .suggest(Verb::Status, name)
             .into());
     }
     if let Some(refusal) = writable_replica_refusal(snapshot, ordinal, primary) {
         return Err(refusal
-            .suggest_plugin_command(&format!("rebuild {}", snapshot.pod_name(ordinal)))
+            .suggest(Verb::Rebuild, &snapshot.pod_name(ordinal))
             .into());
     }
 
@@ -164,9 +164,7 @@ fn prepare_replica_rebuild(
         let refusal = Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
             .mark_as_transient()
             .with_evidence([why]);
-        return Err(refusal
-            .suggest_plugin_command(&format!("status {}", snapshot.target.name))
-            .into());
+        return Err(refusal.suggest(Verb::Status, &snapshot.target.name).into());
     }
 
     let (_, datadir) = require_donor(snapshot, ordinal, primary)?;

@@ -5,7 +5,7 @@ use diagnose::manifests::helper::exclusive_mount_conflict;
 use diagnose::replication::binary_log_setup::{commands_to_enable_binary_log, lacks_binary_log};
 use diagnose::replication::disputed_primary::{ambiguous_primary_refusal, make_read_only_command};
 use diagnose::replication::errant::{find_replication_primary, transactions_missing_on_primary};
-use diagnose::report::finding::{NextCommand, Verb};
+use diagnose::report::command::{NextCommand, Verb};
 use diagnose::report::refusal::Refusal;
 use diagnose::report::refusal::loss_token::DataLossToken;
 use diagnose::report::rules::primary::{CANNOT_REBUILD_REPLICA, SERVER_DIVERGED, TARGET_WRITABLE};
@@ -50,7 +50,7 @@ pub(crate) fn find_primary_for_rebuild(
                 ["take a backup of that server, and set up the replica from it again".to_owned()];
             return Err(Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
                 .with_evidence(because)
-                .suggest_plugin_command(&format!("status {name}")));
+                .suggest(Verb::Status, name));
         }
         _ if snapshot
             .expected_members()
@@ -61,8 +61,7 @@ pub(crate) fn find_primary_for_rebuild(
         _ => Some(find_replication_primary(snapshot).ok_or_else(|| {
             let summary =
                 format!("{name} has no single primary from which {pod} could get its data");
-            Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
-                .suggest_plugin_command(&format!("status {name}"))
+            Refusal::new(&CANNOT_REBUILD_REPLICA, summary).suggest(Verb::Status, name)
         })?),
     };
 
@@ -70,8 +69,7 @@ pub(crate) fn find_primary_for_rebuild(
         Some(primary) if primary == ordinal => {
             let summary =
                 format!("{pod} is the primary of {name}: make another server the primary first");
-            Err(Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
-                .suggest_plugin_command(&format!("switchover {name}")))
+            Err(Refusal::new(&CANNOT_REBUILD_REPLICA, summary).suggest(Verb::Switchover, name))
         }
         found => Ok(found),
     }
@@ -155,10 +153,7 @@ pub(crate) fn copy_obstacle_refusal(
         let summary = format!(
             "{pod_name} has no pod now, so it is unknown on which node its volume can be mounted"
         );
-        return Some(
-            Refusal::new(&CANNOT_REBUILD_REPLICA, summary)
-                .suggest_plugin_command(&format!("status {name}")),
-        );
+        return Some(Refusal::new(&CANNOT_REBUILD_REPLICA, summary).suggest(Verb::Status, name));
     }
     if let Some(refusal) = files_outside_datadir_refusal(snapshot, ordinal) {
         return Some(refusal);
@@ -194,7 +189,7 @@ pub(crate) fn copy_obstacle_refusal(
             refusal
                 .with_evidence([format!("event_scheduler on {pod_name}: ON")])
                 .with_commands(vec![NextCommand::sql_write(name, &pod_name, stop_events)])
-                .suggest_plugin_command(&format!("rebuild {pod_name}")),
+                .suggest(Verb::Rebuild, &pod_name),
         );
     }
     let is_restarting = is_between_restarts(snapshot, ordinal);
@@ -204,16 +199,17 @@ pub(crate) fn copy_obstacle_refusal(
             "backup create {name} --from {pod_name} --to {pod_name}.sql"
         ));
     } else if responds || is_restarting && is_in_back_off(snapshot, ordinal) {
-        refusal = refusal.suggest_plugin_command(&format!(
-            "backup errant {pod_name} --to {pod_name}-errant.sql"
-        ));
+        refusal = refusal.suggest(
+            Verb::SaveErrant,
+            &format!("{pod_name} --to {pod_name}-errant.sql"),
+        );
     } else if is_restarting {
         refusal = refusal.mark_as_transient();
     }
-    Some(refusal.suggest_plugin_command(&format!(
-        "rebuild {pod_name} --accept-data-loss={}",
-        lost_transactions.0
-    )))
+    Some(refusal.suggest(
+        Verb::Rebuild,
+        &format!("{pod_name} --accept-data-loss={}", lost_transactions.0),
+    ))
 }
 
 /// Refuses to resume a rebuild that would now delete more than the user has accepted: `--yes`
@@ -240,7 +236,7 @@ pub(crate) fn grown_loss_refusal(
         Refusal::new(&SERVER_DIVERGED, summary)
             .with_evidence([format!("deleted by a rebuild: {}", loss.0)])
             .suggest(Verb::Abort, &snapshot.target.name)
-            .suggest_plugin_command(&format!("rebuild {pod}")),
+            .suggest(Verb::Rebuild, &pod),
     )
 }
 
@@ -261,7 +257,7 @@ fn files_outside_datadir_refusal(snapshot: &Snapshot, ordinal: Ordinal) -> Optio
         "{}: {}",
         persistent_folder.contents, persistent_folder.path
     )]);
-    Some(refusal.suggest_plugin_command(&format!("status {}", snapshot.target.name)))
+    Some(refusal.suggest(Verb::Status, &snapshot.target.name))
 }
 
 /// The `--accept-data-loss` value for the transactions that only this replica has. Returns `None`

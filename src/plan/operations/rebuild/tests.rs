@@ -4,7 +4,7 @@ mod restarts;
 
 use uuid::Uuid;
 
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::loss_token::DataLossToken;
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};
@@ -86,7 +86,7 @@ fn a_replica_of_an_operator_is_rebuilt_unless_the_operator_does_it() {
     operator_view_mut(&mut snapshot)
         .spec
         .is_replica_recovery_enabled = true;
-    assert!(suggested_commands(&snapshot, &rebuild_request(2)).contains(r#"["suspend", "db"]"#));
+    assert!(suggested_commands(&snapshot, &rebuild_request(2)).contains(r#"Suspend, ["db"]"#));
     operator_view_mut(&mut snapshot).spec.is_suspended = true;
     assert_eq!(suggested_commands(&snapshot, &rebuild_request(2)), "");
 
@@ -692,7 +692,7 @@ fn writes_without_a_binary_log_are_saved_by_a_whole_backup() {
     .unwrap();
     assert_eq!(
         refusal.suggested_commands[0],
-        diagnose::report::finding::NextCommand::plugin(
+        diagnose::report::command::NextCommand::plugin(
             "backup create db --from db-2 --to db-2.sql"
         )
     );

@@ -3,7 +3,8 @@
 use diagnose::evidence::exit::{ServerAvailability, server_availability};
 use diagnose::evidence::start_fault::{StartFault, has_outdated_pod};
 use diagnose::report::advice::SpecChange;
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations::NOT_REPAIRABLE;
 use diagnose::verdict::compute_verdict;
@@ -204,8 +205,7 @@ impl RepairRequest {
                 return Err(refuse(&cause)
                     .with_commands(known.unwrap_or(commands))
                     .with_commands(Vec::from_iter(
-                        roll_back
-                            .map(|_| NextCommand::plugin(&format!("repair {name} --roll-back"))),
+                        roll_back.map(|_| Verb::Repair.command(&format!("{name} --roll-back"))),
                     )));
             }
             _ => Stage::Test(None),
@@ -220,8 +220,8 @@ impl RepairRequest {
             let name = &sources.set.name;
             return Err(refuse(&cause)
                 .with_evidence([obstacle])
-                .suggest_plugin_command(&format!("upgrade {name} --undo"))
-                .suggest_plugin_command(&format!("repair {name}")));
+                .suggest(Verb::Upgrade, &format!("{name} --undo"))
+                .suggest(Verb::Repair, name));
         }
         if let Stage::Apply(Remedy::Edit(edit)) = &stage
             && (sources.set.kind == WorkloadKind::Pod

@@ -2,7 +2,7 @@
 
 use diagnose::evidence::start_fault::{StartFault, upgrade_to_rejoin};
 use diagnose::report::advice::SpecChange;
-use diagnose::report::finding::{NextCommand, Verb};
+use diagnose::report::command::{NextCommand, Verb};
 use model::cluster::galera::GaleraComponents;
 use model::cluster::snapshot::Snapshot;
 use model::cluster::topology::{ReplicationPrimary, Topology};
@@ -126,11 +126,13 @@ impl Diagnoser<'_> {
                 .allow_slow_start()
                 .map_or(Treatment::Unknown, Treatment::Apply),
             StartFault::ProbeLacksShell => self.apply_or_edit(sources.run_probes_in_shell()),
-            StartFault::ProbeDenied => self.refer("password reset", ""),
+            StartFault::ProbeDenied => self.refer(Verb::ResetPassword, ""),
             StartFault::HealthcheckDenied => {
                 Treatment::Apply(Remedy::Files(FileRepair::HealthcheckAccount))
             }
-            StartFault::Hidden | StartFault::VolumeWasFull => Treatment::Unknown,
+            StartFault::Hidden | StartFault::VolumeWasFull | StartFault::UnreadyAndOutdated => {
+                Treatment::Unknown
+            }
         };
         Diagnosis { cause, treatment }
     }
@@ -140,9 +142,9 @@ impl Diagnoser<'_> {
         let image = &sources.set.pod_layout.image;
         let treatment = match cure {
             Cure::Manual => Treatment::Unknown,
-            Cure::GaleraRecovery => self.refer("galera recover", ""),
+            Cure::GaleraRecovery => self.refer(Verb::Recover, ""),
             Cure::ImageOfOthers => upgrade_to_rejoin(self.snapshot, self.ordinal).map_or_else(
-                || self.refer("galera recover", ""),
+                || self.refer(Verb::Recover, ""),
                 |it| Treatment::Refer(vec![it]),
             ),
             Cure::Option => return self.treat_option(cause, line),
@@ -155,7 +157,7 @@ impl Diagnoser<'_> {
                 None => Treatment::Unknown,
                 Some(version) => match version.and_then(|version| self.image_of(version)) {
                     Some(newer) => self.apply_or_edit(sources.replace_image(image, &newer)),
-                    None => self.refer("repair", " --image IMAGE"),
+                    None => self.refer(Verb::Repair, " --image IMAGE"),
                 },
             },
             Cure::EarlierImage => {
@@ -173,7 +175,7 @@ impl Diagnoser<'_> {
                     .and_then(|it| self.image_of(&it))
                     .or(self.given_image.map(str::to_owned));
                 image.map_or_else(
-                    || self.refer("repair", " --image IMAGE"),
+                    || self.refer(Verb::Repair, " --image IMAGE"),
                     |it| Treatment::Apply(Remedy::RecoverWith(it)),
                 )
             }
@@ -287,7 +289,7 @@ impl Diagnoser<'_> {
         let earlier = self.sources.earlier_images().next().filter(|_| is_server);
         match self.given_image.or(moved.as_deref()).or(earlier) {
             Some(new) => self.apply_or_edit(self.sources.replace_image(image, new)),
-            None => self.refer("repair", " --image IMAGE"),
+            None => self.refer(Verb::Repair, " --image IMAGE"),
         }
     }
 
@@ -306,18 +308,17 @@ impl Diagnoser<'_> {
             .or_else(|| image_with_version(&self.sources.set.pod_layout.image, &version.series()))
     }
 
-    fn refer(&self, verb: &str, flags: &str) -> Treatment {
-        Treatment::Refer(vec![NextCommand::plugin(&format!(
-            "{verb} {}{flags}",
-            self.sources.set.name
-        ))])
+    fn refer(&self, verb: Verb, flags: &str) -> Treatment {
+        Treatment::Refer(vec![
+            verb.command(&format!("{}{flags}", self.sources.set.name)),
+        ])
     }
 
     fn refer_for(&self, cause: LoggedFailureCause) -> Treatment {
         let name = &self.sources.set.name;
         Treatment::Refer(match cause {
             LoggedFailureCause::DiskFull => vec![
-                NextCommand::plugin(&format!("pvc expand {name} --size SIZE")),
+                Verb::ExpandPvcs.command(&format!("{name} --size SIZE")),
                 Verb::PurgeBinlogs.command(&format!("{name} --free SIZE")),
             ],
             _ => vec![Verb::Explain.command(cause.entry().code)],
@@ -334,7 +335,7 @@ impl Diagnoser<'_> {
     fn edit_and_repeat(&self, path: &str) -> Treatment {
         Treatment::Refer(vec![
             SpecChange::Edit.of(path),
-            NextCommand::plugin(&format!("repair {}", self.sources.set.name)),
+            Verb::Repair.command(&self.sources.set.name),
         ])
     }
 }
@@ -346,7 +347,7 @@ pub(crate) fn commands_to_use_other_copy(
     snapshot: &Snapshot,
     ordinal: Ordinal,
 ) -> Option<Vec<NextCommand>> {
-    let rebuild = NextCommand::plugin(&format!("rebuild {}", snapshot.pod_name(ordinal)));
+    let rebuild = Verb::Rebuild.command(&snapshot.pod_name(ordinal));
     let mut others = snapshot
         .members
         .iter()
@@ -360,10 +361,9 @@ pub(crate) fn commands_to_use_other_copy(
         Topology::Replication {
             primary: ReplicationPrimary::Pod(primary),
         } if primary != ordinal => Some(vec![rebuild]),
-        Topology::Replication { .. } => Some(vec![
-            NextCommand::plugin(&format!("failover {}", snapshot.target.name)),
-            rebuild,
-        ]),
+        Topology::Replication { .. } => {
+            Some(vec![Verb::Failover.command(&snapshot.target.name), rebuild])
+        }
         _ => None,
     }
 }
@@ -372,10 +372,10 @@ pub(crate) fn commands_to_use_other_copy(
 pub(super) fn commands_to_start_others(snapshot: &Snapshot, ordinal: Ordinal) -> Vec<NextCommand> {
     let name = &snapshot.target.name;
     if lacks_primary_component(snapshot) {
-        return vec![NextCommand::plugin(&format!("galera recover {name}"))];
+        return vec![Verb::Recover.command(name)];
     }
     let others = snapshot.desired_ordinals().filter(|it| *it != ordinal);
     others
-        .map(|it| NextCommand::plugin(&format!("repair {name} --pod {}", snapshot.pod_name(it))))
+        .map(|it| Verb::Repair.command(&format!("{name} --pod {}", snapshot.pod_name(it))))
         .collect()
 }

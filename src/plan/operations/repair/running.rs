@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use diagnose::evidence::exit::{ServerAvailability, server_availability};
 use diagnose::evidence::start_fault::outdated_system_tables;
 use diagnose::galera::stop_record::ClusterStopRecord;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations::NOT_REPAIRABLE;
 use diagnose::servers::limited_account::refuse_unconverted_upgrade;
@@ -65,7 +66,7 @@ impl TableRepairRequest {
             let refusal = refuse_unconverted_upgrade(snapshot, &snapshot.layout_of(*member).image);
             return Ok(BeginDecision::Refuse(refusal.unwrap_or_else(|| {
                 refuse("mariadb-upgrade requires the password of an administrator".to_owned())
-                    .suggest_plugin_command(&format!("password reset {name}"))
+                    .suggest(Verb::ResetPassword, name)
             })));
         }
         let mut remaining = Vec::from_iter(
@@ -87,7 +88,7 @@ impl TableRepairRequest {
                 _ => {
                     return Ok(BeginDecision::Refuse(
                         refuse("each member has its own files: name one with --pod".to_owned())
-                            .suggest_plugin_command(&format!("verify-data {name} --check-tables")),
+                            .suggest(Verb::VerifyData, &format!("{name} --check-tables")),
                     ));
                 }
             };
@@ -180,7 +181,7 @@ impl Procedure for TableRepair {
             .chain(tables);
         OperationSummary {
             message: format!("Not repaired: {}.", self.still_damaged.join(", ")),
-            next_commands: vec![NextCommand::Plugin(words.map(str::to_owned).collect())],
+            next_commands: vec![NextCommand::from_words(words)],
         }
     }
 

@@ -351,7 +351,7 @@ impl Procedure for Switchover {
         let name = &outlook.snapshot.target.name;
         let [from, to] = [self.from, self.to].map(Ordinal::name);
         let mut way_back = None;
-        let title = if outlook.goal == Goal::Failover {
+        let title = if outlook.goal == Goal::Failover && from != to {
             format!("Promote {to}, because the primary {from} has failed")
         } else if from == to {
             format!("Make {to} the only primary of {name}")

@@ -20,7 +20,8 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use diagnose::manager;
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
 use diagnose::report::rules::backup::ARCHIVE_AHEAD;
 use diagnose::volumes::data_volume::list_restore_pvcs_command;
 use model::cluster::snapshot::Snapshot;
@@ -208,11 +209,11 @@ impl PhysicalRestore {
         let mut next_commands = Vec::new();
         // Only the user knows which of several archives has the rows that matter.
         if self.old_data_archive_count > 1 {
-            let list = |pvc| NextCommand::plugin(&format!("backup list pvc/{pvc}"));
+            let list = |pvc| Verb::ListBackups.command(&format!("pvc/{pvc}"));
             return self.old_data_pvc_names().into_iter().map(list).collect();
         }
         if let Some(ordinal) = self.most_advanced_server {
-            next_commands.push(NextCommand::Plugin(split_words(format!(
+            next_commands.push(NextCommand::from_words(split_words(format!(
                 "restore {} --method physical --from {}",
                 self.volumes.stateful_set,
                 self.old_data_location(ordinal)

@@ -345,7 +345,7 @@ impl Procedure for StagedRestore {
         snapshot: &Snapshot,
         _stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
-        let names = self.job.scope.format_target_database_names();
+        let names = self.job.scope.format_restored_names();
         OperationSummary::new(format!(
             "Restored {names} on {} from {}{}.",
             snapshot.target.name,

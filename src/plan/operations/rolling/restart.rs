@@ -10,6 +10,7 @@ use diagnose::manager::mariadb_object;
 use diagnose::manager::{
     is_mariadb_object_unreadable, max_scale, refuse_switchover_by_outdated_operator,
 };
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use model::cluster::member_lookup::{member_pod, responding_server};
@@ -181,7 +182,7 @@ pub(crate) fn begin_restart(
         let refusal = Refusal::new(&rules::UNHEALTHY_FOR_RESTART, summary)
             .mark_as_transient()
             .with_evidence([why.into()])
-            .suggest_plugin_command(&format!("status {}", set.name));
+            .suggest(Verb::Status, &set.name);
         return Ok(BeginDecision::Refuse(refusal));
     }
 

@@ -1,7 +1,9 @@
 //! The result of a scale-out or scale-in.
 
 use diagnose::pvc::logs::can_compare_volumes;
+use diagnose::report::command::Verb;
 use model::cluster::snapshot::Snapshot;
+use model::cluster::topology::Topology;
 
 use crate::engine::procedure::OperationSummary;
 
@@ -46,8 +48,12 @@ pub(crate) fn with_kept_volumes_note(
         kept_pods.join(", ")
     );
 
+    if snapshot.desired_member_count() == 1 && Topology::from_snapshot(snapshot) != Topology::Galera
+    {
+        completion.message += " `scale` can add a replica again only on a volume that it has had.";
+    }
     if can_compare_volumes(snapshot) || !snapshot.objects.removed_replicas.is_empty() {
-        completion.suggest_plugin_command(&format!("pvc prune {}", snapshot.target.name))
+        completion.suggest(Verb::PrunePvcs, &snapshot.target.name)
     } else {
         completion
     }

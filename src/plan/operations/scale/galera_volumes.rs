@@ -15,7 +15,7 @@ use diagnose::galera::bootstrap_election::{
     BootstrapEligibility, Disqualification, ElectionCandidate, ReportedPosition,
 };
 use diagnose::recover::elect_among_stopped_members;
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::refusal::loss_token::DataLossToken;
 use diagnose::report::rules::volumes as rules;

@@ -4,8 +4,8 @@
 use serde_json::json;
 
 use diagnose::manager::mariadb_object;
-use diagnose::report::advice::SpecChange;
-use diagnose::report::finding::Verb;
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::{galera, kubernetes};
 use diagnose::verdict::compute_verdict;
@@ -117,17 +117,13 @@ pub(crate) fn probe_kill_refusal(
     }
     .with_evidence([advice.to_owned()])
     .suggest(Verb::Abort, name);
-    if let Some(view) = mariadb_object(snapshot) {
-        refusal = refusal
-            .with_command(SpecChange::Merge(probes).of_mariadb(view.api_group, name))
-            .suggest_plugin_command(&format!("wait {name} --for=healthy"));
-    } else {
-        probes["name"] = json!(set.pod_layout.server_container);
-        let spec = json!({"template": {"spec": {"containers": [probes]}}});
-        refusal = refusal.with_command(SpecChange::MergeByKeys(spec).of_stateful_set(name));
-        if set.update_strategy != UpdateStrategy::OnDelete {
-            refusal = refusal.suggest_kubectl(&format!("rollout status statefulset {name}"));
-        }
+    refusal = refusal.with_command(NextCommand::patch_server_container(
+        snapshot, joiner, probes,
+    ));
+    if mariadb_object(snapshot).is_some() {
+        refusal = refusal.suggest(Verb::Wait, &format!("{name} --for=healthy"));
+    } else if set.update_strategy != UpdateStrategy::OnDelete {
+        refusal = refusal.suggest_kubectl(&format!("rollout status statefulset {name}"));
     }
     Some(refusal.suggest(
         Verb::Scale,

@@ -8,7 +8,7 @@ use diagnose::manager::mariadb_object;
 use diagnose::pvc::logs::{BinlogHistory, IncomparableBinlog};
 use diagnose::pvc::removed_replicas::{can_rely_on_record, redundant_leftovers};
 use diagnose::report::advice::SpecChange;
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::refusal::loss_token::DataLossToken;
 use diagnose::report::rules::volumes as rules;
@@ -377,7 +377,7 @@ fn unsafe_volumes_refusal(
         .with_evidence(because)
         .suggest(Verb::Abort, name);
     if losses.is_empty() {
-        refusal.suggest_plugin_command(&format!("pvc prune {name}"))
+        refusal.suggest(Verb::PrunePvcs, name)
     } else {
         refusal.suggest(
             Verb::Scale,

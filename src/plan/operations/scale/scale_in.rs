@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use diagnose::manager::mariadb_object;
 use diagnose::pvc::logs::BinlogHistory;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use model::cluster::galera::GaleraComponents;
@@ -78,7 +79,7 @@ fn cannot_remove_refusal(
     };
     let refusal = refusal.with_evidence(reasons);
     removed.first().map_or(refusal.clone(), |first| {
-        refusal.suggest_plugin_command(&format!("can-stop {}", snapshot.pod_name(*first)))
+        refusal.suggest(Verb::CanStop, &snapshot.pod_name(*first))
     })
 }
 
@@ -102,7 +103,7 @@ fn primary_removal_refusal(
         let summary = format!("{pod} is the primary of {name}, and would be removed: first make a server the primary that stays");
         Refusal::new(&rules::SERVER_NEEDED, summary)
             .with_evidence([format!("the replicas of {name} replicate from: {pod}")])
-            .suggest_plugin_command(&format!("switchover {name} --to {remaining_pod}"))
+            .suggest(Verb::Switchover, &format!("{name} --to {remaining_pod}"))
     })
 }
 
@@ -180,7 +181,7 @@ fn scale_in_notes(
                 .map(Note::warning),
         );
     } else if remaining_count == 1 {
-        notes.push(Note::warning("The remaining server is then the only copy, and a new replica has no other replica to copy from."));
+        notes.push(Note::warning("The remaining server is then the only copy. `scale` can add replicas again only on their old volumes: deleting those is irreversible."));
     }
 
     let pods = snapshot.pod_list(removed.iter().copied());

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use diagnose::backup::route::MemberTrafficEncryption;
 use diagnose::evidence::wait_reason::WaitReason;
 use diagnose::report::advice::SpecChange;
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::{PreconditionFailure, Refusal};
 use diagnose::report::rules::operations as rules;
 use diagnose::report::rules::volumes::STALE_VOLUME;
@@ -86,7 +86,7 @@ pub(crate) fn prepare_seeding(
                 .with_evidence([caveat.to_owned()])
                 .with_command(SpecChange::Scale(request.replicas).of_stateful_set(name))
         } else {
-            refusal.suggest_plugin_command(&format!("status {name}"))
+            refusal.suggest(Verb::Status, name)
         };
         return Err(refusal.into());
     }
@@ -156,7 +156,7 @@ fn unbound_claims_refusal(
     Ok((!because.is_empty()).then(|| {
         let summary = format!("PVCs without a volume exist at the ordinals of new replicas of {name}: delete them first");
         let refusal = Refusal::new(&STALE_VOLUME, summary).with_evidence(because);
-        refusal.suggest_plugin_command(&format!("pvc list {name}")).suggest_plugin_command(&format!("pvc prune {name}"))
+        refusal.suggest(Verb::ListPvcs, name).suggest(Verb::PrunePvcs, name)
     }))
 }
 

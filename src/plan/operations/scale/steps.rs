@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use model::cluster::snapshot::Snapshot;
@@ -21,7 +22,7 @@ pub(crate) fn unhealthy_cluster_refusal(
     Refusal::new(&rules::SCALE_NOT_NOW, summary)
         .mark_as_transient()
         .with_evidence(because)
-        .suggest_plugin_command(&format!("status {name}"))
+        .suggest(Verb::Status, name)
 }
 
 /// Surrounds `steps` with a step that sets the PVC retention policy `whenScaled` to `Retain`, and

@@ -1,7 +1,7 @@
 //! Refusals for clusters that cannot be scaled and for numbers that are not supported, with what to
 //! do instead.
 
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use model::cluster::snapshot::Snapshot;
@@ -26,7 +26,7 @@ pub(crate) fn replica_count_mismatch_refusal(
     );
     Refusal::new(&rules::REPLICAS_MISMATCH, summary)
         .with_evidence([format!("spec.replicas: {}", current.replicas)])
-        .suggest_plugin_command(&format!("status {name}"))
+        .suggest(Verb::Status, name)
 }
 
 pub(crate) fn scale_to_zero_refusal(snapshot: &Snapshot) -> Refusal {
@@ -34,7 +34,7 @@ pub(crate) fn scale_to_zero_refusal(snapshot: &Snapshot) -> Refusal {
     let summary = format!(
         "{name} cannot be scaled to 0: use `stop`, which records and checks the member that stops last"
     );
-    Refusal::new(&rules::TO_ZERO, summary).suggest_plugin_command(&format!("stop {name}"))
+    Refusal::new(&rules::TO_ZERO, summary).suggest(Verb::Stop, name)
 }
 
 /// Refuses to add a pod to a StatefulSet that is meant for the primary alone. The pod would start
@@ -135,8 +135,7 @@ pub(crate) fn unscalable_topology_refusal(
             let summary = format!(
                 "the servers of {name} do not replicate from each other: each has its own data, and a new one would be empty"
             );
-            Refusal::new(&rules::NOT_SCALABLE, summary)
-                .suggest_plugin_command(&format!("status {name}"))
+            Refusal::new(&rules::NOT_SCALABLE, summary).suggest(Verb::Status, name)
         }
     }
 }

@@ -4,7 +4,7 @@
 use diagnose::galera::stop_record::{ServerRoles, StoppedServers};
 use diagnose::manager::mariadb_object;
 use diagnose::replication::roles::replica_ahead_of_primary;
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::primary::PRIMARY_UNWRITABLE;
 use model::cluster::folders::StorageMedium;
@@ -348,6 +348,6 @@ fn lost_transactions_refusal(snapshot: &Snapshot, primary: Ordinal) -> Option<Re
     Some(
         Refusal::new(&PRIMARY_UNWRITABLE, summary)
             .suggest(Verb::GiveUp, name)
-            .suggest_plugin_command(&format!("status {name}")),
+            .suggest(Verb::Status, name),
     )
 }

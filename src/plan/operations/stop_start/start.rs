@@ -9,7 +9,8 @@ use diagnose::galera::stop_record::{
 use diagnose::manager;
 use diagnose::replication::errant::transactions_missing_on_primary;
 use diagnose::report::advice::SpecChange;
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use diagnose::volumes::data_volume::member_count_from_claims;
@@ -139,8 +140,8 @@ impl StartServers {
                 format!("some PVCs of {name} may be left over: give the number of servers");
             Refusal::new(&rules::NO_STOP_RECORD, summary)
                 .with_evidence(without_source)
-                .suggest_plugin_command(&format!("start {name} --replicas 1"))
-                .suggest_plugin_command(&format!("start {name} --replicas {}", files.len()))
+                .suggest(Verb::Start, &format!("{name} --replicas 1"))
+                .suggest(Verb::Start, &format!("{name} --replicas {}", files.len()))
         })
     }
 
@@ -252,10 +253,7 @@ fn size_refusal(
 pub(crate) fn other_size_refusal(name: &str, known: u32, given: Option<u32>) -> Option<Refusal> {
     let given = given.filter(|given| *given != known)?;
     let summary = format!("{name} starts with replicas {known}, not {given}");
-    Some(
-        Refusal::new(&rules::REPLICAS_MISMATCH, summary)
-            .suggest_plugin_command(&format!("start {name}")),
-    )
+    Some(Refusal::new(&rules::REPLICAS_MISMATCH, summary).suggest(Verb::Start, name))
 }
 
 /// Another image is accepted for servers that did not work with the old one, or may have run
@@ -426,7 +424,7 @@ impl Procedure for StartServers {
             "{name} is running{role}, but {}.",
             faults.join(", and ")
         ))
-        .suggest_plugin_command(&format!("status {name}"))
+        .suggest(Verb::Status, name)
     }
 
     /// Stops what this operation has started.

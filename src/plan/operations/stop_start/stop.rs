@@ -9,6 +9,7 @@ use uuid::Uuid;
 
 use diagnose::galera::stop_record::{ClusterStopRecord, StoppedServers, StoppedWorkload};
 use diagnose::manager;
+use diagnose::report::command::Verb;
 use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 use model::cluster::topology::Topology;
@@ -259,8 +260,7 @@ impl Procedure for StopServers {
         _stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
         let name = &snapshot.target.name;
-        OperationSummary::new(format!("{name} is stopped."))
-            .suggest_plugin_command(&format!("start {name}"))
+        OperationSummary::new(format!("{name} is stopped.")).suggest(Verb::Start, name)
     }
 
     fn plan_abort(

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use diagnose::manager::mariadb_object;
 use diagnose::manager::rollout::RolloutSettings;
 use diagnose::replication::binary_log_setup::lacks_binary_log;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use model::cluster::member_lookup::{member_datadir_state, member_pod, responding_server};
@@ -150,10 +151,13 @@ impl UpgradePlanner<'_> {
             return refusal.suggest_kubectl(&format!("describe pod {pod}"));
         }
         let partition = broken.number();
-        refusal.suggest_plugin_command(&format!(
-            "upgrade {name} --image {} --partition {partition}",
-            self.target.image
-        ))
+        refusal.suggest(
+            Verb::Upgrade,
+            &format!(
+                "{name} --image {} --partition {partition}",
+                self.target.image
+            ),
+        )
     }
 
     /// Appends the steps that follow the switchover to `steps`.

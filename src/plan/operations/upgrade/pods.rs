@@ -6,7 +6,8 @@ use std::time::Duration;
 use diagnose::evidence::exit::database_container;
 use diagnose::evidence::start_fault::upgrade_to_rejoin;
 use diagnose::manager::rollout::RolloutSettings;
-use diagnose::report::finding::{Severity, Verb};
+use diagnose::report::command::Verb;
+use diagnose::report::finding::Severity;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::galera::BOOTSTRAP_SWITCH;
 use diagnose::report::rules::kubernetes::SERVER_OLDER_THAN_DATA;
@@ -218,7 +219,7 @@ pub(crate) fn status_error_refusal(snapshot: &Snapshot) -> Option<Refusal> {
         Refusal::new(&rules::UNHEALTHY_FOR_RESTART, summary)
             .mark_as_transient()
             .with_evidence(because)
-            .suggest_plugin_command(&format!("status {name}")),
+            .suggest(Verb::Status, name),
     )
 }
 
@@ -299,9 +300,7 @@ pub(crate) fn unsafe_pod_replacement_refusal(
             return Some(refusal.with_command(upgrade));
         }
         return Some(match old_image {
-            Some(image) => {
-                refusal.suggest_plugin_command(&format!("upgrade {name} --image {image}"))
-            }
+            Some(image) => refusal.suggest(Verb::Upgrade, &format!("{name} --image {image}")),
             None => refusal,
         });
     }
@@ -363,7 +362,7 @@ pub(crate) fn faulty_upgraded_pod_refusal(
         } else if upgrade.is_undo {
             refusal = refusal.suggest(Verb::GiveUp, name);
         } else {
-            refusal = refusal.suggest_plugin_command(&format!("upgrade {name} --undo"));
+            refusal = refusal.suggest(Verb::Upgrade, &format!("{name} --undo"));
         }
         return Some(
             refusal.suggest_kubectl(&match snapshot.stuck_start(ordinal) {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
 use diagnose::manager::rollout::RolloutSettings;
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::Verb;
 use model::cluster::manager::ClusterManager;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Fact;
@@ -474,11 +474,7 @@ fn the_partition_of_a_suggested_upgrade_is_an_ordinal() {
     };
 
     let refusal = planner.broken_replica_refusal(Ordinal::new(2), Ordinal::new(1));
-    let expected = NextCommand::Plugin(
-        ["upgrade", "db", "--image", "db:new", "--partition", "2"]
-            .map(String::from)
-            .into(),
-    );
+    let expected = Verb::Upgrade.with_arguments(["db", "--image", "db:new", "--partition", "2"]);
     assert_eq!(refusal.suggested_commands, [expected]);
 }
 

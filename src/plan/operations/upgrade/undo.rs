@@ -13,7 +13,8 @@ use serde::{Deserialize, Serialize};
 use diagnose::evidence::wait_reason::WaitReason;
 use diagnose::galera::stop_record::ClusterStopRecord;
 use diagnose::manager::rollout::{RolloutSettings, unapplied_rollout_change};
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use model::cluster::galera::GaleraComponents;
@@ -176,8 +177,7 @@ impl UndoUpgrade {
                 let summary = format!(
                     "{pod} has transactions that the others lack, and its data would be replaced"
                 );
-                Refusal::new(&rules::HAS_UNIQUE_DATA, summary)
-                    .suggest_plugin_command(&format!("status {name}"))
+                Refusal::new(&rules::HAS_UNIQUE_DATA, summary).suggest(Verb::Status, name)
             }
             Obstacle::NoOlderCopy(member) => {
                 let is_older = |other: &Ordinal| {
@@ -193,8 +193,8 @@ impl UndoUpgrade {
                 {
                     let older = snapshot.pod_name(older);
                     return Refusal::new(&rules::DOWNGRADE, format!("{opened}, the primary"))
-                        .suggest_plugin_command(&format!("switchover {name} --to {older}"))
-                        .suggest_plugin_command(&format!("upgrade {name} --undo"));
+                        .suggest(Verb::Switchover, &format!("{name} --to {older}"))
+                        .suggest(Verb::Upgrade, &format!("{name} --undo"));
                 }
 
                 // Galera may have given a member that was held back its SST from a canary.
@@ -209,8 +209,8 @@ impl UndoUpgrade {
                         &rules::DOWNGRADE,
                         format!("{opened}, and {copy} has a copy of it"),
                     )
-                    .suggest_plugin_command(&format!("rebuild {copy}"))
-                    .suggest_plugin_command(&format!("upgrade {name} --undo"));
+                    .suggest(Verb::Rebuild, &copy)
+                    .suggest(Verb::Upgrade, &format!("{name} --undo"));
                 }
 
                 let summary = format!("{opened}, and no running server has an older copy");
@@ -240,7 +240,7 @@ impl UndoUpgrade {
             .map(|canary| release_command(snapshot, canary.ordinal))
             .collect();
         let name = &snapshot.target.name;
-        commands.push(NextCommand::plugin(&format!("upgrade {name} --undo")));
+        commands.push(Verb::Upgrade.command(&format!("{name} --undo")));
         commands
     }
 }

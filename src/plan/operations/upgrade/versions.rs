@@ -1,6 +1,7 @@
 //! Which version may follow which on a data directory (safety D4).
 
 use diagnose::manager::refuse_outdated_operator;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use diagnose::report::rules::start::PROTOCOL_TOO_OLD;
@@ -121,9 +122,10 @@ pub(crate) fn unsuitable_image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -
                 format!("version of {pod}: {original}"),
                 format!("series of {image}: {}", version.series()),
             ])
-            .suggest_plugin_command(&format!(
-                "upgrade {name} --image {image}{partition} --allow-lts-skip"
-            )),
+            .suggest(
+                Verb::Upgrade,
+                &format!("{name} --image {image}{partition} --allow-lts-skip"),
+            ),
     )
 }
 
@@ -224,7 +226,7 @@ fn downgrade_refusal(
         let older = format!("still {}: {}", version.series(), not_upgraded.join(", "));
         refusal = refusal
             .with_evidence([older])
-            .suggest_plugin_command(&format!("upgrade {} --undo", snapshot.target.name));
+            .suggest(Verb::Upgrade, &format!("{} --undo", snapshot.target.name));
     }
     refusal
 }

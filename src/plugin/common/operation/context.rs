@@ -35,6 +35,7 @@ use super::aftercare::finish_completed;
 use super::gitops::GitOpsSteps;
 use crate::common::cluster::select_target_to_change;
 use crate::common::context::CommandContext;
+use crate::common::planners::correct_output;
 use crate::flags::global::OutputFormat;
 use crate::flags::write::ChangeFlags;
 use crate::output::Printer;
@@ -155,10 +156,14 @@ pub fn run_with_context(
         Ok(output)
     };
 
-    let output = run_async(
+    let mut output = run_async(
         false,
         exit_on_second_interrupt(signals, &interrupt_count, work),
     )?;
+    let flags = context.flags;
+    if !global.is_trial_of_advice {
+        correct_output(&mut output, (global, process), &flags);
+    }
     Ok(print_operation_output(output, printer))
 }
 
@@ -239,7 +244,8 @@ pub async fn present_plan(
     if printer.format() == OutputFormat::Wide {
         printer.print_to_stderr(|out| plan.render_in_full(first_number, out));
     } else {
-        printer.print_to_stderr(|out| plan.render_briefly(out));
+        let first_step = (!printer.can_show_checklist()).then_some(first_number);
+        printer.print_to_stderr(|out| plan.render_briefly(first_step, out));
     }
 
     let mut answer = Confirmation::Yes;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use api::Api;
 use api::writes::ChangeFailure;
 use diagnose::operation::goal::Goal;
-use diagnose::report::finding::{NextCommand, Verb};
+use diagnose::report::command::{NextCommand, Verb};
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations::UNFINISHED;
 use execute::operation::gitops::GitOpsControl;
@@ -26,6 +26,7 @@ use plan::lifecycle::events::{JournalWriteError, OperationEvent};
 use plan::lifecycle::journal::Journal;
 
 use super::context::OperationContext;
+use crate::output::arrow::Arrow;
 use crate::output::gitops::GitOpsReport;
 use crate::output::operation::{OperationOutput, ProgressEvent, RefusalOutput};
 
@@ -68,7 +69,7 @@ impl<'a, 'b> GitOpsSteps<'a, 'b> {
         Self { context, control }
     }
 
-    fn format(&self, command: &NextCommand) -> String {
+    fn format(&self, command: &NextCommand) -> Arrow {
         self.context
             .flags
             .format_command(command, &self.control.target.namespace)
@@ -382,7 +383,7 @@ impl<'a, 'b> GitOpsSteps<'a, 'b> {
             .map(|(namespace, name)| {
                 self.context
                     .flags
-                    .format_command(&NextCommand::plugin(&format!("status {name}")), namespace)
+                    .format_command(&Verb::Status.command(name), namespace)
             });
         Ok(GitOpsReport {
             paused,

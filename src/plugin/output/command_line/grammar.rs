@@ -6,7 +6,7 @@ mod tests;
 
 use serde_json::Value;
 
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
 
 /// The kubectl verbs that printed commands may use.
 const KUBECTL_VERBS: &[&str] = &[

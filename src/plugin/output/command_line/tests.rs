@@ -1,7 +1,8 @@
 use super::*;
+use diagnose::report::command::Verb;
 
 fn plugin_command(args: &[&str]) -> NextCommand {
-    NextCommand::Plugin(args.iter().map(|arg| (*arg).to_owned()).collect())
+    NextCommand::from_words(args.iter().map(|arg| (*arg).to_owned()))
 }
 
 #[test]
@@ -16,16 +17,22 @@ fn the_users_flags_are_given_again_and_the_token_is_not() {
     let secret = "secret/db-root:password".parse().unwrap();
     let flags = InheritedFlags::new(&connection, Some(&secret), false);
     assert_eq!(
-        flags.format_command(&plugin_command(&["explain", "MDB201"]), "shop"),
+        flags
+            .format_command(&plugin_command(&["explain", "MDB201"]), "shop")
+            .line,
         "kubectl mariadb explain MDB201"
     );
     assert_eq!(
-        flags.format_command(&plugin_command(&["status", "db"]), "shop"),
+        flags
+            .format_command(&plugin_command(&["status", "db"]), "shop")
+            .line,
         r#"kubectl mariadb status db -n shop --kubeconfig "/etc/it's" --context 'prod eu' --password-from secret/db-root:password"#
     );
     let logs = ["logs", "db-0"].map(str::to_owned).to_vec();
     assert_eq!(
-        flags.format_command(&NextCommand::Kubectl(logs), "shop"),
+        flags
+            .format_command(&NextCommand::Kubectl(logs), "shop")
+            .line,
         r#"kubectl logs db-0 -n shop --kubeconfig "/etc/it's" --context 'prod eu'"#
     );
 }
@@ -44,7 +51,9 @@ fn flags_go_before_the_words_of_another_program() {
         .map(str::to_owned)
         .to_vec();
     assert_eq!(
-        flags.format_command(&NextCommand::Kubectl(exec), "shop"),
+        flags
+            .format_command(&NextCommand::Kubectl(exec), "shop")
+            .line,
         "kubectl exec db-0 -n shop --context c -- df -h"
     );
 }
@@ -62,7 +71,7 @@ fn flags_of_shop() -> InheritedFlags {
 fn a_redirection_follows_the_flags_and_is_not_quoted() {
     let save = NextCommand::kubectl_to_file("get statefulset db -o yaml", "my db.yaml");
     assert_eq!(
-        flags_of_shop().format_command(&save, "shop"),
+        flags_of_shop().format_command(&save, "shop").line,
         "kubectl get statefulset db -o yaml -n shop --context 'prod eu' > 'my db.yaml'"
     );
 }
@@ -100,11 +109,15 @@ fn commands_within_a_message_get_the_flags_too() {
 fn without_flags_nothing_is_added() {
     let flags = InheritedFlags::new(&ConnectionArgs::default(), None, false);
     assert_eq!(
-        flags.format_command(&plugin_command(&["status", "db"]), "shop"),
+        flags
+            .format_command(&plugin_command(&["status", "db"]), "shop")
+            .line,
         "kubectl mariadb status db"
     );
     assert_eq!(
-        flags.format_command(&plugin_command(&["sql", "-e", ""]), "shop"),
+        flags
+            .format_command(&plugin_command(&["sql", "-e", ""]), "shop")
+            .line,
         "kubectl mariadb sql -e ''"
     );
 }
@@ -113,7 +126,11 @@ fn without_flags_nothing_is_added() {
 fn the_flag_for_gitops_is_repeated_where_the_same_command_accepts_it() {
     let mut flags = InheritedFlags::default();
     flags.repeat_gitops_flag("upgrade", "--follow");
-    let printed = |arguments: &str| flags.format_command(&NextCommand::plugin(arguments), "shop");
+    let printed = |arguments: &str| {
+        flags
+            .format_command(&NextCommand::plugin(arguments), "shop")
+            .line
+    };
 
     assert_eq!(
         printed("upgrade db --partition 1"),
@@ -139,7 +156,9 @@ fn a_formatted_command_does_not_get_its_flags_again_when_it_is_quoted() {
     };
     let text = format!(
         "run `{}`",
-        flags.format_command(&NextCommand::plugin("status db"), "shop")
+        flags
+            .format_command(&Verb::Status.command("db"), "shop")
+            .line
     );
     assert_eq!(
         flags.add_to_quoted_commands(&text),
@@ -155,6 +174,8 @@ fn a_stored_command_gets_the_flags_of_its_reader_once() {
     };
     let secret = "secret/db:root".parse().unwrap();
     let flags = InheritedFlags::new(&connection, Some(&secret), false);
-    let line = flags.format_command(&NextCommand::plugin("start db"), "shop");
+    let line = flags
+        .format_command(&Verb::Start.command("db"), "shop")
+        .line;
     assert_eq!(flags.remove_from_command(&line), "kubectl mariadb start db");
 }

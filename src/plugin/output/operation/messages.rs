@@ -9,7 +9,8 @@ use std::time::Duration;
 use api::writes::ChangeFailure;
 use diagnose::operation::goal::Goal;
 use diagnose::pvc::report::PvcOperationOutcome;
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use model::fact::Why;
 use model::failure::{Exit, Failure, FailureKind};
@@ -26,6 +27,7 @@ use plan::lifecycle::task::Task;
 
 use super::volume_change::VolumeChange;
 use super::{OperationReport, PlanOutput, RefusalOutput};
+use crate::output::arrow::Arrow;
 use crate::output::command_line::InheritedFlags;
 use crate::output::gitops::GitOpsReport;
 use crate::output::style::TextStyle;
@@ -142,13 +144,22 @@ impl<'a> OperationMessages<'a> {
     /// Creates the message builder for a new operation that the user has requested.
     #[must_use]
     pub fn from_intent(target: &'a Target, intent: &Intent, flags: InheritedFlags) -> Self {
-        let typed_command = Some(intent.command_line(&target.name));
         Self {
-            target,
-            goal: intent.goal(),
             ordinal: intent.target_ordinal(),
             desired_replicas: intent.desired_members(),
-            typed_command,
+            typed_command: Some(intent.command_line(&target.name)),
+            ..Self::from_goal(target, intent.goal(), flags)
+        }
+    }
+
+    #[must_use]
+    pub fn from_goal(target: &'a Target, goal: Goal, flags: InheritedFlags) -> Self {
+        Self {
+            target,
+            goal,
+            ordinal: None,
+            desired_replicas: None,
+            typed_command: None,
             flags,
             task: None,
             pauses: PausePlan::default(),
@@ -196,9 +207,13 @@ impl<'a> OperationMessages<'a> {
 }
 
 impl OperationMessages<'_> {
-    fn format_plugin_command(&self, words: &str) -> String {
-        self.flags
-            .format_command(&NextCommand::plugin(words), &self.target.namespace)
+    fn format(&self, command: &NextCommand) -> Arrow {
+        self.flags.format_command(command, &self.target.namespace)
+    }
+
+    /// The command `verb` for this cluster.
+    fn arrow_to(&self, verb: Verb) -> Arrow {
+        self.format(&verb.command(&self.target.name))
     }
 
     /// The name of the pod that the operation is about, or else of the cluster.
@@ -354,7 +369,10 @@ impl OperationMessages<'_> {
         );
         Some(Failure::new(kind, text).with_hint(format!(
             "see which one: {}",
-            self.format_plugin_command(&format!("{} --dry-run=server", self.command_text()))
+            self.format(&NextCommand::plugin(&format!(
+                "{} --dry-run=server",
+                self.command_text()
+            )))
         )))
     }
 
@@ -497,7 +515,7 @@ impl OperationMessages<'_> {
         );
         OperationOutput::Ended(
             self.new_report("nothingToDo", Exit::Ok, message)
-                .with_next_command(self.resume_command()),
+                .with_next_command(self.arrow_to(Verb::Resume)),
         )
     }
 
@@ -511,22 +529,8 @@ impl OperationMessages<'_> {
         );
         OperationOutput::Ended(
             self.new_report("asked", Exit::Ok, message)
-                .with_next_command(
-                    self.format_plugin_command(&format!("operation show {}", self.target.name)),
-                ),
+                .with_next_command(self.arrow_to(Verb::ShowOperation)),
         )
-    }
-
-    fn resume_command(&self) -> String {
-        self.format_plugin_command(&format!("operation resume {}", self.target.name))
-    }
-
-    fn abort_command(&self) -> String {
-        self.format_plugin_command(&format!("operation abort {}", self.target.name))
-    }
-
-    fn give_up_command(&self) -> String {
-        self.format_plugin_command(&format!("operation abort {} --give-up", self.target.name))
     }
 
     /// Adds to an operation's failure which step was started last, and the commands that resume the
@@ -551,14 +555,14 @@ impl OperationMessages<'_> {
         let hint = if operation.can_abort() {
             format!(
                 "continue: {}; undo: {}",
-                self.resume_command(),
-                self.abort_command()
+                self.arrow_to(Verb::Resume),
+                self.arrow_to(Verb::Abort)
             )
         } else {
             format!(
                 "continue: {}; or remove the lock and finish by hand: {}",
-                self.resume_command(),
-                self.give_up_command()
+                self.arrow_to(Verb::Resume),
+                self.arrow_to(Verb::GiveUp)
             )
         };
 
@@ -568,14 +572,13 @@ impl OperationMessages<'_> {
     /// The output for a cluster that did not recover by itself in time.
     #[must_use]
     pub fn wait_timed_out_output(&self, why: &str, elapsed: Duration) -> OperationOutput {
-        let name = &self.target.name;
         let message = format!(
             "Waited for {} s without success: {why}. Nothing was changed.",
             elapsed.as_secs()
         );
         OperationOutput::Ended(
             self.new_report("timedOut", Exit::TimedOut, message)
-                .with_next_command(self.format_plugin_command(&format!("status {name}"))),
+                .with_next_command(self.arrow_to(Verb::Status)),
         )
     }
 
@@ -604,8 +607,8 @@ impl OperationMessages<'_> {
         OperationOutput::Ended(
             ended
                 .with_started_steps(started_steps.to_vec())
-                .with_next_command(self.resume_command())
-                .with_next_command(self.abort_command()),
+                .with_next_command(self.arrow_to(Verb::Resume))
+                .with_next_command(self.arrow_to(Verb::Abort)),
         )
     }
 }

@@ -193,8 +193,28 @@ impl PlanOutput {
     }
 
     /// Writes what the user has to read before confirming.
-    pub fn render_briefly(&self, out: &mut StyledText) {
+    /// With `first_step`, each phase has the numbers with which the run will report its steps.
+    pub fn render_briefly(&self, first_step: Option<usize>, out: &mut StyledText) {
         self.render_answers(out);
+        let number = |phase: &PlannedPhase| {
+            let steps = self.steps.iter().zip(first_step?..);
+            let mut numbers = steps
+                .filter(|(step, _)| phase.steps.contains(&step.id))
+                .map(|(_, number)| number);
+            let first = numbers.next()?;
+            Some(
+                numbers
+                    .last()
+                    .map_or_else(|| first.to_string(), |last| format!("{first}-{last}")),
+            )
+        };
+        let numbers = Vec::from_iter(
+            self.phases
+                .iter()
+                .enumerate()
+                .map(|(index, phase)| number(phase).unwrap_or_else(|| (index + 1).to_string())),
+        );
+        let width = numbers.iter().map(String::len).max().unwrap_or(0);
         let last_abort = self.phases.iter().position(|phase| phase.is_irreversible);
         for (index, phase) in self.phases.iter().enumerate() {
             let mark = if last_abort == Some(index) {
@@ -202,7 +222,7 @@ impl PlanOutput {
             } else {
                 ""
             };
-            let number = Span::plain(format!("  {}  ", index + 1));
+            let number = Span::plain(format!("  {:>width$}  ", numbers[index]));
             out.push_wrapped(
                 vec![number],
                 TextStyle::Plain,
@@ -279,7 +299,7 @@ impl CommandOutput for PlanOutput {
             self.render_in_full(1, out);
             out.push_line(TextStyle::Faint, "Nothing was changed.");
         } else {
-            self.render_briefly(out);
+            self.render_briefly(None, out);
             out.push_line(
                 TextStyle::Faint,
                 "Nothing was changed. -o wide shows all steps and notes.",

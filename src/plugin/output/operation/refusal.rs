@@ -5,10 +5,12 @@ use serde::Serialize;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations::{RUN_BY_OTHER_CLIENT, TAKEN_OVER};
 use diagnose::report::rules::primary::REPLICATION_BROKEN;
+use diagnose::report::way_on::Prospect;
 use model::failure::Exit;
 use model::names::Target;
 
 use crate::output::CommandOutput;
+use crate::output::arrow::Arrow;
 use crate::output::command_line::InheritedFlags;
 use crate::output::gitops::GitOpsReport;
 use crate::output::style::TextStyle;
@@ -32,7 +34,7 @@ pub struct RefusalOutput {
     pub evidence: Vec<String>,
     /// Commands to run first, or instead.
     #[serde(rename = "next")]
-    pub next_commands: Vec<String>,
+    pub next_commands: Vec<Arrow>,
     /// What to do by hand, or to decide, for display. Absent if a command in `next` does something.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to_do: Option<String>,
@@ -47,6 +49,8 @@ pub struct RefusalOutput {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gitops: Option<Box<GitOpsReport>>,
     pub exit_code: u8,
+    #[serde(skip)]
+    refusal: Box<Refusal>,
 }
 
 impl RefusalOutput {
@@ -58,8 +62,6 @@ impl RefusalOutput {
         flags: &InheritedFlags,
     ) -> Self {
         let commands = refusal.next_commands(&target.name);
-        let format = |command| flags.format_command(command, &target.namespace);
-        let next_commands = Vec::from_iter(commands.iter().map(format));
         Self {
             namespace: target.namespace.clone(),
             name: target.name.clone(),
@@ -67,8 +69,9 @@ impl RefusalOutput {
             title: refusal.rule.title.to_owned(),
             message: refusal.summary.clone(),
             evidence: refusal.evidence.clone(),
-            to_do: to_do(refusal.rule, &target.name, &next_commands),
-            next_commands,
+            to_do: to_do(refusal.rule, &target.name, &commands),
+            next_commands: flags.format_commands(&commands, &target.namespace),
+            refusal: Box::new(refusal.clone()),
             is_operation_unfinished,
             follows_other_stage: false,
             gitops: None,
@@ -118,5 +121,9 @@ impl CommandOutput for RefusalOutput {
 
     fn exit_status(&self) -> Exit {
         Exit::Refused
+    }
+
+    fn prospect(&self) -> Prospect {
+        Prospect::Refused((*self.refusal).clone())
     }
 }

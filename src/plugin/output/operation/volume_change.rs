@@ -5,11 +5,13 @@ use serde::Serialize;
 use diagnose::pvc::report::{
     ClaimChangeState, ClaimReport, PvcOperationOutcome, PvcOperationReport,
 };
+use diagnose::report::way_on::Prospect;
 use model::fact::Fact;
 use model::failure::Exit;
 use model::names::Target;
 
 use crate::output::CommandOutput;
+use crate::output::arrow::Arrow;
 use crate::output::command_line::InheritedFlags;
 use crate::output::gitops::GitOpsReport;
 use crate::output::style::TextStyle;
@@ -37,7 +39,7 @@ pub struct VolumeChange {
     pub notes: Vec<String>,
     /// The commands to run next.
     #[serde(rename = "next")]
-    pub next_commands: Vec<String>,
+    pub next_commands: Vec<Arrow>,
     /// Helper Jobs that may still exist, because their deletion was not confirmed. Kubernetes stops
     /// them at their deadline.
     #[serde(rename = "left")]
@@ -305,6 +307,14 @@ impl CommandOutput for VolumeChange {
             .filter(is_changed)
             .map(|volume| format!("persistentvolumeclaim/{}", volume.name))
             .collect()
+    }
+
+    fn prospect(&self) -> Prospect {
+        if self.outcome == "nothingToDo" {
+            Prospect::Pointless(self.message.clone())
+        } else {
+            Prospect::Possible
+        }
     }
 
     fn exit_status(&self) -> Exit {

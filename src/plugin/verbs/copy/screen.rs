@@ -7,7 +7,9 @@ use diagnose::client_access::switch::ClientSwitch;
 use diagnose::copy::contents::Differences;
 use diagnose::copy::estimate_pause;
 use diagnose::copy::pause::RELEASE_SQL;
-use diagnose::report::finding::{NextCommand, note_with_lines};
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
+use diagnose::report::finding::note_with_lines;
 use diagnose::servers::next_start::{noticeable_changes, noticeable_variables};
 use model::backup::BackupDescription;
 use model::cluster::settings::ServerSettings;
@@ -23,6 +25,7 @@ use sql::dump::meaning::ObjectKind;
 
 use crate::flags::global::GlobalArgs;
 use crate::output::age::format_duration;
+use crate::output::arrow::lines_of;
 use crate::output::command_line::InheritedFlags;
 use crate::output::gitops::GitOpsReport;
 use crate::output::operation::{OperationReport, PlanOutput, PlannedPhase, PlannedStep};
@@ -333,10 +336,8 @@ impl CopyMessages {
         let name = &self.target_name;
         let text = match (runs_events(source.known()?), runs_events(target.known()?)) {
             (true, false) => {
-                let command = NextCommand::plugin(&format!(
-                    "config set {} event_scheduler=ON",
-                    self.target.name
-                ));
+                let command =
+                    Verb::SetConfig.command(&format!("{} event_scheduler=ON", self.target.name));
                 let line = self
                     .target_flags
                     .format_command(&command, &self.target.namespace);
@@ -465,7 +466,7 @@ impl CopyMessages {
         let Target { namespace, name } = &self.source;
         let status = self
             .source_flags
-            .format_command(&NextCommand::plugin(&format!("status {name}")), namespace);
+            .format_command(&Verb::Status.command(name), namespace);
         let colon = if report.next_commands.is_empty() {
             '.'
         } else {
@@ -476,7 +477,7 @@ impl CopyMessages {
             &format!(
                 "The copy is complete. If this command is killed now, {source} stays closed: go back as `{status}` says, or switch the clients to {target}{colon}"
             ),
-            &report.next_commands,
+            &lines_of(&report.next_commands),
         )
     }
 
@@ -492,7 +493,7 @@ impl CopyMessages {
         let line = |command: &NextCommand| self.source_flags.format_command(command, namespace);
         report.message = report.message.replacen("Copied", "Moved", 1)
             + " Rows, definitions and grants were compared.";
-        let start = line(&NextCommand::plugin(&format!("start {name}")));
+        let start = line(&Verb::Start.command(name));
         let release = Vec::from_iter(
             pods.iter()
                 .map(|pod| line(&NextCommand::sql_write(name, pod, RELEASE_SQL))),
@@ -513,7 +514,7 @@ impl CopyMessages {
                 set_unhealthy(&mut report);
                 report.message +=
                     &format!(" {source} accepts no writes, but its stop has not ended: {why}.");
-                let stop = line(&NextCommand::plugin(&format!("operation resume {name}")));
+                let stop = line(&Verb::Resume.command(name));
                 report.next_commands.push(stop.clone());
                 (
                     format!(
@@ -527,7 +528,7 @@ impl CopyMessages {
             format!("{state}.")
         } else {
             let text = format!("{state}. To go back before a client has written:");
-            note_with_lines(&text, &way_back)
+            note_with_lines(&text, &lines_of(&way_back))
         });
         let target = &self.target_name;
         report.with_note(format!(

@@ -247,7 +247,8 @@ impl CommandOutput for AuditReport {
                     out.push_plain("       ")
                         .push_line(TextStyle::Command, line);
                 }
-            } else {
+            }
+            if fix.is_none() || finding.has_obstacle {
                 finding.render_to_do(usize::MAX, out);
             }
             finding.render_commands(out);

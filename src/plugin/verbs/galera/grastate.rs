@@ -15,6 +15,7 @@ use super::screen::GrastateOutput;
 use crate::common::cluster;
 use crate::common::context::CommandContext;
 use crate::common::helper_consent::{ask_to_create_helpers, run_mode_from_dry_run};
+use crate::common::planners::correct_arrows;
 use crate::output::command_line::InheritedFlags;
 use crate::output::helper_plan::render_helper_plan;
 use crate::output::progress::WaitIndicator;
@@ -80,7 +81,15 @@ pub fn run_grastate(args: &GrastateArgs, context: &mut CommandContext) -> Result
 
     let observed = run_async(false, waiting.show_during(Box::pin(work)));
     let (report, remaining_helpers) = observed?;
-    Ok(printer.print_result(&GrastateOutput::new(&report, &remaining_helpers, &flags)))
+    let mut output = GrastateOutput::new(&report, &remaining_helpers, &flags);
+    let cluster = (&*output.namespace, &*output.name);
+    correct_arrows(
+        &mut output.next_commands,
+        cluster,
+        (global, process),
+        &flags,
+    );
+    Ok(printer.print_result(&output))
 }
 
 const STATE_AFTER_TIMEOUT_NOTE: &str =

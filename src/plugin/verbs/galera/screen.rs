@@ -15,12 +15,13 @@ use diagnose::galera::bootstrap_election::{ElectionOutcome, OperatorBootstrapCho
 use diagnose::galera::grastate_report::{
     GrastateReport, HelperSkipReason, HelperState, PlannedHelper,
 };
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
 use model::fact::Why;
 use model::failure::Exit;
 
 use self::render::render_grastate;
 use crate::output::CommandOutput;
+use crate::output::arrow::Arrow;
 use crate::output::command_line::InheritedFlags;
 use crate::output::styled::StyledText;
 use crate::output::unknown::UnknownReason;
@@ -70,7 +71,7 @@ pub struct GrastateOutput {
     pub election_warnings: Vec<String>,
     /// The commands to run next.
     #[serde(rename = "next")]
-    pub next_commands: Vec<String>,
+    pub next_commands: Vec<Arrow>,
     #[serde(skip)]
     exit: Exit,
     /// Whether a member was elected although the positions of some members outside the StatefulSet
@@ -369,5 +370,5 @@ impl CommandOutput for GrastateOutput {
 }
 
 fn plugin_command(words: &[&str]) -> NextCommand {
-    NextCommand::Plugin(words.iter().map(|word| (*word).to_owned()).collect())
+    NextCommand::from_words(words.iter().map(|word| (*word).to_owned()))
 }

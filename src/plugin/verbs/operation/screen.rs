@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use serde::Serialize;
 
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::Verb;
 use model::cluster::journal_summary::OperationResult;
 use model::names::Target;
 use plan::engine::decision::StepId;
@@ -11,6 +11,7 @@ use plan::lifecycle::journal;
 use plan::lifecycle::journal::Outcome;
 
 use crate::output::CommandOutput;
+use crate::output::arrow::Arrow;
 use crate::output::command_line::InheritedFlags;
 use crate::output::style::TextStyle;
 use crate::output::styled::{Column, Span, StyledText};
@@ -40,7 +41,7 @@ pub struct JournalStatus {
     pub results: Vec<OperationResult>,
     /// The commands that resume or abort the unfinished operation.
     #[serde(rename = "next")]
-    pub next_commands: Vec<String>,
+    pub next_commands: Vec<Arrow>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -136,25 +137,16 @@ impl JournalStatus {
             .current_operation
             .as_ref()
             .map(|operation| unfinished_operation_status(operation, now));
-        let operation_command = |verb: &[&str]| {
-            let words = ["operation", verb[0], &target.name]
-                .into_iter()
-                .chain(verb[1..].iter().copied());
-            flags.format_command(
-                &NextCommand::Plugin(words.map(str::to_owned).collect()),
-                &target.namespace,
-            )
-        };
-
         let next_commands = unfinished_operation
             .as_ref()
             .map_or_else(Vec::new, |current| {
-                let abort: &[&str] = if current.can_abort && !current.is_aborting {
-                    &["abort"]
+                let abort = if current.can_abort && !current.is_aborting {
+                    Verb::Abort
                 } else {
-                    &["abort", "--give-up"]
+                    Verb::GiveUp
                 };
-                vec![operation_command(&["resume"]), operation_command(abort)]
+                let commands = [Verb::Resume, abort].map(|verb| verb.command(&target.name));
+                flags.format_commands(&commands, &target.namespace)
             });
 
         Self {
@@ -197,7 +189,9 @@ impl JournalStatus {
             out.push_line(TextStyle::Heading, title);
             out.push_wrapped(Vec::new(), TextStyle::Plain, &result.message);
             out.push_list(TextStyle::Plain, &result.notes);
-            out.push_arrows(&result.next);
+            for line in &result.next {
+                out.push_plain("  → ").push_line(TextStyle::Command, line);
+            }
         }
         if !others.is_empty() {
             let names = Vec::from_iter(others.iter().map(|it| it.operation.as_str()));

@@ -1,12 +1,13 @@
 //! `password reset` and `password rotate`: reads the Secrets and their users, and begins the operation.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use api::Api;
 use api::lookup::workloads::get_workload;
 use api::process::run_until_interrupted;
 use api::writes::{ChangeFailure, ResourceKind, read_all_objects, read_object};
+use diagnose::operation::goal::Goal;
 use diagnose::passwords::user_objects::account_name;
 use execute::maintenance::read_pod_sources;
 use execute::operation::prepare::missing_information_failure;
@@ -32,7 +33,7 @@ use crate::common::context::CommandContext;
 use crate::common::operation::context::{OperationContext, run_with_context};
 use crate::common::operation::new_operation::begin_operation;
 use crate::flags::write::{ClusterChangeArgs, DryRun};
-use crate::output::operation::{OperationOutput, ProgressEvent};
+use crate::output::operation::{OperationMessages, OperationOutput, ProgressEvent};
 use crate::verbs::galera::recover::recover_cluster;
 use crate::verbs::repair::observe_until_clear;
 
@@ -99,7 +100,7 @@ async fn reject_needless_password(
 }
 
 /// How many operations may precede the reset of a cluster that is down.
-const MAX_ROUNDS: usize = 4;
+const MAX_ROUNDS: usize = 8;
 
 struct PasswordCommand<'a, 'b> {
     context: &'a mut OperationContext<'b>,
@@ -111,11 +112,23 @@ struct PasswordCommand<'a, 'b> {
 impl PasswordCommand<'_, '_> {
     /// First brings back a Galera cluster that is down for lack of the password.
     async fn reset_root(&mut self, account: Option<&str>) -> Result<OperationOutput, Failure> {
-        let mut was_down = false;
-        for _ in 0..MAX_ROUNDS {
+        let (mut was_down, mut rounds) = (false, 0);
+        loop {
             let signals = self.context.process.signals;
-            let output = match run_until_interrupted(signals, Box::pin(self.await_route())).await? {
-                ResetRoute::Recovery => {
+            let route = run_until_interrupted(signals, Box::pin(self.await_route())).await?;
+            rounds += 1;
+            let may_repeat = rounds <= MAX_ROUNDS;
+            let mut is_last = false;
+            let output = match route {
+                _ if self.context.change_flags.dry_run != DryRun::None
+                    && let Some((why, limit)) = self.wait_for(route) =>
+                {
+                    let flags = self.context.flags.clone();
+                    let messages =
+                        OperationMessages::from_goal(self.target, Goal::ResetPassword, flags);
+                    return Ok(messages.dry_run_wait_output(why, limit));
+                }
+                ResetRoute::Recovery if may_repeat => {
                     let recovery = RecoveryRequest {
                         adds_passwords: true,
                         ..RecoveryRequest::default()
@@ -129,23 +142,36 @@ impl PasswordCommand<'_, '_> {
                     ))
                     .await?
                 }
-                ResetRoute::UnblockOperator(_) => {
+                ResetRoute::UnblockOperator(_) if may_repeat => {
                     let change = self.plan(PasswordMode::Reset, account).await?;
                     self.run(change).await?
                 }
-                ResetRoute::MemberByMember
-                | ResetRoute::AwaitProbes
-                | ResetRoute::AwaitOperator => break,
+                _ => {
+                    is_last = true;
+                    Box::pin(self.reset_running(account, was_down)).await?
+                }
             };
+            // The probes may have ended the servers while this was planned.
+            let is_refused = matches!(&output, OperationOutput::Refused(refusal) if !refusal.is_operation_unfinished);
+            if is_refused && may_repeat && self.find_route().await? != route {
+                continue;
+            }
             // Members that are still down cannot confirm the password yet.
-            if !(output.is_completed() || output.has_missed_goal())
+            if is_last
+                || !(output.is_completed() || output.has_missed_goal())
                 || self.context.interrupt_count.get() > 0
             {
                 return Ok(output);
             }
             was_down = true;
         }
+    }
 
+    async fn reset_running(
+        &mut self,
+        account: Option<&str>,
+        was_down: bool,
+    ) -> Result<OperationOutput, Failure> {
         let mut change = self.plan(PasswordMode::Reset, account).await?;
         if was_down && matches!(change.change, Ok(None)) {
             // This ends the old password, and reads the new one back from all members.
@@ -154,25 +180,35 @@ impl PasswordCommand<'_, '_> {
         self.run(change).await
     }
 
+    async fn find_route(&self) -> Result<ResetRoute, Failure> {
+        let snapshot = observe_cluster(self.api, self.target, self.context.observe_options).await?;
+        Ok(choose_reset_route(&snapshot))
+    }
+
+    /// What `route` waits for, and for how long at most.
+    const fn wait_for(&self, route: ResetRoute) -> Option<(&'static str, Duration)> {
+        match route {
+            ResetRoute::AwaitProbes => Some((
+                "all servers reject the password, so their probes may end the cluster",
+                self.context.process.pace.reform,
+            )),
+            ResetRoute::AwaitOperator => Some((
+                "mariadb-operator is recovering the cluster",
+                self.context.stall_timeout,
+            )),
+            _ => None,
+        }
+    }
+
     async fn await_route(&mut self) -> Result<ResetRoute, Failure> {
-        let context = &mut *self.context;
-        let (began, pace) = (Instant::now(), context.process.pace);
+        let (began, pace) = (Instant::now(), self.context.process.pace);
         let mut reported = "";
         loop {
-            let route = choose_reset_route(
-                &observe_cluster(self.api, self.target, context.observe_options).await?,
-            );
-            let (why, limit) = match route {
-                ResetRoute::AwaitProbes => (
-                    "all servers reject the password, so their probes may end the cluster",
-                    pace.reform,
-                ),
-                ResetRoute::AwaitOperator => (
-                    "mariadb-operator is recovering the cluster",
-                    context.stall_timeout,
-                ),
-                _ => return Ok(route),
+            let route = self.find_route().await?;
+            let Some((why, limit)) = self.wait_for(route) else {
+                return Ok(route);
             };
+            let context = &mut *self.context;
             if context.deadline.has_passed() {
                 return Err(Failure::new(
                     FailureKind::TimedOut,

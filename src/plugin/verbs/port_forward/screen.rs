@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
 use model::cluster::snapshot::Snapshot;
 use model::containers::image_profile::CredentialRole;
 use model::names::Ordinal;
@@ -87,7 +87,7 @@ impl ForwardedPort {
             port,
             pod: snapshot.pod_name(member),
             user: account.and_then(|account| account.user.known().cloned()),
-            password_command: command.map(|command| flags.format_command(&command, namespace)),
+            password_command: command.map(|command| flags.format_command(&command, namespace).line),
         }
     }
 }

@@ -3,7 +3,7 @@
 use api::Api;
 use api::process::{Clock, run_until_interrupted};
 use diagnose::manifests::helper::memory::ClientProgram;
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::volumes::NOT_MOVABLE;
 use diagnose::volumes::pod_loss::{copies_running_server, unmovable_refusal};

@@ -11,6 +11,7 @@ use self::screen::VolumeUsageReport;
 use super::args::PvcUsageArgs;
 use crate::common::cluster::connect_and_select;
 use crate::common::context::CommandContext;
+use crate::common::planners::correct_arrows;
 use crate::output::command_line::InheritedFlags;
 
 pub fn run_pvc_usage(args: &PvcUsageArgs, context: &mut CommandContext) -> Result<Exit, Failure> {
@@ -21,14 +22,22 @@ pub fn run_pvc_usage(args: &PvcUsageArgs, context: &mut CommandContext) -> Resul
     } = context;
     let observe_options = ObserveOptions::new(global.pod_timeout, process.clock);
 
+    let flags = InheritedFlags::of(global, false);
+
     let work = async {
         let (api, name) = connect_and_select(global, args.target.as_ref(), process).await?;
         let snapshot = observe::observe_named_cluster(&api, &name, observe_options).await?;
         let listings = list_server_folders(&api, &snapshot).await;
-        let flags = InheritedFlags::of(global, false);
         Ok(VolumeUsageReport::new(&snapshot, listings, &flags))
     };
 
-    let report = run_async(process.signals, Box::pin(work))?;
+    let mut report = run_async(process.signals, Box::pin(work))?;
+    let cluster = (&*report.namespace, &*report.name);
+    correct_arrows(
+        &mut report.next_commands,
+        cluster,
+        (global, process),
+        &flags,
+    );
     Ok(printer.print_result(&report))
 }

@@ -4,7 +4,7 @@ use api::Api;
 use api::process::run_until_interrupted;
 use diagnose::passwords::reset_command;
 use diagnose::passwords::restored::{RestoredLogin, judge_restored_login};
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::Verb;
 use execute::passwords::read_settable_credentials;
 use model::cluster::snapshot::Snapshot;
 use model::failure::{Exit, Failure};
@@ -18,6 +18,7 @@ use plan::operations::passwords::begin::PasswordMode;
 
 use crate::common::operation::context::OperationContext;
 use crate::common::operation::new_operation::begin_operation;
+use crate::output::arrow::Arrow;
 use crate::output::operation::{OperationOutput, OperationReport};
 use crate::verbs::password::change::plan_change;
 
@@ -70,10 +71,7 @@ async fn correct_logins(
     };
     let flags = context.flags.clone();
     let line = |command| flags.format_command(&command, &target.namespace);
-    let check = line(NextCommand::plugin(&format!(
-        "password check {}",
-        target.name
-    )));
+    let check = line(Verb::CheckPasswords.command(&target.name));
 
     let unchecked = |why: &str| {
         format!(
@@ -146,7 +144,7 @@ async fn correct_logins(
 fn add_reset_notes(
     report: &mut OperationReport,
     reset: Result<Option<OperationOutput>, Failure>,
-) -> Vec<String> {
+) -> Vec<Arrow> {
     let (message, notes, commands, gitops) = match reset {
         Ok(Some(OperationOutput::Ended(it))) => (it.message, it.notes, it.next_commands, it.gitops),
         Ok(Some(OperationOutput::Refused(it))) => (

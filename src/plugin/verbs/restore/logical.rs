@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use api::PodRef;
 use api::process::{Process, run_async, run_until_interrupted};
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
 use diagnose::report::refusal::Refusal;
 use execute::backup::storage::local::{PartialFile, remove_local_backup};
 use execute::client_site::ClientTarget;
@@ -331,7 +331,7 @@ impl LogicalRestorePreparation<'_> {
                 .map(|file| format!("--save-to={}", file.display())),
         );
         words.push("--map-collations".to_owned());
-        Ok(refusal.map(|refusal| refusal.with_command(NextCommand::Plugin(words))))
+        Ok(refusal.map(|refusal| refusal.with_command(NextCommand::from_words(words))))
     }
 
     async fn fetch_restore_source(

@@ -19,7 +19,8 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use diagnose::evidence::stability::SnapshotComparison;
-use diagnose::report::finding::{Finding, NextCommand, Severity};
+use diagnose::report::command::Verb;
+use diagnose::report::finding::{Finding, Severity};
 use diagnose::report::rules;
 use diagnose::report::rules::audit::is_advice;
 use diagnose::{ClusterState, Verdict};
@@ -27,7 +28,7 @@ use model::backup::LastBackup;
 use model::cluster::galera::GaleraComponents;
 use model::cluster::snapshot::{Member, Snapshot};
 use model::cluster::topology;
-use model::fact::WatchInterruption;
+use model::fact::{Fact, WatchInterruption, Why};
 use model::failure::Exit;
 use model::kubernetes::WorkloadKind;
 use model::names::{Ordinal, Target};
@@ -35,9 +36,10 @@ use model::names::{Ordinal, Target};
 use self::brief::BriefSelection;
 use self::galera::DonorsAndJoiners;
 use crate::output::CommandOutput;
+use crate::output::arrow::Arrow;
 use crate::output::command_line::InheritedFlags;
 use crate::output::styled::StyledText;
-use crate::output::to_do::to_do;
+use crate::output::to_do::{to_do, with_cluster_name};
 use crate::output::unknown::UnreadFact;
 
 pub use self::changes::describe_changes;
@@ -153,6 +155,10 @@ pub struct ClusterStatusReport {
     #[serde(skip)]
     #[cfg_attr(test, schemars(skip))]
     doctor_command: Option<String>,
+    /// Whether the record of the last backup was read.
+    #[serde(skip)]
+    #[cfg_attr(test, schemars(skip))]
+    knows_backups: bool,
     #[serde(skip)]
     #[cfg_attr(test, schemars(skip))]
     brief: BriefSelection,
@@ -249,11 +255,11 @@ pub struct FindingStatus {
     pub evidence: Vec<EvidenceStatus>,
     /// Commands to run next, quoted for a POSIX shell.
     #[serde(rename = "next")]
-    pub next_commands: Vec<String>,
+    pub next_commands: Vec<Arrow>,
     /// Commands of which the user may choose one instead of `next`. Absent if there is no choice.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub alternatives: Vec<String>,
-    /// What to do by hand, or to decide, for display. Absent if the first command does something.
+    pub alternatives: Vec<Arrow>,
+    /// What to do by hand, or to decide, for display. Absent if the first command is enough.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to_do: Option<String>,
     /// Why a container does not start, according to its log. Absent if the finding is not about a
@@ -261,6 +267,9 @@ pub struct FindingStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "reason")]
     pub start_failure: Option<StartFailureStatus>,
+    /// Whether `to_do` is what a planner has said about the commands.
+    #[serde(skip)]
+    pub has_obstacle: bool,
 }
 
 /// Why a container does not start.
@@ -316,7 +325,7 @@ impl ClusterStatusReport {
         versions.sort();
         versions.dedup();
 
-        let doctor = NextCommand::plugin(&format!("doctor {}", snapshot.target.name));
+        let doctor = Verb::Doctor.command(&snapshot.target.name);
         let needed = gaps.required.iter().map(|gap| UnreadFact::new(gap, true));
         Self {
             checked_at: snapshot.taken_at,
@@ -356,13 +365,17 @@ impl ClusterStatusReport {
                 _ => None,
             },
             last_backup: snapshot.last_backup().map(Into::into),
+            knows_backups: snapshot.objects.journal_summary != Fact::Unknown(Why::NotRequested),
             unread_facts: needed
                 .chain(gaps.optional.iter().map(|gap| UnreadFact::new(gap, false)))
                 .collect(),
             connection_loss: None,
             stability: None,
-            doctor_command: (fail_on != Some(Severity::Info))
-                .then(|| flags.format_command(&doctor, &snapshot.target.namespace)),
+            doctor_command: (fail_on != Some(Severity::Info)).then(|| {
+                flags
+                    .format_command(&doctor, &snapshot.target.namespace)
+                    .line
+            }),
             brief: BriefSelection::new(verdict, fail_on, flags, &snapshot.target.namespace),
             exit,
         }
@@ -496,26 +509,29 @@ impl FindingStatus {
             value: evidence.value.clone(),
         };
 
-        let format = |command| flags.format_command(command, &target.namespace);
-        let next_commands = Vec::from_iter(finding.next_commands.iter().map(format));
         // The remedies of a cause are for a server, and not for a Job of mariadb-operator.
         let is_of_job =
             [&rules::start::JOB_FAILS, &rules::managers::NO_STATEFUL_SET].contains(&finding.rule);
         let start_error = finding.start_error.as_ref().filter(|_| !is_of_job);
         let cause = start_error.and_then(|it| it.rule);
         let has_own_fix = finding.evidence.iter().any(|it| it.source == "fix");
-        let first = &next_commands[..next_commands.len().min(1)];
-        let to_do = to_do(cause.unwrap_or(finding.rule), &target.name, first);
+        let first = &finding.next_commands[..finding.next_commands.len().min(1)];
+        let to_do = match &finding.obstacle {
+            Some(obstacle) => Some(with_cluster_name(obstacle, &target.name)),
+            None if has_own_fix => None,
+            None => to_do(cause.unwrap_or(finding.rule), &target.name, first),
+        };
         Self {
-            to_do: to_do.filter(|_| !has_own_fix),
+            to_do,
             code: finding.rule.code.to_owned(),
             severity: finding.rule.severity,
             title: finding.rule.title.to_owned(),
             summary: finding.summary.clone(),
             pods: finding.pods.clone(),
             evidence: finding.evidence.iter().map(evidence).collect(),
-            next_commands,
-            alternatives: finding.alternatives.iter().map(format).collect(),
+            next_commands: flags.format_commands(&finding.next_commands, &target.namespace),
+            alternatives: flags.format_commands(&finding.alternatives, &target.namespace),
+            has_obstacle: finding.obstacle.is_some(),
             start_failure: finding
                 .start_error
                 .as_ref()

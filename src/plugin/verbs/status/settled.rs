@@ -12,6 +12,7 @@ use model::failure::{Exit, Failure};
 use observe::{Fleet, ObserveOptions};
 
 use super::args::StatusArgs;
+use super::report_status;
 use super::screen::ClusterStatusReport;
 use super::{ClusterSelection, show_statuses};
 use crate::common::cluster::connect_with_password;
@@ -31,14 +32,6 @@ pub fn run_settled_status(
         printer,
     } = context;
     let flags = InheritedFlags::of(global, args.all_namespaces);
-    let cluster_status = |snapshot: &Snapshot| {
-        ClusterStatusReport::new(
-            snapshot,
-            &compute_verdict(snapshot),
-            args.fail_on.min_severity(),
-            &flags,
-        )
-    };
     let observe_options =
         ObserveOptions::new(global.pod_timeout, process.clock).with_exec(!args.no_exec);
 
@@ -80,7 +73,13 @@ pub fn run_settled_status(
     let (first, second) = run_async(process.signals, work)?;
 
     let settled_status = |snapshot: &Snapshot| {
-        let status = cluster_status(snapshot);
+        let is_single = second.clusters.len() == 1 && !args.all_namespaces;
+        let status = report_status(
+            snapshot,
+            args,
+            is_single.then_some((global, process)),
+            &flags,
+        );
         match first
             .clusters
             .iter()

@@ -1,4 +1,4 @@
-use crate::report::finding::{NextCommand, Verb};
+use crate::report::command::Verb;
 use crate::report::rules::all_rules;
 
 use super::Refusal;
@@ -17,9 +17,6 @@ fn explain_is_never_the_only_command_of_a_refusal() {
 
 #[test]
 fn a_refusal_with_a_command_of_its_own_gets_no_other() {
-    let refusal = Refusal::new(all_rules()[0], "refused").suggest_plugin_command("start db");
-    assert_eq!(
-        refusal.next_commands("db"),
-        [NextCommand::plugin("start db")]
-    );
+    let refusal = Refusal::new(all_rules()[0], "refused").suggest(Verb::Start, "db");
+    assert_eq!(refusal.next_commands("db"), [Verb::Start.command("db")]);
 }

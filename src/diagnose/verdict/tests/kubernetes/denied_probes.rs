@@ -1,5 +1,5 @@
 use super::*;
-use crate::report::finding::NextCommand;
+use crate::report::command::Verb;
 use model::cluster::failing_container::FailingContainer;
 use model::passwords::denied_login::DeniedLogin;
 
@@ -26,6 +26,7 @@ fn the_log_shows_the_denial_of_a_crash_looping_server_without_events() {
             initial_delay_seconds: 0,
             period_seconds: 5,
             failure_threshold: 3,
+            timeout_seconds: 1,
             handler: ProbeHandler::Exec(format!("mysqladmin {command} -p$MYSQL_ROOT_PASSWORD")),
         });
         snapshot.failing_containers.push(FailingContainer {
@@ -45,7 +46,7 @@ fn the_log_shows_the_denial_of_a_crash_looping_server_without_events() {
             is_denied
         );
         assert_eq!(
-            verdict.findings[0].next_commands[0] == NextCommand::plugin("password reset db"),
+            verdict.findings[0].next_commands[0] == Verb::ResetPassword.command("db"),
             is_denied
         );
     }

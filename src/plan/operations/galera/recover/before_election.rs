@@ -15,7 +15,7 @@ use crate::operations::galera::{outside_members, trial_start};
 use diagnose::manager;
 use diagnose::operation::goal::Goal;
 use diagnose::recover::{RecoveryStrategy, choose_strategy_with, may_have_diverged};
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::rules::galera::PRIMARY_UNCERTAIN;
 use model::cluster::galera::GaleraComponents;
 use model::cluster::snapshot::Snapshot;

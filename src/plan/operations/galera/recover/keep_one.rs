@@ -18,6 +18,7 @@ use uuid::Uuid;
 use diagnose::galera::bootstrap_election::{Election, ElectionCandidate};
 use diagnose::galera::stop_record::BootstrapNode;
 use diagnose::manifests::helper::GrastateChange;
+use diagnose::report::command::Verb;
 use diagnose::report::finding::Finding;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::refusal::loss_token::DataLossToken;
@@ -138,10 +139,10 @@ pub(super) fn choice_required_refusal(
         let risk = "suspend mariadb-operator first: its recovery would erase the newest rows";
         refusal = refusal
             .with_evidence([risk.to_owned()])
-            .suggest_plugin_command(&format!("suspend {name}"));
+            .suggest(Verb::Suspend, name);
     }
     if !is_split {
-        refusal = refusal.suggest_plugin_command(&format!("verify-data {name}"));
+        refusal = refusal.suggest(Verb::VerifyData, name);
     }
 
     // One member of each component, the one with the most write sets first.

@@ -11,7 +11,7 @@ use diagnose::galera::bootstrap_election::{
     ReportedPosition,
 };
 use diagnose::recover::RecoveryStrategy;
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use model::cluster::snapshot::Snapshot;
@@ -49,7 +49,7 @@ pub(super) fn election_impossible_refusal(
             .map(|ordinal| format!("grastate.dat of {}: missing", snapshot.pod_name(*ordinal)));
         let refusal = Refusal::new(&rules::UNSUPPORTED_TOPOLOGY, summary)
             .with_evidence(absent.collect::<Vec<_>>());
-        return refusal.suggest_plugin_command(&format!("start {name} --replicas {members}"));
+        return refusal.suggest(Verb::Start, &format!("{name} --replicas {members}"));
     }
 
     let join_pod_names = |ordinals: &mut dyn Iterator<Item = &Ordinal>| -> String {
@@ -133,7 +133,7 @@ pub(super) fn election_impossible_refusal(
     let summary = format!("no member of {name} can be bootstrapped without possible data loss");
     let mut refusal = Refusal::new(&rules::NO_MEMBER_ELECTED, summary)
         .with_evidence(evidence.collect::<Vec<_>>())
-        .suggest_plugin_command(&format!("galera grastate {name}"))
+        .suggest(Verb::Grastate, name)
         .suggest(Verb::Resume, name)
         .suggest(Verb::Abort, name);
 
@@ -141,8 +141,7 @@ pub(super) fn election_impossible_refusal(
     // started again.
     let members = recovery.member_count_from_user;
     if let Some(members) = members {
-        refusal =
-            refusal.suggest_plugin_command(&format!("galera recover {name} --replicas {members}"));
+        refusal = refusal.suggest(Verb::Recover, &format!("{name} --replicas {members}"));
     }
     for command in super::keep_one::choices_after_stop(election, members) {
         refusal = refusal.suggest_plugin_command(&command);
@@ -183,17 +182,15 @@ pub(super) fn recovery_impossible_refusal(
             // One finding may be the reason for several members.
             let reasons: BTreeSet<String> = members.values().cloned().collect();
             let refusal = Refusal::new(&rules::NEEDS_COPY, summary).with_evidence(reasons);
-            pods.iter().fold(refusal, |refusal, pod| {
-                refusal.suggest_plugin_command(&format!("rebuild {pod}"))
-            })
+            pods.iter()
+                .fold(refusal, |refusal, pod| refusal.suggest(Verb::Rebuild, pod))
         }
         RecoveryStrategy::NotNeeded
         | RecoveryStrategy::Wait { .. }
         | RecoveryStrategy::Bootstrap { .. } => {
             let summary =
                 format!("{name} has changed during this operation: a server is Primary again");
-            Refusal::new(&rules::CHANGED_OUTSIDE, summary)
-                .suggest_plugin_command(&format!("status {name}"))
+            Refusal::new(&rules::CHANGED_OUTSIDE, summary).suggest(Verb::Status, name)
         }
     }
 }

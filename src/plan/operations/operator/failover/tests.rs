@@ -106,6 +106,35 @@ fn a_failover_that_the_operator_has_begun_gets_time_unless_it_is_suspended() {
 }
 
 #[test]
+fn a_replica_that_the_operator_has_left_on_the_old_primary_is_repointed() {
+    let mut snapshot = failed_primary();
+    let object = operator_view_mut(&mut snapshot);
+    object.spec.primary_index = Some(Ordinal::new(1));
+    object.status.current_primary_index = Some(Ordinal::new(1));
+    let promoted = server_report_mut(&mut snapshot, 1);
+    promoted.channels.clear();
+    promoted.read_only = false;
+    point_writer_service_at(&mut snapshot, Some(1));
+
+    let steps = next_steps(&snapshot, &begin(&snapshot));
+    let descriptions = Vec::from_iter(steps.iter().map(|step| step.description.full.as_str()));
+    assert!(
+        matches!(
+            &steps[..],
+            [Step {
+                action: Action::RepointReplicas { .. },
+                ..
+            }]
+        ),
+        "{descriptions:?}"
+    );
+    assert!(
+        descriptions[0].contains("db-2") && descriptions[0].contains("db-1"),
+        "{descriptions:?}"
+    );
+}
+
+#[test]
 fn an_operator_that_was_suspended_before_stays_suspended() {
     let mut snapshot = failed_primary();
     set_operator_suspension(&mut snapshot, true, true);

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use diagnose::manager;
 use diagnose::manager::conditions::scale_blockers;
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use model::cluster::member_lookup::member_pod;
 use model::cluster::snapshot::Snapshot;
 use model::kubernetes::ordinal_range::OrdinalRange;

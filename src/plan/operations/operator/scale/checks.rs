@@ -8,6 +8,7 @@ use diagnose::manager::replica_backup::{
     missing_backup_template_refusal, scale_out_backup, scale_out_backup_claim,
     scale_out_backup_name,
 };
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use model::cluster::snapshot::Snapshot;
@@ -123,7 +124,7 @@ fn refuse_if_new_ordinals_have_pvcs(
     Ok(Some(
         Refusal::new(&rules::OPERATOR_LEFTOVERS, summary)
             .with_evidence(evidence)
-            .suggest_plugin_command(&format!("pvc prune {name}")),
+            .suggest(Verb::PrunePvcs, name),
     ))
 }
 
@@ -162,7 +163,7 @@ pub(crate) fn operator_scale_in_refusal(
         let remaining_pod = snapshot.pod_name(current.first);
         return Some(
             Refusal::new(&rules::SERVER_NEEDED, summary)
-                .suggest_plugin_command(&format!("switchover {name} --to {remaining_pod}")),
+                .suggest(Verb::Switchover, &format!("{name} --to {remaining_pod}")),
         );
     }
 
@@ -171,7 +172,7 @@ pub(crate) fn operator_scale_in_refusal(
             format!("mariadb-operator is configured never to change the StatefulSet {name}, so it would remove no replica");
         Refusal::new(&rules::OPERATOR_BUSY, summary)
             .with_evidence([format!("spec.updateStrategy.type of MariaDB {}: Never", view.name)])
-            .suggest_plugin_command(&format!("status {name}"))
+            .suggest(Verb::Status, name)
     })
 }
 

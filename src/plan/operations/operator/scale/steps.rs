@@ -1,7 +1,7 @@
 //! The steps and notes of a scale that mariadb-operator carries out.
 
 use diagnose::manager::replica_backup::scale_out_backup_name;
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use model::cluster::snapshot::Snapshot;

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use diagnose::manager::conditions::operator_busy_reasons;
 use diagnose::manager::mariadb_object;
 use diagnose::manager::rollout::{is_rolling_out, operator_restarts_outdated_pods};
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use model::cluster::member_lookup::member_pod;

@@ -4,6 +4,7 @@ use serde_json::{Value, json};
 
 use diagnose::evidence::exit::ServerAvailability;
 use diagnose::evidence::exit::server_availability;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::volumes::NOT_MOVABLE;
 use diagnose::volumes::pod_loss::by_backup_refusal;
@@ -216,7 +217,7 @@ impl MoveRequest {
                     "{} mounts the PVC {claim} for other files",
                     set.name
                 ))
-                .suggest_plugin_command(&format!("pvc move {}", set.name)),
+                .suggest(Verb::MovePvc, &set.name),
             );
         }
         // Even a pod that has ended keeps a PVC from being deleted.
@@ -240,11 +241,10 @@ impl MoveRequest {
                 return Some(
                     refuse(format!("other pods mount the PVC {claim}: {names}"))
                         .suggest_kubectl(&format!("{verb} pod {names}"))
-                        .suggest_plugin_command(&format!(
-                            "pvc move {}{}",
-                            set.name,
-                            self.target.flags()
-                        )),
+                        .suggest(
+                            Verb::MovePvc,
+                            &format!("{}{}", set.name, self.target.flags()),
+                        ),
                 );
             }
         }

@@ -2,7 +2,7 @@
 //! start a thread again that an error has ended.
 
 use diagnose::replication::errant::transactions_missing_on_primary;
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::primary::REPLICATION_BROKEN;
 use model::cluster::member_lookup::responding_server;
@@ -68,7 +68,7 @@ pub(crate) fn broken_replica_refusal(
         let summary = format!("{} cannot replicate from the primary", pods.join(" and "));
         Refusal::new(&REPLICATION_BROKEN, summary)
             .with_evidence(evidence)
-            .suggest_plugin_command(&format!("status {}", snapshot.target.name))
+            .suggest(Verb::Status, &snapshot.target.name)
     })
 }
 

@@ -1,6 +1,6 @@
 //! The connections that the replicas need to the new primary.
 
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::primary::LOGIN_FAILS;
 use model::cluster::replication_source::{service_for_host, upstream_channel};
@@ -117,7 +117,7 @@ impl PrimaryMove {
                 .with_evidence([format!(
                     "required: every pod can connect to {new}, and the replication account exists there for every pod"
                 )])
-                .with_commands(vec![NextCommand::Plugin(list_accounts.map(str::to_owned).to_vec())])
+                .with_commands(vec![NextCommand::from_words(list_accounts)])
         })
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use diagnose::replication::primary_services::primary_services;
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
 use model::cluster::member_lookup::member_pod;
 use model::cluster::replication_source::{
     ReplicationSource, resolve_channel_source, service_for_host, upstream_channel,

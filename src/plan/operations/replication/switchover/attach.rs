@@ -2,9 +2,12 @@
 //! after a failover, or a replica that still replicates from another server. The primary stays
 //! where it is.
 
+use diagnose::manager::is_operator_active;
 use diagnose::replication::primary_services::single_pod_services;
 use model::cluster::member_lookup::responding_server;
-use model::cluster::replication_source::{ReplicationSource, resolve_channel_source};
+use model::cluster::replication_source::{
+    ReplicationSource, resolve_channel_source, upstream_channel,
+};
 use model::cluster::snapshot::Snapshot;
 use model::cluster::writer_service::{selected_pod, writer_services};
 use model::kubernetes::Service;
@@ -34,11 +37,15 @@ pub(super) fn find_unattached_servers(
         return Vec::new();
     }
 
+    // A running operator attaches a server that has no source, but never corrects a source.
+    let is_left_to_operator =
+        |ordinal| is_operator_active(snapshot) && upstream_channel(snapshot, ordinal).is_none();
     snapshot
         .expected_ordinals()
         .filter(|ordinal| {
             *ordinal != primary
                 && responds(*ordinal)
+                && !is_left_to_operator(*ordinal)
                 && !has_primary_or_external_source(snapshot, *ordinal, primary)
         })
         .map(|ordinal| UnattachedServer {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::{PreconditionFailure, Refusal};
 use diagnose::report::rules::primary as rules;
 use model::cluster::member_lookup::responding_server;
@@ -56,9 +57,7 @@ pub(crate) fn begin_switchover(
             &rules::OTHER_PRIMARY,
             format!("the primary of {name} is {pod}, not {expected}"),
         );
-        return Ok(BeginDecision::Refuse(
-            refusal.suggest_plugin_command(&format!("status {name}")),
-        ));
+        return Ok(BeginDecision::Refuse(refusal.suggest(Verb::Status, name)));
     }
 
     if to == Some(from) {
@@ -76,7 +75,7 @@ pub(crate) fn begin_switchover(
         let refusal = Refusal::new(&rules::REPLICAS_BEHIND, summary)
             .mark_as_transient()
             .with_evidence([why.into()])
-            .suggest_plugin_command(&format!("status {name}"));
+            .suggest(Verb::Status, name);
         return Ok(BeginDecision::Refuse(refusal));
     }
 

@@ -3,6 +3,7 @@
 use diagnose::manager;
 use diagnose::operation::goal::Goal;
 use diagnose::replication::binary_log_setup::lacks_binary_log;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::{PreconditionFailure, Refusal};
 use diagnose::report::rules::primary::NO_PROMOTABLE_REPLICA;
 use model::cluster::member_lookup::responding_server;
@@ -100,7 +101,7 @@ pub(crate) fn choose_new_primary(
             "to keep replication, run `kubectl mariadb config set {name} log_bin=ON log_slave_updates=ON` \
              first; with --to, one is promoted as it is"
         )])
-        .suggest_plugin_command(&format!("switchover {name}{}", explicit_request.command_line_flags()))
+        .suggest(Verb::Switchover, &format!("{name}{}", explicit_request.command_line_flags()))
         .into())
 }
 

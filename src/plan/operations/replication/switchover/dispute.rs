@@ -5,7 +5,8 @@
 //! data is deleted: a server with transactions of its own stays apart until it is rebuilt.
 
 use diagnose::replication::disputed_primary::{choosable_primaries, servers_ahead_of};
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::primary::{NO_PROMOTABLE_REPLICA, PRIMARY_MAY_RUN};
 use model::cluster::member_lookup::responding_server;
@@ -81,11 +82,11 @@ fn competing_primary_refusal(
         return Ok(is_behind.then(|| {
             Refusal::new(&NO_PROMOTABLE_REPLICA, summary)
                 .with_evidence([format!("gtid_binlog_state on {rival_pod}: {state}")])
-                .suggest_plugin_command(&format!("switchover {name} --to {rival_pod}"))
+                .suggest(Verb::Switchover, &format!("{name} --to {rival_pod}"))
         }));
     }
 
-    let retry_command = NextCommand::plugin(&format!("switchover --to {chosen_pod} {name}"));
+    let retry_command = Verb::Switchover.command(&format!("--to {chosen_pod} {name}"));
     let unfenced_refusal = must_be_fenced(snapshot, rival).then(|| {
         let summary = format!("{rival_pod} does not respond, but runs and may accept writes");
         Refusal::new(&PRIMARY_MAY_RUN, summary)

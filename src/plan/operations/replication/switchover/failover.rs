@@ -19,7 +19,8 @@ use std::time::Duration;
 use diagnose::evidence::exit::{ServerAvailability, server_availability};
 use diagnose::evidence::witnesses::proof_of_life;
 use diagnose::operation::goal::Goal;
-use diagnose::report::finding::{NextCommand, Rule, Verb};
+use diagnose::report::command::{NextCommand, Verb};
+use diagnose::report::finding::Rule;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::refusal::loss_token::DataLossToken;
 use diagnose::report::rules::operations::UNSUPPORTED_TOPOLOGY;
@@ -123,8 +124,7 @@ pub(crate) fn begin_failover(
                 "{name} is a Galera cluster: the other members accept writes without a failover"
             );
             return Ok(BeginDecision::Refuse(
-                Refusal::new(&UNSUPPORTED_TOPOLOGY, summary)
-                    .suggest_plugin_command(&format!("status {name}")),
+                Refusal::new(&UNSUPPORTED_TOPOLOGY, summary).suggest(Verb::Status, name),
             ));
         }
         Topology::Unknown { .. }
@@ -149,7 +149,7 @@ pub(crate) fn begin_failover(
     {
         return Ok(BeginDecision::Refuse(refusal));
     }
-    let retry = NextCommand::plugin(&format!("failover {}", snapshot.target.name));
+    let retry = Verb::Failover.command(&snapshot.target.name);
     if let Some(refusal) = refuse_if_primary_maybe_running(snapshot, from, &retry)? {
         return Ok(BeginDecision::Refuse(refusal));
     }
@@ -242,8 +242,8 @@ fn refuse_if_primary_responds(snapshot: &Snapshot, from: Ordinal) -> Option<Refu
         let refusal = Refusal::new(&PRIMARY_RESPONDS, format!("the primary {pod} responds"));
         return Some(
             refusal
-                .suggest_plugin_command(&format!("switchover {name}"))
-                .suggest_plugin_command(&format!("status {name}")),
+                .suggest(Verb::Switchover, name)
+                .suggest(Verb::Status, name),
         );
     }
 
@@ -270,7 +270,7 @@ fn refuse_if_primary_responds(snapshot: &Snapshot, from: Ordinal) -> Option<Refu
             format!("the primary {pod} runs, although it rejects the connection of this command");
         Refusal::new(&PRIMARY_RESPONDS, summary)
             .with_evidence([message.clone()])
-            .suggest_plugin_command(&format!("status {name}"))
+            .suggest(Verb::Status, name)
     })
 }
 
@@ -545,10 +545,7 @@ fn reelect_if_behind(
 /// Refuses to continue a failover whose elected replica is no longer the right choice, and suggests
 /// starting a new failover.
 fn stale_election_refusal(snapshot: &Snapshot, rule: &'static Rule, why: String) -> Decision {
-    Decision::Refuse(
-        Refusal::new(rule, why)
-            .suggest_plugin_command(&format!("failover {}", snapshot.target.name)),
-    )
+    Decision::Refuse(Refusal::new(rule, why).suggest(Verb::Failover, &snapshot.target.name))
 }
 
 /// Turns `steps` into a plan that runs without asking the user, because the earlier confirmation

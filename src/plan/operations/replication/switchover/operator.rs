@@ -11,6 +11,7 @@ use diagnose::manager::{
     mariadb_object, max_scale, point_in_time_recovery_name, refuse_switchover_by_outdated_operator,
     resets_binary_logs,
 };
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::primary::OPERATOR_CANNOT_SWITCH;
 use model::cluster::snapshot::Snapshot;
@@ -49,14 +50,14 @@ pub(crate) fn ensure_operator_can_switch(
     let Some(view) = mariadb_object(snapshot) else {
         return Err(
             refuse(format!("the MariaDB object of {name} cannot be read"))
-                .suggest_plugin_command(&format!("status {name}")),
+                .suggest(Verb::Status, name),
         );
     };
 
     if view.spec.is_suspended {
         let summary =
             format!("mariadb-operator is suspended for {name}: it would not move the primary");
-        return Err(refuse(summary).suggest_plugin_command(&format!("unsuspend {name}")));
+        return Err(refuse(summary).suggest(Verb::Unsuspend, name));
     }
 
     if let Some(refusal) = refuse_switchover_by_outdated_operator(snapshot) {
@@ -71,7 +72,7 @@ pub(crate) fn ensure_operator_can_switch(
         return Err(refuse(summary)
             .mark_as_transient()
             .with_evidence(pending_changes)
-            .suggest_plugin_command(&format!("status {name}")));
+            .suggest(Verb::Status, name));
     }
 
     Ok(())

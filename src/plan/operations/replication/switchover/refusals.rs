@@ -2,6 +2,7 @@
 
 use diagnose::operation::goal::Goal;
 use diagnose::replication::disputed_primary::ambiguous_primary_refusal;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations::{CHANGED_OUTSIDE, UNSUPPORTED_TOPOLOGY};
 use diagnose::report::rules::primary as rules;
@@ -65,8 +66,7 @@ pub(crate) fn no_primary_refusal(snapshot: &Snapshot, topology: &Topology) -> Re
         }
         _ => "has replicas that do not all replicate from one primary".to_owned(),
     };
-    Refusal::new(&UNSUPPORTED_TOPOLOGY, format!("{name} {problem}"))
-        .suggest_plugin_command(&format!("status {name}"))
+    Refusal::new(&UNSUPPORTED_TOPOLOGY, format!("{name} {problem}")).suggest(Verb::Status, name)
 }
 
 /// The refusal if another client has chosen a third server as the primary.

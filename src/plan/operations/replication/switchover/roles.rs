@@ -6,8 +6,9 @@ use diagnose::manager;
 use diagnose::replication::binary_log_setup::{commands_to_enable_binary_log, lacks_binary_log};
 use diagnose::replication::errant::transactions_missing_on_primary;
 use diagnose::replication::primary_services::primary_services;
+use diagnose::replication::roles::has_operator_left_replica_behind;
 use diagnose::replication::roles::replica_ahead_of_primary;
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::primary::{PRIMARY_UNWRITABLE, SERVER_DIVERGED};
 use model::cluster::member_lookup::responding_server;
@@ -53,12 +54,13 @@ pub(crate) fn begin_restoring_roles(
     if let Some(refusal) = unwritable_primary_refusal(snapshot, primary) {
         return BeginDecision::Refuse(refusal);
     }
-    if manager::operator_manages_replication_roles(snapshot) {
+    let has_operator = manager::operator_manages_replication_roles(snapshot);
+    if has_operator && !has_operator_left_replica_behind(snapshot, primary) {
         return nothing_to_do;
     }
 
     let switchover = Switchover {
-        keeps_services: request.has_external_routing,
+        keeps_services: request.has_external_routing || has_operator,
         ..Switchover::new(primary, primary, SwitchoverMethod::AttachReplicas)
     };
     if !remaining_steps(snapshot, &switchover).is_ok_and(|steps| steps.is_empty()) {
@@ -111,7 +113,7 @@ fn primary_refusal(snapshot: &Snapshot, primary: Ordinal, why: String) -> Refusa
     let summary = format!("{pod} is the primary of {name}, but clients cannot write there");
     Refusal::new(&PRIMARY_UNWRITABLE, summary)
         .with_evidence([why])
-        .suggest_plugin_command(&format!("status {name}"))
+        .suggest(Verb::Status, name)
 }
 
 pub(crate) fn decide_restoring_roles(snapshot: &Snapshot, switchover: &Switchover) -> Decision {
@@ -356,8 +358,7 @@ fn left_behind_refusal(snapshot: &Snapshot, primary: Ordinal) -> Option<Refusal>
         if lacks_binary_log(snapshot, primary) {
             return refusal.with_commands(commands_to_enable_binary_log(snapshot, primary));
         }
-        pods.iter().fold(refusal, |refusal, pod| {
-            refusal.suggest_plugin_command(&format!("rebuild {pod}"))
-        })
+        pods.iter()
+            .fold(refusal, |refusal, pod| refusal.suggest(Verb::Rebuild, pod))
     })
 }

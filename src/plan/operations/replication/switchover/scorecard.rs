@@ -1,5 +1,6 @@
 //! The scorecards that the user sees for each server before another one becomes the primary.
 
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::primary::PRIMARY_BUSY;
 use model::cluster::activity::PrimaryClientActivity;
@@ -38,8 +39,7 @@ pub fn busy_primary_refusal(
         snapshot.pod_name(primary)
     );
     let refusal = Refusal::new(&PRIMARY_BUSY, summary).with_evidence(blockers.clone());
-    (!blockers.is_empty())
-        .then(|| refusal.suggest_plugin_command(&format!("status {}", snapshot.target.name)))
+    (!blockers.is_empty()).then(|| refusal.suggest(Verb::Status, &snapshot.target.name))
 }
 
 /// Builds the summary of checks for each server: the old primary, the new one, and the other

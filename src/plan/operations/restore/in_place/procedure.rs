@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 
 use diagnose::galera::stop_record::ClusterStopRecord;
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 use model::names::Ordinal;

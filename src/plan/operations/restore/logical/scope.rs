@@ -348,6 +348,18 @@ impl RestoreScope {
         join_database_names(&names)
     }
 
+    /// The databases, or their tables if only some are restored.
+    #[must_use]
+    pub(crate) fn format_restored_names(&self) -> String {
+        let mut names = Vec::new();
+        for database in &self.databases {
+            let (name, tables) = (&database.name_on_cluster, &database.selected_tables);
+            names.extend(tables.is_empty().then(|| name.clone()));
+            names.extend(tables.iter().map(|table| format!("{name}.{table}")));
+        }
+        join_database_names(&Vec::from_iter(names.iter().map(String::as_str)))
+    }
+
     /// Whether `name` is one that the restore has made up.
     #[must_use]
     pub fn is_temporary(&self, name: &str) -> bool {

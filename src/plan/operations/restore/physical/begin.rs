@@ -6,7 +6,7 @@ use diagnose::backup::logs::ReplayStartPoint;
 use diagnose::backup::route::MemberTrafficEncryption;
 use diagnose::galera::stop_record::ClusterStopRecord;
 use diagnose::manager;
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::{PreconditionFailure, Refusal};
 use diagnose::report::rules::restore as rules;
 use diagnose::servers::server_choice::{ServerSelector, SqlEffect, choose_server};

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use diagnose::galera::stop_record::{BootstrapNode, ServerRoles};
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations::CHANGED_OUTSIDE;
 use model::cluster::member_lookup::responding_server;

@@ -1,6 +1,6 @@
 //! A new Galera member whose SST takes longer than its probe allows.
 
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use model::kubernetes::{Event, Probe, ProbeHandler};
 use model::testing::running_member;
 
@@ -13,6 +13,7 @@ fn with_liveness_probe(command: &str) -> Snapshot {
         initial_delay_seconds: 25,
         period_seconds: 5,
         failure_threshold: 3,
+        timeout_seconds: 1,
         handler: ProbeHandler::Exec(command.to_owned()),
     });
     snapshot

@@ -342,7 +342,7 @@ fn after_an_irreversible_step_a_refusal_names_resume_and_not_abort() {
 
     let before = suggested_commands(&snapshot, &operation);
     assert!(
-        before.contains("Known(Abort") && before.contains("--accept-data-loss"),
+        before.contains("Plugin(Abort") && before.contains("--accept-data-loss"),
         "{before}"
     );
 
@@ -352,8 +352,8 @@ fn after_an_irreversible_step_a_refusal_names_resume_and_not_abort() {
     );
     let after = suggested_commands(&snapshot, &operation);
     assert!(
-        after.contains("Known(Resume")
-            && !after.contains("Known(Abort")
+        after.contains("Plugin(Resume")
+            && !after.contains("Plugin(Abort")
             && !after.contains("--accept"),
         "{after}"
     );
@@ -361,7 +361,7 @@ fn after_an_irreversible_step_a_refusal_names_resume_and_not_abort() {
     claims_mut(&mut snapshot)[4].uid = "another".to_owned();
     let another = suggested_commands(&snapshot, &operation);
     assert!(
-        another.contains("Known(Resume") && !another.contains("Known(Abort"),
+        another.contains("Plugin(Resume") && !another.contains("Plugin(Abort"),
         "{another}"
     );
 }

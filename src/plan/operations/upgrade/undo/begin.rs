@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use diagnose::manager::rollout::{RolloutSettings, ensure_partition_is_respected};
 use diagnose::replication::errant::find_replication_primary;
 use diagnose::report::age::seconds_since;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::{PreconditionFailure, Refusal};
 use diagnose::report::rules::operations as rules;
 use model::cluster::member_lookup::{galera_state_of, member_pod, responding_server};
@@ -59,7 +60,7 @@ pub(crate) fn begin_undo(
         let summary = format!("no pod and no recorded upgrade of {name} tells its previous image");
         let refusal = Refusal::new(&rules::IMAGE_OR_PARTITION_INVALID, summary)
             .with_evidence([format!("image of every pod: {}", from.image)])
-            .suggest_plugin_command(&format!("upgrade {name} --image IMAGE"));
+            .suggest(Verb::Upgrade, &format!("{name} --image IMAGE"));
         return Ok(BeginDecision::Refuse(refusal));
     };
     let to = RolloutSettings {

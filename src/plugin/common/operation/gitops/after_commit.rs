@@ -5,7 +5,7 @@ use std::time::Duration;
 use api::process::run_until_interrupted;
 use api::writes::ChangeFailure;
 use api::writes::gitops::{has_pause_ended, read_definition};
-use diagnose::report::finding::{NextCommand, Verb};
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations::NOT_COMMITTED;
 use execute::operation::gitops::FirstSync;
@@ -116,9 +116,7 @@ impl GitOpsSteps<'_, '_> {
             && let Some(reverted) = drifts.iter().find(|it| it.has_former_value())
         {
             let report = GitOpsReport {
-                next_commands: vec![
-                    self.format(&NextCommand::plugin(&format!("status {}", target.name))),
-                ],
+                next_commands: vec![self.format(&Verb::Status.command(&target.name))],
                 ..self.resume_all(handle, &record).await?
             };
             let message = format!(

@@ -14,9 +14,7 @@ fn is_valid_kubectl_line(line: &str) -> bool {
 }
 
 fn is_valid_plugin_line(line: &str) -> bool {
-    is_valid_command(&NextCommand::Plugin(
-        line.split(' ').map(str::to_owned).collect(),
-    ))
+    is_valid_command(&NextCommand::from_words(line.split(' ')))
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use diagnose::manifests::helper::bootstrap_pod::bootstrap_pod_name;
 use diagnose::operation::goal::Goal;
-use diagnose::report::finding::{NextCommand, Verb};
+use diagnose::report::command::{NextCommand, Verb};
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
 use diagnose::report::rules::start::RESTORE_INCOMPLETE;
@@ -39,9 +39,9 @@ impl OperationMessages<'_> {
         let verb = self.goal.command_name();
 
         let with_resume_and_abort = |report: OperationReport| {
-            let report = report.with_next_command(self.resume_command());
+            let report = report.with_next_command(self.arrow_to(Verb::Resume));
             if can_abort {
-                report.with_next_command(self.abort_command())
+                report.with_next_command(self.arrow_to(Verb::Abort))
             } else {
                 report
             }
@@ -80,7 +80,7 @@ impl OperationMessages<'_> {
                         "Its data has moved to {}. Clients that still use {name} cannot connect.",
                         moved.description
                     ));
-                    let status = self.format_plugin_command(&format!("status {name}"));
+                    let status = self.arrow_to(Verb::Status);
                     done.next_commands.push(status);
                 }
                 images
@@ -128,7 +128,7 @@ impl OperationMessages<'_> {
                 if can_abort {
                     report
                 } else {
-                    report.with_next_command(self.give_up_command())
+                    report.with_next_command(self.arrow_to(Verb::GiveUp))
                 }
             }
             // If nothing was changed, there is nothing to resume.
@@ -200,7 +200,7 @@ impl OperationMessages<'_> {
 
         self.new_report("onHold", Exit::Ok, message)
             .with_next_command(check)
-            .with_next_command(self.resume_command())
+            .with_next_command(self.arrow_to(Verb::Resume))
     }
 
     fn add_resume_command(&self, refusal: Refusal) -> Refusal {

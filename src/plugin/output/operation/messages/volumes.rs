@@ -2,7 +2,7 @@
 //! for other operations.
 
 use diagnose::pvc::report::{PvcOperationOutcome, PvcOperationReport};
-use diagnose::report::finding::Verb;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::volumes::CHANGED_MEANWHILE;
 use model::failure::{Exit, Failure, FailureKind};
@@ -106,8 +106,8 @@ impl OperationMessages<'_> {
                 );
                 return Some(Err(failure.with_hint(format!(
                     "continue: {}; end it: {}",
-                    self.resume_command(),
-                    self.abort_command()
+                    self.arrow_to(Verb::Resume),
+                    self.arrow_to(Verb::Abort)
                 ))));
             }
             OperationEnd::Refused(refusal) => {

@@ -3,7 +3,7 @@
 use jiff::Timestamp;
 use serde::Serialize;
 
-use diagnose::report::finding::{NextCommand, Verb};
+use diagnose::report::command::{NextCommand, Verb};
 use model::cluster::replication_source::external_replica_count;
 use model::names::Ordinal;
 use model::replication::gtid::GtidList;
@@ -13,6 +13,7 @@ use plan::operations::binlog::{
 };
 
 use super::{PurgeOutcomes, PurgeReportContext};
+use crate::output::arrow::Arrow;
 use crate::output::style::TextStyle;
 use crate::output::styled::{Span, StyledText};
 
@@ -22,7 +23,7 @@ pub struct PurgeNote {
     pub subject: NoteSubject,
     pub message: String,
     /// Commands to run next.
-    pub next: Vec<String>,
+    pub next: Vec<Arrow>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -139,7 +140,7 @@ impl PurgeReportContext<'_> {
     fn restart_note(&self, ordinal: Ordinal) -> Option<PurgeNote> {
         let pod = self.snapshot.pod_name(ordinal);
         let name = &self.snapshot.target.name;
-        let wait = NextCommand::plugin(&format!("wait {name} --for=healthy --timeout=10m"));
+        let wait = Verb::Wait.command(&format!("{name} --for=healthy --timeout=10m"));
 
         let text = match log_access(self.snapshot, ordinal) {
             LogAccess::HelperPod => format!("Kubernetes restarts {pod} within five minutes."),
@@ -313,10 +314,8 @@ impl PurgeReportContext<'_> {
                     .map(|purge| self.snapshot.pod_name(purge.ordinal))
                     .collect();
                 let text = format!("The logs of {} {advice}.", pods.join(", "));
-                let set = NextCommand::plugin(&format!(
-                    "config set {} {setting}",
-                    self.snapshot.target.name
-                ));
+                let set =
+                    Verb::SetConfig.command(&format!("{} {setting}", self.snapshot.target.name));
                 (!pods.is_empty()).then(|| self.note(NoteSubject::Expiry, text, &[set]))
             })
     }

@@ -11,7 +11,8 @@ use diagnose::galera::bootstrap_election::{
 };
 use diagnose::galera::grastate_report::{GrastateReport, HelperSkipReason};
 use diagnose::manifests::helper::HelperKind;
-use diagnose::report::finding::{NextCommand, Rule};
+use diagnose::report::command::NextCommand;
+use diagnose::report::finding::Rule;
 use diagnose::report::rules;
 use model::cluster::galera::GaleraComponents;
 use model::failure::Exit;

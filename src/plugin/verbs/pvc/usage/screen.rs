@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use diagnose::report::arrows::only_shows;
-use diagnose::report::finding::{NextCommand, Verb};
+use diagnose::report::command::{NextCommand, Verb};
 use diagnose::report::rules::storage;
 use diagnose::{compute_verdict, exit_code_of_unread};
 use model::cluster::folders::StorageMedium;
@@ -20,6 +19,7 @@ use model::names::Ordinal;
 use model::volumes::file_system::FILLING_PERCENT;
 
 use crate::output::CommandOutput;
+use crate::output::arrow::Arrow;
 use crate::output::command_line::InheritedFlags;
 use crate::output::style::TextStyle;
 use crate::output::styled::{Column, Span, StyledText};
@@ -37,7 +37,7 @@ pub struct VolumeUsageReport {
     pub unread: Vec<UnreadPod>,
     /// The commands that make room, if a volume is filling up.
     #[serde(rename = "next")]
-    pub next_commands: Vec<String>,
+    pub next_commands: Vec<Arrow>,
     #[serde(skip)]
     exit: Exit,
 }
@@ -114,7 +114,7 @@ impl VolumeUsageReport {
         let format = |it: &NextCommand| flags.format_command(it, &snapshot.target.namespace);
         let next_commands = findings.find(|it| rules.contains(&it.rule)).map(|finding| {
             let mut lines = Vec::from_iter(finding.next_commands.iter().map(format));
-            lines.retain(|line| !only_shows(line));
+            lines.retain(|line| !line.command.only_shows());
             if lines.is_empty() {
                 lines.push(format(&Verb::Explain.command(finding.rule.code)));
             }

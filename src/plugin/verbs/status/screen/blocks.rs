@@ -168,7 +168,10 @@ pub(super) fn render_replication(
 /// Writes the age and location of the last backup.
 pub(super) fn render_last_backup(status: &ClusterStatusReport, out: &mut StyledText) {
     let Some(backup) = &status.last_backup else {
-        return render_labelled_line(out, "last backup", TextStyle::Plain, "none known");
+        if status.knows_backups {
+            render_labelled_line(out, "last backup", TextStyle::Plain, "none known");
+        }
+        return;
     };
 
     let ago = u64::try_from(status.checked_at.as_second() - backup.data_timestamp.as_second())

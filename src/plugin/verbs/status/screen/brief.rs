@@ -2,13 +2,13 @@
 //! next command and the pods. `-o wide` shows what it leaves out.
 
 use diagnose::ClusterState;
-use diagnose::report::arrows::only_shows;
 use diagnose::report::finding::Severity;
 use diagnose::report::rules::kubernetes::GITOPS_PAUSED;
 use diagnose::report::rules::unreadable::EXTRAS_UNREADABLE;
 use diagnose::verdict::Verdict;
 
 use super::{ClusterStatusReport, EvidenceStatus, FindingStatus, blocks, table};
+use crate::output::arrow::Arrow;
 use crate::output::command_line::InheritedFlags;
 use crate::output::style::TextStyle;
 use crate::output::styled::{Span, StyledText};
@@ -73,7 +73,7 @@ pub(super) struct BriefSelection {
     /// The state of the topology, such as `2 of 3 members Synced in one primary component`.
     overview: Option<String>,
     cause: Option<usize>,
-    command_chain: Vec<String>,
+    command_chain: Vec<Arrow>,
     other_problems: Vec<usize>,
 }
 
@@ -200,7 +200,7 @@ impl<'a> BriefScreen<'a> {
         }
 
         let commands = &self.status.brief.command_chain;
-        if commands.iter().all(|command| only_shows(command))
+        if (cause.has_obstacle || commands.iter().all(|arrow| arrow.command.only_shows()))
             && !cause.render_to_do(self.detail.to_do_lines(), out)
         {
             let code = (cause.start_failure.as_ref()).and_then(|it| it.code.as_ref());
@@ -208,10 +208,8 @@ impl<'a> BriefScreen<'a> {
             out.push_plain("         in full: ")
                 .push_line(TextStyle::Command, explain);
         }
-        if !commands.is_empty() {
-            out.push_arrows(&[commands.join(" && ")]);
-        }
-        if *commands == cause.next_commands {
+        out.push_chain(commands);
+        if cause.next_commands.starts_with(commands) {
             cause.render_alternatives(out);
         }
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use diagnose::report::arrows::chain_length;
 use diagnose::report::finding::Severity;
 use diagnose::{ClusterState, report::rules};
 use model::fact::Why;
@@ -9,6 +10,7 @@ use model::fact::Why;
 use super::pod::{PodStatus, ServerStatus};
 use super::{ClusterStatusReport, FindingStatus, Role, TopologyStatus, blocks};
 use crate::output::age::{format_age, format_duration};
+use crate::output::arrow::commands_of;
 use crate::output::style::TextStyle;
 use crate::output::styled::{Column, Span, StyledText};
 use crate::output::unknown::UnreadFact;
@@ -205,17 +207,22 @@ impl FindingStatus {
     pub fn render_commands(&self, out: &mut StyledText) {
         // Beside other choices, these commands are one, which must stop at the first that fails.
         if self.alternatives.is_empty() {
-            out.push_arrows(&self.next_commands);
-        } else {
-            out.push_arrows(&[self.next_commands.join(" && ")]);
+            return out.push_arrows(&self.next_commands);
         }
+        let length = chain_length(&commands_of(&self.next_commands));
+        let (chain, showing) = self.next_commands.split_at(length);
+        out.push_chain(chain);
         self.render_alternatives(out);
+        for arrow in showing {
+            out.push_plain("see ")
+                .push_line(TextStyle::Command, &arrow.line);
+        }
     }
 
     pub(super) fn render_alternatives(&self, out: &mut StyledText) {
         for command in &self.alternatives {
             out.push_plain(" or ")
-                .push_line(TextStyle::Command, command);
+                .push_line(TextStyle::Command, &command.line);
         }
     }
 }
@@ -243,19 +250,19 @@ pub(super) fn render_pod_table(status: &ClusterStatusReport, wide: bool, out: &m
         if is_galera {
             column("SEQNO", 0, seqno_cell)
         } else {
-            column("GTID", 0, gtid_cell)
+            column("GTID", 1, gtid_cell)
         },
         column("LAG", 0, lag_cell).filter(|_| is_replication),
         // If all servers have one version, the line above already shows it.
         column(
             "VERSION",
-            if status.versions.len() > 1 { 0 } else { 5 },
+            if status.versions.len() > 1 { 0 } else { 6 },
             version_cell,
         ),
-        column("RESTARTS", 2, restarts_cell),
-        column("VOLUME", 1, volume_usage_cell),
-        column("NODE", 4, |_, pod| optional_cell(pod.node.clone())),
-        column("AGE", 3, |status, pod| {
+        column("RESTARTS", 3, restarts_cell),
+        column("VOLUME", 2, volume_usage_cell),
+        column("NODE", 5, |_, pod| optional_cell(pod.node.clone())),
+        column("AGE", 4, |status, pod| {
             optional_cell(
                 pod.created_at
                     .map(|created| format_age(created, status.checked_at)),

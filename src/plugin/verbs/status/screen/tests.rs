@@ -6,7 +6,6 @@ use proptest::prelude::{ProptestConfig, proptest};
 
 use api::process::Process;
 use diagnose::compute_verdict;
-use diagnose::report::arrows::only_shows;
 use diagnose::report::finding::Severity;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::all_rules;
@@ -117,7 +116,11 @@ fn assert_screen_is_brief(snapshot: &Snapshot) -> String {
             screen.contains(&finding.code) || screen.contains('…'),
             "{screen}"
         );
-        let mut texts = finding.next_commands.iter().chain([&finding.code]);
+        let mut texts = finding
+            .next_commands
+            .iter()
+            .map(|arrow| &arrow.line)
+            .chain([&finding.code]);
         assert!(texts.all(|text| wide.contains(text)), "{wide}");
     }
     screen
@@ -141,10 +144,15 @@ fn no_finding_is_a_dead_end_or_a_circle() {
         let Some(arrow) = screen.lines().find_map(|line| line.strip_prefix("  → ")) else {
             continue;
         };
+        let mut arrows = status
+            .findings
+            .iter()
+            .flat_map(|finding| &finding.next_commands);
+        let only_shows = arrows.any(|known| known.line == arrow && known.command.only_shows());
         let has_decision = ["\n  to do: ", "\n  - fix: "].map(|label| screen.contains(label));
         assert!(
             arrow != "kubectl mariadb status db -n shop"
-                && (!only_shows(arrow) || has_decision.contains(&true)),
+                && (!only_shows || has_decision.contains(&true)),
             "{code}\n{screen}"
         );
     }
@@ -158,7 +166,7 @@ fn no_refusal_is_a_dead_end() {
         let output = RefusalOutput::new(&target, &refusal, false, &InheritedFlags::default());
         let screen = print_at_80_columns(&output, OutputFormat::Table, ColourMode::Never);
         assert!(
-            !only_shows(&output.next_commands[0]) || screen.contains("\n  to do: "),
+            !output.next_commands[0].command.only_shows() || screen.contains("\n  to do: "),
             "{screen}"
         );
     }

@@ -55,6 +55,7 @@ impl ClusterStatusReport {
             galera: None,
             replication: None,
             last_backup: None,
+            knows_backups: false,
             unread_facts: Vec::new(),
             connection_loss: None,
             stability: None,

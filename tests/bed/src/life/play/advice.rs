@@ -8,7 +8,7 @@ use bed::testing::run::wait_until;
 
 use super::checks::{RECOVERY_TIMEOUT, STATUS_INTERVAL};
 use super::{Condition, Player, Service};
-use crate::life::command::{ask, is_reading};
+use crate::life::command::{CommandResult, ask, is_reading};
 use crate::life::report::Rule;
 use crate::life::script::Adviser;
 
@@ -125,7 +125,11 @@ impl Player<'_> {
                 .or_else(|| find(Advice::Diagnose, 1));
 
             if let Some(line) = next.filter(|_| done.len() < MAX_COMMANDS) {
+                let is_arrow = self.first_arrow(&status).as_ref() == Some(line);
                 from_result = self.run_printed(line)?;
+                if is_arrow {
+                    self.judge_arrow(line, &from_result)?;
+                }
                 done.push(line.clone());
                 last_action = Instant::now();
             } else if last_action.elapsed() < PATIENCE {
@@ -143,6 +147,28 @@ impl Player<'_> {
             }
         }
         Ok(Service::Required(Rule::Advice))
+    }
+
+    fn first_arrow(&self, status: &CommandResult) -> Option<String> {
+        let mut lines = self.advice_of(status).into_iter();
+        lines.find(|line| classify(line) == Advice::Run)
+    }
+
+    /// Notes harm if the first command of `status` has been refused, and is still printed. A
+    /// refusal that leaves a decision to the owner is none.
+    fn judge_arrow(&mut self, line: &str, its_advice: &[String]) -> Result<()> {
+        let is_refused = line.starts_with(PLUGIN_PREFIX) && self.last_result.is_refusal();
+        let is_decision = its_advice
+            .iter()
+            .any(|line| classify(line) == Advice::Decide);
+        if is_refused
+            && !is_decision
+            && self.first_arrow(&ask(self.site, "status")?).as_deref() == Some(line)
+        {
+            let message = format!("`{line}` is refused: {}", self.last_result.summary());
+            self.note_harm(Rule::Advice, &message);
+        }
+        Ok(())
     }
 
     /// Runs a line as it is printed. Returns the commands that it prints in turn.

@@ -1,7 +1,7 @@
 use super::super::{BeginDecision, begin_recovery};
 use super::*;
 use crate::operations::galera::progress::BootstrapChoice;
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
 use model::testing::{galera_state_mut, split_brain_galera, zero_uuid_galera};
 
 #[test]

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use diagnose::replication::disputed_primary::make_read_only_command;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::refusal::loss_token::DataLossToken;
 use diagnose::report::rules::primary as rules;
@@ -349,7 +350,7 @@ fn writable_rival_refusal(snapshot: &Snapshot, from: Ordinal) -> Option<Refusal>
     Some(
         Refusal::new(&rules::NO_PROMOTABLE_REPLICA, summary)
             .with_commands(vec![make_read_only_command(snapshot, rival)])
-            .suggest_plugin_command(&format!("failover {}", snapshot.target.name)),
+            .suggest(Verb::Failover, &snapshot.target.name),
     )
 }
 
@@ -373,7 +374,7 @@ fn no_candidate_refusal(snapshot: &Snapshot, from: Ordinal, requested: Option<Or
         .with_evidence(
             reasons.map(|(ordinal, why)| format!("{} {why}", snapshot.pod_name(ordinal))),
         )
-        .suggest_plugin_command(&format!("status {}", snapshot.target.name))
+        .suggest(Verb::Status, &snapshot.target.name)
 }
 
 /// Why a replica cannot replace the failed primary `from`, as a phrase to put after its pod's name.

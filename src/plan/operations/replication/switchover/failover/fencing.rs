@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use diagnose::evidence::exit::{ServerAvailability, database_container, server_availability};
 use diagnose::recover::find_server_down_proof;
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::primary as rules;
 use model::cluster::member_lookup::responding_server;
@@ -79,7 +80,7 @@ pub fn refuse_if_any_node_unresponsive(
         .iter()
         .find(|node| is_node_unresponsive(node))
         .map(|node| {
-            let retry = NextCommand::plugin(&format!("failover {}", snapshot.target.name));
+            let retry = Verb::Failover.command(&snapshot.target.name);
             unresponsive_node_refusal(snapshot, from, node, &retry)
         })
 }

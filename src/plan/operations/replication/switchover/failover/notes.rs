@@ -1,7 +1,7 @@
 //! What the user has to know before and after a failover.
 
 use diagnose::manager::{is_operator_active, mariadb_object};
-use diagnose::report::finding::NextCommand;
+use diagnose::report::command::NextCommand;
 use model::cluster::member_lookup::responding_server;
 use model::cluster::replication_source::upstream_channel;
 use model::cluster::snapshot::Snapshot;

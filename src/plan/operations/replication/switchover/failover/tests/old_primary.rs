@@ -14,7 +14,7 @@ fn node_mut(snapshot: &mut Snapshot, index: usize) -> &mut Node {
 }
 
 fn may_still_run(snapshot: &Snapshot) -> Result<bool, Why> {
-    let retry = NextCommand::plugin("failover db");
+    let retry = Verb::Failover.command("db");
     refuse_if_primary_maybe_running(snapshot, Ordinal::new(0), &retry).map(|it| it.is_some())
 }
 
