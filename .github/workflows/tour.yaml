@@ -26,7 +26,7 @@ jobs:
           - --from mariadb:11.4 --image mariadb:11.8
           - --image mariadb:lts
           - --image mariadb:latest
-    runs-on: ubuntu-latest
+    runs-on: ubuntu-24.04
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v7

@@ -3,6 +3,7 @@
 mod blockers;
 mod capture;
 mod catalog;
+mod definitions;
 mod in_place;
 pub mod kept_accounts;
 mod live_load;
@@ -62,6 +63,8 @@ const REPLICA_APPLY_TIMEOUT_SECONDS: u32 = 3600;
 enum RestoreStepError {
     #[error(transparent)]
     LoadFailed(#[from] LoadError),
+    #[error("the server rejects {0}")]
+    DefinitionsRejected(String),
     #[error("a request has failed")]
     RequestFailed(ChangeFailure),
     #[error(
@@ -145,6 +148,11 @@ impl StepExecutor<'_> {
                         .job
                         .scope
                         .replace_temporary_database_names(&error.to_string()),
+                ))
+            }
+            Err(RestoreStepError::DefinitionsRejected(list)) => {
+                Ok(RestoreStepResult::StatementRejected(
+                    restore.job.scope.replace_temporary_database_names(&list),
                 ))
             }
             result => result.map_err(ChangeFailure::from),

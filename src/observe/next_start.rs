@@ -1,19 +1,23 @@
 //! Reads the variables of a server, and the options of its next start.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use api::exec::script::CLIENT_SHELL_FUNCTIONS;
 use api::sql::connection::SqlConnection;
 use api::writes::{ChangeFailure, ResourceKind, read_object};
 use api::{Api, PodRef};
-use model::cluster::option_file::OptionFile;
-use model::cluster::settings::{ServerSettings, Variable, options_in};
+use model::cluster::folders::find_mount;
+use model::cluster::option_file::{Entry, OptionFile, parse_lines};
+use model::cluster::settings::{ServerSettings, Variable, is_server_group, split_option};
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};
 use model::kubernetes::PodLayout;
 use model::names::Ordinal;
 
 use crate::reading_script::read_with_script;
+
+const IMAGE_OPTION_FILE: &str = "/etc/mysql/mariadb.conf.d/50-server.cnf";
 
 /// Leaves out passwords, as `settings.sh` does.
 const VARIABLES_QUERY: &str = "SELECT LOWER(VARIABLE_NAME), GLOBAL_VALUE, DEFAULT_VALUE, \
@@ -39,10 +43,63 @@ pub async fn read_server_settings(
         )
         .await;
         add_start_options(api, pod, &mut settings, &declared, limit).await?;
+        settings.image_options =
+            find_image_options(&settings, snapshot.layout_of(member), &declared);
         Ok(settings)
     };
     let result = tokio::time::timeout(limit, Box::pin(reading)).await;
     result.unwrap_or(Err(Why::TimedOut(limit))).into()
+}
+
+/// The options that no other source sets than the official image's file.
+fn find_image_options(
+    settings: &ServerSettings,
+    layout: &PodLayout,
+    declared: &[String],
+) -> BTreeSet<String> {
+    let (mut of_image, mut others) = (BTreeSet::new(), BTreeSet::new());
+    for (path, file) in &settings.files {
+        let is_of_image =
+            path == IMAGE_OPTION_FILE && find_mount(&layout.mounts, path, None).is_none();
+        for line in parse_lines(&file.text) {
+            if let Entry::Option { name, .. } = line.entry {
+                let names = if is_of_image {
+                    &mut of_image
+                } else {
+                    &mut others
+                };
+                names.insert(settings.resolve_option(name, None).0);
+            }
+        }
+    }
+    let arguments = settings.arguments.iter().chain(declared);
+    others.extend(
+        arguments.map(|argument| settings.resolve_option(split_option(argument).0, None).0),
+    );
+    &of_image - &others
+}
+
+/// Asks the server's program about `arguments`. Returns its exit code, and what it has logged.
+pub async fn try_options(
+    api: &Api,
+    pod: &PodRef,
+    arguments: &[String],
+    limit: Duration,
+) -> Result<(u8, String), Why> {
+    let functions = [CLIENT_SHELL_FUNCTIONS, include_str!("settings.sh")];
+    let variables = [("tried", &*arguments.join("\n"))];
+    let output = read_with_script(api, pod, &variables, (&functions, "try_options"), limit).await?;
+    let (log, code) = output.rsplit_once("\nexit ").unwrap_or_default();
+    // The shell reports with these codes that the program could not run, or was killed.
+    let code = code.lines().next().and_then(|code| code.parse().ok());
+    let code = code.filter(|code| *code < 126);
+    let failure = || {
+        Why::Failed(format!(
+            "the server's program cannot be asked: {}",
+            output.trim()
+        ))
+    };
+    Ok((code.ok_or_else(failure)?, log.to_owned()))
 }
 
 /// Reads only the variables.
@@ -181,16 +238,21 @@ async fn read_declared_options(
             .flatten()
             .filter(|it| is_read(it.0))
             .filter_map(|it| it.1.as_str());
-        options.extend(texts.flat_map(options_in).map(|(_, setting, _)| {
-            match setting.split_once('=') {
-                Some((name, value)) => format!(
-                    "--{}={}",
-                    name.trim(),
-                    value.trim().trim_matches(['"', '\''])
-                ),
-                None => format!("--{setting}"),
+        for text in texts {
+            let mut is_read = false;
+            for line in parse_lines(text) {
+                match line.entry {
+                    Entry::Group(group) => is_read = is_server_group(group),
+                    Entry::Option { name, value } if is_read => {
+                        options.push(value.map_or_else(
+                            || format!("--{name}"),
+                            |value| format!("--{name}={value}"),
+                        ))
+                    }
+                    _ => {}
+                }
             }
-        }));
+        }
     }
     options
 }

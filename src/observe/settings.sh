@@ -41,12 +41,37 @@ print_option_files() {
   done
 }
 
+# The server's arguments. A value that is a word of its own is joined with its option.
+print_arguments() {
+  pending=''
+  while IFS= read -r o; do
+    case $pending:$o in :*) ;; *:-*) printf '%s\n' "$pending" ;; *) o=$pending=$o ;; esac
+    case $o in --*=*) pending=''; printf '%s\n' "$o" ;; --?*) pending=$o ;; *) pending='' ;; esac
+  done <<OPTIONS
+$options
+-
+OPTIONS
+}
+
+# What the server's program says about the options in $tried, one per line, without starting a server. It gets the same plugins.
+try_options() {
+  find_server
+  [ -n "$pid" ] || { echo 'no server runs' >&2; exit 1; }
+  set -- --no-defaults --datadir=/nonexistent
+  while IFS= read -r o; do [ -z "$o" ] || set -- "$@" "$o"; done <<OPTIONS
+$({ my_print_defaults ${defaults:+"$defaults"} --mysqld; print_arguments; } | grep '^--plugin.\(load\|dir\|maturity\)')
+$tried
+OPTIONS
+  "$(printf '%s\n' "$options" | head -n 1)" "$@" --verbose --help 2>&1 >/dev/null </dev/null
+  printf '\nexit %s\n%s\n' "$?" "$end"
+}
+
 print_start_options() {
   find_server
   [ -n "$pid" ] || { echo 'no server runs' >&2; exit 1; }
   # Unlike mariadbd --help, this requires almost no memory.
   from_files=$(my_print_defaults ${defaults:+"$defaults"} --mysqld) || exit 1
-  printf '%s\n' "$from_files" arguments "$options" | grep -e '^--' -e '^arguments$' | drop_passwords
+  { printf '%s\n' "$from_files" arguments; print_arguments; } | grep -e '^--' -e '^arguments$' | drop_passwords
       print_option_files
     grep -s '^MemTotal:' /proc/meminfo
     [ -z "$init_file" ] || [ -z "$names" ] || grep -oiwF -e "$names" "$init_file" | sed 's/^/init /'

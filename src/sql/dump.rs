@@ -10,6 +10,7 @@ mod foreign_text;
 pub mod inventory;
 pub mod large_values;
 pub mod meaning;
+pub mod portability;
 pub mod qualified_names;
 mod reader;
 pub mod references;

@@ -338,6 +338,7 @@ pub(super) fn detect_layout(
         server_arguments: spec.find_server_arguments(container),
         logged_sql_at_startup: spec.find_logged_statement(),
         has_pre_stop_hook: container.lifecycle.pre_stop.is_some(),
+        idle_command: program::find_idle_command(container).map(str::to_owned),
         pod_name_variables: container
             .env
             .iter()

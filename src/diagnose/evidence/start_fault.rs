@@ -31,6 +31,8 @@ pub enum StartFault {
     KilledWhileStarting,
     /// A probe ends a server that has this small CPU limit.
     TooLittleCpu(Millicores),
+    /// The container runs this command instead of the server.
+    Idle(String),
     ProbeDenied,
     /// A probe passes the name of a variable as its password.
     ProbeLacksShell,
@@ -199,6 +201,20 @@ impl StartFault {
             .data_dir
             .as_result()
             .is_ok_and(|it| it.process != ServerProcess::NotRunning);
+        if let Some(command) = snapshot
+            .layout_of(ordinal)
+            .idle_command
+            .as_ref()
+            .filter(|_| !has_server)
+        {
+            return Some(Self::Idle(command.clone()));
+        }
+        // A probe that ends the first start leaves damaged files, and would do so again.
+        let is_cut_short = is_killed
+            && snapshot.desired_member_count() == 1
+            && (snapshot.small_cpu_limit_of(ordinal).is_some()
+                || is_killed_before_start(pod, events));
+        let logged = logged.filter(|it| !(is_cut_short && it.cure() == Some(Cure::Salvage)));
         if has_server && !has_no_server && !is_killed && is_past_last_failure(snapshot, container) {
             return None;
         }
@@ -249,6 +265,7 @@ impl StartFault {
                 "a probe has no shell to expand the variable with its password".to_owned()
             }
             Self::UnreadyAndOutdated => "its server runs, but it does not become Ready".to_owned(),
+            Self::Idle(command) => format!("its container runs `{command}` instead of the server"),
             Self::ProbeDenied => "it rejects the password of its probe".to_owned(),
             Self::Logged(failure) if failure.cause.is_some() => failure.explain(),
             Self::Logged(failure) => format!(

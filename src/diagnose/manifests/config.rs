@@ -10,6 +10,7 @@ pub mod report;
 #[cfg(test)]
 mod tests;
 pub mod values;
+pub mod wishes;
 
 use std::collections::BTreeMap;
 

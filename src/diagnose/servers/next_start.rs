@@ -249,13 +249,22 @@ pub(crate) fn parse_number(text: &str) -> Option<f64> {
 /// The defaults that change between two series, and that no option overrides.
 #[must_use]
 pub fn changed_defaults(settings: &ServerSettings, from: Series, to: Series) -> Vec<SettingChange> {
-    let keeps_collation = settings
-        .option("character_set_server")
-        .is_some_and(|it| it != "utf8mb4" || settings.option("character_set_collations").is_some());
+    // The option file of the new image replaces that of the old one.
+    let lasting = |name: &str| {
+        settings
+            .option(name)
+            .filter(|_| !settings.image_options.contains(name))
+    };
+    let keeps_collation = lasting("character_set_server")
+        .is_some_and(|it| it != "utf8mb4" || lasting("character_set_collations").is_some());
     let defaults = NOTICEABLE.iter().filter_map(|it| {
-        let (since, default) = it.new_default?;
+        let (mut since, default) = it.new_default?;
+        // The official image of 11.4 has them in that file, before they became the server's defaults.
+        if it.name.contains("collation") && !settings.image_options.is_empty() {
+            since = (11, 4);
+        }
         let is_overridden =
-            settings.option(it.name).is_some() || it.name == "collation_server" && keeps_collation;
+            lasting(it.name).is_some() || it.name == "collation_server" && keeps_collation;
         (from < since && since <= to && !is_overridden)
             .then(|| (it.name.to_owned(), default.to_owned()))
     });

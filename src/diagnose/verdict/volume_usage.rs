@@ -34,7 +34,7 @@ pub(super) fn volume_usage_findings(context: &VerdictContext) -> Vec<Finding> {
         &rule::OTHER_VOLUME_FILLING,
     ];
     let of_space = space_rules.into_iter().filter_map(|rule| {
-        let is_affected = |(_, volume): &&PodVolume| space_rule(volume) == Some(rule);
+        let is_affected = |(_, volume): &&PodVolume| space_rule(context, volume) == Some(rule);
         let affected: Vec<&PodVolume> = volumes.iter().filter(is_affected).collect();
         space_finding(context, rule, &affected)
     });
@@ -67,11 +67,27 @@ pub(super) fn purge_command_after_failed_start(
     may_have_logs.then(|| purge_command(context, &finding.pods, capacity))
 }
 
-fn space_rule(volume: &WrittenVolume) -> Option<&'static Rule> {
+/// Whether the volume is a folder of a larger disk, which has more room left than the PVC asks for.
+fn has_room_for_claim(context: &VerdictContext, volume: &WrittenVolume) -> bool {
+    let StorageMedium::Claim(name) = &volume.medium else {
+        return false;
+    };
+    let claim = context
+        .snapshot
+        .known_claims()
+        .find(|claim| claim.name == *name);
+    let size = claim.and_then(|claim| claim.capacity.as_ref()?.parse::<Quantity>().ok());
+    size.is_some_and(|size| u128::from(volume.usage.space.available_bytes) > size.bytes)
+}
+
+fn space_rule(context: &VerdictContext, volume: &WrittenVolume) -> Option<&'static Rule> {
     let percent = volume.usage.space.used_percent();
     let is_data_volume = volume.holds(FolderContents::Data);
 
     match percent {
+        NEARLY_FULL_PERCENT.. if is_data_volume && has_room_for_claim(context, volume) => {
+            Some(&rule::VOLUME_FILLING)
+        }
         NEARLY_FULL_PERCENT.. if is_data_volume => Some(&rule::VOLUME_FULL),
         NEARLY_FULL_PERCENT.. => Some(&rule::OTHER_VOLUME_FULL),
         FILLING_PERCENT.. if is_data_volume => Some(&rule::VOLUME_FILLING),

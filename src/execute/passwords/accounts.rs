@@ -123,6 +123,7 @@ pub struct DeclaredPasswords<'a> {
     credentials: Vec<Credential>,
     database: Option<String>,
     root_host: Option<String>,
+    user_host: Option<String>,
     pub(super) new_password: Option<SecretText>,
 }
 
@@ -138,7 +139,7 @@ impl<'a> DeclaredPasswords<'a> {
             .map_err(|it| ChangeFailure::NotRun(it.message))?;
         let pod_spec = &workload["spec"]["template"]["spec"];
         let settings = |environment: &mut ContainerEnvironment| {
-            ["DATABASE", "ROOT_HOST"].map(|name| {
+            ["DATABASE", "ROOT_HOST", "USER_HOST"].map(|name| {
                 ["MARIADB", "MYSQL"].iter().find_map(|prefix| {
                     Some(
                         environment
@@ -149,7 +150,7 @@ impl<'a> DeclaredPasswords<'a> {
                 })
             })
         };
-        let [database, root_host] =
+        let [database, root_host, user_host] =
             read_server_environment(api, set, pod_spec, READ_TIMEOUT, settings).await;
 
         let mut credentials = Vec::from_iter(
@@ -164,6 +165,7 @@ impl<'a> DeclaredPasswords<'a> {
             credentials,
             database,
             root_host,
+            user_host,
             new_password: None,
         };
         match change
@@ -233,6 +235,7 @@ impl<'a> DeclaredPasswords<'a> {
                 is_reset: self.change.is_reset,
                 database: self.database.as_deref(),
                 root_host: self.root_host.as_deref().unwrap_or("%"),
+                user_host: self.user_host.as_deref().unwrap_or("%"),
                 needs_clear_text,
             };
             // A rotation has set both passwords already.

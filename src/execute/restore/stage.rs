@@ -2,6 +2,7 @@
 //! databases.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use futures::future::try_join_all;
 
@@ -22,7 +23,8 @@ use sql::dump::inventory::{DumpInventory, ObjectKey, ROUTINE_AND_ACCOUNT_TABLES}
 use sql::dump::meaning::ObjectKind;
 use sql::quote::{quote_name, quote_qualified_name, quote_string};
 
-use crate::backup::loader::LoadError;
+use crate::backup::loader::{InputEncoding, LoadError};
+use crate::client_site::ClientSite;
 
 use super::blockers::free_tables;
 use super::session::RestoreSession;
@@ -65,21 +67,11 @@ impl Restorer<'_> {
         }
         self.with_load_site(&inventory, async |site, encoding| {
             capacity.free_memory_bytes = site.free_memory_bytes;
-            for round in plan_staging_rounds(self.job, &inventory, capacity, self.is_galera()) {
-                let mut detached = Vec::new();
-                if matches!(round[..], [LoadTask::Rows { .. }, ..]) {
-                    detached = self.detach_from_live_parents(session).await?;
-                }
-                let passes = round.into_iter().map(|pass| {
-                    self.load_part_of_dump(&inventory, pass, (site, encoding), Vec::new())
-                });
-                try_join_all(passes).await?;
-                add_keys(session, &detached).await?;
-            }
-            Ok(())
+            let rounds = plan_staging_rounds(self.job, &inventory, capacity);
+            self.load_rounds(session, &inventory, rounds, (site, encoding))
+                .await
         })
         .await?;
-        self.test_stored_programs(session, &inventory).await?;
         self.rehearse_foreign_keys(session, &inventory).await?;
 
         let marker = quote_qualified_name(
@@ -94,7 +86,58 @@ impl Restorer<'_> {
         Ok(())
     }
 
-    async fn create_scratch_databases(
+    /// Every definition is tried before any row is loaded, unless definitions may depend on rows.
+    async fn load_rounds(
+        &self,
+        session: &mut RestoreSession,
+        inventory: &Arc<DumpInventory>,
+        rounds: Vec<Vec<LoadTask>>,
+        route: (&ClientSite, InputEncoding),
+    ) -> Result<(), RestoreStepError> {
+        let first_with_rows = rounds.iter().position(|round| round[0].reads_rows());
+        let (before_rows, others) = rounds.split_at(first_with_rows.unwrap_or(0));
+        let run = async |session: &mut RestoreSession, rounds: &[Vec<LoadTask>]| {
+            for round in rounds {
+                let mut detached = Vec::new();
+                if matches!(round[..], [LoadTask::Rows { .. }, ..]) {
+                    detached = self.detach_from_live_parents(session).await?;
+                }
+                let passes = round
+                    .iter()
+                    .map(|pass| self.load_part_of_dump(inventory, *pass, route, Vec::new()));
+                try_join_all(passes).await?;
+                add_keys(session, &detached).await?;
+            }
+            Ok::<_, RestoreStepError>(())
+        };
+
+        if inventory.depends_on_load_order {
+            run(session, &rounds).await?;
+            return self.test_stored_programs(session, inventory).await;
+        }
+        if before_rows.is_empty() || others.len() > 1 {
+            self.try_all_definitions(session, inventory).await?;
+            return run(session, &rounds).await;
+        }
+
+        // These rounds create every table anyway. Only a rejection makes a separate trial worthwhile.
+        let mut created = run(session, before_rows).await;
+        if created.is_ok() {
+            created = self.test_stored_programs(session, inventory).await;
+        }
+        if matches!(
+            created,
+            Err(RestoreStepError::LoadFailed(LoadError::Rejected { .. }))
+        ) {
+            self.drop_scratch_databases(session).await?;
+            self.create_scratch_databases(session).await?;
+            self.try_all_definitions(session, inventory).await?;
+        }
+        created?;
+        run(session, others).await
+    }
+
+    pub(super) async fn create_scratch_databases(
         &self,
         session: &mut RestoreSession,
     ) -> Result<(), ChangeFailure> {
@@ -138,11 +181,11 @@ impl Restorer<'_> {
         Ok(())
     }
 
-    async fn test_stored_programs(
+    pub(super) async fn staged_programs(
         &self,
         session: &mut RestoreSession,
         inventory: &DumpInventory,
-    ) -> Result<(), RestoreStepError> {
+    ) -> Result<StoredProgramScript, ChangeFailure> {
         let scope = &self.job.scope;
         let mut survey = PreRestoreState::default();
         for database in &scope.databases {
@@ -151,25 +194,27 @@ impl Restorer<'_> {
                 .databases
                 .insert(database.name_on_cluster.clone(), objects);
         }
+        Ok(StoredProgramScript::new(
+            scope,
+            inventory,
+            &survey,
+            RestoreDestination::Staging,
+        ))
+    }
 
-        let script =
-            StoredProgramScript::new(scope, inventory, &survey, RestoreDestination::Staging);
+    async fn test_stored_programs(
+        &self,
+        session: &mut RestoreSession,
+        inventory: &DumpInventory,
+    ) -> Result<(), RestoreStepError> {
+        let script = self.staged_programs(session, inventory).await?;
         let mut detached = Vec::new();
         if !script.triggers.is_empty() {
             detached = self.detach_from_live_parents(session).await?;
         }
         if !script.is_empty() {
             self.drop_staged_triggers(session).await?;
-            let parts = [
-                script.preparation_statements,
-                script
-                    .triggers
-                    .into_iter()
-                    .flat_map(|it| it.statements)
-                    .collect(),
-                script.view_routine_event_statements,
-            ];
-            self.run_script(parts.concat()).await?;
+            self.run_script(script.into_statements()).await?;
         }
 
         // A table with a trigger cannot be renamed to another database.
@@ -179,7 +224,7 @@ impl Restorer<'_> {
 
     /// On Galera, drops and returns the keys by which writes to live tables reach scratch databases.
     /// Those writes abort inserts there, and can deadlock with any schema change but `ALTER TABLE`.
-    async fn detach_from_live_parents(
+    pub(super) async fn detach_from_live_parents(
         &self,
         session: &mut RestoreSession,
     ) -> Result<Vec<ForeignKey>, ChangeFailure> {

@@ -11,6 +11,7 @@ use model::names::Ordinal;
 use observe::backup::privileges::obstacles_to_replacing;
 use observe::backup::provenance::read_creation_time;
 use observe::backup::schemas::ServerSchemas;
+use plan::operations::restore::logical::portability::DefaultCollations;
 use plan::operations::restore::logical::survey::{
     ExistingDatabaseObject, LiveDatabaseObjects, PreRestoreState, RestoreServerSettings,
 };
@@ -131,6 +132,28 @@ pub async fn find_unknown_collations(
         unknown.insert(name, nearest);
     }
     Ok(unknown)
+}
+
+pub async fn read_default_collations(
+    api: &Api,
+    pod: &PodRef,
+) -> Result<DefaultCollations, ChangeFailure> {
+    let mut session = RestoreSession::open(api, pod).await?;
+    let query = "SELECT SCHEMA_NAME, DEFAULT_COLLATION_NAME FROM information_schema.SCHEMATA";
+    let rows = session.connection.execute(query).await?;
+    let by_database = rows.into_iter().filter_map(|row| {
+        let [name, collation] = row.try_into().ok()?;
+        name.zip(collation)
+    });
+    Ok(DefaultCollations {
+        by_database: by_database.collect(),
+        of_server: session
+            .query_value("SELECT @@global.collation_server")
+            .await?,
+        of_utf8mb4: session
+            .query_value("SELECT COLLATION(CONVERT('' USING utf8mb4))")
+            .await?,
+    })
 }
 
 /// Returns `[database, table, trigger]` for each table or trigger that some Galera members lack. A

@@ -87,12 +87,54 @@ fn without_comment(line: &str) -> &str {
     line
 }
 
-fn unquote(value: &str) -> String {
+/// A value as the server reads it in a file: without its quotes, and with escapes resolved.
+#[must_use]
+pub fn unquote(value: &str) -> String {
     let inner = |quote| value.strip_prefix(quote)?.strip_suffix(quote);
-    let value = inner('"').or_else(|| inner('\'')).unwrap_or(value);
-    let parts = value.split(r"\\");
-    let parts = parts.map(|part| part.replace(r#"\""#, "\"").replace(r"\'", "'"));
-    Vec::from_iter(parts).join(r"\")
+    let mut letters = inner('"')
+        .or_else(|| inner('\''))
+        .unwrap_or(value)
+        .chars()
+        .peekable();
+    let mut text = String::new();
+    while let Some(letter) = letters.next() {
+        let escaped = letters
+            .peek()
+            .filter(|_| letter == '\\')
+            .and_then(|next| match next {
+                'n' => Some('\n'),
+                't' => Some('\t'),
+                'r' => Some('\r'),
+                'b' => Some('\u{8}'),
+                's' => Some(' '),
+                '"' | '\'' | '\\' => Some(*next),
+                _ => None,
+            });
+        if escaped.is_some() {
+            letters.next();
+        }
+        text.push(escaped.unwrap_or(letter));
+    }
+    text
+}
+
+/// What follows the option in its line: a comment with the blanks before it, and the line break.
+#[must_use]
+pub fn end_of_line(line: &str) -> &str {
+    &line[without_comment(line).trim_end().len()..]
+}
+
+/// Joins each option with a value that follows it as a word of its own, and leaves out other words.
+pub fn join_arguments<'a>(words: impl IntoIterator<Item = &'a str>) -> Vec<String> {
+    let (mut words, mut arguments) = (words.into_iter().peekable(), Vec::new());
+    while let Some(word) = words.next() {
+        if word.len() > 2 && word.starts_with("--") {
+            let value = words.next_if(|next| !word.contains('=') && !next.starts_with('-'));
+            arguments
+                .push(value.map_or_else(|| word.to_owned(), |value| format!("{word}={value}")));
+        }
+    }
+    arguments
 }
 
 /// Whether a value means the same without quotes, in an option file and in a shell.

@@ -19,6 +19,9 @@ pub struct StoredProgram {
 pub struct ServerPrograms {
     pub by_missing_definer: BTreeMap<Account, Vec<StoredProgram>>,
     pub enabled_events: Vec<StoredProgram>,
+    /// The programs that compare a text variable with a column, although no column has its
+    /// collation. The key is their database, and the collation of most of its columns.
+    pub by_needed_collation: BTreeMap<(String, String), Vec<StoredProgram>>,
 }
 
 /// Whether a program of `definer` finds an account to run as: `shop@%` also serves `shop@localhost`.

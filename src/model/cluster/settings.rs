@@ -1,6 +1,6 @@
 //! The global variables of a running server, beside the options that its next start reads.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -17,6 +17,10 @@ const OPTION_ALIASES: [(&str, &str); 7] = [
     ("long_query_time", "log_slow_query_time"),
     ("slave_parallel_threads", "slave_parallel_workers"),
 ];
+
+/// The prefixes that turn a switch on or off.
+pub const SWITCH_PREFIXES: [(&str, bool); 3] =
+    [("skip_", false), ("disable_", false), ("enable_", true)];
 
 /// Its `Debug` output has only names, because a value may be a password.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -35,6 +39,8 @@ pub struct ServerSettings {
     /// The options on the command line of the running server.
     pub arguments: Vec<String>,
     pub node_memory_bytes: Option<u64>,
+    /// The `options` that only the official image's own files set, so that another image may not.
+    pub image_options: BTreeSet<String>,
 }
 
 impl std::fmt::Debug for ServerSettings {
@@ -103,21 +109,92 @@ pub fn canonical_name(name: &str) -> &str {
     }
 }
 
+#[must_use]
+pub fn normalize_name(name: &str) -> String {
+    name.trim()
+        .trim_start_matches('-')
+        .to_lowercase()
+        .replace('-', "_")
+}
+
+/// The name and the value of `NAME=VALUE` or `NAME`.
+#[must_use]
+pub fn split_option(option: &str) -> (&str, Option<&str>) {
+    option
+        .split_once('=')
+        .map_or((option, None), |(name, value)| (name, Some(value)))
+}
+
 impl ServerSettings {
+    /// The variable that an option sets, and its name in this version.
+    #[must_use]
+    pub fn variable(&self, name: &str) -> Option<(&str, &Variable)> {
+        let mut variables = self.variables.iter();
+        let synonym = || variables.find(|(other, _)| canonical_name(other) == canonical_name(name));
+        let (name, variable) = self.variables.get_key_value(name).or_else(synonym)?;
+        Some((name, variable))
+    }
+
+    /// The variable that `name` is, or begins. A plugin's name and `user` are options themselves.
+    fn complete_name<'a>(&'a self, name: &'a str) -> Option<&'a str> {
+        if self.variable(name).is_some() {
+            return Some(name);
+        }
+        let mut longer = self
+            .variables
+            .keys()
+            .filter(|other| other.starts_with(name));
+        let (only, more) = (longer.next()?, longer.next());
+        (more.is_none() && name.contains('_')).then_some(only)
+    }
+
+    /// The setting that an option means, and the value as it was written. The server also accepts
+    /// the beginning of a name, and prefixes such as `skip`.
+    #[must_use]
+    pub fn resolve_option(&self, name: &str, value: Option<&str>) -> (String, Option<String>) {
+        let name = normalize_name(name);
+        let name = name.trim_start_matches("loose_");
+        let switched = SWITCH_PREFIXES.into_iter().find_map(|(prefix, is_on)| {
+            let variable = self.complete_name(name.strip_prefix(prefix)?)?;
+            // `skip_x=0` is a double negation.
+            Some((
+                variable,
+                Some(if is_on == (value == Some("0")) {
+                    "OFF"
+                } else {
+                    "ON"
+                }),
+            ))
+        });
+        let direct = self.complete_name(name).map(|variable| (variable, value));
+        let (name, value) = direct.or(switched).unwrap_or((name, value));
+        (canonical_name(name).to_owned(), value.map(str::to_owned))
+    }
+
+    /// The value that the server takes from the text of an option. A switch is OFF for every word
+    /// that it does not know, even for `yes`.
+    #[must_use]
+    pub fn read_value(&self, name: &str, text: Option<&str>) -> String {
+        let is_switch = name != "log_bin"
+            && self
+                .variable(name)
+                .is_some_and(|(_, variable)| variable.data_type == "BOOLEAN");
+        match text {
+            Some(text) if !is_switch => text,
+            Some(text) if !["1", "on", "true"].contains(&text.to_lowercase().as_str()) => "OFF",
+            _ => "ON",
+        }
+        .to_owned()
+    }
+
     /// Adds an argument such as `--max-connections=200`. A later one replaces an earlier one.
     pub fn add_option(&mut self, argument: &str) {
         let Some(option) = argument.strip_prefix("--") else {
             return;
         };
-        let (name, value) = option.split_once('=').unwrap_or((option, "ON"));
-        let name = name.to_lowercase().replace('-', "_");
-        let name = name
-            .trim_start_matches("loose_")
-            .trim_start_matches("enable_");
-        let (name, value) = match name.strip_prefix("skip_").or(name.strip_prefix("disable_")) {
-            Some(name) => (name, "OFF"),
-            None => (name, value),
-        };
+        let (name, text) = split_option(option);
+        let (name, text) = self.resolve_option(name, text);
+        let (name, value) = (name.as_str(), self.read_value(&name, text.as_deref()));
         let twin = match (name, value.parse::<f64>()) {
             ("expire_logs_days", Ok(days)) => Some(("binlog_expire_logs_seconds", days * 86_400.0)),
             ("binlog_expire_logs_seconds", Ok(seconds)) => {
@@ -127,8 +204,7 @@ impl ServerSettings {
         };
         self.options
             .extend(twin.map(|(name, value)| (name.to_owned(), value.to_string())));
-        self.options
-            .insert(canonical_name(name).to_owned(), value.to_owned());
+        self.options.insert(name.to_owned(), value);
     }
 
     #[must_use]
@@ -139,11 +215,26 @@ impl ServerSettings {
     }
 }
 
+/// Whether some version of the server reads this group of an option file.
+#[must_use]
+pub fn is_server_group(group: &str) -> bool {
+    let group = group.trim_end_matches(|letter: char| !letter.is_alphabetic());
+    let groups = [
+        "mysqld",
+        "mariadb",
+        "mariadbd",
+        "server",
+        "galera",
+        "client-server",
+    ];
+    groups.contains(&group.to_lowercase().as_str())
+}
+
 /// The settings of the server in an option file or a command: each with its offset, and the prefix
 /// that disables it.
 #[must_use]
 pub fn options_in(text: &str) -> Vec<(usize, &str, &'static str)> {
-    let (mut options, mut start, mut is_server_group) = (Vec::new(), 0, false);
+    let (mut options, mut start, mut is_read) = (Vec::new(), 0, false);
     for line in text.split_inclusive('\n') {
         let content = line.split('#').next().unwrap_or_default();
         let setting = content.trim();
@@ -151,19 +242,8 @@ pub fn options_in(text: &str) -> Vec<(usize, &str, &'static str)> {
             .strip_prefix('[')
             .and_then(|it| it.strip_suffix(']'))
         {
-            let group = group
-                .trim_end_matches(|it: char| !it.is_alphabetic())
-                .to_lowercase();
-            is_server_group = [
-                "mysqld",
-                "mariadb",
-                "mariadbd",
-                "server",
-                "galera",
-                "client-server",
-            ]
-            .contains(&group.as_str());
-        } else if is_server_group && setting.starts_with(char::is_alphabetic) {
+            is_read = is_server_group(group);
+        } else if is_read && setting.starts_with(char::is_alphabetic) {
             options.push((
                 start + content.len() - content.trim_start().len(),
                 setting,

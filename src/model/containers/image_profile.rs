@@ -199,7 +199,7 @@ pub const OFFICIAL: ImageProfile = ImageProfile {
 pub const BITNAMI: ImageProfile = ImageProfile {
     image_marks: &["bitnami"],
     options_variable: Some("MARIADB_EXTRA_FLAGS"),
-    path_marks: &["/bitnami/", "/opt/bitnami/"],
+    path_marks: &["/bitnami/mariadb", "/bitnami/mysql", "/opt/bitnami/"],
     variable_marks: &["BITNAMI_DEBUG"],
     default_datadir: "/bitnami/mariadb/data",
     data_mounts: &["/bitnami/mariadb", "/bitnami/mariadb/data"],

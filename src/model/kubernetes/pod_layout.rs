@@ -29,6 +29,9 @@ pub struct PodLayout {
     /// Whether the server's container has a `preStop` hook. The hook runs before SIGTERM, and may
     /// shut the server down.
     pub has_pre_stop_hook: bool,
+    /// The command, such as `sleep`, that only keeps the container alive, as in the diagnostic mode
+    /// of a chart.
+    pub idle_command: Option<String>,
     /// An SQL statement that would promote a replica to primary, if the template's command or
     /// `postStart` hook contains one.
     pub promotion_sql_at_startup: Option<String>,

@@ -97,6 +97,7 @@ pub fn test_stateful_set(replicas: u32) -> Workload {
             has_subpath_per_pod: false,
             pod_name_variables: Vec::new(),
             has_pre_stop_hook: false,
+            idle_command: None,
             promotion_sql_at_startup: None,
             server_arguments: None,
             logged_sql_at_startup: None,

@@ -1,12 +1,14 @@
-//! Reads the definers of a server's views and programs, and its enabled events.
+//! Reads what keeps a server's views, programs and events from running.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::sql::connection::SqlConnection;
 use api::writes::ChangeFailure;
 use model::cluster::programs::{ServerPrograms, StoredProgram, has_definer};
 use sql::dump::inventory::is_user_database;
 use sql::dump::meaning::Account;
+use sql::dump::portability::compares_text_variable;
+use sql::quote::quote_string;
 
 const ACCOUNTS_QUERY: &str = "SELECT CONCAT(User, '@', Host) FROM mysql.global_priv";
 
@@ -18,6 +20,80 @@ const PROGRAMS_QUERY: &str = "SELECT 'event', EVENT_SCHEMA, EVENT_NAME, DEFINER 
     WHERE SECURITY_TYPE = 'DEFINER' AND TABLE_SCHEMA <> 'sys' \
     UNION ALL SELECT LOWER(ROUTINE_TYPE), ROUTINE_SCHEMA, ROUTINE_NAME, DEFINER \
     FROM information_schema.ROUTINES WHERE SECURITY_TYPE = 'DEFINER'";
+
+/// Each routine and trigger with the collation of its variables, its text parameters that have this
+/// collation, and its body.
+const BODIES_QUERY: &str = "SELECT 'trigger', TRIGGER_SCHEMA, TRIGGER_NAME, DATABASE_COLLATION, '', ACTION_STATEMENT \
+    FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA NOT IN ('mysql', 'sys') \
+    UNION ALL SELECT LOWER(ROUTINE_TYPE), ROUTINE_SCHEMA, ROUTINE_NAME, DATABASE_COLLATION, IFNULL(names, ''), ROUTINE_DEFINITION \
+    FROM information_schema.ROUTINES r LEFT JOIN (SELECT SPECIFIC_SCHEMA s, SPECIFIC_NAME n, COLLATION_NAME c, GROUP_CONCAT(PARAMETER_NAME) names \
+    FROM information_schema.PARAMETERS WHERE SPECIFIC_SCHEMA NOT IN ('mysql', 'sys') GROUP BY 1, 2, 3) p \
+    ON (s, n, c) = (ROUTINE_SCHEMA, SPECIFIC_NAME, DATABASE_COLLATION) WHERE ROUTINE_SCHEMA NOT IN ('mysql', 'sys')";
+
+async fn find_mixed_collations(
+    connection: &mut SqlConnection,
+    found: &mut ServerPrograms,
+) -> Result<(), ChangeFailure> {
+    let mut by_database: BTreeMap<String, Vec<(StoredProgram, String)>> = BTreeMap::new();
+    for row in connection.execute(BODIES_QUERY).await? {
+        if let Ok(
+            [
+                Some(kind),
+                Some(database),
+                Some(name),
+                Some(collation),
+                Some(parameters),
+                Some(body),
+            ],
+        ) = <[_; 6]>::try_from(row)
+            && compares_text_variable(&body, &Vec::from_iter(parameters.split_terminator(',')))
+        {
+            let programs = by_database.entry(database.clone()).or_default();
+            programs.push((
+                StoredProgram {
+                    kind,
+                    database,
+                    name,
+                },
+                collation,
+            ));
+        }
+    }
+
+    for (database, programs) in by_database {
+        // A binary collation wins over any other one.
+        let query = format!(
+            "SELECT COLLATION_NAME FROM information_schema.COLUMNS JOIN information_schema.TABLES t USING (TABLE_NAME) \
+             WHERE COLUMNS.TABLE_SCHEMA = {name} AND t.TABLE_SCHEMA = {name} AND TABLE_TYPE <> 'VIEW' \
+             AND COLLATION_NAME NOT LIKE '%bin' GROUP BY 1 ORDER BY COUNT(*) DESC",
+            name = quote_string(&database)
+        );
+        let of_columns = Vec::from_iter(
+            connection
+                .execute(&query)
+                .await?
+                .into_iter()
+                .flatten()
+                .flatten(),
+        );
+        for (program, own) in programs {
+            let usual = of_columns
+                .first()
+                .filter(|usual| usual.split('_').next() == own.split('_').next());
+            if let Some(usual) =
+                usual.filter(|_| !of_columns.contains(&own) && !own.ends_with("bin"))
+            {
+                let key = (database.clone(), usual.clone());
+                found
+                    .by_needed_collation
+                    .entry(key)
+                    .or_default()
+                    .push(program);
+            }
+        }
+    }
+    Ok(())
+}
 
 fn parse_account(text: &str) -> Account {
     let (user, host) = text.rsplit_once('@').unwrap_or((text, ""));
@@ -47,6 +123,8 @@ pub(crate) async fn query_programs(
     if programs.is_empty() {
         return Ok(found);
     }
+
+    find_mixed_collations(connection, &mut found).await?;
 
     let names = connection
         .execute(ACCOUNTS_QUERY)

@@ -137,6 +137,10 @@ find_place() (
   done <<MOUNTS
 $mounts
 MOUNTS
+  # A volume that the image declares hides a volume of the pod that is mounted above it.
+  [ ! -r /proc/self/mountinfo ] || while read -r _ _ _ _ m _; do
+    case $real/ in "$m"/*) [ ${#m} -gt ${#longest} ] && place=/ ;; esac
+  done </proc/self/mountinfo
   echo "$place"
 )
 
@@ -457,6 +461,7 @@ sample() {
 }
 
 # The output is written in large blocks: each write is a message through the container runtime, the kubelet and the API server.
+# With obs above ibs, the dd of uutils 0.8 would lose output.
 sample_and_exit() {
   if command -v dd >/dev/null 2>&1; then sample | dd ibs=65536 obs=32768 2>/dev/null; else sample; fi </dev/null
   exit

@@ -200,6 +200,10 @@ impl StartRepair {
             StartFault::find(snapshot, ordinal).filter(has_had_time),
             self.running_since,
         ) {
+            // A test in a helper pod runs no probe, so only the real start shows these.
+            (Some(fault @ (StartFault::TooLittleCpu(_) | StartFault::KilledWhileStarting)), _) => {
+                fail(&fault.explain(), "repair")
+            }
             (Some(fault), _) if fault.cure().is_none() || self.applied.is_empty() => {
                 StartProgress::Failed(fault.explain(), self.last_resorts())
             }

@@ -3,31 +3,32 @@
 pub mod args;
 pub mod screen;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::join_all;
 
-use api::Api;
 use api::process::{run_async, run_until_interrupted};
+use api::{Api, PodRef};
 use diagnose::evidence::exit::ensure_exec_is_permitted;
 use diagnose::manifests::config::ClusterConfig;
-use diagnose::manifests::config::values::{Assignment, normalize_name};
+use diagnose::manifests::config::values::Assignment;
+use diagnose::manifests::config::wishes::OptionsAnswer;
 use diagnose::servers::server_choice::ensure_has_members;
 use execute::operation::prepare::missing_information_failure;
-use model::cluster::settings::ServerSettings;
+use model::cluster::settings::{ServerSettings, normalize_name};
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};
-use model::failure::{Exit, Failure};
+use model::failure::{Exit, Failure, FailureKind};
 use model::kubernetes::target_name::TargetName;
 use model::names::Ordinal;
 use observe::config::read_config_sources;
-use observe::next_start::read_server_settings;
+use observe::next_start::{read_server_settings, try_options};
 use observe::{ObserveOptions, observe_cluster, observe_named_cluster};
 use plan::lifecycle::intent::Intent;
 use plan::operations::config::begin::ConfigRequest;
 
-use self::args::{ConfigArgs, ConfigChangeFlags, ConfigShowArgs, ConfigVerb};
+use self::args::{ConfigArgs, ConfigChangeFlags, ConfigVerb};
 use self::screen::ConfigReport;
 use crate::common::cluster::connect_and_select;
 use crate::common::context::CommandContext;
@@ -40,50 +41,64 @@ const TIMEOUT_FACTOR: u32 = 5;
 
 pub fn run_config(args: &ConfigArgs, context: &mut CommandContext) -> Result<Exit, Failure> {
     match &args.verb {
-        ConfigVerb::Show(args) => show(args, context),
+        ConfigVerb::Show(args) => match (&args.target, &args.pattern) {
+            (None, _) => show(None, None, context),
+            (Some(first), pattern) => {
+                let words = Vec::from_iter([first].into_iter().chain(pattern).cloned());
+                with_or_without_target(&words, |target, words| show(target, words.first(), context))
+            }
+        },
         ConfigVerb::Set(args) => {
-            let (target, words) = split_target(&args.words, !args.words[0].contains('='))?;
-            let parse = |word: &String| {
-                let (name, value) = word.split_once('=').ok_or_else(|| {
-                    Failure::usage(format!("{word} has no value"))
-                        .with_hint(format!("write {word}=VALUE, without spaces"))
-                })?;
-                Ok(Assignment {
-                    name: name.to_owned(),
-                    value: Some(value.to_owned()),
-                })
-            };
-            let wishes: Result<Vec<_>, Failure> = words.iter().map(parse).collect();
-            change(target, &wishes?, &args.change, context)
+            with_or_without_target(&join_spaced(&args.words), |target, words| {
+                let wishes = Vec::from_iter(words.iter().map(|word| Assignment::from_line(word)));
+                change(target, &wishes, &args.change, context)
+            })
         }
-        ConfigVerb::Unset(args) => {
-            let (target, words) = split_target(
-                &args.words,
-                args.words.len() > 1 && !args.words[0].contains('_'),
-            )?;
-            let wishes = words.iter().map(|name| Assignment {
-                name: name.clone(),
-                value: None,
-            });
-            change(target, &Vec::from_iter(wishes), &args.change, context)
-        }
+        ConfigVerb::Unset(args) => with_or_without_target(&args.words, |target, words| {
+            let wishes = Vec::from_iter(words.iter().map(|name| Assignment::new(name, None)));
+            change(target, &wishes, &args.change, context)
+        }),
     }
 }
 
-fn parse_target(word: &str) -> Result<TargetName, Failure> {
-    word.parse()
-        .map_err(|error| Failure::usage(format!("{word} is no name of a cluster: {error}")))
+/// Makes one word of `NAME = VALUE`, which the shell has split.
+fn join_spaced(words: &[String]) -> Vec<String> {
+    let (mut words, mut joined) = (words.iter(), Vec::<String>::new());
+    while let Some(word) = words.next() {
+        match joined.last_mut() {
+            Some(name) if word == "=" => {
+                name.extend(["=", words.next().map_or("", String::as_str)])
+            }
+            _ => joined.push(word.clone()),
+        }
+    }
+    joined
 }
 
-fn split_target(
+/// Runs a command whose first word is a cluster or a setting. A name such as `skip-name-resolve`
+/// could be both: it is a setting if no cluster has it.
+fn with_or_without_target(
     words: &[String],
-    has_target: bool,
-) -> Result<(Option<TargetName>, &[String]), Failure> {
-    match words {
-        [_] if has_target => Err(Failure::usage("no setting was given")
-            .with_hint("add KEY=VALUE, such as max_connections=500")),
-        [first, rest @ ..] if has_target => Ok((Some(parse_target(first)?), rest)),
-        _ => Ok((None, words)),
+    mut run: impl FnMut(Option<TargetName>, &[String]) -> Result<Exit, Failure>,
+) -> Result<Exit, Failure> {
+    let Some((first, rest)) = words
+        .split_first()
+        .filter(|(first, _)| !first.contains(['_', '=', '*', '%']))
+    else {
+        return run(None, words);
+    };
+    let target = first
+        .parse()
+        .map_err(|error| Failure::usage(format!("{first} is no name of a cluster: {error}")))?;
+    match run(Some(target), rest) {
+        Err(missing) if missing.kind == FailureKind::NotFound && first.contains('-') => {
+            // If it is no setting either, it was meant as a cluster.
+            run(None, words).map_err(|failure| match failure.kind {
+                FailureKind::Usage if failure.message.ends_with(&normalize_name(first)) => missing,
+                _ => failure,
+            })
+        }
+        result => result,
     }
 }
 
@@ -109,20 +124,39 @@ async fn read_settings(
     join_all(reads).await.into_iter().collect()
 }
 
-fn show(args: &ConfigShowArgs, context: &mut CommandContext) -> Result<Exit, Failure> {
+/// The members may run different versions, so the first objection of any counts.
+async fn ask_server(
+    api: &Api,
+    snapshot: &Snapshot,
+    arguments: &[String],
+    limit: Duration,
+) -> Result<OptionsAnswer, Failure> {
+    let mut answer = OptionsAnswer::default();
+    let mut asked_versions = BTreeSet::new();
+    for (member, server) in snapshot.servers_by_member() {
+        if !arguments.is_empty()
+            && answer.errors.is_empty()
+            && asked_versions.insert(&server.version)
+        {
+            let pod = PodRef::for_member(snapshot, member);
+            let tried = try_options(api, &pod, arguments, limit * TIMEOUT_FACTOR).await;
+            let (exit_code, log) = tried.map_err(missing_information_failure)?;
+            answer = OptionsAnswer::from_log(exit_code, &log, arguments);
+        }
+    }
+    Ok(answer)
+}
+
+fn show(
+    target: Option<TargetName>,
+    pattern: Option<&String>,
+    context: &mut CommandContext,
+) -> Result<Exit, Failure> {
     let CommandContext {
         global,
         process,
         printer,
     } = context;
-    // No name of a cluster has these characters.
-    let (target, pattern) = match (&args.target, &args.pattern) {
-        (Some(word), None) if word.contains(['_', '*', '%']) => (None, Some(word)),
-        (target, pattern) => (
-            target.as_deref().map(parse_target).transpose()?,
-            pattern.as_ref(),
-        ),
-    };
     let pattern = pattern.map(|pattern| normalize_name(pattern));
     let work = async {
         let (api, name) = connect_and_select(global, target.as_ref(), process).await?;
@@ -162,6 +196,10 @@ fn change(
         context,
         async |context, api, target| {
             let planning = async {
+                if wishes.is_empty() {
+                    return Err(Failure::usage("no setting was given")
+                        .with_hint("add KEY=VALUE, such as max_connections=500"));
+                }
                 let snapshot = observe_cluster(api, target, context.observe_options).await?;
                 ensure_has_members(&snapshot)?;
                 ensure_exec_is_permitted(&snapshot)?;
@@ -184,8 +222,10 @@ fn change(
                 }
                 let sources =
                     sources.map_err(|failure| missing_information_failure(failure.into()))?;
-                let change =
-                    ClusterConfig::new(&snapshot, &settings, Some(&sources)).plan_change(wishes)?;
+                let config = ClusterConfig::new(&snapshot, &settings, Some(&sources));
+                let answer =
+                    ask_server(api, &snapshot, &config.options_to_try(wishes), limit).await?;
+                let change = config.plan_change(wishes, &answer)?;
                 Ok(Intent::Configure(Box::new(ConfigRequest {
                     change,
                     sources,

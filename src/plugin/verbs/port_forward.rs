@@ -4,11 +4,14 @@ pub mod args;
 mod router;
 pub mod screen;
 
-use std::net::Ipv4Addr;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::time::timeout;
 
 use api::process::run_async;
 use diagnose::servers::server_choice::ServerSelector;
@@ -28,6 +31,8 @@ use crate::output::command_line::InheritedFlags;
 /// Further clients wait until a connection ends.
 const MAX_CONNECTIONS: usize = 256;
 const FALLBACK_PORT_COUNT: u16 = 20;
+/// Windows takes seconds to report that nothing listens.
+const LOCAL_CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// Also takes `LOCAL:REMOTE`, as kubectl does. The remote port is always that of the server.
 fn parse_port(word: &str) -> Option<u16> {
@@ -59,12 +64,30 @@ fn parse_words(args: &PortForwardArgs) -> Result<(Option<TargetName>, Option<u16
     Ok((target.transpose()?, port.transpose()?))
 }
 
+/// macOS lets a program bind 127.0.0.1 while another one listens on all addresses, and then gives
+/// it that program's connections. So a port is free only if nothing answers there.
+async fn bind_free_port(port: u16) -> io::Result<TcpListener> {
+    for host in [
+        IpAddr::from(Ipv4Addr::LOCALHOST),
+        Ipv6Addr::LOCALHOST.into(),
+    ] {
+        let answer = timeout(LOCAL_CONNECT_TIMEOUT, TcpStream::connect((host, port))).await;
+        if port != 0 && matches!(answer, Ok(Ok(_))) {
+            return Err(io::Error::new(
+                io::ErrorKind::AddrInUse,
+                "another program listens on it",
+            ));
+        }
+    }
+    TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await
+}
+
 async fn listen(port: Option<u16>) -> Result<(TcpListener, u16), Failure> {
     let first = port.unwrap_or(DEFAULT_PORT);
-    let mut bound = TcpListener::bind((Ipv4Addr::LOCALHOST, first)).await;
+    let mut bound = bind_free_port(first).await;
     for offset in 1..FALLBACK_PORT_COUNT {
         if bound.is_err() && port.is_none() {
-            bound = TcpListener::bind((Ipv4Addr::LOCALHOST, first + offset)).await;
+            bound = bind_free_port(first + offset).await;
         }
     }
     let with_port = bound.and_then(|listener| {
@@ -121,14 +144,16 @@ pub fn run_port_forward(
         );
         printer.print_result(&forwarded);
 
-        let mut last_pod = forwarded.pod;
+        let (mut last_pod, mut max_connections) = (forwarded.pod, MAX_CONNECTIONS);
         let (mut opening, mut open) = (FuturesUnordered::new(), FuturesUnordered::new());
         loop {
             tokio::select! {
-                accepted = listener.accept(), if opening.len() + open.len() < MAX_CONNECTIONS => {
-                    let (client, _) = accepted.map_err(|error| Failure::other(format!("port {port} accepts no connection: {error}")))?;
-                    opening.push(router.connect(client));
-                }
+                accepted = listener.accept(), if opening.len() + open.len() < max_connections => match accepted {
+                    Ok((client, _)) => opening.push(router.connect(client)),
+                    // The process may have no file descriptor left: further clients then wait.
+                    Err(_) if open.len() > 1 => max_connections = open.len(),
+                    Err(error) => return Err(Failure::other(format!("port {port} accepts no connection: {error}"))),
+                },
                 Some(connected) = opening.next() => match connected {
                     Ok((pod, tunnel, client)) => {
                         if pod != last_pod {
@@ -146,5 +171,25 @@ pub fn run_port_forward(
     match run_async(process.signals, work) {
         Err(failure) if failure.kind == FailureKind::Interrupted => Ok(Exit::Interrupted),
         other => other,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_port_on_which_another_program_answers_is_not_taken() {
+        // Every system lets 127.0.0.1 be bound beside this one.
+        let Ok(other) = TcpListener::bind((Ipv6Addr::LOCALHOST, 0)).await else {
+            return println!("SKIPPED: this machine has no IPv6");
+        };
+        let port = other.local_addr().unwrap().port();
+        let failure = listen(Some(port)).await.unwrap_err();
+        assert!(
+            failure.message.contains("another program listens"),
+            "{}",
+            failure.message
+        );
     }
 }

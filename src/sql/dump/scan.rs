@@ -118,7 +118,8 @@ impl DumpInventory {
 struct InventoryBuilder {
     inventory: DumpInventory,
     is_in_default_database: bool,
-    /// The tables on which the dump has created a trigger so far, as `(database, table)`.
+    /// The tables on which the dump has created a trigger so far, as `(database, table)`. The table
+    /// is in lower case, because a trigger may spell it differently.
     tables_with_triggers: BTreeSet<(String, String)>,
     has_foreign_keys: bool,
     /// Whether a statement so far may have used a table that the dump had not created.
@@ -281,7 +282,7 @@ impl InventoryBuilder {
             .is_some_and(|it| it.has_view(&table.name));
         let has_trigger = self
             .tables_with_triggers
-            .contains(&(database.to_owned(), table.name.clone()));
+            .contains(&(database.to_owned(), table.name.to_lowercase()));
         let Some(object) = self.object_entry(statement, ObjectKind::Table, table) else {
             return;
         };
@@ -339,7 +340,7 @@ impl InventoryBuilder {
         if let Some(table) = &creation.trigger_table {
             let database = statement.database_of(&creation.name).to_owned();
             self.tables_with_triggers
-                .insert((database, table.name.clone()));
+                .insert((database, table.name.to_lowercase()));
         }
         let is_read = self
             .read_tables

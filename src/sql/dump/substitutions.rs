@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::meaning::{Account, ObjectKind, StatementMeaning};
+use super::meaning::{Account, StatementMeaning};
+use super::portability::{is_program, rename_numbered_keys, respell_tables};
 use super::tokens::Token;
 use super::{DumpStatement, apply_edits};
 use crate::quote::quote_name;
@@ -36,12 +37,28 @@ pub struct Substitutions {
     /// The databases of the cluster that get [`Self::default_collation`]. The variables of their
     /// programs inherit it, and could otherwise not be compared with columns.
     pub recollated_databases: Vec<String>,
+    /// The new default of other databases of the cluster: the collation of their tables.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub database_collations: BTreeMap<String, String>,
+    /// For a database of the dump, what `utf8mb4` has meant on the server that was dumped.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub utf8mb4_collations: BTreeMap<String, String>,
+    /// What it means for the clients of the cluster, if any database has had another meaning.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_collation: Option<String>,
+    /// For a database of the dump, the names of tables that its programs spell in another case,
+    /// each with the right spelling.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub table_spellings: BTreeMap<String, BTreeMap<String, String>>,
+    /// Whether a foreign key whose name is a number gets one that is unique in its database.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub renames_numbered_keys: bool,
 }
 
 impl Substitutions {
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.collations.is_empty() && self.definers.is_none()
+        *self == Self::default()
     }
 
     /// What replaces the default collation of the server that was dumped.
@@ -67,10 +84,17 @@ impl Substitutions {
             edits.push((span.clone(), clause));
         }
         for (name, token) in find_collations(statement) {
+            // The texts that a view computes must be comparable with those that its clients send.
+            if let (StatementMeaning::Set(_), Some(of_clients)) =
+                (&statement.meaning, &self.client_collation)
+                && is_default_of_some_server(&name)
+            {
+                edits.push((token.span(), of_clients.clone()));
+                continue;
+            }
             let Some(other) = self.collations.get(&name) else {
                 continue;
             };
-            // The texts that a view computes must be comparable with those that its clients send.
             let is_of_connection = matches!(statement.meaning, StatementMeaning::Set(_))
                 && DEFAULT_COLLATIONS.contains(&name.as_str());
             let other = if is_of_connection {
@@ -80,7 +104,25 @@ impl Substitutions {
             };
             edits.push((token.span(), other.to_owned()));
         }
-        if let Some(collation) = self.default_collation() {
+        let database = match &statement.meaning {
+            StatementMeaning::Create(creation) => statement.database_of(&creation.name),
+            StatementMeaning::CreateDatabase { name, .. } => name,
+            _ => &statement.database,
+        };
+        if let Some(spellings) = self
+            .table_spellings
+            .get(database)
+            .filter(|_| is_program(statement))
+        {
+            edits.extend(respell_tables(statement, spellings));
+        }
+        if self.renames_numbered_keys {
+            edits.extend(rename_numbered_keys(statement));
+        }
+        if let Some(collation) = self
+            .default_collation()
+            .or(self.utf8mb4_collations.get(database))
+        {
             let ends = find_bare_character_sets(statement).into_iter();
             edits.extend(ends.map(|end| (end..end, format!(" COLLATE {collation}"))));
         }
@@ -89,11 +131,17 @@ impl Substitutions {
     }
 }
 
-/// The end of each `CHARSET utf8mb4` without a collation in a routine, trigger or event. The dump of a
-/// table names its collation.
+/// Whether `utf8mb4` alone means this collation on some server.
+#[must_use]
+pub fn is_default_of_some_server(collation: &str) -> bool {
+    DEFAULT_COLLATIONS.contains(&collation) || collation == OLDER_DEFAULT_COLLATION
+}
+
+/// The end of each `CHARSET utf8mb4` without a collation in a database, routine, trigger or event.
+/// The dump of a table names its collation.
 fn find_bare_character_sets(statement: &DumpStatement) -> Vec<usize> {
-    if !matches!(&statement.meaning, StatementMeaning::Create(creation) if ![ObjectKind::Table, ObjectKind::View].contains(&creation.kind))
-    {
+    let is_database = matches!(statement.meaning, StatementMeaning::CreateDatabase { .. });
+    if !(is_program(statement) || is_database && find_collations(statement).is_empty()) {
         return Vec::new();
     }
     let (mut tokens, mut ends) = (statement.tokens(), Vec::new());
@@ -190,7 +238,7 @@ mod tests {
                     .map(|name| (name.to_owned(), "newer_ci".to_owned()))
                     .into(),
                 definers: Some((vec![account("admin", "%")], account("a`b", "localhost"))),
-                recollated_databases: Vec::new(),
+                ..Substitutions::default()
             },
             ..DumpReadOptions::default()
         };

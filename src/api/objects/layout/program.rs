@@ -217,6 +217,19 @@ fn classify_container(container: &TemplateContainer) -> ContainerProgram {
     program
 }
 
+/// The program with which a container waits for ever, instead of starting a server.
+pub(super) fn find_idle_command(container: &TemplateContainer) -> Option<&str> {
+    let parts = container.command.iter().chain(&container.args);
+    let mut words = parts.flat_map(|part| part.split_whitespace()).map(basename);
+    let idle = words.find(|word| ["sleep", "tail"].contains(word));
+    idle.filter(|_| {
+        matches!(
+            classify_container(container),
+            ContainerProgram::NonServerCommand
+        )
+    })
+}
+
 /// Splits a shell script into commands, and each command into words. Quotes, and leading keywords
 /// and variable assignments, are removed.
 fn split_shell_commands(script: &str) -> impl Iterator<Item = Vec<&str>> {

@@ -1,7 +1,8 @@
 //! Where the arguments of a server come from, and where further ones can go. A text of the pod
 //! template or of a start script is known to reach the server only if it is on its command line.
 
-use model::cluster::option_file::is_plain_value;
+use model::cluster::option_file::{is_plain_value, join_arguments};
+use model::cluster::settings::split_option;
 
 use super::declarations::{Addition, MemberConfig, Spot};
 use super::mounts::{Place, PodObjects};
@@ -23,10 +24,7 @@ impl MemberConfig<'_> {
                 field: None,
             };
             let place = spots.first().map_or(elsewhere, |(place, _)| place.clone());
-            let (name, value) = match argument[2..].split_once('=') {
-                Some((name, value)) => (name, Some(value)),
-                None => (&argument[2..], None),
-            };
+            let (name, value) = split_option(&argument[2..]);
             let mut declared = self.declare(name, value, &place);
             declared.is_new = pending.contains(argument);
             declared
@@ -64,10 +62,9 @@ fn plain_arguments(objects: &PodObjects<'_>) -> Vec<String> {
     }
     let items =
         array_items(objects.container_field("/args", "args").1).filter_map(|item| item.as_str());
-    items
-        .filter(|item| item.starts_with("--") && is_plain_value(item))
-        .map(str::to_owned)
-        .collect()
+    let mut arguments = join_arguments(items);
+    arguments.retain(|argument| is_plain_value(argument));
+    arguments
 }
 
 fn end_of_arguments(objects: &PodObjects<'_>) -> Option<(Place, Addition)> {

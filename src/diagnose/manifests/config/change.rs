@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::cluster::member_lookup::responding_server;
-use model::cluster::settings::{Variable, VariableValue, canonical_name};
+use model::cluster::settings::{Variable, VariableValue, split_option};
 use model::cluster::topology::Topology;
 use model::cluster::transfer::ByteSize;
-use model::containers::redaction::is_secret_name;
 use model::failure::Failure;
 use model::names::Ordinal;
 
@@ -15,9 +14,10 @@ use super::declarations::MemberConfig;
 pub use super::edits::SettingsEdit;
 use super::edits::{EditCollector, as_argument};
 use super::values::{
-    Assignment, BUFFER_POOL, check_value, expand_number, has_value, is_free_text, is_number,
-    is_secret, normalize_name, setting_key, shorten_size, suggest_name, why_fixed,
+    Assignment, BUFFER_POOL, expand_number, has_value, is_free_text, is_number, is_repeatable,
+    shorten_size,
 };
+use super::wishes::OptionsAnswer;
 use crate::manifests::helper::memory::BASE_MEMORY_BYTES;
 use crate::servers::limited_account::limited_account;
 use crate::servers::next_start::{noticeable_effect, parse_number};
@@ -40,7 +40,7 @@ const GALERA_VALUES: [(&str, &[&str]); 2] = [
     ("innodb_autoinc_lock_mode", &["2"]),
 ];
 /// A value, or `*` for any, and its risk.
-const RISKS: [(&str, &str, &str); 7] = [
+const RISKS: [(&str, &str, &str); 9] = [
     (
         "innodb_flush_log_at_trx_commit",
         "0",
@@ -72,6 +72,16 @@ const RISKS: [(&str, &str, &str); 7] = [
         "if the statement fails, no application can connect",
     ),
     ("log_bin", "OFF", "point-in-time recovery ends"),
+    (
+        "binlog_do_db",
+        "*",
+        "replicas and point-in-time recovery miss all other databases",
+    ),
+    (
+        "binlog_ignore_db",
+        "*",
+        "replicas and point-in-time recovery miss this database",
+    ),
 ];
 
 /// The memory that a server uses at least once its buffer pool is full.
@@ -113,9 +123,15 @@ impl ConfigChange {
 }
 
 impl ClusterConfig<'_> {
+    /// `answer` is that of the server to [`Self::options_to_try`].
+    ///
     /// # Errors
     /// A name or a value is wrong, or the change is not safe, or could not last.
-    pub fn plan_change(&self, wishes: &[Assignment]) -> Result<ConfigChange, Failure> {
+    pub fn plan_change(
+        &self,
+        wishes: &[Assignment],
+        answer: &OptionsAnswer,
+    ) -> Result<ConfigChange, Failure> {
         if wishes.len() > MAX_SETTINGS {
             return Err(Failure::usage(format!(
                 "one command changes at most {MAX_SETTINGS} settings"
@@ -123,15 +139,15 @@ impl ClusterConfig<'_> {
         }
         let mut change = ConfigChange::default();
         let mut by_key = BTreeMap::new();
-        for wish in wishes {
-            let assignment = self.check_wish(wish)?;
-            if by_key
-                .insert(setting_key(&assignment.name).to_owned(), assignment)
-                .is_some()
-            {
+        for wish in wishes.iter().flat_map(|wish| self.resolve_wish(wish)) {
+            let mut assignment = self.check_wish(&wish, answer)?;
+            assignment.value = self.complete_value(&assignment.name, assignment.value)?;
+            self.ensure_safe(&assignment)?;
+            if by_key.insert(assignment.key(), assignment).is_some() {
                 return Err(Failure::usage(format!("{} is given twice", wish.name)));
             }
         }
+        change.warnings.extend(answer.warnings.iter().cloned());
         change.assignments = by_key.into_values().collect();
 
         let may_set_global = limited_account(self.snapshot).is_none();
@@ -143,7 +159,8 @@ impl ClusterConfig<'_> {
                     .map(|(_, variable)| variable);
                 edits.add((*member, config), &assignment, |name, declared| {
                     let wanted = variable.zip(assignment.value.as_deref());
-                    let is_same_text = assignment.value.as_deref() == Some(declared);
+                    let is_same_text = assignment.value.as_deref() == Some(declared)
+                        || (assignment.value.is_some() && is_repeatable(name));
                     name == assignment.name.trim_start_matches("loose_")
                         && (is_same_text
                             || wanted.is_some_and(|(variable, value)| {
@@ -162,81 +179,12 @@ impl ClusterConfig<'_> {
         Ok(change)
     }
 
-    fn check_wish(&self, wish: &Assignment) -> Result<Assignment, Failure> {
-        let typed = normalize_name(&wish.name);
-        let name = canonical_name(typed.trim_start_matches("loose_")).to_owned();
-        let cluster = &self.snapshot.target.name;
-        let edit_by_hand = format!(
-            "if you must, change it in your manifest; `kubectl mariadb config show {cluster} {name}` shows where it is set"
-        );
-        if let Some(reason) = why_fixed(&name) {
-            return Err(
-                Failure::refused(format!("{name} is not changed, because it {reason}"))
-                    .with_hint(edit_by_hand),
-            );
-        }
-        let mut value = None;
-        for (member, config) in &self.members {
-            let variable = config.variable(&name).map(|(_, variable)| variable);
-            let texts = [
-                wish.value.as_deref(),
-                variable.map(|variable| variable.value.as_str()),
-            ];
-            if texts
-                .into_iter()
-                .flatten()
-                .any(|text| is_secret(&name, variable, text))
-                || (variable.is_none() && is_secret_name(&name))
-            {
-                return Err(Failure::refused(format!(
-                    "{name} may hold a secret, which would be stored in the clear"
-                ))
-                .with_hint("put it into an option file that a Secret provides"));
-            }
-            match (variable, &wish.value) {
-                (Some(variable), Some(text)) => value = Some(check_value(&name, variable, text)?),
-                (Some(_), None) => {}
-                // For a later version: this one ignores it.
-                (None, Some(text)) if typed.starts_with("loose_") => {
-                    value = Some(check_value(&name, &Variable::default(), text)?);
-                }
-                (None, None) if config.declarations_of(&name).next().is_some() => {}
-                (None, _) => {
-                    let hint = match suggest_name(config.settings, &name) {
-                        Some(meant) => format!("did you mean {meant}?"),
-                        None => format!(
-                            "`kubectl mariadb config show {cluster} '*'` lists all settings"
-                        ),
-                    };
-                    return Err(Failure::usage(format!(
-                        "{} has no setting {typed}",
-                        self.snapshot.pod_name(*member)
-                    ))
-                    .with_hint(hint));
-                }
-            }
-        }
-        let value = self.complete_value(&name, value)?;
-        let is_unknown = self
-            .members
-            .values()
-            .any(|config| config.variable(&name).is_none());
-        let name = if is_unknown && value.is_some() {
-            format!("loose_{name}")
-        } else {
-            name
-        };
-        let assignment = Assignment { name, value };
-        self.ensure_safe(&assignment)?;
-        Ok(assignment)
-    }
-
     /// Adds what the new declaration would otherwise lose: other flags, or the name of the binary log.
     fn complete_value(&self, name: &str, value: Option<String>) -> Result<Option<String>, Failure> {
         let (Some(value), Some(first)) = (&value, self.members.values().next()) else {
             return Ok(value);
         };
-        if name == "log_bin" && value == "ON" {
+        if name == "log_bin" && value != "OFF" {
             let names = BTreeSet::from_iter(self.members.values().filter_map(|config| {
                 let path = &config.variable("log_bin_basename")?.1.value;
                 let name = path
@@ -247,9 +195,14 @@ impl ClusterConfig<'_> {
             if names.len() > 1 {
                 return Err(Failure::refused("the binary logs of the members have different names, and one option would rename them").with_hint("add log_bin to the option file of the members that lack it"));
             }
-            return Ok(Some(
-                names.first().copied().unwrap_or("mariadb-bin").to_owned(),
-            ));
+            let wanted = (value != "ON").then_some(value.as_str());
+            return match (names.first(), wanted) {
+                (Some(present), Some(wanted)) if *present != wanted => Err(Failure::refused(format!(
+                    "the binary log is on, and is called {present}: replicas and backups would lose their position in a log of another name"
+                ))
+                .with_hint("leave out the name")),
+                (present, wanted) => Ok(Some(present.copied().or(wanted).unwrap_or("mariadb-bin").to_owned())),
+            };
         }
         if first
             .variable(name)
@@ -270,7 +223,7 @@ impl ClusterConfig<'_> {
         Ok(Some(value.clone()))
     }
 
-    fn ensure_safe(&self, Assignment { name, value }: &Assignment) -> Result<(), Failure> {
+    fn ensure_safe(&self, Assignment { name, value, .. }: &Assignment) -> Result<(), Failure> {
         let (snapshot, value) = (self.snapshot, value.as_deref());
         let required = |table: &[(&str, &'static [&'static str])]| {
             let (_, values) = table.iter().find(|(listed, _)| listed == name)?;
@@ -362,6 +315,11 @@ impl ClusterConfig<'_> {
                 format!("{used} connections are open now: further clients are rejected.")
             });
         }
+        if name == "log_bin" && value.contains('/') {
+            return Some(format!(
+                "Unless {value} is on a PVC, the binary log is lost with the pod."
+            ));
+        }
         let risk = RISKS
             .iter()
             .find(|(listed, risky, _)| *listed == name && (*risky == value || *risky == "*"));
@@ -435,13 +393,10 @@ impl ConfigChange {
             (None, Some(fixed)) => (fixed.name.as_str(), Some(fixed.value.as_str())),
             (value, _) => (name, value.as_deref()),
         };
-        let Some((variable_name, variable)) = config.variable(name) else {
-            self.static_names
-                .extend(own.filter(|_| wanted.is_none()).map(|_| name.to_owned()));
-            self.undo.extend(wanted.map(|_| Assignment {
-                name: name.to_owned(),
-                value: None,
-            }));
+        let Some((variable_name, variable)) =
+            config.variable(name).filter(|_| !is_repeatable(name))
+        else {
+            self.add_start_option(config, assignment);
             return Ok(());
         };
         let is_number = is_number(variable);
@@ -458,14 +413,14 @@ impl ConfigChange {
         };
         let was_declared = own.is_some() || variable.is_set_by_sql;
         if self.undo.iter().all(|undo| undo.name != name) {
-            self.undo.insert(Assignment {
-                name: name.to_owned(),
-                value: match own {
-                    // The server may not run with it.
-                    Some(own) if is_number && !variable.is_set_by_sql => Some(own.value.clone()),
-                    _ => was_declared.then(|| shorten_size(name, &variable.value)),
-                },
-            });
+            let value = match own {
+                // The server may not run with it.
+                Some(own) if !variable.is_set_by_sql && (is_number || name == "log_bin") => {
+                    Some(own.value.clone())
+                }
+                _ => was_declared.then(|| shorten_size(name, &variable.value)),
+            };
+            self.undo.insert(Assignment::new(name, value));
         }
         self.expected
             .entry(member)
@@ -490,6 +445,40 @@ impl ConfigChange {
                 .extend(variable.has_session_value.then(|| name.to_owned()));
         }
         Ok(())
+    }
+
+    /// For an option that is no variable, which only a start applies.
+    fn add_start_option(&mut self, config: &MemberConfig<'_>, assignment: &Assignment) {
+        let key = assignment.key();
+        let last = config
+            .declarations
+            .iter()
+            .rfind(|declared| declared.key() == key);
+        let own = last.filter(|declared| !declared.spots.is_empty());
+        // With that prefix, it is meant for a later version.
+        let is_ignored = assignment.value.is_some() && assignment.name.starts_with("loose_");
+        let is_in_effect = match (&assignment.value, last) {
+            (None, _) => own.is_none(),
+            (Some(value), Some(last)) => {
+                !last.is_new
+                    && last.name == assignment.name
+                    && (last.value == *value || is_repeatable(&last.name))
+            }
+            (Some(_), None) => false,
+        };
+        if !is_ignored && !is_in_effect {
+            self.static_names
+                .insert(split_option(&assignment.name).0.to_owned());
+        }
+        self.undo.extend(match own {
+            Some(own) if own.value == "ON" => Some(Assignment::from_line(&own.name)),
+            Some(own) => Some(Assignment::new(&own.name, Some(own.value.clone()))),
+            None if is_repeatable(&assignment.name) => Some(Assignment::new(key, None)),
+            None => assignment
+                .value
+                .as_ref()
+                .map(|_| Assignment::new(&assignment.name, None)),
+        });
     }
 
     /// `SET GLOBAL character_set_server` also resets the collation.

@@ -9,9 +9,11 @@ use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 
 use super::mounts::{Place, PodObjects, file_name};
-use super::values::{find_variable, resolve_option, setting_key};
+use super::values::{line_key, setting_key};
 use crate::manifests::helper::rehearsal::MountedKey;
 
+/// The place of the files that no volume provides.
+pub(super) const IMAGE: &str = "image";
 const MAX_INCLUDE_DEPTH: u32 = 10;
 const SERVER_GROUPS: [&str; 4] = ["mysqld", "mariadb", "mariadbd", "server"];
 /// The groups of clients. Users mistake `mysql` for `mysqld`.
@@ -41,11 +43,19 @@ pub(super) enum Spot {
 pub(super) struct Declaration {
     pub name: String,
     pub value: String,
+    /// The word in the declaration, if the server does not know it and so takes it as OFF.
+    pub unknown_word: Option<String>,
     pub place: Place,
     /// Empty if the plugin cannot edit it.
     pub spots: Vec<(Place, Spot)>,
     /// Whether the server may have started before it was made.
     pub is_new: bool,
+}
+
+impl Declaration {
+    pub fn key(&self) -> String {
+        line_key(&self.name, Some(&self.value))
+    }
 }
 
 /// How a setting is added to a field.
@@ -55,6 +65,7 @@ pub(super) enum Addition {
     Lines {
         offset: usize,
         prefix: String,
+        line_break: &'static str,
     },
     Words {
         offset: usize,
@@ -107,15 +118,16 @@ impl<'a> MemberConfig<'a> {
     }
 
     pub fn variable(&self, name: &str) -> Option<(&'a str, &'a Variable)> {
-        find_variable(self.settings, name)
+        self.settings.variable(name)
     }
 
     pub(crate) fn declarations_of<'s>(
         &'s self,
         name: &'s str,
     ) -> impl DoubleEndedIterator<Item = &'s Declaration> {
-        (self.declarations.iter())
-            .filter(move |declared| setting_key(&declared.name) == setting_key(name))
+        (self.declarations.iter()).filter(move |declared| {
+            setting_key(&declared.name) == setting_key(name) || declared.key() == name
+        })
     }
 
     fn is_server_group(&self, group: &str) -> bool {
@@ -196,19 +208,18 @@ impl<'a> MemberConfig<'a> {
     /// Records where options can be added to a file: at `end_of_group`, or else in a new group.
     fn open_file(&mut self, place: Place, text: &str, end_of_group: Option<(usize, usize)>) {
         let (offset, position) = end_of_group.unwrap_or((text.len(), self.declarations.len()));
-        let line_break = if offset == 0 || text[..offset].ends_with('\n') {
-            ""
-        } else {
-            "\n"
-        };
-        let header = if end_of_group.is_some() {
-            ""
-        } else {
-            "[mysqld]\n"
-        };
+        let line_break = if text.contains("\r\n") { "\r\n" } else { "\n" };
+        let mut prefix = String::new();
+        if offset > 0 && !text[..offset].ends_with('\n') {
+            prefix += line_break;
+        }
+        if end_of_group.is_none() {
+            prefix.extend(["[mysqld]", line_break]);
+        }
         let addition = Addition::Lines {
             offset,
-            prefix: format!("{line_break}{header}"),
+            prefix,
+            line_break,
         };
         self.open(place, addition, position);
     }
@@ -248,7 +259,7 @@ impl<'a> MemberConfig<'a> {
                 let mut mounts = objects.set.pod_layout.mounts.iter();
                 let mount = mounts.find(|mount| Path::new(path).starts_with(&mount.path));
                 mount.map_or_else(
-                    || "image".to_owned(),
+                    || IMAGE.to_owned(),
                     |mount| format!("volume {}", mount.volume),
                 )
             }
@@ -276,8 +287,12 @@ impl<'a> MemberConfig<'a> {
     }
 
     pub fn declare(&self, name: &str, value: Option<&str>, place: &Place) -> Declaration {
-        let (name, value) = resolve_option(self.settings, name, value);
+        let (name, text) = self.settings.resolve_option(name, value);
+        let value = self.settings.read_value(&name, text.as_deref());
+        let means_off =
+            |word: &String| ["0", "off", "false", "no"].contains(&word.to_lowercase().as_str());
         Declaration {
+            unknown_word: text.filter(|word| value == "OFF" && !means_off(word)),
             name,
             value,
             place: place.clone(),

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use model::cluster::option_file::{format_option, is_plain_value};
+use model::cluster::option_file::{end_of_line, format_option, is_plain_value};
 use model::failure::Failure;
 use model::kubernetes::object_edit::{FieldChange, ObjectEdit};
 use model::names::Ordinal;
 
-use super::declarations::{Addition, MemberConfig, Spot};
+use super::declarations::{Addition, IMAGE, MemberConfig, Spot};
 use super::mounts::Place;
-use super::values::{Assignment, setting_key};
+use super::values::Assignment;
 
 /// The changes of one field. Members that share it ask for the same ones.
 struct FieldEdit {
@@ -40,6 +40,7 @@ fn as_line(assignment: &Assignment) -> Option<String> {
     Some(
         match (assignment.name.as_str(), assignment.value.as_deref()?) {
             ("log_bin", "OFF") => "skip_log_bin".to_owned(),
+            (name, _) if assignment.is_bare => name.to_owned(),
             (name, value) => format_option(name, value),
         },
     )
@@ -77,13 +78,14 @@ impl EditCollector {
         is_declared_value: impl Fn(&str, &str) -> bool,
     ) -> Result<(), Failure> {
         let is_plain = assignment.value.as_deref().is_none_or(is_plain_value);
-        let mut last_obstacle = None;
+        let (mut last_obstacle, mut is_in_image) = (None, false);
         let mut is_settled = assignment.value.is_none();
         for (index, declared) in config.declarations.iter().enumerate() {
-            if setting_key(&declared.name) != setting_key(&assignment.name) {
+            if declared.key() != assignment.key() {
                 continue;
             }
-            let is_right = is_declared_value(&declared.name, &declared.value);
+            let is_right = declared.unknown_word.is_none()
+                && is_declared_value(&declared.name, &declared.value);
             let can_edit = !declared.spots.is_empty()
                 && (is_plain
                     || !declared
@@ -97,7 +99,9 @@ impl EditCollector {
                         .insert(spot.clone(), assignment.clone());
                 }
             }
-            is_settled = can_edit || is_right || assignment.value.is_none();
+            // The next image may have another option file.
+            is_in_image = is_right && declared.place.object == IMAGE;
+            is_settled = can_edit || (is_right && !is_in_image) || assignment.value.is_none();
             last_obstacle = Some((index, declared));
         }
         if is_settled {
@@ -113,6 +117,9 @@ impl EditCollector {
         let Some(opening) =
             openings.max_by_key(|opening| matches!(opening.addition, Addition::Lines { .. }))
         else {
+            if is_in_image {
+                return Ok(());
+            }
             let (name, pod) = (&assignment.name, member.name());
             return Err(match last_obstacle {
                 Some((_, declared)) => Failure::refused(format!("{name} of {pod} is set in {}, which this command cannot edit or override", declared.place))
@@ -145,9 +152,9 @@ impl FieldEdit {
             changes.push(match spot {
                 Spot::Line { offset, text } => {
                     let indent = &text[..text.len() - text.trim_start().len()];
-                    let line_break = &text[text.trim_end().len()..];
+                    let end = end_of_line(text);
                     let to = as_line(assignment)
-                        .map_or_else(String::new, |line| format!("{indent}{line}{line_break}"));
+                        .map_or_else(String::new, |line| format!("{indent}{line}{end}"));
                     FieldChange::Text {
                         offset: *offset,
                         from: text.clone(),
@@ -177,9 +184,14 @@ impl FieldEdit {
                 to,
             };
             match addition {
-                Addition::Lines { offset, prefix } => {
-                    let lines = Vec::from_iter(assignments.iter().filter_map(as_line)).join("\n");
-                    changes.push(insert(offset, format!("{prefix}{lines}\n")));
+                Addition::Lines {
+                    offset,
+                    prefix,
+                    line_break,
+                } => {
+                    let lines =
+                        Vec::from_iter(assignments.iter().filter_map(as_line)).join(line_break);
+                    changes.push(insert(offset, format!("{prefix}{lines}{line_break}")));
                 }
                 Addition::Words { offset } => changes.push(insert(offset, format!(" {words}"))),
                 Addition::Items => changes.extend(

@@ -8,7 +8,6 @@ use serde_json::Value;
 use model::cluster::audit::container_named;
 use model::cluster::option_file::OptionFile;
 use model::cluster::settings::ConfigSources;
-use model::containers::image_profile::BITNAMI;
 use model::kubernetes::object_edit::EditedObject;
 use model::kubernetes::{Workload, WorkloadKind};
 
@@ -79,7 +78,7 @@ impl<'a> PodObjects<'a> {
         let is_copy = in_pod.is_some()
             && self.sources.mariadb.is_none()
             && self.secret_at(path).is_none()
-            && (is_on_volume || *layout.profile == BITNAMI);
+            && (is_on_volume || path.starts_with("/opt/bitnami/"));
         let keys = self.own_keys.values().chain(&self.init_keys);
         let mut namesakes = keys.filter(|key| is_copy && key.key == file_name(path));
         let first = namesakes.next()?;

@@ -81,10 +81,7 @@ impl Setting {
         } else {
             value
         };
-        is_settable.then(|| Assignment {
-            name: self.name.clone(),
-            value: Some(value.to_owned()),
-        })
+        is_settable.then(|| Assignment::new(&self.name, Some(value.to_owned())))
     }
 }
 
@@ -184,6 +181,10 @@ impl MemberConfig<'_> {
                 (Some(declared), Some(Gap::Ignored(reason.clone())))
             }
             (Some(last), _) if last.name != name => (None, None),
+            (Some(last), Some(_)) if let Some(word) = &last.unknown_word => {
+                let reason = format!("the server reads {word:?} as OFF; write ON or OFF");
+                (Some(last), Some(Gap::Ignored(reason)))
+            }
             (Some(last), Some(variable)) if differs(last, variable) => {
                 let gap = if variable.is_set_by_sql && !last.is_new {
                     Some(Gap::SetBySql)
@@ -220,7 +221,8 @@ impl MemberConfig<'_> {
         Setting {
             name: name.to_owned(),
             running: variable.map(|variable| show(&variable.value)),
-            configured: declared.map(|declared| show(&declared.value)),
+            configured: declared
+                .map(|declared| show(declared.unknown_word.as_ref().unwrap_or(&declared.value))),
             source: declared
                 .map(|declared| (declared.place.object.clone(), declared.place.part.clone())),
             is_editable: declared.is_some_and(|declared| declared.place.field.is_some())

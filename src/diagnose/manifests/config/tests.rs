@@ -100,13 +100,18 @@ impl Server {
             let (name, value) = wish.split_once('=').map_or((*wish, None), |(name, value)| {
                 (name, Some(value.to_owned()))
             });
-            Assignment {
-                name: name.to_owned(),
-                value,
-            }
+            Assignment::new(name, value)
         };
-        self.config()
-            .plan_change(&Vec::from_iter(wishes.iter().map(parse)))
+        let (wishes, config) = (Vec::from_iter(wishes.iter().map(parse)), self.config());
+        // This server's program knows no option but its variables.
+        let tried = config.options_to_try(&wishes);
+        let reject =
+            |option: &String| format!("[ERROR] mariadbd: unknown variable '{}'\n", &option[2..]);
+        let log = String::from_iter(tried.iter().map(reject));
+        config.plan_change(
+            &wishes,
+            &super::wishes::OptionsAnswer::from_log(u8::from(!log.is_empty()), &log, &tried),
+        )
     }
 
     /// The option file and the arguments after the change, which must be repeatable and reversible.
@@ -154,7 +159,7 @@ fn a_setting_is_changed_where_it_is_declared_and_added_to_the_group_of_the_serve
     let (text, arguments) = server.after(&["max-connections=1000", "max_allowed_packet=64Mi"]);
     assert_eq!(
         text,
-        "[mysqld]\n  max_connections=1000\nmax_allowed_packet=64M\n\n[client]\nport=3306"
+        "[mysqld]\n  max_connections=1000 # ours\nmax_allowed_packet=64M\n\n[client]\nport=3306"
     );
     assert!(arguments.is_null());
     assert_eq!(
@@ -351,4 +356,17 @@ fn donors_of_the_owner_are_kept_and_a_file_that_is_not_read_gets_none() {
     let mut unread = server("/config/my.cnf", OPTIONS, &[]);
     let why = prefer_donor(&mut unread, "db-0").unwrap_err();
     assert!(why.starts_with("no option file"), "{why}");
+}
+
+#[test]
+fn a_file_of_the_image_is_no_copy_of_a_mounted_one_with_its_name() {
+    let mut server = server(
+        "/bitnami/conf/my.cnf",
+        "[mysqld]\nmax_connections=500\n",
+        &[],
+    );
+    server.snapshot.target_workload_mut().pod_layout.profile =
+        &model::containers::image_profile::BITNAMI;
+    let gap = server.gap().unwrap().to_string();
+    assert!(gap.contains("where the server does not look"), "{gap}");
 }

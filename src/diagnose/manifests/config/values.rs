@@ -2,7 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use model::cluster::settings::{ServerSettings, Variable, canonical_name};
+use model::cluster::option_file::unquote;
+use model::cluster::settings::{
+    SWITCH_PREFIXES, ServerSettings, Variable, canonical_name, split_option,
+};
 use model::containers::redaction::{is_secret_name, may_contain_secret};
 use model::failure::Failure;
 
@@ -17,7 +20,7 @@ const BUFFER_POOL_CHUNK: f64 = 128.0 * 1024.0 * 1024.0;
 /// The beginnings of the names that `config set` refuses, with the reason.
 const FIXED_SETTINGS: [(&str, &str); 4] = [
     (
-        "aria_block_size aria_log_dir_path basedir datadir file_key_management innodb_data_ innodb_log_group_home_dir innodb_page_size innodb_undo_directory log_bin_basename log_bin_index lower_case_table_names plugin_dir relay_log_basename relay_log_in",
+        "aria_block_size aria_log_dir_path basedir binlog_directory binlog_storage_engine datadir defaults_ file_key_management innodb_data_ innodb_log_archive innodb_log_group_home_dir innodb_page_size innodb_undo_directory log_bin_basename log_bin_index lower_case_table_names plugin_dir relay_log_basename relay_log_in",
         "defines the files of the server, which it may then not find or read",
     ),
     (
@@ -34,83 +37,103 @@ const FIXED_SETTINGS: [(&str, &str); 4] = [
     ),
 ];
 
-/// One `KEY=VALUE` of `config set`, or without a value one `KEY` of `config unset`.
+/// Whole names that `config set` refuses, with the index of the reason in [`FIXED_SETTINGS`].
+const FIXED_OPTIONS: [(&str, usize); 3] = [
+    (
+        "aria chroot innodb log_basename log_tc master_info_file plugin_load relay_log user",
+        0,
+    ),
+    ("wsrep wsrep_new_cluster", 1),
+    (
+        "bootstrap flashback help tc_heuristic_recover unix_socket verbose version wsrep_recover",
+        2,
+    ),
+];
+
+/// One line of `config set`, or without a value one `KEY` of `config unset`. The key of a
+/// repeatable option includes its value.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct Assignment {
     pub name: String,
     pub value: Option<String>,
+    /// Whether it is written without its value, which is ON.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_bare: bool,
+}
+
+impl Assignment {
+    pub fn new(name: impl Into<String>, value: Option<String>) -> Self {
+        Self {
+            name: name.into(),
+            value,
+            is_bare: false,
+        }
+    }
+
+    /// Reads a line as an option file has it. Outside of quotes, `#` and `\` are part of the value.
+    #[must_use]
+    pub fn from_line(line: &str) -> Self {
+        let (name, Some(value)) = split_option(line) else {
+            return Self {
+                is_bare: true,
+                ..Self::new(line.trim(), Some("ON".to_owned()))
+            };
+        };
+        let value = value.trim();
+        let is_quoted = ['"', '\'']
+            .iter()
+            .any(|quote| value.len() > 1 && value.starts_with(*quote) && value.ends_with(*quote));
+        Self::new(
+            name.trim(),
+            Some(if is_quoted {
+                unquote(value)
+            } else {
+                value.to_owned()
+            }),
+        )
+    }
+
+    pub(super) fn key(&self) -> String {
+        line_key(&self.name, self.value.as_deref())
+    }
 }
 
 impl std::fmt::Display for Assignment {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match &self.value {
-            Some(value) => write!(f, "{}={value}", self.name),
-            None => f.write_str(&self.name),
+            Some(value) if !self.is_bare => write!(f, "{}={value}", self.name),
+            _ => f.write_str(&self.name),
         }
     }
 }
 
-#[must_use]
-pub fn normalize_name(name: &str) -> String {
-    name.trim()
-        .trim_start_matches('-')
-        .to_lowercase()
-        .replace('-', "_")
+/// Options of which each line adds a value to those of the other lines.
+const REPEATABLE_OPTIONS: [&str; 3] = ["plugin_load_add", "binlog_do_db", "binlog_ignore_db"];
+
+pub(super) fn is_repeatable(name: &str) -> bool {
+    REPEATABLE_OPTIONS.contains(&name)
 }
 
 /// The same for two options that replace each other.
 #[must_use]
 pub fn setting_key(name: &str) -> &str {
-    match name.trim_start_matches("loose_") {
+    let name = name.trim_start_matches("loose_");
+    let switched = SWITCH_PREFIXES
+        .iter()
+        .find_map(|(prefix, _)| name.strip_prefix(prefix));
+    match switched.unwrap_or(name) {
         "expire_logs_days" => "binlog_expire_logs_seconds",
         name => canonical_name(name),
     }
 }
 
-/// The variable that an option sets, and its name in this version.
-pub(super) fn find_variable<'a>(
-    settings: &'a ServerSettings,
-    name: &str,
-) -> Option<(&'a str, &'a Variable)> {
-    let variables = &settings.variables;
-    let synonym = || {
-        variables
-            .iter()
-            .find(|(other, _)| canonical_name(other) == canonical_name(name))
-    };
-    let (name, variable) = variables.get_key_value(name).or_else(synonym)?;
-    Some((name, variable))
-}
-
-/// The name of the setting that an option means, and its value. The server also accepts the
-/// beginning of a name, and prefixes such as `skip`.
-pub(super) fn resolve_option(
-    settings: &ServerSettings,
-    name: &str,
-    value: Option<&str>,
-) -> (String, String) {
-    let name = normalize_name(name);
-    let name = name.trim_start_matches("loose_");
-    let is_known = |name: &str| find_variable(settings, name).is_some();
-    let prefixed = [("skip_", "OFF"), ("disable_", "OFF"), ("enable_", "ON")]
-        .into_iter()
-        .find_map(|(prefix, value)| {
-            Some((
-                name.strip_prefix(prefix).filter(|rest| is_known(rest))?,
-                value,
-            ))
-        });
-    let mut longer = settings
-        .variables
-        .keys()
-        .filter(|other| other.starts_with(name));
-    let (name, value) = match (prefixed, longer.next(), longer.next()) {
-        (Some(prefixed), ..) if !is_known(name) => prefixed,
-        // `--user` is no variable, and no abbreviation of `userstat`.
-        (_, Some(only), None) if name.contains('_') => (only.as_str(), value.unwrap_or("ON")),
-        _ => (name, value.unwrap_or("ON")),
-    };
-    (canonical_name(name).to_owned(), value.to_owned())
+/// The same for two lines that replace each other.
+pub(super) fn line_key(name: &str, value: Option<&str>) -> String {
+    match value {
+        Some(value) if is_repeatable(name) => format!("{name}={}", value.trim_end_matches(".so")),
+        _ => setting_key(name).to_owned(),
+    }
 }
 
 pub(super) fn suggest_name<'a>(settings: &'a ServerSettings, name: &str) -> Option<&'a str> {
@@ -125,8 +148,11 @@ pub(super) fn suggest_name<'a>(settings: &'a ServerSettings, name: &str) -> Opti
 pub fn why_fixed(name: &str) -> Option<&'static str> {
     let is_listed = |starts: &str| starts.split(' ').any(|start| name.starts_with(start));
     let listed = FIXED_SETTINGS.iter().find(|(starts, _)| is_listed(starts));
-    let relay_log = (name == "relay_log").then_some(FIXED_SETTINGS[0].1);
-    listed.map(|(_, reason)| *reason).or(relay_log)
+    let is_named = |names: &str| names.split(' ').any(|fixed| fixed == setting_key(name));
+    let named = FIXED_OPTIONS.iter().find(|(names, _)| is_named(names));
+    listed
+        .or(named.map(|(_, index)| &FIXED_SETTINGS[*index]))
+        .map(|(_, reason)| *reason)
 }
 
 pub(super) fn is_number(variable: &Variable) -> bool {
@@ -215,6 +241,10 @@ pub(super) fn check_value(name: &str, variable: &Variable, value: &str) -> Resul
         _ if is_number(variable) => {
             check_number(name, variable, value).map_err(|expected| invalid(&expected))
         }
+        // Any other value is the name of the files.
+        "BOOLEAN" if name == "log_bin" && !value.is_empty() => {
+            Ok(switch.unwrap_or(value).to_owned())
+        }
         "BOOLEAN" => switch
             .map(str::to_owned)
             .ok_or_else(|| invalid("ON or OFF")),
@@ -222,6 +252,7 @@ pub(super) fn check_value(name: &str, variable: &Variable, value: &str) -> Resul
         "ENUM" => {
             let found = choice(value)
                 .or_else(|| choice(&value.replace([' ', '_'], "-")))
+                .or_else(|| variable.choices.get(value.parse::<usize>().ok()?))
                 .or_else(|| choice(switch?));
             found
                 .cloned()

@@ -163,6 +163,14 @@ host, each use fails with error 1449. With a trigger, so does each write to its 
 Create the account, with privileges on the database. The printed command locks it, so that no client can log in with it. If one \
 should, run `ALTER USER … IDENTIFIED BY … ACCOUNT UNLOCK`.";
 
+    MIXED_COLLATIONS = "MDB575", Warning, "Routines or triggers compare texts of different collations",
+    "A text variable has the collation that its database had when the routine or trigger was created. Comparing it with a column of \
+another collation fails with error 1267. With a trigger, so does the write to its table. This usually follows an import from another \
+version.
+
+Give the database the collation of its tables, and then create these routines and triggers again. Repeating the import does that, but \
+also replaces the rows. Otherwise run each one's statement from `SHOW CREATE`, with `OR REPLACE`.";
+
     SCHEDULER_OFF = "MDB574", Warning, "Enabled events do not run",
     "The database has enabled events, but `event_scheduler` is off, which is the default. A dump does not contain that setting.
 

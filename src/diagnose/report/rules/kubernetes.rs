@@ -159,7 +159,8 @@ Otherwise correct what it waits for.";
     START_STUCK = "MDB196", Error, "A pod is stuck before its server starts",
     "An init container or a start script has printed the same line for a minute, or has run for ten \
 minutes, and no server has started. Kubernetes does not end it. The finding shows the last line of \
-its log.
+its log. Or the container runs a command such as `sleep` instead of the server, as in the diagnostic mode of a chart: then `repair` returns \
+to the previous template.
 
 If the pod has just got a new image, `kubectl mariadb upgrade NAME --undo` brings the previous one \
 back. If the script copies data, wait. Otherwise correct what it waits for.";

@@ -91,6 +91,7 @@ pub(super) fn suggest_repair(
         StartFault::HealthcheckDenied
         | StartFault::ProbeLacksShell
         | StartFault::VolumeWasFull
+        | StartFault::Idle(_)
         | StartFault::UnreadyAndOutdated => true,
         StartFault::KilledWhileStarting | StartFault::TooLittleCpu(_) => is_single,
         StartFault::Logged(failure) => failure.cure().map_or(is_single, |it| it != Cure::Manual),

@@ -95,6 +95,11 @@ pub(in crate::verdict) fn not_accepting_sql_finding(
 ) -> Finding {
     let name = &pod.name;
     let taken = context.snapshot.taken_at;
+    if let Some(fault @ StartFault::Idle(_)) = StartFault::find(context.snapshot, ordinal) {
+        let summary = format!("{name} does not start: {}", fault.explain());
+        return Finding::new(&rule::START_STUCK, summary)
+            .suggest(Verb::Repair, &context.snapshot.target.name);
+    }
     let waits_for_failed_server = || {
         context
             .snapshot

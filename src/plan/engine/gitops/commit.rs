@@ -43,7 +43,18 @@ fn merge(into: &mut Value, more: Value) {
         (into @ Value::Object(_), Value::Object(more)) => more
             .into_iter()
             .for_each(|(key, value)| merge(&mut into[key], value)),
-        (Value::Array(into), Value::Array(more)) => into.extend(more),
+        (Value::Array(into), Value::Array(more)) => {
+            for item in more {
+                let name = item.get("name");
+                match into
+                    .iter_mut()
+                    .find(|other| name.is_some() && other.get("name") == name)
+                {
+                    Some(namesake) => merge(namesake, item),
+                    None => into.push(item),
+                }
+            }
+        }
         (into, more) => *into = more,
     }
 }

@@ -9,6 +9,7 @@ use diagnose::report::rules::audit as rules;
 use model::cluster::programs::{ServerPrograms, StoredProgram, definer_statements};
 use model::fact::Why;
 use model::names::Ordinal;
+use sql::quote::quote_name;
 
 use super::context::AuditContext;
 use super::fix::fix_by_options;
@@ -27,6 +28,7 @@ pub(super) fn check_programs(context: &AuditContext) -> Result<CheckOutcome, Why
     let mut findings = Vec::new();
     if let Some((_, programs)) = servers.iter().find(|(member, _)| takes_writes(member)) {
         findings.extend(find_missing_definers(context, programs));
+        findings.extend(find_mixed_collations(context, programs));
     }
     servers.retain(|(_, programs)| !programs.enabled_events.is_empty());
     let mut is_scheduler_on = false;
@@ -78,6 +80,24 @@ fn find_missing_definers(context: &AuditContext, programs: &ServerPrograms) -> V
                 .with_commands([sql_command(context, &["--write", "-e", &statements])])
         });
     findings.collect()
+}
+
+fn find_mixed_collations(context: &AuditContext, programs: &ServerPrograms) -> Vec<AuditFinding> {
+    let finding = |((database, collation), programs): (&(String, String), &Vec<StoredProgram>)| {
+        let summary = format!(
+            "programs of {database} fail with error 1267: their variables lack the collation of its columns"
+        );
+        let finding = Finding::new(&rules::MIXED_COLLATIONS, summary)
+            .with_evidence("affected", list_programs(programs));
+        let statement = format!(
+            "ALTER DATABASE {} COLLATE {collation}",
+            quote_name(database)
+        );
+        let fix = "Change the default of the database. Then run each one's statement from SHOW CREATE, with OR REPLACE.";
+        AuditFinding::new(finding, fix)
+            .with_commands([sql_command(context, &["--write", "-e", &statement])])
+    };
+    programs.by_needed_collation.iter().map(finding).collect()
 }
 
 /// `servers` are those with enabled events; none of them runs the scheduler.

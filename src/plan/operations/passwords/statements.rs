@@ -19,6 +19,7 @@ pub struct WantedLogin<'a> {
     pub database: Option<&'a str>,
     /// The host of the second root account that the image creates.
     pub root_host: &'a str,
+    pub user_host: &'a str,
     /// Whether the server rejects hashes (`strict_password_validation`).
     pub needs_clear_text: bool,
 }
@@ -100,6 +101,7 @@ impl WantedLogin<'_> {
             _ if !accounts.is_empty() => Vec::new(),
             CredentialRole::Sst => vec!["localhost"],
             CredentialRole::Probe => vec!["localhost", "127.0.0.1"],
+            CredentialRole::Application => vec![self.user_host],
             _ => vec!["%"],
         };
         for host in new_hosts.into_iter().filter(|it| !has_host(it)) {

@@ -34,6 +34,7 @@ fn statements(
         is_reset: true,
         database: Some("my_shop"),
         root_host: "%",
+        user_host: "%",
         needs_clear_text: false,
     };
     adapt(&mut wanted);

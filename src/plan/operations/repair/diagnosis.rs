@@ -119,6 +119,7 @@ impl Diagnoser<'_> {
                 let is_new = sources.set.current_revision != sources.set.update_revision;
                 self.apply_or_edit(sources.roll_back().filter(|_| is_new))
             }
+            StartFault::Idle(_) => self.apply_or_edit(sources.roll_back()),
             StartFault::OutOfMemory => self.apply_or_edit(sources.raise_memory_limit()),
             StartFault::TooLittleCpu(limit) => self.apply_or_edit(sources.raise_cpu_limit(*limit)),
             StartFault::ProgramMissing => self.apply_or_edit(sources.rename_programs()),

@@ -367,8 +367,11 @@ impl Procedure for StagedRestore {
             .iter()
             .map(|remark| format!(". {}", remark.trim_end_matches('.')))
             .collect();
+        // Several rejections follow their count, each in a line of its own.
+        let (first_line, list) =
+            rejection.split_at(rejection.find('\n').unwrap_or(rejection.len()));
         Some(format!(
-            "the server rejects the backup: {rejection}; {state}{remarks}"
+            "the server rejects the backup: {first_line}; {state}{remarks}{list}"
         ))
     }
 

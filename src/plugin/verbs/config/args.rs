@@ -41,8 +41,8 @@ pub struct ConfigShowArgs {
 /// that start is rehearsed first. A change that a server rejects is reverted.
 #[derive(Args, Clone, Debug)]
 pub struct ConfigSetArgs {
-    /// The cluster, unless the namespace has only one, and the settings
-    #[arg(value_name = "[NAME] KEY=VALUE", required = true)]
+    /// The cluster, unless the namespace has only one, and the settings, as an option file has them
+    #[arg(value_name = "[NAME] KEY[=VALUE]", required = true)]
     pub words: Vec<String>,
     #[command(flatten)]
     pub change: ConfigChangeFlags,

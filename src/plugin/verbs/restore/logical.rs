@@ -11,14 +11,16 @@ use diagnose::report::refusal::Refusal;
 use execute::backup::storage::local::{PartialFile, remove_local_backup};
 use execute::client_site::ClientTarget;
 use execute::restore::scan_dump;
-use execute::restore::survey::{find_unknown_collations, survey_cluster};
+use execute::restore::survey::{find_unknown_collations, read_default_collations, survey_cluster};
 use execute::restore::writers::find_endangered_clients;
 use model::backup::format::FileFormat;
 use model::backup::place::BackupLocation;
 use model::backup::{BackupCreationMethod, BackupDescription, BackupFileInfo};
+use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 use model::failure::{Exit, Failure, FailureKind};
 use model::names::Ordinal;
+use model::version::Version;
 use observe::ObserveOptions;
 use plan::lifecycle::intent::Intent;
 use plan::operations::restore::logical::forecast::predict_dump_inventory;
@@ -259,7 +261,16 @@ impl LogicalRestorePreparation<'_> {
                 let mut inputs = run_until_interrupted(process.signals, Box::pin(reading)).await?;
                 let mut refusal = None;
                 if may_substitute {
-                    let substituting = self.substitute(site, (&snapshot, server), &mut inputs);
+                    let series =
+                        |version: &str| version.parse().ok().as_ref().map(Version::series_numbers);
+                    let origin = backup_description
+                        .as_ref()
+                        .and_then(|it| it.origin.as_ref());
+                    let own =
+                        responding_server(&snapshot, server).map(|it| it.version.series_numbers());
+                    let is_same_series = origin.is_some_and(|it| series(&it.server_version) == own);
+                    let substituting =
+                        self.substitute(site, (&snapshot, server), &mut inputs, is_same_series);
                     refusal =
                         run_until_interrupted(process.signals, Box::pin(substituting)).await?;
                 }
@@ -307,16 +318,29 @@ impl LogicalRestorePreparation<'_> {
         site: &ClusterHandle<'_>,
         (snapshot, server): (&Snapshot, Ordinal),
         inputs: &mut RestoreInputs,
+        is_same_series: bool,
     ) -> Result<Option<Refusal>, Failure> {
         let pod = PodRef::for_member(snapshot, server);
-        let unknown = find_unknown_collations(&site.api, &pod, inputs.collations()).await;
-        let unknown = unknown.map_err(|why| {
+        let unreadable = |why| {
             Failure::unobserved(format!(
                 "the collations of {} cannot be read: {why}",
                 pod.name
             ))
-        })?;
-        let refusal = inputs.substitute((snapshot, server), &unknown).err();
+        };
+        let unknown = find_unknown_collations(&site.api, &pod, inputs.collations())
+            .await
+            .map_err(unreadable)?;
+        let mut defaults = None;
+        if !is_same_series && inputs.may_need_adapting() {
+            defaults = Some(
+                read_default_collations(&site.api, &pod)
+                    .await
+                    .map_err(unreadable)?,
+            );
+        }
+        let refusal = inputs
+            .substitute((snapshot, server), &unknown, defaults.as_ref())
+            .err();
         if self.args.reads_stdin() || unknown.values().any(Option::is_none) {
             return Ok(refusal);
         }

@@ -29,6 +29,8 @@ pub struct Image {
     pub environment: Vec<String>,
     /// The numeric user ID; root if `None`.
     pub user: Option<u32>,
+    /// The paths that get a volume of the container, unless the pod mounts them.
+    pub volumes: Vec<String>,
 }
 
 impl Image {
@@ -63,6 +65,7 @@ impl Image {
                 "Cmd": self.command,
                 "Env": environment,
                 "User": self.user.map(|user| user.to_string()).unwrap_or_default(),
+                "Volumes": Value::from_iter(self.volumes.iter().map(|path| (path.clone(), json!({})))),
             },
             "rootfs": {"type": "layers", "diff_ids": digests},
             "history": history,

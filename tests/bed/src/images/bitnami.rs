@@ -86,6 +86,7 @@ pub(super) fn build_image(
         command: vec![format!("/{scripts}/run.sh")],
         environment: vec![PATH_VARIABLE.into()],
         user: Some(BITNAMI_UID),
+        volumes: Vec::new(),
     })
 }
 

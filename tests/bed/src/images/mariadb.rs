@@ -33,6 +33,8 @@ pub struct DebianRelease {
     extra_packages: &'static [&'static str],
     /// Programs that Debian's packages have, and the official image of the series lacks.
     removed_programs: &'static [&'static str],
+    /// What the official image of this series sets in `50-server.cnf`.
+    server_options: &'static str,
 }
 
 /// The releases whose MariaDB the bed runs.
@@ -42,6 +44,7 @@ pub const RELEASES: [DebianRelease; 2] = [
         series: "10.11",
         version_count: 2,
         extra_packages: &[],
+        server_options: "[mysqld]\nexpire_logs_days = 10\ncharacter-set-server = utf8mb4\ncollation-server = utf8mb4_general_ci\n",
         removed_programs: &[],
     },
     DebianRelease {
@@ -49,6 +52,7 @@ pub const RELEASES: [DebianRelease; 2] = [
         series: "11.8",
         version_count: 2,
         extra_packages: &["zstd"],
+        server_options: "[mariadbd]\nexpire_logs_days = 10\n",
         removed_programs: &[
             "usr/bin/mysql",
             "usr/bin/mysql_install_db",
@@ -98,6 +102,7 @@ impl DebianRelease {
             .iter()
             .flat_map(|(name, _, content)| [*name, *content])
             .chain(self.removed_programs.iter().copied())
+            .chain([self.server_options])
             .chain(bitnami::SOURCE_FILES);
         digest([ARCHIVE_RECIPE_VERSION, &layers].into_iter().chain(top))
     }
@@ -112,7 +117,7 @@ const IMAGE_REPOSITORY: &str = "bed.local/mariadb";
 /// Increment this when the code produces different layers from the same inputs.
 const LAYER_RECIPE_VERSION: &str = "1";
 /// Increment this when the code produces different archives from the same layers.
-const ARCHIVE_RECIPE_VERSION: &str = "4";
+const ARCHIVE_RECIPE_VERSION: &str = "5";
 
 const USUAL_LAYER_BUILD_TIME: Duration = Duration::from_secs(180);
 
@@ -411,6 +416,7 @@ fn pack_archive(
             format!("MARIADB_VERSION=1:{version}+bed"),
         ],
         user: None,
+        volumes: vec![MYSQL_USER.2.into()],
     };
 
     let versions: Vec<String> = layers
@@ -476,6 +482,8 @@ fn write_top_layer(release: DebianRelease, path: &Path) -> Result<Layer> {
     for (name, mode, content) in TOP_LAYER_FILES {
         writer.add_file(name, mode, content.as_bytes())?;
     }
+    let options = release.server_options.as_bytes();
+    writer.add_file("etc/mysql/mariadb.conf.d/50-server.cnf", 0o644, options)?;
     for program in release.removed_programs {
         writer.add_whiteout(Path::new(program))?;
     }

@@ -78,3 +78,72 @@ pub fn mysql_folder(stage: &TestStage) -> Result<()> {
         )
         .map(drop)
 }
+
+/// Programs with text variables, a trigger that spells its table differently, and numbered keys.
+const OF_ANOTHER_SERVER: &str = "SET NAMES utf8mb4, foreign_key_checks = 0;
+CREATE TABLE Guests (id INT PRIMARY KEY, name VARCHAR(40)) CHARSET=utf8mb4 COLLATE=utf8mb4_unicode_520_ci;
+INSERT INTO Guests VALUES (1, 'Zoe');
+CREATE TABLE seen (name VARCHAR(40), guest INT, CONSTRAINT `1` FOREIGN KEY (guest) REFERENCES Guests (id)) CHARSET=utf8mb4 COLLATE=utf8mb4_unicode_520_ci;
+CREATE TABLE rooms (guest INT, CONSTRAINT `1` FOREIGN KEY (guest) REFERENCES Guests (id)) CHARSET=utf8mb4 COLLATE=utf8mb4_unicode_520_ci;
+DELIMITER ;;
+CREATE TRIGGER noted AFTER INSERT ON guests FOR EACH ROW BEGIN
+  DECLARE tidy VARCHAR(40) DEFAULT TRIM(NEW.name);
+  DELETE FROM Seen WHERE name = tidy;
+  INSERT INTO seen VALUES (tidy, NEW.id);
+END;;
+CREATE PROCEDURE find_guest(wanted VARCHAR(40)) SELECT id FROM Guests WHERE name = wanted;;
+DELIMITER ;
+";
+
+const REJECTED: &str = "CREATE TABLE odd (id INT) ENGINE=ndbcluster;
+CREATE VIEW of_odd AS SELECT id FROM odd;
+CREATE TABLE late (id INT PRIMARY KEY, tags JSON, KEY ((CAST(tags AS CHAR(9) ARRAY))));
+";
+
+pub fn objects_work(stage: &TestStage) -> Result<()> {
+    let cluster = &stage.cluster;
+    let restore = |text: &str, exit| {
+        fs::write(stage.artifacts_folder.join("other.sql"), text)?;
+        let command = "kubectl mariadb restore db --from other.sql --into in_hotel";
+        let output = run_in_shell(stage, command, &[exit])?;
+        Ok::<_, anyhow::Error>(output.stdout + &output.stderr)
+    };
+    cluster.sql(0, "CREATE DATABASE in_hotel COLLATE utf8mb4_general_ci")?;
+
+    let said = restore(&format!("{OF_ANOTHER_SERVER}{REJECTED}"), 1)?;
+    for part in [
+        "2 definitions",
+        "table odd",
+        "line 14",
+        "table late",
+        "line 16",
+    ] {
+        ensure!(said.contains(part), "no {part} in {said}");
+    }
+    ensure!(cluster.sql(0, "SHOW TABLES FROM in_hotel")?.is_empty());
+
+    restore(OF_ANOTHER_SERVER, 0)?;
+    let usage = "USE in_hotel; INSERT Guests VALUES (2, ' Ann'); SELECT name FROM seen; CALL find_guest('zoe')";
+    ensure!(cluster.sql(0, usage)? == "Ann\n1");
+    for table in ["seen", "rooms"] {
+        ensure!(
+            cluster
+                .sql(0, &format!("INSERT in_hotel.{table} (guest) VALUES (9)"))
+                .is_err()
+        );
+    }
+    ensure!(findings(&audit(stage)?, "MDB575").is_empty());
+
+    let create = "CREATE OR REPLACE PROCEDURE in_hotel.p(wanted TEXT) SELECT 1 FROM Guests WHERE name = wanted";
+    cluster.sql(
+        0,
+        &format!("ALTER DATABASE in_hotel COLLATE utf8mb4_general_ci; {create}"),
+    )?;
+    ensure!(cluster.sql(0, "CALL in_hotel.p('a')").is_err());
+    let before = audit(stage)?;
+    let finding = findings(&before, "MDB575").pop().context("no MDB575")?;
+    run_in_shell(stage, &strings(&finding["next"]).join(" && "), &[0])?;
+    cluster.sql(0, &format!("{create}; CALL in_hotel.p('a')"))?;
+    ensure!(findings(&audit(stage)?, "MDB575").is_empty());
+    cluster.sql(0, "DROP DATABASE in_hotel").map(drop)
+}

@@ -1,3 +1,6 @@
+use model::testing::member_files_mut;
+use model::volumes::disk::ServerProcess;
+
 use super::*;
 
 /// A server that its liveness probe has ended `ago` seconds before, with this failure.
@@ -106,4 +109,15 @@ fn a_running_server_in_an_unready_pod_of_a_revision_that_was_taken_back_is_repai
 
     pod_of(&mut snapshot, 2).revision = Some("db-taken-back".into());
     assert_eq!(first_command(&snapshot), "repair db");
+}
+
+#[test]
+fn a_container_that_only_sleeps_is_not_starting() {
+    let mut snapshot = single_server_snapshot();
+    slow_start(&mut snapshot, 30);
+    member_files_mut(&mut snapshot, 0).process = ServerProcess::NotRunning;
+    snapshot.target_workload_mut().pod_layout.idle_command = Some("sleep".into());
+    let (command, finding) = advice_for(&snapshot);
+    assert_eq!(command, "repair db");
+    assert!(finding.contains("runs `sleep` instead"), "{finding}");
 }

@@ -41,6 +41,15 @@ pub(super) fn cases() -> Vec<Case> {
             |_| {},
         ),
         (
+            &rules::MIXED_COLLATIONS,
+            Cluster::galera,
+            |cluster| {
+                let key = ("shop".to_owned(), "utf8mb4_general_ci".to_owned());
+                cluster.programs(0).by_needed_collation = [(key, vec![program("trigger")])].into();
+            },
+            |_| {},
+        ),
+        (
             &rules::SCHEDULER_OFF,
             Cluster::replication,
             |cluster| cluster.enable_event(0),

@@ -209,11 +209,17 @@ impl RestoreJob {
     #[must_use]
     pub fn recollation(&self, database: &RestoredDatabase, name: &str) -> Option<String> {
         let substitutions = &self.read_options.substitutions;
-        let collation = substitutions.default_collation()?;
-        (substitutions
-            .recollated_databases
-            .contains(&database.name_on_cluster))
-        .then(|| format!("ALTER DATABASE {} COLLATE {collation}", quote_name(name)))
+        let on_cluster = &database.name_on_cluster;
+        let collation = if substitutions.recollated_databases.contains(on_cluster) {
+            substitutions.default_collation()
+        } else {
+            substitutions.database_collations.get(on_cluster)
+        };
+        Some(format!(
+            "ALTER DATABASE {} COLLATE {}",
+            quote_name(name),
+            collation?
+        ))
     }
 
     /// The account that takes the place of missing definers.

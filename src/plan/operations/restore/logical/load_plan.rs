@@ -104,23 +104,18 @@ impl LoadCapacity {
 }
 
 /// Returns the tasks that fill the staging databases, grouped into rounds. The tasks of one round
-/// run in parallel. On Galera, rows with foreign keys get a round of their own, if the dump allows it.
+/// run in parallel. If the dump allows it, all tables are created before the first row is loaded.
 #[must_use]
 pub fn plan_staging_rounds(
     job: &RestoreJob,
     inventory: &DumpInventory,
     capacity: LoadCapacity,
-    is_galera: bool,
 ) -> Vec<Vec<LoadTask>> {
     let max_sessions = capacity.max_sessions(inventory);
     let row_sessions = (job.bytes_to_stage(inventory) / BYTES_PER_SESSION).clamp(1, max_sessions);
     let table_count = find_independent_tables(job, inventory).len() as u64;
     let table_sessions = (table_count / TABLES_PER_SESSION).clamp(1, max_sessions);
-    let separates_rows = is_galera && inventory.has_foreign_keys_before_inserts;
-    if inventory.depends_on_load_order
-        || inventory.has_session_dependent_rows
-        || row_sessions.max(table_sessions) == 1 && !separates_rows
-    {
+    if inventory.depends_on_load_order || inventory.has_session_dependent_rows {
         return vec![vec![LoadTask::AllInOrder]];
     }
 

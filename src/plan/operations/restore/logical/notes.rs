@@ -281,6 +281,20 @@ impl RestoreInputs {
                 &substitutions.recollated_databases,
             ));
         }
+        notes.extend(substitutions.database_collations.iter().map(|(database, collation)| {
+            format!("{collation}, the collation of its tables, becomes the default of {database}: its routines and triggers require that.")
+        }));
+        notes.extend(substitutions.client_collation.as_ref().map(|collation| {
+            format!("Texts in views and programs get this server's collation, {collation}.")
+        }));
+        let spellings = substitutions.table_spellings.values().flatten();
+        notes.extend(format_sentence_with_list(
+            "Triggers and routines spell tables in another case, which counts on this server. Corrected",
+            spellings.map(|(wrong, right)| format!("{wrong} to {right}")),
+        ));
+        if substitutions.renames_numbered_keys {
+            notes.push("Foreign keys named 1, 2 and so on become TABLE_ibfk_1 and so on: this server requires unique names.".to_owned());
+        }
         if let Some((missing, stand_in)) = &substitutions.definers {
             let names = self.scope.format_target_database_names();
             let beginning = format!(

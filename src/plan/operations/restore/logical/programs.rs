@@ -150,6 +150,18 @@ impl StoredProgramScript {
     }
 
     #[must_use]
+    pub fn into_statements(self) -> Vec<OutgoingStatement> {
+        let mut statements = self.preparation_statements;
+        statements.extend(
+            self.triggers
+                .into_iter()
+                .flat_map(|trigger| trigger.statements),
+        );
+        statements.extend(self.view_routine_event_statements);
+        statements
+    }
+
+    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.triggers.is_empty() && self.view_routine_event_statements.is_empty()
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::restore::UNKNOWN_COLLATION;
+use model::cluster::member_lookup::responding_server;
 use model::cluster::programs::has_definer;
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
@@ -14,6 +15,7 @@ use sql::dump::meaning::{Account, ObjectKind, ObjectName, StatementMeaning};
 use sql::dump::substitutions::{Substitutions, find_collations};
 
 use super::job::{RestoreInputs, RestoreJob};
+use super::portability::DefaultCollations;
 
 impl RestoreInputs {
     fn is_loaded(&self, statement: &DumpStatement) -> bool {
@@ -96,7 +98,8 @@ impl RestoreInputs {
     }
 
     /// Replaces the definers that would be missing after a load into `server`, and the `unknown`
-    /// collations, each of which comes with the nearest one that the server has.
+    /// collations, each of which comes with the nearest one that the server has. `defaults` are given
+    /// unless the dump is known to come from the same series.
     ///
     /// # Errors
     /// A collation has no substitute, or the user has not allowed one.
@@ -104,6 +107,7 @@ impl RestoreInputs {
         &mut self,
         (snapshot, server): (&Snapshot, Ordinal),
         unknown: &BTreeMap<String, Option<String>>,
+        defaults: Option<&DefaultCollations>,
     ) -> Result<(), Refusal> {
         let collations = BTreeMap::from_iter(
             unknown
@@ -138,11 +142,26 @@ impl RestoreInputs {
         let mut substitutions = Substitutions {
             collations,
             definers,
-            recollated_databases: Vec::new(),
+            ..Substitutions::default()
         };
+        if let Some(defaults) = defaults {
+            let version =
+                responding_server(snapshot, server).map(|server| server.version.series_numbers());
+            self.add_portability(&mut substitutions, defaults, version < Some((12, 1)));
+        }
         let inventory = Arc::get_mut(&mut self.inventory).expect("no job has the inventory yet");
         for (statement, _) in &mut inventory.non_row_statements {
             statement.substitute(&substitutions);
+        }
+        for (name, spellings) in &substitutions.table_spellings {
+            let objects = inventory
+                .databases
+                .get_mut(name)
+                .into_iter()
+                .flat_map(|database| database.objects.values_mut());
+            for table in objects.filter_map(|object| object.trigger_table.as_mut()) {
+                *table = spellings.get(table).unwrap_or(table).clone();
+            }
         }
         if let Some(collation) = substitutions.default_collation() {
             substitutions.recollated_databases = self.databases_with_programs_in(collation);

@@ -296,7 +296,7 @@ fn dump_of_many_tables(rest: &str) -> String {
 fn staging_scripts(file: &str, capacity: LoadCapacity) -> Vec<Vec<Vec<String>>> {
     let inputs = build_situation(file, RestoreSelection::default()).unwrap();
     let translate = |task| translate_pass(file, RestoreSelection::default(), task);
-    plan_staging_rounds(&build_job(&inputs), &inputs.inventory, capacity, false)
+    plan_staging_rounds(&build_job(&inputs), &inputs.inventory, capacity)
         .into_iter()
         .map(|round| round.into_iter().map(translate).collect())
         .collect()
@@ -361,7 +361,7 @@ fn the_file_and_the_server_limit_the_number_of_sessions() {
             free_connections,
             free_memory_bytes,
         };
-        let rounds = plan_staging_rounds(&build_job(&inputs), &inputs.inventory, capacity, false);
+        let rounds = plan_staging_rounds(&build_job(&inputs), &inputs.inventory, capacity);
         rounds.iter().map(Vec::len).collect::<Vec<_>>()
     };
 
@@ -370,7 +370,7 @@ fn the_file_and_the_server_limit_the_number_of_sessions() {
         [1, 4, 1]
     );
     assert_eq!(sessions("", 100, Some(100 << 20)), [1, 2, 1]);
-    assert_eq!(sessions("", 3, None), [1]);
+    assert_eq!(sessions("", 3, None), [1, 1]);
     for rest in [
         "INSERT INTO t1 VALUES (LAST_INSERT_ID());",
         "INSERT INTO t1 VALUES (@id);",
@@ -680,20 +680,12 @@ fn a_large_blob_is_sent_in_pieces() {
 }
 
 #[test]
-fn galera_loads_rows_with_foreign_keys_apart_from_their_definitions() {
+fn rows_are_loaded_apart_from_their_definitions() {
     let file = "SET foreign_key_checks = 0; USE shop; \
         CREATE TABLE orders (id INT REFERENCES customers (id)); INSERT INTO orders VALUES (1);";
     let inputs = build_situation(file, RestoreSelection::default()).unwrap();
-    let count_rounds = |is_galera| {
-        plan_staging_rounds(
-            &build_job(&inputs),
-            &inputs.inventory,
-            AMPLE_CAPACITY,
-            is_galera,
-        )
-        .len()
-    };
-    assert_eq!([false, true].map(count_rounds), [1, 2]);
+    let rounds = plan_staging_rounds(&build_job(&inputs), &inputs.inventory, AMPLE_CAPACITY);
+    assert_eq!(rounds.len(), 2);
 }
 
 #[test]
@@ -723,12 +715,16 @@ fn only_what_the_restored_part_needs_and_the_cluster_lacks_is_replaced() {
     let unknown = [("new_ci".to_owned(), Some("old_ci".to_owned()))].into();
     let server = (&healthy_replication(), Ordinal::new(0));
     assert_eq!(
-        inputs.substitute(server, &unknown).unwrap_err().rule.code,
+        inputs
+            .substitute(server, &unknown, None)
+            .unwrap_err()
+            .rule
+            .code,
         "MDB807"
     );
 
     inputs.selection.maps_collations = true;
-    inputs.substitute(server, &unknown).unwrap();
+    inputs.substitute(server, &unknown, None).unwrap();
     assert_eq!(Vec::from_iter(inputs.collations()), ["old_ci"]);
     let definers = Vec::from_iter(inputs.definers().into_iter().map(ToString::to_string));
     assert_eq!(definers, ["app@localhost", "shop_definer@localhost"]);

@@ -18,6 +18,11 @@ pub(super) fn full_groups() -> Vec<TestGroup> {
                     KEEPS,
                     port_forward::follows_switchover,
                 ),
+                (
+                    "imports::objects_work::replication",
+                    KEEPS,
+                    imports::objects_work,
+                ),
                 ("config::lasts::replication", SPOILS, config::lasts),
             ],
         ),
@@ -26,7 +31,14 @@ pub(super) fn full_groups() -> Vec<TestGroup> {
             &[
                 ("config::reverted", KEEPS, config::failed_start_is_reverted),
                 ("config::lasts", KEEPS, config::lasts),
+                ("config::lines_as_typed", KEEPS, config::lines_as_typed),
+                (
+                    "config::spellings",
+                    KEEPS,
+                    config::options_are_read_as_by_the_server,
+                ),
                 ("imports::mysql_folder", KEEPS, imports::mysql_folder),
+                ("imports::objects_work", KEEPS, imports::objects_work),
                 ("load::small_buffer_pool", KEEPS, load::small_buffer_pool),
                 ("load::cpu_limit", SPOILS, load::cpu_limit),
             ],
@@ -53,7 +65,10 @@ pub(super) fn slow_groups() -> Vec<TestGroup> {
     let mut groups = Vec::from(shapes.map(trials));
     groups.push(group(
         ClusterShape::new(Galera, V10_11),
-        &[("imports::mysql_folder", SPOILS, imports::mysql_folder)],
+        &[
+            ("imports::objects_work", KEEPS, imports::objects_work),
+            ("imports::mysql_folder", SPOILS, imports::mysql_folder),
+        ],
     ));
     groups
 }

@@ -1,0 +1,193 @@
+//! Adapts the programs and foreign keys of a dump to a server that differs from the dumped one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sql::dump::DumpStatement;
+use sql::dump::inventory::ObjectKey;
+use sql::dump::meaning::{ObjectKind, StatementMeaning};
+use sql::dump::portability::{
+    TableCollation, find_table_collation, find_used_tables, is_program, rename_numbered_keys,
+};
+use sql::dump::substitutions::{Substitutions, find_collations, is_default_of_some_server};
+
+use super::job::RestoreInputs;
+use super::scope::RestoredDatabase;
+
+/// The collations that a server gives to what names none.
+#[derive(Clone, Debug, Default)]
+pub struct DefaultCollations {
+    pub of_server: String,
+    pub of_utf8mb4: String,
+    pub by_database: BTreeMap<String, String>,
+}
+
+fn character_set_of(collation: &str) -> &str {
+    collation.split('_').next().unwrap_or_default()
+}
+
+impl RestoreInputs {
+    /// The definitions of the dump, by the name of their database there.
+    fn definitions_by_database(&self) -> BTreeMap<&str, Vec<&DumpStatement>> {
+        let mut by_database: BTreeMap<&str, Vec<&DumpStatement>> = BTreeMap::new();
+        for (statement, _) in &self.inventory.non_row_statements {
+            let database = match &statement.meaning {
+                StatementMeaning::Create(creation) => statement.database_of(&creation.name),
+                StatementMeaning::AlterTable(table) => statement.database_of(table),
+                StatementMeaning::CreateDatabase { name, .. } => name,
+                StatementMeaning::AlterDatabase { name, .. } => {
+                    name.as_deref().unwrap_or(&statement.database)
+                }
+                _ => continue,
+            };
+            by_database.entry(database).or_default().push(statement);
+        }
+        by_database
+    }
+
+    /// False for a dump of plain tables, which means the same on every server.
+    #[must_use]
+    pub fn may_need_adapting(&self) -> bool {
+        self.inventory.non_row_statements.iter().any(|(statement, _)| {
+            matches!(&statement.meaning, StatementMeaning::Create(creation) if creation.kind != ObjectKind::Table)
+                || !rename_numbered_keys(statement).is_empty()
+        })
+    }
+
+    /// `has_global_key_names` is true for a server before 12.1.
+    pub(super) fn add_portability(
+        &self,
+        substitutions: &mut Substitutions,
+        defaults: &DefaultCollations,
+        has_global_key_names: bool,
+    ) {
+        let by_database = self.definitions_by_database();
+        for database in &self.scope.databases {
+            let Some(definitions) = by_database.get(database.name_in_dump.as_str()) else {
+                continue;
+            };
+            substitutions.renames_numbered_keys |= has_global_key_names
+                && definitions
+                    .iter()
+                    .any(|statement| !rename_numbered_keys(statement).is_empty());
+            let spellings = self.find_misspelt_tables(database, definitions);
+            if !spellings.is_empty() {
+                substitutions
+                    .table_spellings
+                    .insert(database.name_in_dump.clone(), spellings);
+            }
+            if substitutions.default_collation().is_none() {
+                self.add_collations(substitutions, defaults, database, definitions);
+            }
+        }
+    }
+
+    /// On macOS and Windows, the case of a table's name does not count.
+    fn find_misspelt_tables(
+        &self,
+        database: &RestoredDatabase,
+        definitions: &[&DumpStatement],
+    ) -> BTreeMap<String, String> {
+        if self.read_options.has_case_insensitive_names {
+            return BTreeMap::new();
+        }
+        let dumped = self.inventory.databases.get(&database.name_in_dump);
+        let live = self
+            .pre_restore_state
+            .databases
+            .get(&database.name_on_cluster);
+        let keys = dumped.into_iter().flat_map(|dumped| dumped.objects.keys());
+        let keys = keys.chain(live.into_iter().flat_map(BTreeMap::keys));
+        let mut by_lower_case: BTreeMap<String, BTreeSet<&String>> = BTreeMap::new();
+        for ObjectKey { name, .. } in
+            keys.filter(|key| [ObjectKind::Table, ObjectKind::View].contains(&key.kind))
+        {
+            by_lower_case
+                .entry(name.to_lowercase())
+                .or_default()
+                .insert(name);
+        }
+
+        let programs = definitions.iter().filter(|statement| is_program(statement));
+        let correct = |used: String| {
+            let known = by_lower_case
+                .get(&used.to_lowercase())
+                .filter(|known| known.len() == 1)?;
+            let right = known.first().filter(|right| ***right != used)?;
+            Some((used, (*right).clone()))
+        };
+        programs
+            .flat_map(|statement| find_used_tables(statement))
+            .filter_map(correct)
+            .collect()
+    }
+
+    /// A text variable has the collation of its database, or the server's default for its character
+    /// set. If no table has that one, a comparison with a column would fail with error 1267.
+    fn add_collations(
+        &self,
+        substitutions: &mut Substitutions,
+        defaults: &DefaultCollations,
+        database: &RestoredDatabase,
+        definitions: &[&DumpStatement],
+    ) {
+        let dumped = &self.inventory.databases[&database.name_in_dump];
+        let of_database = defaults
+            .by_database
+            .get(&database.name_on_cluster)
+            .unwrap_or(&defaults.of_server);
+        let (mut table_counts, mut has_programs, mut has_own_default) =
+            (BTreeMap::new(), false, false);
+        for statement in definitions {
+            match &statement.meaning {
+                StatementMeaning::Create(creation) if creation.kind != ObjectKind::Table => {
+                    has_programs |= is_program(statement)
+                }
+                StatementMeaning::Create(creation) if !dumped.has_view(&creation.name.name) => {
+                    let collation = match find_table_collation(statement) {
+                        TableCollation::Named(name) => {
+                            substitutions.collations.get(&name).cloned().unwrap_or(name)
+                        }
+                        TableCollation::OfCharacterSet(name) if name == "utf8mb4" => {
+                            defaults.of_utf8mb4.clone()
+                        }
+                        TableCollation::OfCharacterSet(_) => continue,
+                        TableCollation::OfDatabase => of_database.clone(),
+                    };
+                    *table_counts.entry(collation).or_insert(0_usize) += 1;
+                }
+                StatementMeaning::CreateDatabase { .. }
+                | StatementMeaning::AlterDatabase { .. } => {
+                    has_own_default |= !find_collations(statement).is_empty();
+                }
+                _ => {}
+            }
+        }
+        let Some((usual, _)) = table_counts.iter().max_by_key(|(_, count)| **count) else {
+            return;
+        };
+        if !database.selected_tables.is_empty() {
+            return;
+        }
+
+        let has_views = dumped
+            .objects
+            .keys()
+            .any(|key| key.kind == ObjectKind::View);
+        if (has_programs || has_views)
+            && is_default_of_some_server(usual)
+            && !table_counts.contains_key(&defaults.of_utf8mb4)
+        {
+            substitutions
+                .utf8mb4_collations
+                .insert(database.name_in_dump.clone(), usual.clone());
+            substitutions.client_collation = Some(defaults.of_utf8mb4.clone());
+        }
+        let clashes =
+            character_set_of(usual) == character_set_of(of_database) || !database.exists_on_cluster;
+        if has_programs && clashes && !has_own_default && !table_counts.contains_key(of_database) {
+            substitutions
+                .database_collations
+                .insert(database.name_on_cluster.clone(), usual.clone());
+        }
+    }
+}

@@ -1,0 +1,296 @@
+//! What a definition means only on the server that was dumped.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use super::DumpStatement;
+use super::meaning::{ObjectKind, StatementMeaning};
+use super::tokens::Token;
+use crate::quote::quote_name;
+use crate::statement::piece::SqlTokenKind;
+
+const MAX_NAME_LENGTH: usize = 64;
+
+/// Whether it creates a routine, a trigger or an event, whose text a server keeps as it was typed.
+#[must_use]
+pub fn is_program(statement: &DumpStatement) -> bool {
+    matches!(&statement.meaning, StatementMeaning::Create(creation) if ![ObjectKind::Table, ObjectKind::View].contains(&creation.kind))
+}
+
+/// The names that a program uses as those of tables.
+#[must_use]
+pub fn find_used_tables(statement: &DumpStatement) -> BTreeSet<String> {
+    let StatementMeaning::Create(creation) = &statement.meaning else {
+        return BTreeSet::new();
+    };
+    let mut names = BTreeSet::from_iter(
+        creation
+            .trigger_table
+            .iter()
+            .map(|table| table.name.clone()),
+    );
+    let tokens = Vec::from_iter(statement.tokens());
+    for (index, window) in tokens.windows(3).enumerate() {
+        let [before, keyword, name] = window else {
+            continue;
+        };
+        let names_table = keyword.is_one_of(&["FROM", "JOIN", "TRUNCATE", "TABLE"])
+            || keyword.is_keyword_or_symbol("UPDATE") && !before.is_one_of(&["KEY", "FOR"])
+            || keyword.is_keyword_or_symbol("INTO")
+                && before.is_one_of(&["INSERT", "REPLACE", "IGNORE"]);
+        let name = match tokens.get(index + 3..index + 5) {
+            Some([dot, table]) if dot.is_keyword_or_symbol(".") => table,
+            _ => name,
+        };
+        if names_table && name.is_identifier() {
+            names.insert(name.unquoted());
+        }
+    }
+    names
+}
+
+/// Gives each word with a wrong spelling the right one. That also keeps an alias in step with its
+/// uses, and means nothing for a column or a variable, whose case never counts.
+pub(super) fn respell_tables(
+    statement: &DumpStatement,
+    spellings: &BTreeMap<String, String>,
+) -> Vec<(Range<usize>, String)> {
+    let StatementMeaning::Create(creation) = &statement.meaning else {
+        return Vec::new();
+    };
+    let respell = |token: Token<'_>| {
+        let right = spellings.get(&token.unquoted())?;
+        let is_quoted = token.kind == SqlTokenKind::QuotedName;
+        Some((
+            token.span(),
+            if is_quoted {
+                quote_name(right)
+            } else {
+                right.clone()
+            },
+        ))
+    };
+    let body = statement
+        .tokens()
+        .filter(|token| token.start >= creation.name.span.end);
+    body.filter(Token::is_identifier)
+        .filter_map(respell)
+        .collect()
+}
+
+/// From 12.1 on, a foreign key without a name is called 1, 2 and so on in each table. This gives it
+/// the name that an older server would have chosen.
+#[must_use]
+pub fn rename_numbered_keys(statement: &DumpStatement) -> Vec<(Range<usize>, String)> {
+    let table = match &statement.meaning {
+        StatementMeaning::Create(creation) if creation.kind == ObjectKind::Table => &creation.name,
+        StatementMeaning::AlterTable(table) => table,
+        _ => return Vec::new(),
+    };
+    let (mut tokens, mut edits) = (statement.tokens(), Vec::new());
+    while tokens.skip_past(&["CONSTRAINT"]).is_some() {
+        let Some(token) = tokens.next() else { break };
+        let number = token.unquoted();
+        if number.parse::<u32>().is_ok() && tokens.consume_if_next(&["FOREIGN"]) {
+            let names = ["ibfk", "fk"].map(|infix| format!("{}_{infix}_{number}", table.name));
+            let is_free = |name: &&String| {
+                name.chars().count() <= MAX_NAME_LENGTH
+                    && statement.tokens().all(|other| other.unquoted() != **name)
+            };
+            // Without a name, the server chooses one.
+            edits.push((
+                token.span(),
+                names
+                    .iter()
+                    .find(is_free)
+                    .map_or_else(String::new, |name| quote_name(name)),
+            ));
+        }
+    }
+    edits
+}
+
+/// The default of a table's columns, as far as its definition says.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TableCollation {
+    Named(String),
+    /// The server's default for this character set.
+    OfCharacterSet(String),
+    OfDatabase,
+}
+
+#[must_use]
+pub fn find_table_collation(statement: &DumpStatement) -> TableCollation {
+    let mut tokens = statement.tokens();
+    tokens.skip_past(&["("]);
+    while tokens.skip_list_element().is_some() && tokens.consume_if_next(&[","]) {}
+
+    let mut found = TableCollation::OfDatabase;
+    while let Some(word) = tokens.skip_past(&["COLLATE", "CHARSET", "SET"]) {
+        tokens.consume_if_next(&["="]);
+        let name = tokens
+            .next()
+            .map(|token| token.unquoted().to_lowercase())
+            .unwrap_or_default();
+        if word.is_keyword_or_symbol("COLLATE") {
+            return TableCollation::Named(name);
+        }
+        found = TableCollation::OfCharacterSet(name);
+    }
+    found
+}
+
+/// Whether the body of a program compares a column with one of `parameters`, or with a text
+/// variable that has the collation of its database.
+#[must_use]
+pub fn compares_text_variable(body: &str, parameters: &[&str]) -> bool {
+    const TEXT_TYPES: [&str; 7] = [
+        "CHAR",
+        "VARCHAR",
+        "TINYTEXT",
+        "TEXT",
+        "MEDIUMTEXT",
+        "LONGTEXT",
+        "ENUM",
+    ];
+    let tokens = Vec::from_iter(super::tokens::Tokens::new(
+        body.as_bytes(),
+        crate::statement::Quoting::default(),
+    ));
+    let name_of = |token: &Token<'_>| {
+        token
+            .is_identifier()
+            .then(|| token.unquoted().to_lowercase())
+    };
+    let has =
+        |tokens: &[Token<'_>], words: &[&str]| tokens.iter().any(|token| token.is_one_of(words));
+    let mut variables = BTreeSet::from_iter(parameters.iter().map(|name| name.to_lowercase()));
+
+    tokens
+        .split(|token| token.is_keyword_or_symbol(";"))
+        .any(|statement| {
+            let after = |words: &[&str]| {
+                let start = statement.iter().position(|token| token.is_one_of(words));
+                start.map_or(&[][..], |start| &statement[start + 1..])
+            };
+            if has(statement, &["COLLATE", "CHARSET", "CHARACTER", "BINARY"]) {
+                return false;
+            }
+            let declaration = after(&["DECLARE"]);
+            if let Some(end) = declaration
+                .iter()
+                .position(|token| token.is_one_of(&TEXT_TYPES))
+            {
+                variables.extend(declaration[..end].iter().filter_map(name_of));
+            }
+            after(&["WHERE"]).windows(3).any(|window| {
+                let sides = name_of(&window[0]).zip(name_of(&window[2]));
+                window[1].is_one_of(&["=", "LIKE"])
+                    && sides.is_some_and(|(left, right)| {
+                        variables.contains(&left) != variables.contains(&right)
+                    })
+            })
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::dump::{DumpReader, apply_edits};
+
+    fn parse(text: &str) -> DumpStatement {
+        DumpReader::from_text(text).next().unwrap().unwrap()
+    }
+
+    fn edited(statement: &DumpStatement, edits: Vec<(Range<usize>, String)>) -> String {
+        String::from_utf8(apply_edits(&statement.text, edits))
+            .unwrap()
+            .trim_end()
+            .to_owned()
+    }
+
+    #[test]
+    fn tables_are_respelt_in_the_head_and_the_body_of_a_trigger() {
+        let trigger = parse(
+            "CREATE TRIGGER Logs AFTER UPDATE ON `parcels` FOR EACH ROW INSERT INTO Logs SELECT Logs.a, 'Logs' FROM shop.Old ON DUPLICATE KEY UPDATE b = 1",
+        );
+        let used = find_used_tables(&trigger);
+        assert!(
+            ["parcels", "Logs", "Old"]
+                .iter()
+                .all(|name| used.contains(*name))
+                && !used.contains("b"),
+            "{used:?}"
+        );
+
+        let spellings = [("parcels", "Parcels"), ("Logs", "logs")]
+            .map(|(wrong, right)| (wrong.to_owned(), right.to_owned()));
+        assert_eq!(
+            edited(&trigger, respell_tables(&trigger, &spellings.into())),
+            "CREATE TRIGGER Logs AFTER UPDATE ON `Parcels` FOR EACH ROW INSERT INTO logs SELECT logs.a, 'Logs' FROM shop.Old ON DUPLICATE KEY UPDATE b = 1"
+        );
+    }
+
+    #[test]
+    fn only_foreign_keys_with_a_number_are_renamed_and_never_to_a_taken_name() {
+        let table = |first: &str, second: &str| {
+            format!(
+                "CREATE TABLE t (a INT, CONSTRAINT `{first}` FOREIGN KEY (a) REFERENCES p (a), CONSTRAINT `{second}` FOREIGN KEY (a) REFERENCES q (a), CONSTRAINT `3` CHECK (a))"
+            )
+        };
+        for (old, new) in [
+            (["1", "own"], ["t_ibfk_1", "own"]),
+            (["1", "t_ibfk_1"], ["t_fk_1", "t_ibfk_1"]),
+        ] {
+            let statement = parse(&table(old[0], old[1]));
+            assert_eq!(
+                edited(&statement, rename_numbered_keys(&statement)),
+                table(new[0], new[1])
+            );
+        }
+    }
+
+    #[test]
+    fn the_collation_of_a_table_is_not_that_of_a_column() {
+        let collation = |options: &str| {
+            find_table_collation(&parse(&format!(
+                "CREATE TABLE t (a TEXT COLLATE utf8mb4_bin, b SET('x')) {options}"
+            )))
+        };
+        assert_eq!(collation("ENGINE=InnoDB"), TableCollation::OfDatabase);
+        assert_eq!(
+            collation("DEFAULT CHARACTER SET latin1"),
+            TableCollation::OfCharacterSet("latin1".into())
+        );
+        assert_eq!(
+            collation("CHARSET=utf8mb4 COLLATE=UTF8MB4_0900_ai_ci"),
+            TableCollation::Named("utf8mb4_0900_ai_ci".into())
+        );
+    }
+
+    #[test]
+    fn only_a_comparison_with_a_column_can_mix_collations() {
+        for (body, expected) in [
+            ("SELECT id FROM guests g WHERE g.name = wanted", true),
+            (
+                "BEGIN DECLARE a, tidy VARCHAR(9); DELETE FROM t WHERE tidy LIKE name; END",
+                true,
+            ),
+            (
+                "BEGIN DECLARE n INT; DELETE FROM t WHERE id = n; END",
+                false,
+            ),
+            ("UPDATE t SET name = wanted WHERE id = 1", false),
+            (
+                "SELECT 1 FROM t WHERE name = wanted COLLATE utf8mb4_bin",
+                false,
+            ),
+        ] {
+            assert_eq!(
+                compares_text_variable(body, &["wanted"]),
+                expected,
+                "{body}"
+            );
+        }
+    }
+}
