@@ -14,6 +14,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use model::cluster::journal_summary::JOURNAL_LABEL;
+use model::cluster::node_room::NodeRoom;
 use model::fact::{Fact, Why};
 use model::failure::{Failure, FailureKind};
 use model::kubernetes::{Claim, EndpointSlice, Event, Node, Pod, Service, Workload, WorkloadKind};
@@ -293,6 +294,21 @@ pub async fn list_nodes(api: &Api) -> Fact<Vec<Node>> {
             .map(|nodes| nodes.into_iter().map(raw::RawNode::into_model).collect())
             .map_err(Into::into),
     )
+}
+
+/// What each node has, and what its pods request.
+pub async fn list_node_room(api: &Api) -> Result<Vec<NodeRoom>, Why> {
+    let [nodes, pods] = ["nodes", "pods"]
+        .map(|resource| list_request("/api/v1", resource, NamespaceScope::AllNamespaces));
+    let running = ListParams::default().fields("status.phase!=Succeeded,status.phase!=Failed");
+    let (nodes, pods) = tokio::try_join!(
+        list_objects::<serde_json::Value>(api, &nodes, ListParams::default()),
+        list_objects::<serde_json::Value>(api, &pods, running)
+    )?;
+    Ok(nodes
+        .iter()
+        .map(|node| NodeRoom::new(node, &pods))
+        .collect())
 }
 
 /// Reads the nodes with these names. A node that is missing from the result does not exist any

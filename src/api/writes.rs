@@ -58,6 +58,8 @@ pub enum ResourceKind {
     Restores(OperatorApiGroup),
     /// `User` objects of mariadb-operator.
     Users(OperatorApiGroup),
+    Databases(OperatorApiGroup),
+    Grants(OperatorApiGroup),
     GitOps(GitOpsKind),
 }
 
@@ -110,6 +112,8 @@ impl ResourceKind {
             Self::MariaDbs(group) => (operator_group_path(group), "mariadbs"),
             Self::Restores(group) => (operator_group_path(group), "restores"),
             Self::Users(group) => (operator_group_path(group), "users"),
+            Self::Databases(group) => (operator_group_path(group), "databases"),
+            Self::Grants(group) => (operator_group_path(group), "grants"),
             Self::Backups(group, content_type) => {
                 (operator_group_path(group), content_type.resource_name())
             }

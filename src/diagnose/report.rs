@@ -2,6 +2,7 @@
 
 pub mod advice;
 pub mod age;
+pub mod app_errors;
 pub mod arrows;
 pub mod check;
 pub mod command;

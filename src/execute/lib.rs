@@ -11,6 +11,7 @@
 pub mod backup;
 pub mod binlog;
 pub mod client_site;
+pub mod database;
 pub mod executor;
 pub mod galera;
 pub mod helper;

@@ -1,9 +1,11 @@
 //! What only the commands that read and report need, beside the snapshot.
 
+pub mod catalog;
 pub mod client_access;
 pub mod doctor;
 pub(crate) mod load;
 pub mod logs;
 pub(crate) mod programs;
 pub mod sessions;
+pub mod slow_log;
 pub mod verify_data;

@@ -20,7 +20,7 @@ use model::kubernetes::Workload;
 use model::kubernetes::json::items;
 use model::names::Ordinal;
 use model::passwords::account::{AuthMethod, LoginOutcome, socket_account};
-use model::passwords::discovery::{CredentialDefinitions, find_credentials};
+use model::passwords::discovery::{CredentialDefinitions, find_credentials, further_accounts_name};
 use model::passwords::environment::{ContainerEnvironment, DataKind, ReferencedData};
 use model::passwords::{
     CheckedCredential, CheckedCredentials, Credential, CredentialRole, CredentialUse, LoginCheck,
@@ -41,6 +41,7 @@ pub async fn check_credentials(
     limit: Duration,
 ) -> CheckedCredentials {
     let mut reader = Box::pin(CredentialReader::read(api, snapshot, limit)).await;
+    Box::pin(reader.add_further_accounts()).await;
     Box::pin(reader.complete_from_containers()).await;
     Box::pin(reader.check()).await
 }
@@ -251,6 +252,27 @@ impl<'a> CredentialReader<'a> {
                 self.unread.push((format!("{resource}/{name}"), why));
                 Value::Null
             }
+        }
+    }
+
+    /// Without the permission to read the list, the cluster's own accounts are still checked.
+    async fn add_further_accounts(&mut self) {
+        let target = &self.snapshot.target;
+        let name = further_accounts_name(&target.name);
+        let list = read_or_null(
+            self.api,
+            ResourceKind::ConfigMaps,
+            &target.namespace,
+            &name,
+            self.limit,
+        )
+        .await;
+        if let Some(users) = list
+            .known()
+            .and_then(|list| serde_json::from_value(list["data"].clone()).ok())
+        {
+            self.definitions.users_by_secret = users;
+            self.resolve().await;
         }
     }
 

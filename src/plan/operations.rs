@@ -2,6 +2,7 @@
 
 pub mod binlog;
 pub mod config;
+pub mod database;
 pub mod galera;
 pub(crate) mod hold;
 pub(crate) mod operator;

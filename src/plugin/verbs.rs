@@ -7,6 +7,7 @@ pub mod can_stop;
 pub mod completion;
 pub mod config;
 pub mod copy;
+pub mod database;
 pub mod doctor;
 pub mod explain;
 pub mod failover;
@@ -57,6 +58,8 @@ pub enum Verb {
     Sql(sql::args::SqlArgs),
     PortForward(port_forward::args::PortForwardArgs),
     Config(config::args::ConfigArgs),
+    #[command(alias = "databases")]
+    Database(database::args::DatabaseArgs),
     Galera(galera::args::GaleraArgs),
     Stop(stop::StopArgs),
     Start(start::StartArgs),
@@ -115,6 +118,7 @@ impl Verb {
             Self::Sql(args) => sql::run_sql(args, context),
             Self::PortForward(args) => port_forward::run_port_forward(args, context),
             Self::Config(args) => config::run_config(args, context),
+            Self::Database(args) => database::run_database(args, context),
             Self::Galera(args) => galera::run_galera(args, context),
             Self::Stop(args) => stop::run_stop(args, context),
             Self::Start(args) => start::run_start(args, context),
@@ -154,6 +158,7 @@ pub const MANUALS: &[&[ManualPage]] = &[
     kill::args::MANUAL,
     sql::args::MANUAL,
     port_forward::args::MANUAL,
+    database::args::MANUAL,
     config::args::MANUAL,
     galera::args::MANUAL,
     stop::MANUAL,

@@ -77,9 +77,12 @@ impl ClientContext<'_> {
                 .servers
                 .values()
                 .any(|it| it.as_result().is_ok_and(|it| it.is_used_by_replica))
-            || credentials
-                .iter()
-                .any(|it| it.role != CredentialRole::Application || !it.probes().is_empty());
+            || credentials.iter().any(|it| {
+                !matches!(
+                    it.role,
+                    CredentialRole::Application | CredentialRole::FurtherApplication
+                ) || !it.probes().is_empty()
+            });
         let adds_host = attempt.account.is_none()
             && credentials
                 .iter()

@@ -60,6 +60,8 @@ pub enum Goal {
     RotatePassword,
     /// Change settings on the servers, and in the objects that declare them.
     Configure,
+    /// Change the limits of memory and CPU.
+    Resize,
 }
 
 /// What an operation does to the cluster.
@@ -332,6 +334,11 @@ impl Goal {
                 needs_active_deployment: true,
                 replaces_pods_in_turn: true,
                 ..Kind::new("config set", "Change the settings of {}", StopsOrStartsPods)
+            },
+            Self::Resize => Kind {
+                command: "scale",
+                order: "Change the limits of {}",
+                ..Self::Configure.kind()
             },
         }
     }

@@ -90,6 +90,8 @@ define_verbs! {
     ShowConfig: "config show", Shows;
     SetConfig: "config set", Plans;
     UnsetConfig: "config unset", Plans;
+    ListDatabases: "database list", Shows;
+    CreateDatabase: "database create", Acts;
     Grastate: "galera grastate", Shows;
     Recover: "galera recover", Plans, WhichBootstrapNode;
     Bootstrap: "galera bootstrap", Plans, WhichBootstrapNode;

@@ -118,7 +118,7 @@ const NOTICEABLE: [Noticeable; 13] = [
     Noticeable::new("lower_case_table_names", "tables may not be found"),
     Noticeable::new("max_allowed_packet", "limits the size of statements"),
     Noticeable::new("wait_timeout", "closes idle connections"),
-    Noticeable::new("local_infile", "allows LOAD DATA LOCAL"),
+    Noticeable::new("local_infile", "decides whether LOAD DATA LOCAL is allowed"),
     Noticeable::new("require_secure_transport", "rejects clients without TLS"),
 ];
 

@@ -1,7 +1,9 @@
 //! Sets the global variables of servers, and reads them back.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use api::exec::in_pod::{build_sql_script, run_script};
 use api::sql::connection::SqlConnection;
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
@@ -53,6 +55,27 @@ async fn find_difference(
     }))
 }
 
+/// Fills the time zone tables of this server alone, if they are empty or half loaded.
+async fn load_time_zones(api: &Api, pod: &PodRef) -> Result<(), ChangeFailure> {
+    let script = build_sql_script(
+        api,
+        pod,
+        &[],
+        &[include_str!("time_zones.sh")],
+        "load_time_zones",
+    );
+    let loading = Box::pin(run_script(
+        api,
+        pod,
+        script.as_bytes(),
+        Duration::from_mins(10),
+    ))
+    .await;
+    loading.map(drop).map_err(|error| {
+        error.into_change_failure(&format!("loading the time zones in {}", pod.name))
+    })
+}
+
 pub(super) async fn set_variables(
     api: &Api,
     snapshot: &Snapshot,
@@ -60,6 +83,9 @@ pub(super) async fn set_variables(
     values: &[VariableValue],
 ) -> Result<ActionResults, ChangeFailure> {
     let pod = PodRef::for_member(snapshot, member);
+    if values.iter().any(VariableValue::is_named_time_zone) {
+        load_time_zones(api, &pod).await?;
+    }
     let mut connection = SqlConnection::open(api, &pod).await?;
     // Backslashes in the values are escaped.
     connection.execute("SET SESSION sql_mode = ''").await?;

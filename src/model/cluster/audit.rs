@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
+use crate::cluster::dropped_clients::DroppedClient;
 use crate::cluster::load::ServerLoad;
 use crate::cluster::programs::ServerPrograms;
 use crate::cluster::settings::{ConfigSources, ServerSettings};
@@ -29,6 +30,8 @@ pub struct AuditFacts {
     pub load: BTreeMap<Ordinal, Fact<ServerLoad>>,
     /// Of each server that responds.
     pub programs: BTreeMap<Ordinal, Fact<ServerPrograms>>,
+    /// Of the last day, and since the last change of settings.
+    pub dropped_clients: Fact<Vec<DroppedClient>>,
     pub budgets: Fact<Vec<DisruptionBudget>>,
     /// All nodes, also those without a member.
     pub nodes: Fact<Vec<Node>>,

@@ -34,6 +34,9 @@ pub struct JournalSummary {
     pub gitops_pauses: Vec<GitOpsPauseSummary>,
     #[serde(skip)]
     pub move_record: Option<MoveRecord>,
+    /// When the last `config set` has ended.
+    #[serde(skip)]
+    pub settings_changed_at: Option<Timestamp>,
 }
 
 /// That `copy --final` has moved the data of a workload to another cluster.
@@ -83,6 +86,7 @@ impl JournalSummary {
             unfinished_operation: self.unfinished_operation.or(peer.unfinished_operation),
             stop_record: self.stop_record,
             move_record: self.move_record.or(peer.move_record),
+            settings_changed_at: self.settings_changed_at.max(peer.settings_changed_at),
             is_overwriting_databases: self.is_overwriting_databases
                 || peer.is_overwriting_databases,
             is_swapping_tables: self.is_swapping_tables || peer.is_swapping_tables,

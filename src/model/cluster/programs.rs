@@ -6,6 +6,7 @@ use sql::dump::meaning::Account;
 use sql::quote::quote_name;
 
 use crate::client_access::accounts::is_like;
+use crate::cluster::catalog::database_pattern;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredProgram {
@@ -53,11 +54,10 @@ pub fn definer_statements<'a>(
         }
     };
     let grants = databases.into_iter().map(|database| {
-        let pattern = database
-            .replace('\\', r"\\")
-            .replace('_', r"\_")
-            .replace('%', r"\%");
-        format!("GRANT ALL ON {}.* TO {name}", quote_name(&pattern))
+        format!(
+            "GRANT ALL ON {}.* TO {name}",
+            quote_name(&database_pattern(database))
+        )
     });
     [create].into_iter().chain(grants).collect()
 }

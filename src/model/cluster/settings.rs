@@ -82,6 +82,16 @@ pub struct VariableValue {
     pub is_number: bool,
 }
 
+impl VariableValue {
+    /// Whether it requires the time zone tables.
+    #[must_use]
+    pub fn is_named_time_zone(&self) -> bool {
+        let is_name =
+            |zone: &String| !zone.starts_with(['+', '-']) && !zone.eq_ignore_ascii_case("SYSTEM");
+        self.name == "time_zone" && self.value.as_ref().is_some_and(is_name)
+    }
+}
+
 /// The objects from which the pods of one workload get their options.
 #[derive(Clone, Default, PartialEq)]
 pub struct ConfigSources {
@@ -155,7 +165,11 @@ impl ServerSettings {
         let name = normalize_name(name);
         let name = name.trim_start_matches("loose_");
         let switched = SWITCH_PREFIXES.into_iter().find_map(|(prefix, is_on)| {
-            let variable = self.complete_name(name.strip_prefix(prefix)?)?;
+            // `skip_host_cache` is an option of its own, and not `skip` before `host_cache_size`.
+            let rest = name.strip_prefix(prefix)?;
+            let variable = self
+                .complete_name(rest)
+                .filter(|whole| *whole == rest || !whole.ends_with("_size"))?;
             // `skip_x=0` is a double negation.
             Some((
                 variable,

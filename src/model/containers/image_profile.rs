@@ -56,6 +56,8 @@ pub enum CredentialRole {
     Sst,
     Probe,
     Exporter,
+    /// An account that `database create` has made.
+    FurtherApplication,
 }
 
 impl CredentialRole {
@@ -63,7 +65,7 @@ impl CredentialRole {
     pub const fn name(self) -> &'static str {
         match self {
             Self::Root => "root",
-            Self::Application => "application",
+            Self::Application | Self::FurtherApplication => "application",
             Self::Replication => "replication",
             Self::Sst => "SST",
             Self::Probe => "probe",

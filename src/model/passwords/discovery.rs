@@ -23,6 +23,13 @@ use crate::names::Ordinal;
 const OPERATOR_AGENT: &str = "agent";
 const OPERATOR_REPLICATION_USER: &str = "repl";
 
+/// The ConfigMap that lists the Secrets of `database create`, each with its user. With it, nobody
+/// needs the permission to list Secrets.
+#[must_use]
+pub fn further_accounts_name(cluster: &str) -> String {
+    format!("kubectl-mariadb-accounts.{cluster}")
+}
+
 /// The objects that name credentials.
 #[derive(Default)]
 pub struct CredentialDefinitions {
@@ -31,6 +38,8 @@ pub struct CredentialDefinitions {
     pub has_operator: bool,
     /// `null` if there is no `MariaDB` object, or if it cannot be read.
     pub mariadb_spec: Value,
+    /// The user of each Secret that `database create` has made.
+    pub users_by_secret: BTreeMap<String, String>,
     /// By member and container. It stands in for the Secrets that cannot be read.
     pub running: BTreeMap<(Ordinal, String), Fact<RunningSettings>>,
 }
@@ -78,6 +87,19 @@ pub fn find_credentials<'a>(
         }
     }
     found.extend(find_operator_credentials(&definitions.mariadb_spec, data));
+    for (name, user) in &definitions.users_by_secret {
+        let secret = DataObject {
+            kind: DataKind::Secret,
+            name: name.clone(),
+        };
+        let credential = new_credential(
+            CredentialRole::FurtherApplication,
+            Fact::Known(user.clone()),
+            data.look_up(&secret, "password"),
+        );
+        // Whoever deletes the Secret has given the account up.
+        found.extend((!credential.is_origin_missing).then_some(credential));
+    }
     found.sort_by_key(|it| it.role);
 
     let mut merged: Vec<Credential> = Vec::new();

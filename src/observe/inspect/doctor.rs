@@ -3,11 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use diagnose::servers::logs::LogSelection;
 use futures::future::{join_all, try_join_all};
+use jiff::SignedDuration;
 
+use api::exec::line_stream::LogRange;
 use api::lookup::disruption::list_disruption_budgets;
 use api::lookup::other_writers::find_other_controllers;
 use api::objects::NamespaceScope;
+use api::process::Clock;
 use api::sql::connection::SqlConnection;
 use api::sql::xml::SqlValue;
 use api::writes::{ChangeFailure, read_object};
@@ -15,15 +19,19 @@ use api::{Api, PodRef};
 use model::cluster::audit::{
     AuditFacts, GlobalVariables, ProvisioningClass, SetDefinition, UnusualTable, UnusualTables,
 };
+use model::cluster::dropped_clients::DroppedClient;
 use model::cluster::member_lookup::{galera_state_of, responding_server};
 use model::cluster::programs::ServerPrograms;
 use model::cluster::snapshot::Snapshot;
+use model::containers::logs::LogKind;
 use model::fact::{Fact, Why};
 use model::kubernetes::{Node, Workload};
 use model::names::Ordinal;
 
+use crate::ObserveOptions;
 use crate::config::read_config_sources;
 use crate::inspect::load::read_load;
+use crate::inspect::logs::{LogQuery, LogUpdate, MergedLogs};
 use crate::next_start::read_server_settings;
 
 use crate::inspect::programs::query_programs;
@@ -44,6 +52,9 @@ const UNUSUAL_TABLES_QUERY: &str = "SELECT TABLE_SCHEMA, TABLE_NAME, MAX(ENGINE)
     AND (COLUMN_KEY = 'PRI' OR ORDINAL_POSITION = 1)) AS definitions \
     GROUP BY BINARY TABLE_SCHEMA, BINARY TABLE_NAME \
     HAVING MAX(ENGINE) IS NOT NULL AND (MAX(ENGINE) <> 'InnoDB' OR MAX(has_key) = 0)";
+
+/// Of each server. A TCP probe alone writes 43,000 a day.
+const MAX_LOG_LINES: u32 = 10_000;
 
 const ER_STATEMENT_TIMEOUT: u32 = 1969;
 
@@ -100,7 +111,9 @@ pub async fn read_audit_facts(
         Box::pin(read_programs(api, snapshot, limit)),
     );
     let (variables, settings) = variables.into_iter().unzip();
+    let dropped = read_dropped_clients(api, snapshot, &variables, limit);
     AuditFacts {
+        dropped_clients: Box::pin(unknown_on_timeout(limit, dropped)).await,
         credentials,
         load: Box::pin(read_load(api, snapshot, limit)).await,
         programs,
@@ -126,6 +139,50 @@ pub async fn read_audit_facts(
         config_sources,
         unusual_tables,
     }
+}
+
+async fn read_dropped_clients(
+    api: &Api,
+    snapshot: &Snapshot,
+    variables: &BTreeMap<Ordinal, Fact<GlobalVariables>>,
+    limit: Duration,
+) -> Fact<Vec<DroppedClient>> {
+    let mut servers = variables.values().filter_map(Fact::known);
+    let has_file = servers.any(|server| {
+        server
+            .text("log_error")
+            .is_some_and(|path| !path.is_empty())
+    });
+    let summary = snapshot.objects.journal_summary.known();
+    let a_day_ago = snapshot
+        .taken_at
+        .checked_sub(SignedDuration::from_hours(24))
+        .ok();
+    let query = LogQuery {
+        selection: LogSelection {
+            files: Vec::from_iter(has_file.then_some(LogKind::ErrorFile)),
+            ..LogSelection::default()
+        },
+        range: LogRange {
+            since: a_day_ago.max(summary.and_then(|it| it.settings_changed_at)),
+            tail: Some(MAX_LOG_LINES),
+            should_follow: false,
+        },
+    };
+    let options = ObserveOptions::new(limit, Clock::Fixed(snapshot.taken_at));
+    let mut logs = MergedLogs::open(api, snapshot, query, options).await;
+    let mut dropped = Vec::new();
+    while let Some(update) = logs.next_update().await {
+        match update {
+            LogUpdate::Lines(lines) => dropped.extend(
+                lines
+                    .iter()
+                    .filter_map(|line| DroppedClient::parse(line.at, &line.text)),
+            ),
+            LogUpdate::Unread(missing) => return Fact::Unknown(missing.why),
+        }
+    }
+    Fact::Known(dropped)
 }
 
 async fn read_within<T>(

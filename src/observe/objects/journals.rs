@@ -263,7 +263,15 @@ fn parse_summary(config_map: &Value, set: &Workload) -> Result<JournalSummary, W
     let current: RestoreProgress = parse_journal_key(config_map, "current")?.unwrap_or_default();
     let suspended: RestoreProgress =
         parse_journal_key(config_map, "suspended")?.unwrap_or_default();
+    let history: Vec<Value> = parse_journal_key(config_map, "history")
+        .ok()
+        .flatten()
+        .unwrap_or_default();
+    let last_change = history
+        .iter()
+        .find(|past| past["command"] == "config set" && past["outcome"] == "done");
     Ok(JournalSummary {
+        settings_changed_at: last_change.and_then(|past| past["ended"].as_str()?.parse().ok()),
         unfinished_operation: parse_journal_key(config_map, "current")?,
         stop_record: parse_journal_key(config_map, "stopped")?,
         is_overwriting_databases: current.is_loading_in_place() || suspended.is_loading_in_place(),

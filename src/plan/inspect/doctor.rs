@@ -4,7 +4,9 @@ mod backups;
 mod budgets;
 mod conflicts;
 mod context;
+mod dropped_clients;
 mod end_of_life;
+pub mod error_causes;
 mod fix;
 mod load;
 mod passwords;
@@ -134,6 +136,7 @@ pub fn audit_cluster(snapshot: &Snapshot, facts: &AuditFacts) -> Audit {
         ("restart", true, settings::check_lost_settings),
         ("tables", is_galera, tables::check_tables),
         ("programs", true, programs::check_programs),
+        ("clients", true, dropped_clients::check_clients),
         ("version", true, end_of_life::check_end_of_life),
         ("backup", true, backups::check_backups),
         ("advice", true, status_findings::check_advice),

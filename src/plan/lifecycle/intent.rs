@@ -102,6 +102,7 @@ impl Intent {
                 Goal::ResetPassword
             }
             Self::ChangePasswords(_) => Goal::RotatePassword,
+            Self::Configure(request) if request.change.resize.is_some() => Goal::Resize,
             Self::Configure(_) => Goal::Configure,
         }
     }

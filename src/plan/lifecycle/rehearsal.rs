@@ -176,8 +176,15 @@ impl RehearsalReport {
                 ((used - wanted).abs() > 1e-6).then(|| {
                     let summary =
                         format!("{pod} would start with {name}={used}, not with {wanted}");
-                    let set = format!("config set {} {name}={used}", snapshot.target.name);
-                    Refusal::new(&rules::REHEARSAL_FAILED, summary).suggest_plugin_command(&set)
+                    let lines = request.new_options.iter().map(|option| {
+                        match option[2..].split_once('=') {
+                            Some((other, _)) if other == name => format!("{name}={used}"),
+                            _ => option[2..].to_owned(),
+                        }
+                    });
+                    let set = Verb::SetConfig
+                        .with_arguments([snapshot.target.name.clone()].into_iter().chain(lines));
+                    Refusal::new(&rules::REHEARSAL_FAILED, summary).with_command(set)
                 })
             }),
             RehearsalOutcome::Inconclusive(_) => None,

@@ -1,4 +1,4 @@
-//! `config set` and `config unset`: changes the running servers, then the objects, and restarts the
+//! `config set`, `config unset` and new limits of `scale`: changes the running servers, then the objects, and restarts the
 //! pods if that is needed. A change that a server rejects, or does not start with, is reverted.
 
 pub mod begin;
@@ -14,6 +14,7 @@ use diagnose::evidence::start_fault::{StartFault, logged_failure};
 use diagnose::evidence::wait_reason::WaitReason;
 use diagnose::galera::stop_record::ClusterStopRecord;
 use diagnose::manager::mariadb_object;
+use diagnose::manifests::config::limits::Resize;
 use diagnose::manifests::config::values::Assignment;
 use diagnose::report::age::seconds_since;
 use model::cluster::member_lookup::{member_pod, responding_server};
@@ -37,6 +38,8 @@ use crate::operations::rolling::restart::{OldPod, RestartProcedure};
 
 /// A Galera member may need a second attempt.
 const MAX_FAILED_STARTS: u32 = 2;
+/// An autoscaler may add a node within this time.
+const SCHEDULER_PATIENCE_SECONDS: i64 = 120;
 /// How long a revert waits for mariadb-operator, which may not have seen the change at all.
 const OPERATOR_PATIENCE: Duration = Duration::from_secs(30);
 
@@ -88,6 +91,9 @@ pub struct SettingsChange {
     session_names: String,
     /// The edited places, each with the lines that it has got.
     places: Vec<(String, Vec<String>)>,
+    /// For a change of limits, which has no assignments.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resize: Option<Resize>,
 }
 
 /// Why a member's new pod is not going to start.
@@ -95,6 +101,8 @@ fn failed_start(snapshot: &Snapshot, member: Ordinal) -> Option<String> {
     let pod = member_pod(snapshot, member).filter(|pod| !pod.is_ready)?;
     let cause = logged_failure(snapshot, member).and_then(|failure| failure.cause);
     let is_final = cause.is_some_and(LoggedFailureCause::is_permanent)
+        || (pod.unscheduled_reason.is_some()
+            && seconds_since(snapshot.taken_at, pod.created_at) > SCHEDULER_PATIENCE_SECONDS)
         || pod
             .all_containers()
             .any(|container| container.restart_count >= MAX_FAILED_STARTS);
@@ -313,11 +321,13 @@ impl Procedure for SettingsChange {
         snapshot: &Snapshot,
         _: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
-        self.summarize(&snapshot.target.name)
+        self.summarize(snapshot)
     }
 
-    fn has_missed_goal(&self, _: &Snapshot) -> bool {
-        self.revert.is_some() || !self.faults.is_empty()
+    fn has_missed_goal(&self, snapshot: &Snapshot) -> bool {
+        self.revert.is_some()
+            || !self.faults.is_empty()
+            || self.pod_with_other_limits(snapshot).is_some()
     }
 
     fn final_remarks(&self, snapshot: &Snapshot) -> Vec<String> {

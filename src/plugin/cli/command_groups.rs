@@ -48,7 +48,14 @@ pub const COMMAND_GROUPS: [(&str, &[&str]); 4] = [
     ),
     (
         "Data Commands",
-        &["sql", "port-forward", "backup", "restore", "copy"],
+        &[
+            "sql",
+            "port-forward",
+            "database",
+            "backup",
+            "restore",
+            "copy",
+        ],
     ),
 ];
 

@@ -164,7 +164,14 @@ pub fn correct_output(
     match output {
         OperationOutput::Refused(refused) => {
             refused.evidence.extend(replaced);
-            refused.to_do = to_do;
+            // That the command is refused again is no news.
+            if to_do
+                .as_ref()
+                .is_none_or(|text| !text.contains(&*refused.code))
+                || refused.to_do.is_none()
+            {
+                refused.to_do = to_do;
+            }
         }
         OperationOutput::Ended(OperationReport { notes, .. })
         | OperationOutput::VolumeChange(VolumeChange { notes, .. }) => {

@@ -35,6 +35,17 @@ fn guards_page_is_current() {
 }
 
 #[test]
+fn index_of_errors_is_current() {
+    let page = include_str!("../../../docs/runbooks/README.md");
+    let (before, rest) = page
+        .split_once("| error |")
+        .expect("the page has the table");
+    let (_, after) = rest.split_once("\n\n").expect("the table ends");
+    let table = diagnose::report::app_errors::app_errors_table();
+    assert_doc_is_current("runbooks/README.md", &format!("{before}{table}\n{after}"));
+}
+
+#[test]
 fn exit_codes_page_is_current() {
     let mut text = String::from(
         "# Exit codes\n\n\
@@ -53,7 +64,7 @@ fn exit_codes_page_is_current() {
          fact (files, a position, a server) is unknown; 5 everything was read, and no member can be bootstrapped; 7 you answered \
          no to the question about helper pods; 8 a permission is missing. A dry run whose helper pods would be accepted exits \
          with 0.\n\n\
-         `doctor`: as `status`, for its own findings. `can-stop`: 0 yes; 5 no. `verify-data`: 0 all servers have the same rows; 3 they differ. \
+         `doctor`: as `status`, for its own findings. `explain ERROR NAME`: 0 also if it finds a cause. `database create`: 3 the login through the Service has failed. `can-stop`: 0 yes; 5 no. `verify-data`: 0 all servers have the same rows; 3 they differ. \
          `backup create`, `backup extract` and `backup verify`: 3 the backup exists, but a part is missing or was not tested.\n\n\
          If several of 3, 4 and 8 apply, the first of 3, 8, 4 counts. Facts that the verdict does not require (nodes, PVCs, events, \
          Services) never change the code: they are shown as `?`, and the last line names the missing permissions.\n\n\

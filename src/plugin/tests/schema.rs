@@ -19,6 +19,7 @@ use crate::verbs::backup::show::screen::BackupSummary;
 use crate::verbs::binlog::screen::BinlogPurgeReport;
 use crate::verbs::can_stop::screen::CanStopReport;
 use crate::verbs::config::screen::ConfigReport;
+use crate::verbs::database::screen::{CreatedDatabase, DatabaseList};
 use crate::verbs::doctor::screen::{AuditList, AuditReport};
 use crate::verbs::explain::screen::{Explanation, ExplanationList};
 use crate::verbs::galera::screen::GrastateOutput;
@@ -37,6 +38,7 @@ use crate::verbs::sql::screen::document::{SqlResult, SqlRow};
 use crate::verbs::sql::screen::side_by_side::SqlComparison;
 use crate::verbs::status::screen::{ClusterStatusReport, StatusList};
 use crate::verbs::top::screen::TopReport;
+use crate::verbs::top::slow::SlowStatements;
 use crate::verbs::verify_data::screen::VerifyDataReport;
 use crate::verbs::version::screen::VersionReport;
 use crate::verbs::wait::screen::WaitReport;
@@ -112,6 +114,18 @@ fn all_schemas() -> Vec<(&'static str, Value)> {
         (
             BackupLogs::KIND,
             document_schema::<BackupLogs>(BackupLogs::KIND),
+        ),
+        (
+            SlowStatements::KIND,
+            document_schema::<SlowStatements>(SlowStatements::KIND),
+        ),
+        (
+            DatabaseList::KIND,
+            document_schema::<DatabaseList>(DatabaseList::KIND),
+        ),
+        (
+            CreatedDatabase::KIND,
+            document_schema::<CreatedDatabase>(CreatedDatabase::KIND),
         ),
         (
             ConfigReport::KIND,

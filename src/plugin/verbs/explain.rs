@@ -1,10 +1,12 @@
-//! `explain`: the text of a finding or an exit code, offline.
+//! `explain`: the text of a finding, an exit code or an application's error, and the cause of that error.
 
 pub mod args;
+mod causes;
 pub mod screen;
 #[cfg(test)]
 mod tests;
 
+use diagnose::report::app_errors::ReportedError;
 use diagnose::report::rules;
 use model::failure::{Exit, Failure};
 
@@ -13,6 +15,16 @@ use self::screen::{Explanation, ExplanationList};
 use crate::common::context::CommandContext;
 
 pub fn run_explain(args: &ExplainArgs, context: &mut CommandContext) -> Result<Exit, Failure> {
+    if let Some((text, target)) = args.code.as_ref().zip(args.target.as_ref()) {
+        let Some(reported) = ReportedError::parse(text) else {
+            explain_code(text)?;
+            return Err(Failure::usage(format!(
+                "{text} is no error of an application, so it takes no cluster"
+            ))
+            .with_hint("leave out the name"));
+        };
+        return causes::explain_on_cluster(&reported, target, context);
+    }
     Ok(match &args.code {
         None => context.printer.print_result(&list_explanations()),
         Some(code) => context.printer.print_result(&explain_code(code)?),
@@ -45,6 +57,10 @@ pub fn explain_code(code: &str) -> Result<Explanation, Failure> {
         return Ok(Explanation::from(rule));
     }
 
+    if let Some(reported) = ReportedError::parse(code) {
+        return Ok(Explanation::from(reported.error));
+    }
+
     let similar = similar_codes(code);
     let all = "all codes: kubectl mariadb explain";
     let hint = if similar.is_empty() {
@@ -53,14 +69,14 @@ pub fn explain_code(code: &str) -> Result<Explanation, Failure> {
         format!("codes like it: {}; {all}", similar.join(", "))
     };
     Err(Failure::usage(format!(
-        "'{code}' is neither the code of a finding nor an exit code"
+        "'{code}' is no finding, exit code or known error of an application"
     ))
     .with_hint(hint))
 }
 
 /// Returns up to five known codes that are spelled like `code`, the most similar first.
 fn similar_codes(code: &str) -> Vec<&'static str> {
-    let code = code.to_ascii_uppercase();
+    let code = String::from_iter(code.chars().take(20)).to_ascii_uppercase();
     let mut found: Vec<_> = rules::all_rules()
         .iter()
         .map(|rule| (edit_distance(&code, rule.code), rule.code))

@@ -1,8 +1,13 @@
 //! The `scale` command.
 
-use clap::Args;
+use api::objects::list_node_room;
+use clap::{ArgGroup, Args};
+use diagnose::manifests::config::limits::Limits;
+use execute::helper::pod_admission::find_obstacle_to_next_pod;
+use observe::unknown_on_timeout;
 
 use model::failure::{Exit, Failure};
+use model::volumes::quantity::{Quantity, parse_thousandths};
 use plan::lifecycle::intent::Intent;
 use plan::operations::scale as scaling;
 use plan::operations::scale::ExistingVolumePolicy;
@@ -11,17 +16,32 @@ use crate::common::context::CommandContext;
 use crate::common::operation::begin::begin_cluster_operation;
 use crate::flags::manual::{ManualPage, WRITE_COMMAND_EXITS};
 use crate::flags::write::{ClusterChangeArgs, parse_accepted_loss};
+use crate::verbs::config::run_config_change;
 
-/// Scale a cluster, one member at a time
+/// The pods of all namespaces are a long list.
+const NODE_TIMEOUT_FACTOR: u32 = 10;
+
+/// Change the number of members, or their memory and CPU
 ///
 /// Scale-in removes the highest ordinal first, and no member that the others require. Its volume
 /// stays. Scale-out adds the next member when the last one is Synced with all others, or replicates
 /// and has caught up. To scale to 0, use `stop`.
+///
+/// --memory and --cpu change the limits of the server's container, and restart one pod at a time.
+/// If a pod does not start with them, the change is reverted.
 #[derive(Args, Clone, Debug)]
+#[command(group(ArgGroup::new("goal").required(true).multiple(true).args(["replicas", "memory", "cpu"])))]
+#[command(group(ArgGroup::new("limits").multiple(true).args(["memory", "cpu"]).conflicts_with_all(["replicas", "current_replicas", "prune_pvcs", "reuse_pvcs"])))]
 pub struct ScaleArgs {
     /// Desired number of members
     #[arg(long, value_name = "N", help_heading = "Changes")]
-    pub replicas: u32,
+    pub replicas: Option<u32>,
+    /// Memory limit of each server, such as 2Gi
+    #[arg(long, value_name = "SIZE", help_heading = "Changes")]
+    pub memory: Option<Quantity>,
+    /// CPU limit of each server, such as 2 or 500m
+    #[arg(long, value_name = "CORES", value_parser = parse_millicores, help_heading = "Changes")]
+    pub cpu: Option<u64>,
     /// Refuse if the StatefulSet has another number of replicas now
     #[arg(long, value_name = "M", help_heading = "Changes")]
     pub current_replicas: Option<u32>,
@@ -56,11 +76,71 @@ pub const MANUAL: &[ManualPage] = &[ManualPage {
             "Remove the member with the highest ordinal, and keep its volume",
             "scale db --replicas 3",
         ),
+        (
+            "Give each server more memory and CPU",
+            "scale db --memory 2Gi --cpu 1",
+        ),
     ],
     exit_codes: WRITE_COMMAND_EXITS,
 }];
 
+fn parse_millicores(text: &str) -> Result<u64, &'static str> {
+    let amount = parse_thousandths(text).and_then(|amount| u64::try_from(amount).ok());
+    amount.ok_or("write a number of cores, such as 2, 0.5 or 500m")
+}
+
+fn resize(
+    limits: Limits,
+    args: &ClusterChangeArgs,
+    context: &mut CommandContext,
+) -> Result<Exit, Failure> {
+    let limit = context.global.pod_timeout * NODE_TIMEOUT_FACTOR;
+    run_config_change(args, context, async |api, snapshot, config, sources| {
+        let nodes = unknown_on_timeout(limit, async { list_node_room(api).await.into() }).await;
+        let change = config.plan_resize(limits, &nodes)?;
+
+        // A quota or a policy would keep the new pod from being created.
+        for edit in &change.edits {
+            let set = snapshot.workload_of(edit.member);
+            let mut template = sources[&set.name].workload["spec"]["template"].clone();
+            let containers = template["spec"]["containers"]
+                .as_array_mut()
+                .into_iter()
+                .flatten();
+            for container in
+                containers.filter(|container| container["name"] == set.pod_layout.server_container)
+            {
+                container["resources"] = limits.applied_to(&container["resources"]);
+            }
+            if let Ok(Some(why)) =
+                find_obstacle_to_next_pod(api, snapshot, edit.member, &template, None).await
+            {
+                return Err(Failure::refused(format!(
+                    "a pod with these limits would not be created: {why}"
+                ))
+                .with_hint("choose other limits, or change that rule"));
+            }
+        }
+        Ok(change)
+    })
+}
+
 pub fn run_scale(args: &ScaleArgs, context: &mut CommandContext) -> Result<Exit, Failure> {
+    let cluster_change = args.cluster_change.skipping_rehearsal(args.skip_rehearsal);
+    let Some(replicas) = args.replicas else {
+        let memory_bytes = args
+            .memory
+            .as_ref()
+            .map(|size| u64::try_from(size.bytes).unwrap_or(u64::MAX));
+        return resize(
+            Limits {
+                memory_bytes,
+                millicores: args.cpu,
+            },
+            &cluster_change,
+            context,
+        );
+    };
     let existing_volume_policy = match (args.reuse_pvcs, args.prune_pvcs) {
         (true, _) => ExistingVolumePolicy::Reuse,
         (_, true) => ExistingVolumePolicy::Prune,
@@ -68,15 +148,11 @@ pub fn run_scale(args: &ScaleArgs, context: &mut CommandContext) -> Result<Exit,
     };
     let accepted_loss = parse_accepted_loss(&args.accept_data_loss);
     let scale_request = scaling::ScaleRequest {
-        replicas: args.replicas,
+        replicas,
         expected_current_replicas: args.current_replicas,
         existing_volume_policy,
         accepted_loss,
     };
 
-    begin_cluster_operation(
-        &Intent::Scale(scale_request),
-        &args.cluster_change.skipping_rehearsal(args.skip_rehearsal),
-        context,
-    )
+    begin_cluster_operation(&Intent::Scale(scale_request), &cluster_change, context)
 }

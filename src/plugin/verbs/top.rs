@@ -2,6 +2,7 @@
 
 pub mod args;
 pub mod screen;
+pub mod slow;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -43,6 +44,9 @@ pub fn run_top(args: &TopArgs, context: &mut CommandContext) -> Result<Exit, Fai
         process,
         printer,
     } = context;
+    if let Some(period) = args.since {
+        return slow::rank_slow_statements(args.target.as_ref(), period, context);
+    }
     if args.watch {
         return watch_sessions(args, context);
     }

@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use super::DumpStatement;
 use super::meaning::{ObjectKind, StatementMeaning};
+use super::substitutions::find_bare_character_sets;
 use super::tokens::Token;
 use crate::quote::quote_name;
 use crate::statement::piece::SqlTokenKind;
@@ -17,7 +18,7 @@ pub fn is_program(statement: &DumpStatement) -> bool {
     matches!(&statement.meaning, StatementMeaning::Create(creation) if ![ObjectKind::Table, ObjectKind::View].contains(&creation.kind))
 }
 
-/// The names that a program uses as those of tables.
+/// The names that a program or a view uses as those of tables.
 #[must_use]
 pub fn find_used_tables(statement: &DumpStatement) -> BTreeSet<String> {
     let StatementMeaning::Create(creation) = &statement.meaning else {
@@ -30,17 +31,22 @@ pub fn find_used_tables(statement: &DumpStatement) -> BTreeSet<String> {
             .map(|table| table.name.clone()),
     );
     let tokens = Vec::from_iter(statement.tokens());
-    for (index, window) in tokens.windows(3).enumerate() {
-        let [before, keyword, name] = window else {
-            continue;
-        };
+    for (index, window) in tokens.windows(2).enumerate() {
+        let [before, keyword] = window else { continue };
         let names_table = keyword.is_one_of(&["FROM", "JOIN", "TRUNCATE", "TABLE"])
             || keyword.is_keyword_or_symbol("UPDATE") && !before.is_one_of(&["KEY", "FOR"])
             || keyword.is_keyword_or_symbol("INTO")
                 && before.is_one_of(&["INSERT", "REPLACE", "IGNORE"]);
-        let name = match tokens.get(index + 3..index + 5) {
-            Some([dot, table]) if dot.is_keyword_or_symbol(".") => table,
-            _ => name,
+        // A server writes the joins of a view in parentheses.
+        let rest = &tokens[index + 2..];
+        let name = match &rest[rest
+            .iter()
+            .take_while(|token| token.is_keyword_or_symbol("("))
+            .count()..]
+        {
+            [_, dot, table, ..] if dot.is_keyword_or_symbol(".") => table,
+            [name, ..] => name,
+            [] => break,
         };
         if names_table && name.is_identifier() {
             names.insert(name.unquoted());
@@ -55,8 +61,9 @@ pub(super) fn respell_tables(
     statement: &DumpStatement,
     spellings: &BTreeMap<String, String>,
 ) -> Vec<(Range<usize>, String)> {
-    let StatementMeaning::Create(creation) = &statement.meaning else {
-        return Vec::new();
+    let creation = match &statement.meaning {
+        StatementMeaning::Create(creation) if creation.kind != ObjectKind::Table => creation,
+        _ => return Vec::new(),
     };
     let respell = |token: Token<'_>| {
         let right = spellings.get(&token.unquoted())?;
@@ -73,9 +80,58 @@ pub(super) fn respell_tables(
     let body = statement
         .tokens()
         .filter(|token| token.start >= creation.name.span.end);
-    body.filter(Token::is_identifier)
-        .filter_map(respell)
-        .collect()
+    // The columns of a view keep their names.
+    let mut is_after_as = false;
+    let body = body.filter(|token| {
+        let is_column = std::mem::replace(&mut is_after_as, token.is_keyword_or_symbol("AS"))
+            && creation.kind == ObjectKind::View;
+        token.is_identifier() && !is_column
+    });
+    body.filter_map(respell).collect()
+}
+
+/// Names the collation that `NVARCHAR` and `CHARSET utf8mb3` in a program have had before 11.5.
+#[must_use]
+pub fn keep_utf8mb3_collation(statement: &DumpStatement) -> Vec<(Range<usize>, String)> {
+    const COLLATION: &str = "COLLATE utf8mb3_general_ci";
+    if !is_program(statement) {
+        return Vec::new();
+    }
+    let ends = find_bare_character_sets(statement, &["utf8", "utf8mb3"]).into_iter();
+    let mut edits = Vec::from_iter(ends.map(|end| (end..end, format!(" {COLLATION}"))));
+    for window in Vec::from_iter(statement.tokens()).windows(5) {
+        if let [kind, open, length, close, next] = window
+            && kind.is_one_of(&["NVARCHAR", "NCHAR"])
+            && open.is_keyword_or_symbol("(")
+            && close.is_keyword_or_symbol(")")
+            && !next.is_one_of(&["COLLATE", "BINARY"])
+        {
+            let text = format!(
+                "{}({}) CHARSET utf8mb3 {COLLATION}",
+                &kind.unquoted()[1..],
+                length.unquoted()
+            );
+            edits.push((kind.start..close.end(), text));
+        }
+    }
+    edits
+}
+
+/// In its default mode, MySQL accepts a column that depends on the grouped key. MariaDB does so only
+/// without `ONLY_FULL_GROUP_BY`, which does nothing but reject statements.
+#[must_use]
+pub fn relax_grouping(statement: &DumpStatement) -> Option<(Range<usize>, String)> {
+    const MODE: &str = "ONLY_FULL_GROUP_BY,";
+    matches!(statement.meaning, StatementMeaning::Set(_)).then_some(())?;
+    let is_default = |token: &Token<'_>| {
+        let others = token.unquoted().strip_prefix(MODE).map(str::to_owned);
+        token.kind == SqlTokenKind::StringLiteral
+            && others.is_some_and(|others| {
+                others.starts_with("STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE")
+            })
+    };
+    let start = statement.tokens().find(is_default)?.start + 1;
+    Some((start..start + MODE.len(), String::new()))
 }
 
 /// From 12.1 on, a foreign key without a name is called 1, 2 and so on in each table. This gives it
@@ -228,6 +284,44 @@ mod tests {
         assert_eq!(
             edited(&trigger, respell_tables(&trigger, &spellings.into())),
             "CREATE TRIGGER Logs AFTER UPDATE ON `Parcels` FOR EACH ROW INSERT INTO logs SELECT logs.a, 'Logs' FROM shop.Old ON DUPLICATE KEY UPDATE b = 1"
+        );
+    }
+
+    #[test]
+    fn tables_are_respelt_in_the_joins_of_a_view_but_not_its_columns() {
+        let view = parse(
+            "CREATE VIEW v AS select `I`.`id` AS `invoice` from ((`invoice` `I` join `b` on(1)))",
+        );
+        assert!(find_used_tables(&view).contains("invoice"));
+        let spellings = [("invoice".to_owned(), "Invoice".to_owned())].into();
+        assert_eq!(
+            edited(&view, respell_tables(&view, &spellings)),
+            "CREATE VIEW v AS select `I`.`id` AS `invoice` from ((`Invoice` `I` join `b` on(1)))"
+        );
+    }
+
+    #[test]
+    fn programs_keep_what_they_have_meant_in_mysql() {
+        let routine =
+            parse("CREATE PROCEDURE p(a nvarchar(50), b TEXT CHARSET utf8) SELECT 'nvarchar(1)'");
+        let mut edits = keep_utf8mb3_collation(&routine);
+        edits.sort_by_key(|(span, _)| span.start);
+        assert_eq!(
+            edited(&routine, edits),
+            "CREATE PROCEDURE p(a varchar(50) CHARSET utf8mb3 COLLATE utf8mb3_general_ci, b TEXT CHARSET utf8 COLLATE utf8mb3_general_ci) SELECT 'nvarchar(1)'"
+        );
+        let mode = parse(
+            "SET sql_mode = 'ONLY_FULL_GROUP_BY,STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE'",
+        );
+        assert_eq!(
+            edited(&mode, Vec::from_iter(relax_grouping(&mode))),
+            "SET sql_mode = 'STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE'"
+        );
+        assert_eq!(
+            relax_grouping(&parse(
+                "SET sql_mode = 'ONLY_FULL_GROUP_BY,NO_ENGINE_SUBSTITUTION'"
+            )),
+            None
         );
     }
 

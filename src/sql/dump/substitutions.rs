@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::meaning::{Account, StatementMeaning};
-use super::portability::{is_program, rename_numbered_keys, respell_tables};
+use super::portability::{
+    is_program, keep_utf8mb3_collation, relax_grouping, rename_numbered_keys, respell_tables,
+};
 use super::tokens::Token;
 use super::{DumpStatement, apply_edits};
 use crate::quote::quote_name;
@@ -53,6 +55,12 @@ pub struct Substitutions {
     /// Whether a foreign key whose name is a number gets one that is unique in its database.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub renames_numbered_keys: bool,
+    /// Whether `utf8mb3` in a program keeps the collation that it has had before 11.5.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps_utf8mb3_collation: bool,
+    /// Whether programs lose the `ONLY_FULL_GROUP_BY` of MySQL's default mode.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub relaxes_grouping: bool,
 }
 
 impl Substitutions {
@@ -109,11 +117,13 @@ impl Substitutions {
             StatementMeaning::CreateDatabase { name, .. } => name,
             _ => &statement.database,
         };
-        if let Some(spellings) = self
-            .table_spellings
-            .get(database)
-            .filter(|_| is_program(statement))
-        {
+        if self.keeps_utf8mb3_collation {
+            edits.extend(keep_utf8mb3_collation(statement));
+        }
+        if self.relaxes_grouping {
+            edits.extend(relax_grouping(statement));
+        }
+        if let Some(spellings) = self.table_spellings.get(database) {
             edits.extend(respell_tables(statement, spellings));
         }
         if self.renames_numbered_keys {
@@ -123,7 +133,7 @@ impl Substitutions {
             .default_collation()
             .or(self.utf8mb4_collations.get(database))
         {
-            let ends = find_bare_character_sets(statement).into_iter();
+            let ends = find_bare_character_sets(statement, &["utf8mb4"]).into_iter();
             edits.extend(ends.map(|end| (end..end, format!(" COLLATE {collation}"))));
         }
         edits.sort_by_key(|(span, _)| span.start);
@@ -137,9 +147,9 @@ pub fn is_default_of_some_server(collation: &str) -> bool {
     DEFAULT_COLLATIONS.contains(&collation) || collation == OLDER_DEFAULT_COLLATION
 }
 
-/// The end of each `CHARSET utf8mb4` without a collation in a database, routine, trigger or event.
+/// The end of each `CHARSET` with one of `names` and without a collation in a database, routine, trigger or event.
 /// The dump of a table names its collation.
-fn find_bare_character_sets(statement: &DumpStatement) -> Vec<usize> {
+pub(super) fn find_bare_character_sets(statement: &DumpStatement, names: &[&str]) -> Vec<usize> {
     let is_database = matches!(statement.meaning, StatementMeaning::CreateDatabase { .. });
     if !(is_program(statement) || is_database && find_collations(statement).is_empty()) {
         return Vec::new();
@@ -153,7 +163,7 @@ fn find_bare_character_sets(statement: &DumpStatement) -> Vec<usize> {
         }
         tokens.consume_if_next(&["SET"]);
         if let Some(name) = tokens.peek()
-            && tokens.consume_if_next(&["utf8mb4"])
+            && tokens.consume_if_one_of(names)
             && !tokens.consume_if_one_of(&["COLLATE", "BINARY"])
         {
             ends.push(name.end());

@@ -77,6 +77,56 @@ pub fn mask_values(statement: &str) -> (String, bool) {
     (masked.collect(), is_complete)
 }
 
+/// What statements have in common that differ only in values, in the number of rows or list items,
+/// in spacing or in comments. It assumes the default `sql_mode`.
+#[must_use]
+pub fn statement_form(statement: &str) -> String {
+    let mut form = String::with_capacity(statement.len());
+    let mut is_after_space = false;
+    for token in tokenize_sql(statement, Quoting::default()) {
+        if !token.is_significant() {
+            is_after_space = !form.is_empty();
+        } else if is_value(&token)
+            || (token.text.eq_ignore_ascii_case("NULL") && form.ends_with(['(', ',', '=']))
+        {
+            // A sign belongs to the number.
+            if form
+                .strip_suffix('-')
+                .is_some_and(|before| before.trim_end().ends_with(['(', ',', '=', '<', '>']))
+            {
+                form.pop();
+            }
+            match form
+                .trim_end()
+                .strip_suffix([',', '.'])
+                .filter(|list| list.ends_with('?'))
+            {
+                Some(list) => form.truncate(list.len()),
+                None => form.push_str(if is_after_space && !form.ends_with('(') {
+                    " ?"
+                } else {
+                    "?"
+                }),
+            }
+        } else {
+            if is_after_space && !form.ends_with('(') && ![")", ",", ";"].contains(&token.text) {
+                form.push(' ');
+            }
+            form.push_str(token.text);
+            if let Some(rows) = form
+                .strip_suffix("(?)")
+                .and_then(|rest| rest.trim_end().strip_suffix(','))
+                .filter(|rows| rows.ends_with("(?)"))
+            {
+                form.truncate(rows.len());
+            }
+        }
+        is_after_space &= !token.is_significant();
+    }
+    form.truncate(form.trim_end_matches(';').len());
+    form
+}
+
 /// The statement with `?` for a value or a list of values, without comments, and with single
 /// spaces. Statements that differ only in values have the same result.
 #[must_use]

@@ -13,6 +13,7 @@ use super::ClusterConfig;
 use super::declarations::MemberConfig;
 pub use super::edits::SettingsEdit;
 use super::edits::{EditCollector, as_argument};
+use super::limits::Resize;
 use super::values::{
     Assignment, BUFFER_POOL, expand_number, has_value, is_free_text, is_number, is_repeatable,
     shorten_size,
@@ -23,6 +24,8 @@ use crate::servers::limited_account::limited_account;
 use crate::servers::next_start::{noticeable_effect, parse_number};
 
 const MAX_SETTINGS: usize = 50;
+const NAMED_ZONE_WARNING: &str = "A server whose time zone tables are empty first loads them from its image. A server on a new volume \
+    starts only if the image loads them, so do not set MARIADB_INITDB_SKIP_TZINFO.";
 /// The beginnings of variables that a replica cannot change while it replicates.
 const REPLICATION_SETTINGS: [&str; 4] = [
     "replicate_",
@@ -106,6 +109,8 @@ pub struct ConfigChange {
     pub needs_rehearsal: bool,
     pub warnings: Vec<String>,
     pub undo: BTreeSet<Assignment>,
+    /// For a change of limits, which has no assignments.
+    pub resize: Option<Resize>,
 }
 
 impl ConfigChange {
@@ -143,9 +148,8 @@ impl ClusterConfig<'_> {
             let mut assignment = self.check_wish(&wish, answer)?;
             assignment.value = self.complete_value(&assignment.name, assignment.value)?;
             self.ensure_safe(&assignment)?;
-            if by_key.insert(assignment.key(), assignment).is_some() {
-                return Err(Failure::usage(format!("{} is given twice", wish.name)));
-            }
+            // As in a file, the last line counts.
+            by_key.insert(assignment.key(), assignment);
         }
         change.warnings.extend(answer.warnings.iter().cloned());
         change.assignments = by_key.into_values().collect();
@@ -174,9 +178,41 @@ impl ClusterConfig<'_> {
         for (member, config) in &self.members {
             change.keep_collation(*member, config);
         }
+        if change
+            .live
+            .values()
+            .flat_map(|(new, _)| new)
+            .any(VariableValue::is_named_time_zone)
+        {
+            change.warnings.push(NAMED_ZONE_WARNING.to_owned());
+        }
+        if self.turns_query_cache_on(&change.assignments) {
+            let message = "the server would start with query_cache_type=ON, because query_cache_size is set and is not 0";
+            return Err(Failure::refused(message).with_hint("add query_cache_size=0"));
+        }
         change.edits = edits.into_edits();
         change.warnings.extend(self.warn_of_reloader(&change));
         Ok(change)
+    }
+
+    fn turns_query_cache_on(&self, assignments: &[Assignment]) -> bool {
+        let wish = |name| {
+            assignments
+                .iter()
+                .find(|assignment| assignment.name == name)
+        };
+        let is_off =
+            wish("query_cache_type").is_some_and(|wish| wish.value.as_deref() == Some("OFF"));
+        is_off
+            && self.members.values().any(|config| {
+                let declared = config
+                    .declarations_of("query_cache_size")
+                    .next_back()
+                    .map(|declared| &declared.value);
+                wish("query_cache_size")
+                    .map_or(declared, |wish| wish.value.as_ref())
+                    .is_some_and(|size| parse_number(&size.to_uppercase()) != Some(0.0))
+            })
     }
 
     /// Adds what the new declaration would otherwise lose: other flags, or the name of the binary log.
@@ -315,10 +351,24 @@ impl ClusterConfig<'_> {
                 format!("{used} connections are open now: further clients are rejected.")
             });
         }
-        if name == "log_bin" && value.contains('/') {
+        let mut datadirs = self
+            .members
+            .values()
+            .filter_map(|config| config.variable("datadir"));
+        if name == "log_bin"
+            && value.contains('/')
+            && !datadirs.all(|(_, path)| value.starts_with(&path.value))
+        {
             return Some(format!(
                 "Unless {value} is on a PVC, the binary log is lost with the pod."
             ));
+        }
+        if name == "sql_mode"
+            && !["STRICT_", "TRADITIONAL"]
+                .iter()
+                .any(|mode| value.to_uppercase().contains(mode))
+        {
+            return Some("Without a strict sql_mode, the server cuts or changes values that do not fit, instead of rejecting them.".to_owned());
         }
         let risk = RISKS
             .iter()
@@ -417,6 +467,10 @@ impl ConfigChange {
                 // The server may not run with it.
                 Some(own) if !variable.is_set_by_sql && (is_number || name == "log_bin") => {
                     Some(own.value.clone())
+                }
+                // An earlier `unset`, or a revert, also counts as SET GLOBAL.
+                None if is_free_text(variable) || has_value(name, variable, &variable.default) => {
+                    None
                 }
                 _ => was_declared.then(|| shorten_size(name, &variable.value)),
             };
@@ -528,7 +582,12 @@ fn is_static(
         let wanted = parse_number(&wanted.unwrap_or(&variable.default).to_uppercase());
         return most.zip(wanted).is_none_or(|(most, wanted)| wanted > most);
     }
+    let has_thread_pool = config
+        .variable("thread_handling")
+        .is_some_and(|(_, handling)| handling.value == "pool-of-threads");
     variable.is_read_only
+        || (name == "thread_pool_size" && !has_thread_pool)
+        || (name == "key_buffer_size" && (wanted == Some("0") || variable.value == "0"))
         || [Some(variable.value.as_str()), wanted].contains(&Some("DISABLED"))
         || (name != "gtid_strict_mode"
             && REPLICATION_SETTINGS

@@ -191,7 +191,7 @@ impl MemberConfig<'_> {
                 } else if last.is_new {
                     Some(Gap::AwaitsRestart)
                 } else {
-                    is_number(variable).then_some(Gap::Adjusted)
+                    (is_number(variable) || variable.data_type == "ENUM").then_some(Gap::Adjusted)
                 };
                 (Some(last), gap)
             }

@@ -148,7 +148,7 @@ impl ClusterConfig<'_> {
                 .with_hint("put it into an option file that a Secret provides"));
             }
             if variable.is_none() {
-                self.check_option(config, &member.name(), wish, answer)?;
+                self.check_option(config, &self.snapshot.pod_name(*member), wish, answer)?;
             }
             if let Some(text) = &wish.value {
                 checked.value = Some(check_value(

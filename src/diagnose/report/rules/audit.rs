@@ -171,6 +171,23 @@ version.
 Give the database the collation of its tables, and then create these routines and triggers again. Repeating the import does that, but \
 also replaces the rows. Otherwise run each one's statement from `SHOW CREATE`, with `OR REPLACE`.";
 
+    LARGE_PACKETS = "MDB576", Info, "The server drops clients whose statement is too large",
+    "The server's log shows that it has ended a connection for a statement above `max_allowed_packet`. The application sees error 1153, or \
+only 2006. `doctor` reads the last 10,000 lines of the last day, and only those since the last `config set`.
+
+Raise the limit. A connection uses that much memory only for such a statement. Open connections keep the old limit.";
+
+    CLIENTS_TIMED_OUT = "MDB577", Info, "The server drops clients after a time-out",
+    "The server's log shows that it has ended an idle connection after `wait_timeout`, or one that did not fetch its result within \
+`net_write_timeout`. The application sees error 2006 or 2013 when it uses the connection again.
+
+Raise the time-out, or let the application renew its connections sooner. Open connections keep the old time-out.";
+
+    CAUSE_OF_ERROR = "MDB578", Info, "A cause of the application's error",
+    "`explain ERROR NAME` has found one of the usual causes of this error on the cluster. The cluster itself may be healthy.
+
+Read the fix before you run its command: some change tables or privileges.";
+
     SCHEDULER_OFF = "MDB574", Warning, "Enabled events do not run",
     "The database has enabled events, but `event_scheduler` is off, which is the default. A dump does not contain that setting.
 

@@ -42,12 +42,11 @@ Create it with the password that the server has. A running container still has t
 
     PASSWORD_IN_USE = "MDB562", Error, "A client still needs the old password",
     "A workload has the old password in a variable, a URL or a mounted file, or has not restarted since it got the new one. A connected \
-client whose password cannot be read counts, too. Give it the new password, and repeat the command.
+client whose password cannot be read counts, too. A rotation also does not begin if mariadb-operator could end the old password early. \
+Preventing that requires `get`, `list` and `patch` on `users`.
 
-A rotation does not begin if mariadb-operator could end the old password before `--finish`. Preventing that requires `get`, `list` and \
-`patch` on `users`. Without them, add `--ignore-clients`, and restart the clients right afterwards.
-
-With `--ignore-clients`, `password rotate --finish` ends the old password at once. Open sessions stay: the command `kill` ends them.";
+Give the client the new password, restart it, and repeat the command. Or add `--ignore-clients`, and restart the clients right afterwards. \
+Open sessions stay: the command `kill` ends them.";
 
     SCHEDULE_DENIED = "MDB565", Error, "A backup schedule cannot log in",
     "Its next backup will fail. If the pod template has the password as a literal value, the schedule has a copy in a Secret of its own. \

@@ -1,6 +1,7 @@
 //! Pods and their containers: why a server does not run.
 
 use crate::evidence::start_fault::{StartFault, outdated_system_tables, system_tables_version};
+use crate::manifests::config::limits::Limits;
 use crate::report::command::Verb;
 use crate::volumes::pod_loss::commands_to_save_files;
 use jiff::Timestamp;
@@ -424,8 +425,20 @@ pub(super) fn check_recent_restart(
         _ => return None,
     };
 
+    let mut finding = Finding::new(rule, summary);
+    if let Some(limit) = context
+        .snapshot
+        .memory_limit_of(ordinal)
+        .filter(|_| rule == &rule::OOM_KILLED)
+    {
+        let limits = Limits {
+            memory_bytes: Some(limit.saturating_mul(2)),
+            millicores: None,
+        };
+        finding = finding.with_command(limits.command(&context.snapshot.target.name));
+    }
     Some(
-        Finding::new(rule, summary)
+        finding
             .with_evidence(
                 format!("last end of the container in {name}"),
                 describe_termination(end),

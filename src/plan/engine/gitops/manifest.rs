@@ -84,14 +84,15 @@ impl CompletedChanges<'_> {
     /// has none: the text may contain a password, so the result only describes that edit.
     fn value_before_repair(&self, field: &WrittenField) -> Option<&Value> {
         self.actions.iter().find_map(|action| {
-            if let Action::Maintain { work, .. } = action
-                && let Some(edit) = work.edit()
-                && let (_, FieldChange::Value { from, .. }) =
-                    edit.changes.iter().find(|it| it.0 == field.path)?
-            {
-                return Some(from);
+            let edit = match action {
+                Action::Maintain { work, .. } => work.edit()?,
+                Action::EditObject { edit, .. } => edit,
+                _ => return None,
+            };
+            match edit.changes.iter().find(|it| it.0 == field.path)? {
+                (_, FieldChange::Value { from, .. }) => Some(from),
+                _ => None,
             }
-            None
         })
     }
 

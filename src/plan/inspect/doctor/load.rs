@@ -1,6 +1,6 @@
 //! Checks whether the servers have the CPU and the buffer pool that their load requires.
 
-use diagnose::manifests::helper::memory::BASE_MEMORY_BYTES;
+use diagnose::manifests::config::limits::{Limits, POOL_STEP, pool_for_limit};
 use diagnose::report::check::CheckOutcome;
 use diagnose::report::command::NextCommand;
 use diagnose::report::finding::Finding;
@@ -9,11 +9,8 @@ use model::cluster::transfer::ByteSize;
 use model::fact::Why;
 
 use super::context::{AuditContext, MIB, required};
-use super::fix::{fix_by_options, fix_by_pod_change};
-use super::pods::{raise_limit, raise_memory_limit};
-
-/// Older servers round the pool up to this.
-const POOL_STEP: u64 = 128 * MIB;
+use super::fix::fix_by_options;
+use super::pods::{fix_by_limits, limits_for_pool};
 
 pub(super) fn check_cpu(context: &AuditContext) -> Result<CheckOutcome, Why> {
     let (snapshot, load) = (context.snapshot, context.load()?);
@@ -50,8 +47,11 @@ pub(super) fn check_cpu(context: &AuditContext) -> Result<CheckOutcome, Why> {
         let finding = Finding::new(&rules::CPU_THROTTLED, summary)
             .with_evidence(format!("resources.limits.cpu of {pod}"), limit)
             .with_pods([pod]);
-        let change = raise_limit(context, set, "CPU", &limit.raised().to_string())?;
-        findings.push(fix_by_pod_change(context, set, finding, change));
+        let limits = Limits {
+            millicores: Some(limit.raised().0),
+            memory_bytes: None,
+        };
+        findings.push(fix_by_limits(context, set, finding, limits));
     }
     let note = if limited.is_empty() {
         "the servers have no limit"
@@ -102,9 +102,7 @@ pub(super) fn check_buffer_pool(context: &AuditContext) -> Result<CheckOutcome, 
     // How much memory the node has left is unknown.
     let cautious = useful.min((2 * pool).next_multiple_of(4 * POOL_STEP));
     let limit = required(&context.facts.memory_limits)?.values().min();
-    let size = limit.map_or(cautious, |limit| {
-        useful.min(limit.saturating_sub(BASE_MEMORY_BYTES) / 4 * 3 / POOL_STEP * POOL_STEP)
-    });
+    let size = limit.map_or(cautious, |limit| useful.min(pool_for_limit(*limit)));
     let option = |bytes: u64| format!("innodb_buffer_pool_size={}M", bytes / MIB);
     let found = if size >= pool + pool / 2 {
         let action = if limit.is_some() {
@@ -114,10 +112,8 @@ pub(super) fn check_buffer_pool(context: &AuditContext) -> Result<CheckOutcome, 
         };
         fix_by_options(context, set, finding, action, vec![option(size)])
     } else {
-        let mut change = raise_memory_limit(context, set, cautious)?;
-        change.action += ", to make room for a larger pool";
         let enlarge = format!("config set {} {}", context.cluster_name(), option(cautious));
-        fix_by_pod_change(context, set, finding, change)
+        fix_by_limits(context, set, finding, limits_for_pool(cautious))
             .with_commands([NextCommand::plugin(&enlarge)])
     };
     Ok(CheckOutcome::Found(vec![found]))

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use diagnose::manager::chart::KnownChart;
 use diagnose::manager::mariadb_object;
 use diagnose::manifests::config::change::memory_needed;
-use diagnose::manifests::helper::memory::BASE_MEMORY_BYTES;
+use diagnose::manifests::config::limits::{Limits, limit_for_pool};
 use diagnose::report::check::{AuditFinding, CheckOutcome};
 use diagnose::report::command::Verb;
 use diagnose::report::finding::Finding;
@@ -14,7 +14,7 @@ use model::cluster::audit::GlobalVariables;
 use model::cluster::member_lookup::{member_pod, responding_server};
 use model::cluster::transfer::ByteSize;
 use model::fact::Why;
-use model::kubernetes::{Probe, ProbeHandler, Workload};
+use model::kubernetes::{Probe, ProbeHandler, Workload, WorkloadKind};
 use model::names::Ordinal;
 
 use crate::operations::scale::probes::{SUGGESTED_SST_TIME_LIMIT_SECONDS, probe_that_limits_sst};
@@ -67,8 +67,7 @@ pub(super) fn check_memory(context: &AuditContext) -> Result<CheckOutcome, Why> 
             .with_evidence(format!("memory limit of {pod}"), ByteSize(limit))
             .with_evidence(format!("innodb_buffer_pool_size on {pod}"), ByteSize(pool))
             .with_pods(pods);
-        let change = raise_memory_limit(context, set, pool)?;
-        findings.push(fix_by_pod_change(context, set, finding, change));
+        findings.push(fix_by_limits(context, set, finding, limits_for_pool(pool)));
     }
 
     let note = if limits.is_empty() {
@@ -80,46 +79,30 @@ pub(super) fn check_memory(context: &AuditContext) -> Result<CheckOutcome, Why> 
     Ok(CheckOutcome::from_findings(findings, note))
 }
 
-pub(super) fn raise_memory_limit(
-    context: &AuditContext,
-    set: &Workload,
-    pool: u64,
-) -> Result<PodChange, Why> {
-    let mebibytes = (pool + pool / 4 + 2 * BASE_MEMORY_BYTES).div_ceil(MIB);
-    raise_limit(
-        context,
-        set,
-        "memory",
-        &format!("{}Mi", mebibytes.next_multiple_of(128)),
-    )
+pub(super) const fn limits_for_pool(pool: u64) -> Limits {
+    Limits {
+        memory_bytes: Some(limit_for_pool(pool)),
+        millicores: None,
+    }
 }
 
-pub(super) fn raise_limit(
+pub(super) fn fix_by_limits(
     context: &AuditContext,
     set: &Workload,
-    resource: &str,
-    limit: &str,
-) -> Result<PodChange, Why> {
-    let key = resource.to_lowercase();
-    // In Bitnami's charts, `resources` replaces the whole preset.
-    let mut all_resources = context.server_container(set)?["resources"].clone();
-    let mut resources = json!({"limits": {&key: limit}});
-    // A missing request is as large as the limit, and the node may lack that much CPU.
-    if key == "cpu"
-        && all_resources["requests"]["cpu"].is_null()
-        && let Some(present) = context.snapshot.cpu_limit_of(set.first_ordinal())
-    {
-        resources["requests"]["cpu"] = json!(present.to_string());
-        all_resources["requests"]["cpu"] = json!(present.to_string());
+    finding: Finding,
+    limits: Limits,
+) -> AuditFinding {
+    let fields = limits
+        .fields()
+        .into_iter()
+        .map(|(key, value)| format!("resources.limits.{key} to {value}"));
+    let action = format!("Raise {}", Vec::from_iter(fields).join(" and "));
+    if context.can_replace_pods && set.kind != WorkloadKind::Pod {
+        return AuditFinding::new(finding, format!("{action}. This restarts the pods."))
+            .with_commands([limits.command(context.cluster_name())]);
     }
-    all_resources["limits"][&key] = json!(limit);
-    let container = json!({"name": set.pod_layout.server_container, "resources": resources});
-    Ok(PodChange {
-        action: format!("Raise the {resource} limit to {limit}"),
-        pod_spec: json!({"containers": [container]}),
-        operator_spec: Some(json!({"resources": resources})),
-        chart_values: Some(json!({"resources": all_resources})),
-    })
+    let fix = format!("{action}. This replaces the pods, which is not known to be safe now.");
+    with_precautions(AuditFinding::new(finding, fix), context, set)
 }
 
 pub(super) fn check_shutdown(context: &AuditContext) -> Result<CheckOutcome, Why> {

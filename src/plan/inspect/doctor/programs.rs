@@ -59,7 +59,7 @@ fn list_programs(programs: &[StoredProgram]) -> String {
     }
 }
 
-fn sql_command(context: &AuditContext, arguments: &[&str]) -> NextCommand {
+pub(super) fn sql_command(context: &AuditContext, arguments: &[&str]) -> NextCommand {
     let words = ["sql", context.cluster_name()];
     NextCommand::from_words(words.iter().chain(arguments).map(ToString::to_string))
 }

@@ -80,6 +80,7 @@ impl Cluster {
             load: ordinals()
                 .map(|member| (member, Fact::Known(Default::default())))
                 .collect(),
+            dropped_clients: Fact::Known(Vec::new()),
             programs: ordinals()
                 .map(|member| (member, Fact::Known(Default::default())))
                 .collect(),
@@ -555,7 +556,8 @@ fn rehearsal_cases() -> Vec<Case> {
 
 #[test]
 fn every_rule_is_reported_with_a_fix_in_its_case_and_not_in_a_similar_one() {
-    let mut covered = BTreeSet::new();
+    // Only `explain` reports this one.
+    let mut covered = BTreeSet::from([rules::CAUSE_OF_ERROR.code]);
     for (rule, base, trigger, near_miss) in [
         load::cases(),
         programs::cases(),
@@ -665,15 +667,14 @@ fn a_zone_counts_only_if_there_are_enough_zones() {
 #[test]
 fn a_patch_of_a_plain_stateful_set_leaves_the_pods_to_upgrade() {
     let mut cluster = Cluster::galera();
-    cluster.limit_memory(1024);
+    cluster.pod(0).termination_grace_seconds = Some(1);
 
-    let container = json!({"name": "mariadb", "resources": {"limits": {"memory": "1536Mi"}}});
     let patch = json!({"spec": {
-        "template": {"spec": {"containers": [container]}},
+        "template": {"spec": {"terminationGracePeriodSeconds": 300}},
         "updateStrategy": {"rollingUpdate": {"partition": 3}},
     }});
     assert_eq!(
-        commands(&cluster.find(&rules::MEMORY_LIMIT_LOW).unwrap()),
+        commands(&cluster.find(&rules::UNCLEAN_SHUTDOWN).unwrap()),
         [
             format!("patch statefulset db --type=strategic -p {patch}"),
             "upgrade db".to_owned()
@@ -694,30 +695,26 @@ fn no_patch_is_suggested_that_is_unsafe_or_would_be_reverted() {
     ];
     for change in changes {
         let mut cluster = Cluster::galera();
-        cluster.limit_memory(1024);
+        cluster.pod(0).termination_grace_seconds = Some(1);
         change(&mut cluster);
 
-        let found = cluster.find(&rules::MEMORY_LIMIT_LOW).unwrap();
+        let found = cluster.find(&rules::UNCLEAN_SHUTDOWN).unwrap();
         assert_eq!(found.finding.next_commands, []);
         assert!(matches!(found.fix.unwrap().snippet, Some(Snippet::Yaml(_))));
     }
 }
 
 #[test]
-fn the_operator_gets_a_patch_of_its_object() {
+fn a_limit_is_raised_by_scale_also_with_the_operator() {
     let mut cluster = Cluster::new(operator_managed_galera());
     cluster.limit_memory(1024);
     let set = cluster.snapshot.target_workload_mut();
     set.update_strategy = UpdateStrategy::OnDelete;
     set.pod_layout.image = "mariadb:10.11".to_owned();
 
-    let patch = json!({"spec": {"resources": {"limits": {"memory": "1536Mi"}}}});
     assert_eq!(
         commands(&cluster.find(&rules::MEMORY_LIMIT_LOW).unwrap()),
-        [
-            format!("patch mariadbs.k8s.mariadb.com db --type=merge -p {patch}"),
-            "wait db --for healthy".to_owned()
-        ]
+        ["scale db --memory 1536Mi"]
     );
 }
 

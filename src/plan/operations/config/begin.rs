@@ -98,7 +98,11 @@ fn list(names: &BTreeSet<String>) -> String {
 impl ConfigRequest {
     #[must_use]
     pub fn command_line(&self, cluster: &str) -> String {
-        shell_join(&config_command(cluster, &self.change.assignments).words())
+        let command = match &self.change.resize {
+            Some(resize) => resize.limits.command(cluster),
+            None => config_command(cluster, &self.change.assignments),
+        };
+        shell_join(&command.words())
     }
 
     /// Whether an edit leads to a new revision of the pod template.
@@ -170,7 +174,24 @@ impl ConfigRequest {
     fn notes(&self, snapshot: &Snapshot) -> Vec<Note> {
         let (change, name) = (&self.change, &snapshot.target.name);
         let mut notes = Vec::from_iter(change.warnings.iter().map(Note::warning));
-        if !change.static_names.is_empty() {
+        if let Some(resize) = &change.resize {
+            notes.push(Note::undo(resize.former.map_or_else(
+                || {
+                    let object = if mariadb_object(snapshot).is_some() {
+                        format!("mariadb/{name}")
+                    } else {
+                        snapshot.target_workload().path()
+                    };
+                    format!("Remove the new limits from `resources`, with `kubectl edit {object}`.")
+                },
+                |former| {
+                    format!(
+                        "`kubectl mariadb {}`",
+                        shell_join(&former.command(name).words())
+                    )
+                },
+            )));
+        } else if !change.static_names.is_empty() {
             notes.push(Note::warning(format!(
                 "Only a restart changes {}.",
                 list(&change.static_names)
@@ -296,6 +317,7 @@ impl ConfigRequest {
 
         let restarts_pods = self.restarts_pods(snapshot);
         let procedure = |restart| SettingsChange {
+            resize: change.resize.clone(),
             assignments: change.assignments.clone(),
             options: change.arguments(),
             needs_rehearsal: change.needs_rehearsal,

@@ -18,12 +18,20 @@ use crate::engine::procedure::OperationSummary;
 
 impl SettingsChange {
     fn list_assignments(&self) -> String {
+        if let Some(resize) = &self.resize {
+            let fields = resize.limits.fields().into_iter();
+            return Vec::from_iter(
+                fields
+                    .map(|(key, value)| format!("a {key} limit of {value}").replace("cpu", "CPU")),
+            )
+            .join(" and ");
+        }
         Vec::from_iter(self.assignments.iter().map(ToString::to_string)).join(", ")
     }
 
     #[must_use]
     pub(crate) fn title(&self, cluster: &str) -> String {
-        let verb = if self.options.is_empty() {
+        let verb = if self.options.is_empty() && self.resize.is_none() {
             "Unset"
         } else {
             "Set"
@@ -31,7 +39,21 @@ impl SettingsChange {
         format!("{verb} {} on {cluster}", self.list_assignments())
     }
 
-    pub(super) fn summarize(&self, cluster: &str) -> OperationSummary {
+    #[must_use]
+    pub const fn is_reverted(&self) -> bool {
+        self.revert.is_some()
+    }
+
+    pub(super) fn pod_with_other_limits(&self, snapshot: &Snapshot) -> Option<String> {
+        let limits = self.resize.as_ref()?.limits;
+        let member = snapshot
+            .desired_ordinals()
+            .find(|member| limits.present(snapshot, *member) != limits)?;
+        Some(snapshot.pod_name(member))
+    }
+
+    pub(super) fn summarize(&self, snapshot: &Snapshot) -> OperationSummary {
+        let cluster = &snapshot.target.name;
         let (list, faults) = (self.list_assignments(), self.faults.join("; "));
         let message = match self
             .revert
@@ -43,7 +65,24 @@ impl SettingsChange {
             }
             Some(cause) => format!("Not changed: {cause}. Until its next restart, {faults}."),
             None if !faults.is_empty() => format!("The configuration is changed, but {faults}."),
-            None if self.options.is_empty() => {
+            None if let Some(pod) = self.pod_with_other_limits(snapshot) => {
+                let message = format!(
+                    "The template is changed, but {pod} has other limits: a webhook or an autoscaler may set them."
+                );
+                return OperationSummary::new(message);
+            }
+            None if let Some(pool) =
+                self.resize.as_ref().and_then(|resize| resize.offered_pool) =>
+            {
+                let message = format!(
+                    "{cluster} runs with {list}. The server uses more memory for data only with a larger buffer pool."
+                );
+                return OperationSummary::new(message).suggest(
+                    Verb::SetConfig,
+                    &format!("{cluster} innodb_buffer_pool_size={}M", pool >> 20),
+                );
+            }
+            None if self.options.is_empty() && self.resize.is_none() => {
                 return OperationSummary::new(format!(
                     "{cluster} no longer sets {list}, also after a restart."
                 ));
@@ -139,6 +178,7 @@ impl SettingsChange {
         );
         commands.push(Verb::Wait.command(&format!("{name} --for=healthy")));
         commands.push(match self.revert {
+            None if let Some(resize) = &self.resize => resize.limits.command(name),
             None => config_command(name, &self.assignments),
             Some(_) => Verb::ShowConfig.command(name),
         });

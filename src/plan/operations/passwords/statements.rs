@@ -193,7 +193,12 @@ impl WantedLogin<'_> {
                     format!("GRANT ALL ON {pattern}.* TO {account}"),
                 ];
             }
-            (CredentialRole::Application | CredentialRole::Probe, _) => return Vec::new(),
+            (
+                CredentialRole::Application
+                | CredentialRole::FurtherApplication
+                | CredentialRole::Probe,
+                _,
+            ) => return Vec::new(),
             (CredentialRole::Replication, _) => "REPLICATION SLAVE",
             (CredentialRole::Sst, _) => "RELOAD, PROCESS, LOCK TABLES, BINLOG MONITOR",
             (CredentialRole::Exporter, _) => "PROCESS, BINLOG MONITOR, SLAVE MONITOR",

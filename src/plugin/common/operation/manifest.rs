@@ -19,7 +19,9 @@ pub(super) async fn manifest_remarks(
     if operation.is_aborting || operation.memo.gitops.is_some() {
         return Vec::new();
     }
-    if let Task::Configure(change) = &operation.task {
+    if let Task::Configure(change) = &operation.task
+        && (change.resize.is_none() || change.is_reverted())
+    {
         return change.manifest_notes(snapshot, operation.memo.helm_release.as_deref());
     }
     let changes = CompletedChanges {

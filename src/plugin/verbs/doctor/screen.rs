@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use serde::Serialize;
 
+use diagnose::report::app_errors::ReportedError;
 use diagnose::report::check::{Check, CheckOutcome, Fix, Snippet};
 use diagnose::report::finding::{Finding, Severity};
 use diagnose::verdict_exit_code;
@@ -41,6 +42,10 @@ pub struct AuditReport {
     #[serde(skip)]
     #[cfg_attr(test, schemars(skip))]
     exit: Exit,
+    /// The number and the meaning of the error whose causes the checks are.
+    #[serde(skip)]
+    #[cfg_attr(test, schemars(skip))]
+    error: Option<(u32, &'static str)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -147,6 +152,15 @@ impl AuditReport {
             checks: audit.checks.iter().map(Into::into).collect(),
             unread_facts: unread.map(|gap| UnreadFact::new(gap, true)).collect(),
             exit,
+            error: None,
+        }
+    }
+
+    #[must_use]
+    pub fn about_error(self, reported: &ReportedError) -> Self {
+        Self {
+            error: Some((reported.number(), reported.error.meaning)),
+            ..self
         }
     }
 
@@ -172,6 +186,14 @@ impl AuditReport {
 
     /// Such as `1 error, 2 warnings; 9 of 13 checks passed, 1 skipped`.
     fn headline(&self) -> String {
+        if let Some((number, _)) = self.error {
+            let found = match self.findings.len() {
+                0 => "no cause".to_owned(),
+                1 => "one possible cause".to_owned(),
+                count => format!("{count} possible causes"),
+            };
+            return format!("found {found} of error {number}");
+        }
         let counts = [Severity::Error, Severity::Warning, Severity::Info].map(|severity| {
             match (self.count_findings(severity), severity.name()) {
                 (0, _) => None,
@@ -228,6 +250,9 @@ impl CommandOutput for AuditReport {
     fn render(&self, _wide: bool, out: &mut StyledText) {
         let title = format!("{}/{}: {}", self.namespace, self.name, self.headline());
         out.push_wrapped(Vec::new(), TextStyle::Heading, &title);
+        if let Some((_, meaning)) = self.error {
+            out.push_wrapped(Vec::new(), TextStyle::Plain, meaning);
+        }
 
         for AuditFindingReport { finding, fix } in &self.findings {
             out.end_line();
@@ -257,13 +282,17 @@ impl CommandOutput for AuditReport {
         out.end_line();
         for (index, check) in self.checks.iter().enumerate() {
             let (style, word) = match check.result {
+                CheckResult::Passed if self.error.is_some() => (TextStyle::Good, "ruled out"),
                 CheckResult::Passed => (TextStyle::Good, "passed"),
                 CheckResult::Found => (TextStyle::Warning, "found"),
                 CheckResult::Skipped => (TextStyle::Warning, "skipped"),
             };
             let prefix = vec![
                 Span::plain(format!("{:<11}", check.name)),
-                Span::new(style, format!("{word:<9}")),
+                Span::new(
+                    style,
+                    format!("{word:<0$}", 9 + usize::from(self.error.is_some())),
+                ),
             ];
             let mut earlier = self.checks[..index].iter();
             let message = match earlier.find(|it| it.message == check.message) {

@@ -2,6 +2,7 @@
 
 use serde::Serialize;
 
+use diagnose::report::app_errors::AppError;
 use diagnose::report::finding::{Rule, Severity};
 use model::failure::Exit;
 
@@ -9,13 +10,13 @@ use crate::output::CommandOutput;
 use crate::output::style::TextStyle;
 use crate::output::styled::{Column, Span, StyledText};
 
-/// The explanation of a finding or an exit code.
+/// The explanation of a finding, an exit code or an application's error.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Explanation {
     pub code: String,
-    /// The severity of a finding. `null` for an exit code.
+    /// The severity of a finding. `null` for an exit code or an error.
     pub severity: Option<Severity>,
     pub title: String,
     /// The text of the explanation, one paragraph per line.
@@ -29,6 +30,23 @@ impl From<&Rule> for Explanation {
             severity: Some(rule.severity),
             title: rule.title.to_owned(),
             explanation: rule.explanation.to_owned(),
+        }
+    }
+}
+
+impl From<&AppError> for Explanation {
+    fn from(error: &AppError) -> Self {
+        let code = error.numbers[0].to_string();
+        let check = if error.causes.is_empty() {
+            ""
+        } else {
+            "\nAdd the name of a cluster to check the usual causes there."
+        };
+        Self {
+            title: format!("error {code}: {}", error.message),
+            code,
+            severity: None,
+            explanation: format!("{}{check}", error.meaning),
         }
     }
 }

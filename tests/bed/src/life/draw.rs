@@ -561,6 +561,11 @@ impl Author {
     }
 
     fn add_setting(&mut self) {
+        match self.rng.u8(..6) {
+            0 if self.can_restart() => return self.add_operation("scale DB --memory 1Gi"),
+            1 => return self.add("mariadb database create DB wiki; mariadb password check DB"),
+            _ => {}
+        }
         // The last one is static.
         let settings = [
             (2, "max_connections=120"),

@@ -114,13 +114,13 @@ pub fn lines_as_typed(stage: &TestStage) -> Result<()> {
         run(&format!("set db {misspelt}"), 2)?;
     }
     run(
-        r#"set skip-show-database 'sql_mode=""' wait-timeout = 777 plugin_load_add=server_audit skip-character-set-client-handshake"#,
+        r#"set db skip-show-database 'sql_mode=""' wait-timeout = 777 plugin_load_add=server_audit skip-character-set-client-handshake"#,
         0,
     )?;
     ensure!(stage.cluster.sql(0, query)? == "1 ON 777 1");
 
     run(
-        "unset skip-show-database sql_mode wait-timeout plugin-load-add skip-character-set-client-handshake",
+        "unset db skip-show-database sql_mode wait-timeout plugin-load-add skip-character-set-client-handshake",
         0,
     )?;
     ensure!(stage.cluster.sql(0, query)? == first_values);

@@ -34,6 +34,8 @@ pub fn repairs(stage: &TestStage) -> Result<()> {
         let cluster = &stage.cluster;
         recorder.record("config set db max_connections=500 -y", 0)?;
         recorder.record("config show db", 0)?;
+        recorder.record("database create db wiki -y", 0)?;
+        recorder.record("database list db", 0)?;
         recorder.record("config unset db max_connections -y", 0)?;
         damage(stage, BREAK_ARIA_LOG)?;
         recorder.record("repair db -y", 0)?;

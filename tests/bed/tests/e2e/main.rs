@@ -23,6 +23,7 @@ mod doctor;
 mod documents;
 mod dumps;
 mod earlier_volume;
+mod everyday;
 mod exactness;
 mod examples;
 mod failover;

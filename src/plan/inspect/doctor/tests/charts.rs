@@ -3,9 +3,9 @@
 use super::*;
 
 #[test]
-fn a_known_chart_gets_values_that_keep_its_other_resources() {
+fn a_known_chart_gets_values_below_the_key_of_its_stateful_set() {
     let mut cluster = Cluster::replication();
-    cluster.limit_memory(1024);
+    cluster.pod(0).termination_grace_seconds = Some(1);
     cluster.controllers().helm_release = Some("shop".to_owned());
     let layout = &mut cluster.snapshot.target_workload_mut().pod_layout;
     layout.chart = Some(Chart {
@@ -15,9 +15,8 @@ fn a_known_chart_gets_values_that_keep_its_other_resources() {
     layout.pod_labels =
         BTreeMap::from([("app.kubernetes.io/component".into(), "secondary".into())]);
 
-    let fix = cluster.find(&rules::MEMORY_LIMIT_LOW).unwrap().fix.unwrap();
-    let resources = json!({"requests": {"cpu": "1"}, "limits": {"memory": "1536Mi"}});
-    let values = json!({"secondary": {"resources": resources}});
+    let fix = cluster.find(&rules::UNCLEAN_SHUTDOWN).unwrap().fix.unwrap();
+    let values = json!({"secondary": {"terminationGracePeriodSeconds": 300}});
     assert_eq!(fix.snippet, Some(Snippet::Yaml(values)));
 }
 

@@ -90,12 +90,11 @@ fn a_larger_pool_gets_its_memory_first() {
     let mut cluster = Cluster::galera();
     cluster.read(50, 1);
     let commands = commands(&cluster.find(&rules::BUFFER_POOL_SMALL).unwrap());
-    assert!(
-        commands[0].contains(r#""limits":{"memory":"#),
-        "{commands:?}"
-    );
     assert_eq!(
-        commands[1..],
-        ["upgrade db", "config set db innodb_buffer_pool_size=2048M"]
+        commands,
+        [
+            "scale db --memory 2816Mi",
+            "config set db innodb_buffer_pool_size=2048M"
+        ]
     );
 }

@@ -1,3 +1,4 @@
+use model::cluster::dropped_clients::{DropReason, DroppedClient};
 use model::cluster::programs::{ServerPrograms, StoredProgram, has_definer};
 use sql::dump::meaning::Account;
 
@@ -21,6 +22,17 @@ fn program(kind: &str) -> StoredProgram {
 impl Cluster {
     fn programs(&mut self, member: u32) -> &mut ServerPrograms {
         known(self.facts.programs.get_mut(&Ordinal::new(member)).unwrap())
+    }
+
+    fn drop_client(&mut self, reason: DropReason, wait_timeout: &str) {
+        let client = DroppedClient {
+            at: self.snapshot.taken_at,
+            user: "shop".to_owned(),
+            reason,
+        };
+        self.facts.dropped_clients = Fact::Known(vec![client]);
+        self.set_variable(0, "wait_timeout", wait_timeout);
+        self.set_variable(0, "max_allowed_packet", "16777216");
     }
 
     fn enable_event(&mut self, member: u32) {
@@ -48,6 +60,18 @@ pub(super) fn cases() -> Vec<Case> {
                 cluster.programs(0).by_needed_collation = [(key, vec![program("trigger")])].into();
             },
             |_| {},
+        ),
+        (
+            &rules::LARGE_PACKETS,
+            Cluster::galera,
+            |cluster| cluster.drop_client(DropReason::LargePacket, "28800"),
+            |cluster| cluster.drop_client(DropReason::ReadTimeout, "28800"),
+        ),
+        (
+            &rules::CLIENTS_TIMED_OUT,
+            Cluster::galera,
+            |cluster| cluster.drop_client(DropReason::ReadTimeout, "60"),
+            |cluster| cluster.drop_client(DropReason::ReadTimeout, "28800"),
         ),
         (
             &rules::SCHEDULER_OFF,

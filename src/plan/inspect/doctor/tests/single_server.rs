@@ -37,9 +37,9 @@ fn the_operator_keeps_backups_by_age() {
 fn a_patch_of_the_template_of_a_deployment_sets_recreate() {
     let mut cluster = Cluster::deployment();
     cluster.roll_without_surge();
-    cluster.limit_memory(1024);
+    cluster.pod(0).termination_grace_seconds = Some(1);
 
-    let patch = &commands(&cluster.find(&rules::MEMORY_LIMIT_LOW).unwrap())[0];
+    let patch = &commands(&cluster.find(&rules::UNCLEAN_SHUTDOWN).unwrap())[0];
     assert!(
         patch.starts_with("patch deployment db") && patch.contains("Recreate"),
         "{patch}"

@@ -289,9 +289,13 @@ impl RestoreInputs {
         }));
         let spellings = substitutions.table_spellings.values().flatten();
         notes.extend(format_sentence_with_list(
-            "Triggers and routines spell tables in another case, which counts on this server. Corrected",
+            "Views or programs spell tables in another case, which counts on this server. Corrected",
             spellings.map(|(wrong, right)| format!("{wrong} to {right}")),
         ));
+        notes.extend(substitutions.keeps_utf8mb3_collation.then(|| {
+            "NVARCHAR and utf8mb3 in programs keep their collation, utf8mb3_general_ci.".to_owned()
+        }));
+        notes.extend(substitutions.relaxes_grouping.then(|| "Programs lose MySQL's mode ONLY_FULL_GROUP_BY, in which MariaDB rejects more statements than MySQL.".to_owned()));
         if substitutions.renames_numbered_keys {
             notes.push("Foreign keys named 1, 2 and so on become TABLE_ibfk_1 and so on: this server requires unique names.".to_owned());
         }

@@ -6,7 +6,8 @@ use sql::dump::DumpStatement;
 use sql::dump::inventory::ObjectKey;
 use sql::dump::meaning::{ObjectKind, StatementMeaning};
 use sql::dump::portability::{
-    TableCollation, find_table_collation, find_used_tables, is_program, rename_numbered_keys,
+    TableCollation, find_table_collation, find_used_tables, is_program, keep_utf8mb3_collation,
+    relax_grouping, rename_numbered_keys,
 };
 use sql::dump::substitutions::{Substitutions, find_collations, is_default_of_some_server};
 
@@ -53,13 +54,27 @@ impl RestoreInputs {
         })
     }
 
-    /// `has_global_key_names` is true for a server before 12.1.
+    /// `series` is that of the server.
     pub(super) fn add_portability(
         &self,
         substitutions: &mut Substitutions,
         defaults: &DefaultCollations,
-        has_global_key_names: bool,
+        series: Option<(u32, u32)>,
     ) {
+        let has_global_key_names = series < Some((12, 1));
+        let statements = || {
+            self.inventory
+                .non_row_statements
+                .iter()
+                .map(|(statement, _)| statement)
+        };
+        substitutions.relaxes_grouping =
+            statements().any(|statement| relax_grouping(statement).is_some());
+        substitutions.keeps_utf8mb3_collation = series >= Some((11, 5))
+            && statements().any(|statement| !keep_utf8mb3_collation(statement).is_empty())
+            && statements()
+                .flat_map(find_collations)
+                .all(|(name, _)| !name.starts_with("utf8mb3_uca1400"));
         let by_database = self.definitions_by_database();
         for database in &self.scope.databases {
             let Some(definitions) = by_database.get(database.name_in_dump.as_str()) else {
@@ -107,7 +122,7 @@ impl RestoreInputs {
                 .insert(name);
         }
 
-        let programs = definitions.iter().filter(|statement| is_program(statement));
+        let programs = definitions.iter().filter(|statement| matches!(&statement.meaning, StatementMeaning::Create(creation) if creation.kind != ObjectKind::Table));
         let correct = |used: String| {
             let known = by_lower_case
                 .get(&used.to_lowercase())

@@ -67,7 +67,7 @@ impl Rejection {
 /// One line for each rejection that is no consequence of an earlier one.
 #[must_use]
 pub fn describe_rejections(rejections: &[Rejection], inventory: &DumpInventory) -> String {
-    let (mut rejected_names, mut lines) = (Vec::new(), Vec::new());
+    let (mut rejected_names, mut lines, mut dependents) = (Vec::new(), Vec::new(), Vec::new());
     for rejection in rejections {
         let Rejection {
             code,
@@ -81,6 +81,7 @@ pub fn describe_rejections(rejections: &[Rejection], inventory: &DumpInventory) 
                 .any(|name| message.contains(&format!(".{name}")));
         rejected_names.extend(object.as_ref().map(|(_, name)| *name));
         if is_consequence {
+            dependents.extend(object.map(|(kind, name)| format!("{kind} {}", name.escape_debug())));
             continue;
         }
 
@@ -102,5 +103,11 @@ pub fn describe_rejections(rejections: &[Rejection], inventory: &DumpInventory) 
         1 => "one definition".to_owned(),
         count => format!("{count} definitions"),
     };
+    if !dependents.is_empty() {
+        lines.push(format!(
+            "\nThese use them, and fail too if you only remove them: {}",
+            dependents.join(", ")
+        ));
+    }
     format!("{count}{}", lines.concat())
 }

@@ -147,7 +147,7 @@ impl RestoreInputs {
         if let Some(defaults) = defaults {
             let version =
                 responding_server(snapshot, server).map(|server| server.version.series_numbers());
-            self.add_portability(&mut substitutions, defaults, version < Some((12, 1)));
+            self.add_portability(&mut substitutions, defaults, version);
         }
         let inventory = Arc::get_mut(&mut self.inventory).expect("no job has the inventory yet");
         for (statement, _) in &mut inventory.non_row_statements {

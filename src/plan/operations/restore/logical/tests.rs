@@ -379,7 +379,7 @@ fn the_file_and_the_server_limit_the_number_of_sessions() {
         "CREATE TABLE a (n INT DEFAULT nextval(s)); INSERT INTO a VALUES ();",
         "ALTER DATABASE shop CHARACTER SET latin1;",
     ] {
-        assert_eq!(sessions(rest, 100, None), [1], "{rest}");
+        assert_eq!(sessions(rest, 100, None).iter().max(), Some(&1), "{rest}");
     }
 }
 

@@ -36,11 +36,11 @@ impl Part {
     /// The commands whose job it may be to change it.
     const fn changed_by(self) -> &'static [&'static str] {
         match self {
-            Self::Templates => &["repair", "pvc move", "config"],
+            Self::Templates => &["repair", "pvc move", "config", "scale"],
             Self::ConfigMaps | Self::Settings => &["repair", "config"],
             Self::Secret => &["password rotate"],
             Self::Schedules => &["backup schedule"],
-            Self::Accounts => &["password", "restore", "sql"],
+            Self::Accounts => &["password", "restore", "sql", "database create"],
         }
     }
 }
@@ -164,6 +164,12 @@ impl Player<'_> {
                 }
                 answers.iter().all(|answer| *answer == Some(true))
             }
+            ["scale", ..] if has("--memory") => self.site.members()?.iter().all(|pod| {
+                let server = self.site.server_container(pod);
+                server.is_ok_and(|server| {
+                    text(&server["resources"]["limits"]["memory"]) == value("--memory")
+                })
+            }),
             ["scale", name, ..] => {
                 self.site.pods_of(name)?.len().to_string() == value("--replicas")
             }

@@ -6,7 +6,7 @@ use bed::testing::shape::MariadbSeries::{V10_11, V11_8};
 
 use super::{KEEPS, SPOILS, group};
 use crate::groups::TestGroup;
-use crate::{config, imports, load, port_forward};
+use crate::{config, everyday, imports, load, port_forward};
 
 pub(super) fn full_groups() -> Vec<TestGroup> {
     vec![
@@ -43,6 +43,21 @@ pub(super) fn full_groups() -> Vec<TestGroup> {
                 ("load::cpu_limit", SPOILS, load::cpu_limit),
             ],
         ),
+        group(
+            ClusterShape::deployment(V11_8),
+            &[
+                (
+                    "everyday::database_and_limits",
+                    KEEPS,
+                    everyday::database_and_limits,
+                ),
+                ("everyday::slow_log", SPOILS, everyday::slow_log),
+            ],
+        ),
+        group(
+            ClusterShape::new(Single, V10_11),
+            &[("everyday::errors", SPOILS, everyday::errors_are_cured)],
+        ),
     ]
 }
 
@@ -58,11 +73,24 @@ pub(super) fn slow_groups() -> Vec<TestGroup> {
             shape,
             &[
                 ("config::reverted", KEEPS, config::failed_start_is_reverted),
-                ("config::lasts", SPOILS, config::lasts),
+                ("config::lasts", KEEPS, config::lasts),
+                (
+                    "everyday::database_and_limits",
+                    SPOILS,
+                    everyday::database_and_limits,
+                ),
             ],
         )
     };
     let mut groups = Vec::from(shapes.map(trials));
+    groups.push(group(
+        ClusterShape::new(Replication, V10_11),
+        &[(
+            "everyday::database_and_limits",
+            SPOILS,
+            everyday::database_and_limits,
+        )],
+    ));
     groups.push(group(
         ClusterShape::new(Galera, V10_11),
         &[

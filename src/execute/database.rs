@@ -1,0 +1,178 @@
+//! The changes of `database create`. Each can be repeated.
+
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Value, json};
+
+use api::exec::in_pod::{build_sql_script, run_script_for_text};
+use api::sql::connection::SqlConnection;
+use api::writes::{ChangeFailure, ResourceKind, apply_merge_patch, create_object, read_object};
+use api::{Api, PodRef};
+use model::cluster::snapshot::Snapshot;
+use model::passwords::SecretText;
+use model::passwords::discovery::further_accounts_name;
+use plan::operations::database::{NewDatabase, ServiceAddress};
+use sql::quote::quote_string;
+
+use crate::passwords::random_password::generate_password;
+
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
+/// Another member may need a moment to apply the account.
+const LOGIN_ATTEMPTS: u32 = 4;
+
+pub struct DatabaseCreator<'a> {
+    pub api: &'a Api,
+    pub snapshot: &'a Snapshot,
+    pub new: &'a NewDatabase,
+    pub primary: &'a PodRef,
+    pub address: &'a ServiceAddress,
+}
+
+#[must_use]
+pub fn password_in(secret: &Value) -> Option<SecretText> {
+    let bytes = STANDARD.decode(secret["data"]["password"].as_str()?).ok()?;
+    String::from_utf8(bytes).ok().map(SecretText::new)
+}
+
+impl DatabaseCreator<'_> {
+    /// The kinds of `NewDatabase::operator_manifests`, if they are to be made.
+    #[must_use]
+    pub fn operator_kinds(&self) -> Vec<ResourceKind> {
+        let group = self
+            .snapshot
+            .operator()
+            .filter(|_| self.new.is_safe_for_operator())
+            .map(|operator| operator.api_group);
+        group
+            .into_iter()
+            .flat_map(|group| {
+                [
+                    ResourceKind::Databases(group),
+                    ResourceKind::Users(group),
+                    ResourceKind::Grants(group),
+                ]
+            })
+            .collect()
+    }
+
+    /// The object of this kind that has the name of the Secret.
+    pub async fn find_object(&self, kind: ResourceKind) -> Result<Option<Value>, ChangeFailure> {
+        match read_object(self.api, kind, &self.primary.namespace, &self.new.secret).await {
+            Err(ChangeFailure::NotFound) => Ok(None),
+            object => object.map(Some),
+        }
+    }
+
+    /// Creates the Secret unless it has a `known` password, and enters it in the list of accounts.
+    pub async fn store_password(
+        &self,
+        known: Option<SecretText>,
+    ) -> Result<SecretText, ChangeFailure> {
+        let (api, namespace) = (self.api, &self.primary.namespace);
+        let password = if let Some(password) = known {
+            password
+        } else {
+            let password = generate_password().map(SecretText::new).ok_or_else(|| {
+                ChangeFailure::NotRun("no random numbers are available".to_owned())
+            })?;
+            // The request has the password.
+            let silent = api.clone().with_change_logging(false);
+            create_object(
+                &silent,
+                ResourceKind::Secrets,
+                namespace,
+                &self.new.secret_manifest(self.address, &password),
+            )
+            .await?;
+            password
+        };
+
+        let name = further_accounts_name(&self.new.cluster);
+        let list = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name}, "data": {&self.new.secret: self.new.account.user}});
+        match create_object(api, ResourceKind::ConfigMaps, namespace, &list).await {
+            Err(ChangeFailure::AlreadyExists) => drop(
+                apply_merge_patch(api, ResourceKind::ConfigMaps, namespace, &name, &list).await?,
+            ),
+            created => drop(created?),
+        }
+        Ok(password)
+    }
+
+    /// Returns the collation of the database.
+    pub async fn create_on_server(&self, password: &SecretText) -> Result<String, ChangeFailure> {
+        let mut connection =
+            SqlConnection::open(&self.api.clone().with_change_logging(false), self.primary).await?;
+        let mut query = async |statement: &str| {
+            let rows = connection.execute(statement).await?;
+            Ok::<_, ChangeFailure>(
+                rows.into_iter()
+                    .flatten()
+                    .flatten()
+                    .next()
+                    .unwrap_or_default(),
+            )
+        };
+        query("SET SESSION sql_mode = 'NO_AUTO_CREATE_USER'").await?;
+        let is_utf8mb4 = query("SELECT @@character_set_server").await? == "utf8mb4";
+        for statement in self.new.statements(password, is_utf8mb4) {
+            query(statement.reveal()).await?;
+        }
+        let name = quote_string(&self.new.database);
+        let collation = query(&format!("SELECT DEFAULT_COLLATION_NAME FROM information_schema.SCHEMATA WHERE SCHEMA_NAME = {name}")).await;
+        connection.close();
+        collation
+    }
+
+    pub async fn create_operator_objects(&self, collation: &str) -> Result<(), ChangeFailure> {
+        let Some(operator) = self.snapshot.operator() else {
+            return Ok(());
+        };
+        let manifests = self.new.operator_manifests(
+            &format!("{}/v1alpha1", operator.api_group.name()),
+            collation,
+        );
+        for (kind, manifest) in self.operator_kinds().into_iter().zip(manifests) {
+            match create_object(self.api, kind, &self.primary.namespace, &manifest).await {
+                Ok(_) | Err(ChangeFailure::AlreadyExists) => {}
+                Err(failure) => return Err(failure),
+            }
+        }
+        Ok(())
+    }
+
+    /// Logs in from the server's pod as an application would.
+    ///
+    /// # Errors
+    /// With the reason of the last attempt.
+    pub async fn log_in(&self, password: &SecretText) -> Result<(), String> {
+        let port = self.address.port.to_string();
+        let variables = [
+            ("host", self.address.host.as_str()),
+            ("port", &port),
+            ("new_user", &self.new.account.user),
+            ("new_password", password.reveal()),
+            ("database", &self.new.database),
+        ];
+        let script = build_sql_script(
+            self.api,
+            self.primary,
+            &variables,
+            &[include_str!("database.sh")],
+            "log_in_through_service",
+        );
+        let mut attempt = 1;
+        loop {
+            let output = run_script_for_text(self.api, self.primary, &script, LOGIN_TIMEOUT).await;
+            let output =
+                output.map_err(|error| error.into_change_failure("the login").to_string())?;
+            match output.lines().next().unwrap_or_default() {
+                "ok" => return Ok(()),
+                error if attempt == LOGIN_ATTEMPTS => return Err(error.to_owned()),
+                _ => tokio::time::sleep(Duration::from_secs(1)).await,
+            }
+            attempt += 1;
+        }
+    }
+}

@@ -1,0 +1,310 @@
+//! `database create`: what a further application gets, and whether any of it belongs to someone else.
+
+use serde_json::{Value, json};
+
+use model::cluster::catalog::{Catalog, database_pattern, grant_statement};
+use model::cluster::snapshot::Snapshot;
+use model::cluster::topology::Topology;
+use model::cluster::writer_service::writer_services;
+use model::failure::Failure;
+use model::kubernetes::json::items;
+use model::passwords::SecretText;
+use sql::dump::inventory::is_user_database;
+use sql::dump::meaning::Account;
+use sql::quote::{quote_name, quote_string};
+
+const MAX_NAME_LENGTH: usize = 64;
+/// Marks the objects that this command has made. Its value is the cluster, the user and the database.
+const OWNER_ANNOTATION: &str = "kubectl-mariadb/database";
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NewDatabase {
+    pub cluster: String,
+    pub database: String,
+    pub account: Account,
+    /// Also the name of the objects of mariadb-operator.
+    pub secret: String,
+}
+
+/// Where applications reach the server that takes writes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ServiceAddress {
+    pub host: String,
+    pub port: u64,
+}
+
+impl NewDatabase {
+    /// # Errors
+    /// A name is not valid.
+    pub fn new(
+        cluster: &str,
+        database: &str,
+        user: Option<&str>,
+        secret: Option<&str>,
+    ) -> Result<Self, Failure> {
+        let user = user.unwrap_or(database);
+        for name in [database, user] {
+            let is_odd = |letter: char| letter.is_control() || u32::from(letter) > 0xffff;
+            if name.is_empty()
+                || name.chars().count() > MAX_NAME_LENGTH
+                || name.trim() != name
+                || name.contains(is_odd)
+            {
+                return Err(Failure::usage(format!("'{}' is no name for a database or a user", name.escape_debug()))
+                    .with_hint(format!("use 1 to {MAX_NAME_LENGTH} characters, without emojis, and without a space at either end")));
+            }
+        }
+        if !is_user_database(database) {
+            return Err(Failure::usage(format!("the name {database} is reserved"))
+                .with_hint("choose another one"));
+        }
+
+        let is_plain = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit();
+        let whole = format!("{cluster}-{database}").to_lowercase();
+        let derived = Vec::from_iter(
+            whole
+                .split(|letter| !is_plain(letter))
+                .filter(|word| !word.is_empty()),
+        )
+        .join("-");
+        let secret = secret.map_or(derived, str::to_owned);
+        let is_label = |label: &str| {
+            label.starts_with(is_plain)
+                && label.ends_with(is_plain)
+                && label
+                    .chars()
+                    .all(|letter| is_plain(letter) || letter == '-')
+        };
+        if !secret.split('.').all(is_label) {
+            return Err(Failure::usage(format!(
+                "'{}' is no name for a Secret",
+                secret.escape_debug()
+            ))
+            .with_hint("use lower-case letters, digits and -"));
+        }
+        let account = Account {
+            user: user.to_owned(),
+            host: "%".to_owned(),
+        };
+        Ok(Self {
+            cluster: cluster.to_owned(),
+            database: database.to_owned(),
+            account,
+            secret,
+        })
+    }
+
+    fn owner(&self) -> String {
+        json!([self.cluster, self.account.user, self.database]).to_string()
+    }
+
+    fn metadata(&self) -> Value {
+        json!({"name": self.secret, "annotations": {OWNER_ANNOTATION: self.owner()}})
+    }
+
+    /// # Errors
+    /// `object`, which has the name of the Secret, was not made for this database.
+    pub fn ensure_own(&self, object: &Value) -> Result<(), Failure> {
+        if object["metadata"]["annotations"][OWNER_ANNOTATION] == self.owner() {
+            return Ok(());
+        }
+        let kind = object["kind"].as_str().unwrap_or("object");
+        Err(Failure::refused(format!("the {kind} {} exists, and was not made for this database and user; nothing was changed", self.secret))
+            .with_hint("choose another name with --secret"))
+    }
+
+    /// For a first run. The Secret is created first, so without it nothing on the server is ours.
+    ///
+    /// # Errors
+    /// The database or the user exists.
+    pub fn ensure_names_are_free(&self, catalog: &Catalog) -> Result<(), Failure> {
+        let (database, user) = (&self.database, &self.account.user);
+        if let Some(other) = catalog
+            .databases
+            .keys()
+            .find(|other| other.to_lowercase() == database.to_lowercase())
+        {
+            return Err(Failure::refused(format!(
+                "the database {other} exists; nothing was changed"
+            ))
+            .with_hint(format!(
+                "choose another name; `kubectl mariadb database list {}` shows who uses it, and `password set --client` gives an application a lost password",
+                self.cluster
+            )));
+        }
+        if catalog
+            .accounts
+            .known()
+            .is_some_and(|accounts| accounts.keys().any(|account| account.user == *user))
+        {
+            return Err(
+                Failure::refused(format!("the user {user} exists; nothing was changed"))
+                    .with_hint("choose another one with --account"),
+            );
+        }
+        Ok(())
+    }
+
+    #[must_use]
+    pub fn secret_manifest(&self, address: &ServiceAddress, password: &SecretText) -> Value {
+        let data = json!({
+            "host": address.host,
+            "port": address.port.to_string(),
+            "database": self.database,
+            "user": self.account.user,
+            "password": password.reveal(),
+        });
+        json!({"apiVersion": "v1", "kind": "Secret", "metadata": self.metadata(), "stringData": data})
+    }
+
+    /// They can be repeated. `is_utf8mb4` tells whether that is the server's default already.
+    #[must_use]
+    pub fn statements(&self, password: &SecretText, is_utf8mb4: bool) -> [SecretText; 3] {
+        let character_set = if is_utf8mb4 {
+            ""
+        } else {
+            " CHARACTER SET utf8mb4"
+        };
+        [
+            format!(
+                "CREATE DATABASE IF NOT EXISTS {}{character_set}",
+                quote_name(&self.database)
+            ),
+            format!(
+                "CREATE USER IF NOT EXISTS {}@`%` IDENTIFIED BY {}",
+                quote_name(&self.account.user),
+                quote_string(password.reveal())
+            ),
+            grant_statement("ALL", &self.database, &self.account),
+        ]
+        .map(SecretText::new)
+    }
+
+    /// mariadb-operator puts names into its statements as they are.
+    #[must_use]
+    pub fn is_safe_for_operator(&self) -> bool {
+        ![&self.database, &self.account.user]
+            .iter()
+            .any(|name| name.contains(['\'', '`', '\\', '"']))
+    }
+
+    /// The `Database`, the `User` and the `Grant`. Their deletion changes nothing on the servers.
+    #[must_use]
+    pub fn operator_manifests(&self, api_version: &str, collation: &str) -> [Value; 3] {
+        let (user, character_set) = (&self.account.user, collation.split('_').next());
+        [
+            ("Database", json!({"name": self.database, "characterSet": character_set, "collate": collation})),
+            // The operator's default is ten connections.
+            ("User", json!({"name": user, "host": "%", "maxUserConnections": 0, "passwordSecretKeyRef": {"name": self.secret, "key": "password"}})),
+            ("Grant", json!({"username": user, "host": "%", "privileges": ["ALL PRIVILEGES"], "database": database_pattern(&self.database), "table": "*"})),
+        ]
+        .map(|(kind, mut spec)| {
+            spec["mariaDbRef"] = json!({"name": self.cluster});
+            spec["cleanupPolicy"] = json!("Skip");
+            json!({"apiVersion": api_version, "kind": kind, "metadata": self.metadata(), "spec": spec})
+        })
+    }
+}
+
+/// Of `services`, the best that leads to `pod` on `port`. Beside replicas, it must lead there alone.
+#[must_use]
+pub fn find_service_address(
+    snapshot: &Snapshot,
+    pod: &Value,
+    port: u64,
+    services: &[Value],
+) -> Option<ServiceAddress> {
+    let has_replicas = matches!(
+        Topology::from_snapshot(snapshot),
+        Topology::Replication { .. }
+    );
+    let writers = writer_services(snapshot);
+    let mut ports = items(&pod["spec"]["containers"])
+        .iter()
+        .flat_map(|container| items(&container["ports"]));
+    let port_name = ports
+        .find(|named| named["containerPort"] == port)
+        .and_then(|named| named.get("name"));
+
+    let addresses = snapshot
+        .objects
+        .services
+        .known_items()
+        .filter_map(|service| {
+            let selects_pod = service
+                .selector
+                .iter()
+                .all(|(key, value)| pod["metadata"]["labels"][key] == *value);
+            let is_writer = writers.iter().any(|writer| writer.name == service.name);
+            if service.selector.is_empty()
+                || !selects_pod
+                || (has_replicas && !is_writer && !service.is_headless)
+            {
+                return None;
+            }
+            let object = services
+                .iter()
+                .find(|object| object["metadata"]["name"] == service.name)?;
+            let mut host = format!("{}.{}.svc", service.name, snapshot.target.namespace);
+            let port = if service.is_headless {
+                if has_replicas {
+                    (pod["spec"]["subdomain"] == service.name).then_some(())?;
+                    host = format!("{}.{host}", pod["metadata"]["name"].as_str()?);
+                }
+                port
+            } else {
+                let mut ports = items(&object["spec"]["ports"]).iter();
+                ports.find(|it| {
+                        it["targetPort"] == port || Some(&it["targetPort"]) == port_name
+                    })?["port"]
+                        .as_u64()?
+            };
+            Some((
+                (
+                    !is_writer,
+                    service.is_headless,
+                    service.is_for_readers(),
+                    service.name.len(),
+                ),
+                ServiceAddress { host, port },
+            ))
+        });
+    addresses
+        .min_by_key(|(rank, _)| *rank)
+        .map(|(_, address)| address)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_stay_text_and_the_grant_covers_one_database() {
+        let new = NewDatabase::new("db", "My_50%`'shop", None, None).unwrap();
+        assert_eq!(new.secret, "db-my-50-shop");
+        let [.., grant] = new.statements(&SecretText::new("x"), true);
+        assert_eq!(
+            grant.reveal(),
+            r"GRANT ALL ON `My\_50\%``'shop`.* TO `My_50%``'shop`@`%`"
+        );
+        assert!(!new.is_safe_for_operator());
+        for name in ["", "mysql", "a\nb", "shop ", &"x".repeat(65)] {
+            assert!(NewDatabase::new("db", name, None, None).is_err(), "{name}");
+        }
+    }
+
+    #[test]
+    fn the_secret_of_a_similar_name_is_not_taken_over() {
+        let [first, second] =
+            ["my_shop", "my-shop"].map(|name| NewDatabase::new("db", name, None, None).unwrap());
+        let secret = first.secret_manifest(
+            &ServiceAddress {
+                host: "db".to_owned(),
+                port: 3306,
+            },
+            &SecretText::new("x"),
+        );
+        assert_eq!(first.secret, second.secret);
+        assert!(first.ensure_own(&secret).is_ok() && second.ensure_own(&secret).is_err());
+    }
+}
