@@ -247,7 +247,7 @@ async fn read_declared_options(
                         options.push(value.map_or_else(
                             || format!("--{name}"),
                             |value| format!("--{name}={value}"),
-                        ))
+                        ));
                     }
                     _ => {}
                 }

@@ -64,8 +64,14 @@ fn exit_codes_page_is_current() {
          fact (files, a position, a server) is unknown; 5 everything was read, and no member can be bootstrapped; 7 you answered \
          no to the question about helper pods; 8 a permission is missing. A dry run whose helper pods would be accepted exits \
          with 0.\n\n\
-         `doctor`: as `status`, for its own findings. `explain ERROR NAME`: 0 also if it finds a cause. `database create`: 3 the login through the Service has failed. `can-stop`: 0 yes; 5 no. `verify-data`: 0 all servers have the same rows; 3 they differ. \
-         `backup create`, `backup extract` and `backup verify`: 3 the backup exists, but a part is missing or was not tested.\n\n\
+         `doctor`: as `status`, for its own findings. `can-stop`: 0 yes; 5 no. `explain ERROR NAME`: 0 also if it finds a cause.\n\n\
+         | command | what 3 means |\n|---|---|\n\
+         | `verify-data` | The servers have different rows. |\n\
+         | `backup create`, `extract` and `verify` | The backup exists, but a part is missing or was not tested. |\n\
+         | `restore` | The data is restored, but the login of the application is not known to work. |\n\
+         | `copy` | The data is copied, but a part is missing, or the source of `--final` has not stopped. |\n\
+         | `kill --blockers` | The blockers were ended, and sessions still wait. |\n\
+         | `database create` | All is created, but the login through the Service has failed. |\n\n\
          If several of 3, 4 and 8 apply, the first of 3, 8, 4 counts. Facts that the verdict does not require (nodes, PVCs, events, \
          Services) never change the code: they are shown as `?`, and the last line names the missing permissions.\n\n\
          With `-o json` or `-o yaml` there is exactly one document on stdout for every code but 2; with `-o jsonl` it is the last \

@@ -69,7 +69,7 @@ fn join_spaced(words: &[String]) -> Vec<String> {
     while let Some(word) = words.next() {
         match joined.last_mut() {
             Some(name) if word == "=" => {
-                name.extend(["=", words.next().map_or("", String::as_str)])
+                name.extend(["=", words.next().map_or("", String::as_str)]);
             }
             _ => joined.push(word.clone()),
         }

@@ -124,7 +124,7 @@ fn check_saved_accounts(context: &AuditContext) -> Option<AuditFinding> {
     let fix = "Run `backup schedule` with --by cronjob, or declare each account as a User object.";
     Some(
         AuditFinding::new(finding.with_evidence("first such account", account), fix)
-            .with_commands([Verb::ShowBackup.command(&context.cluster_name())]),
+            .with_commands([Verb::ShowBackup.command(context.cluster_name())]),
     )
 }
 
@@ -162,7 +162,7 @@ fn check_last_backup(context: &AuditContext) -> Result<CheckOutcome, Why> {
     let finding = if schedules.is_empty() {
         fix_by_schedule(context, finding)
     } else {
-        let show = Verb::ShowBackup.command(&context.cluster_name());
+        let show = Verb::ShowBackup.command(context.cluster_name());
         AuditFinding::new(
             finding,
             "Find out whether the schedule fails, or has not run yet.",

@@ -49,7 +49,7 @@ pub(super) fn check_advice(context: &AuditContext) -> Result<CheckOutcome, Why> 
 fn add_fix(context: &AuditContext, original: &Finding) -> AuditFinding {
     let snapshot = context.snapshot;
     let mut finding = original.clone();
-    let doctor = Verb::Doctor.command(&context.cluster_name());
+    let doctor = Verb::Doctor.command(context.cluster_name());
     if finding.next_commands.first() == Some(&doctor) {
         finding.next_commands.remove(0);
         finding.evidence.retain(|evidence| evidence.source != "fix");
@@ -111,7 +111,7 @@ fn add_fix(context: &AuditContext, original: &Finding) -> AuditFinding {
             by_options(finding, action, &["log_bin=ON", "log_slave_updates=ON"])
         }
         replication::SKIPS_ERRORS => {
-            let verify = Verb::VerifyData.command(&context.cluster_name());
+            let verify = Verb::VerifyData.command(context.cluster_name());
             let fix = "Remove the setting and restart the replica. Rebuild it if its rows differ.";
             AuditFinding::new(finding, fix).with_commands([verify])
         }

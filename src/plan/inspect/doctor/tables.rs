@@ -64,7 +64,7 @@ fn local_tables_finding(context: &AuditContext, tables: &[&UnusualTable]) -> Opt
         "outside InnoDB, so not replicated",
         tables,
     )?;
-    let verify = Verb::VerifyData.command(&context.cluster_name());
+    let verify = Verb::VerifyData.command(context.cluster_name());
 
     let fix = "Compare the members. Convert each table that is the same on all of them:";
     Some(

@@ -196,11 +196,15 @@ impl PlanOutput {
     /// With `first_step`, each phase has the numbers with which the run will report its steps.
     pub fn render_briefly(&self, first_step: Option<usize>, out: &mut StyledText) {
         self.render_answers(out);
-        let number = |phase: &PlannedPhase| {
-            let steps = self.steps.iter().zip(first_step?..);
-            let mut numbers = steps
-                .filter(|(step, _)| phase.steps.contains(&step.id))
-                .map(|(_, number)| number);
+        // A step can occur again in a later phase.
+        let mut unnumbered = Vec::from_iter(
+            first_step
+                .iter()
+                .flat_map(|first| self.steps.iter().zip(*first..)),
+        );
+        let mut number = |phase: &PlannedPhase| {
+            let own = unnumbered.extract_if(.., |(step, _)| phase.steps.contains(&step.id));
+            let mut numbers = own.take(phase.steps.len()).map(|(_, number)| number);
             let first = numbers.next()?;
             Some(
                 numbers

@@ -102,7 +102,7 @@ pub fn lines_as_typed(stage: &TestStage) -> Result<()> {
             .get_object("configmap/db")
             .map(|mut map| map["data"].take())
     };
-    let query = "SELECT CONCAT_WS(' ', @@global.sql_mode = '', @@skip_show_database, @@global.wait_timeout, COUNT(*)) \
+    let query = "SELECT CONCAT_WS(' ', @@ft_stopword_file = '', @@skip_show_database, @@global.wait_timeout, COUNT(*)) \
         FROM information_schema.PLUGINS WHERE PLUGIN_NAME = 'SERVER_AUDIT'";
     let (first_values, first_options) = (stage.cluster.sql(0, query)?, options()?);
 
@@ -114,13 +114,13 @@ pub fn lines_as_typed(stage: &TestStage) -> Result<()> {
         run(&format!("set db {misspelt}"), 2)?;
     }
     run(
-        r#"set db skip-show-database 'sql_mode=""' wait-timeout = 777 plugin_load_add=server_audit skip-character-set-client-handshake"#,
+        r#"set db skip-show-database 'ft_stopword_file=""' wait-timeout = 777 plugin_load_add=server_audit skip-character-set-client-handshake"#,
         0,
     )?;
     ensure!(stage.cluster.sql(0, query)? == "1 ON 777 1");
 
     run(
-        "unset db skip-show-database sql_mode wait-timeout plugin-load-add skip-character-set-client-handshake",
+        "unset db skip-show-database ft_stopword_file wait-timeout plugin-load-add skip-character-set-client-handshake",
         0,
     )?;
     ensure!(stage.cluster.sql(0, query)? == first_values);

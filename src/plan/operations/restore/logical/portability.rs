@@ -155,7 +155,7 @@ impl RestoreInputs {
         for statement in definitions {
             match &statement.meaning {
                 StatementMeaning::Create(creation) if creation.kind != ObjectKind::Table => {
-                    has_programs |= is_program(statement)
+                    has_programs |= is_program(statement);
                 }
                 StatementMeaning::Create(creation) if !dumped.has_view(&creation.name.name) => {
                     let collation = match find_table_collation(statement) {

@@ -86,7 +86,7 @@ pub(super) fn slow_groups() -> Vec<TestGroup> {
     groups.push(group(
         ClusterShape::new(Replication, V10_11),
         &[(
-            "everyday::database_and_limits",
+            "everyday::database_and_limits::replication",
             SPOILS,
             everyday::database_and_limits,
         )],
