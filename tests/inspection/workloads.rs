@@ -87,7 +87,7 @@ async fn a_deployment_is_found_by_every_form_of_its_name() {
 #[tokio::test]
 async fn a_name_with_the_wrong_kind_is_not_found() {
     let server = serve([deployment("db"), stateful_set("ledger")]).await;
-    for command in ["status", "restart --dry-run"] {
+    for command in ["status", "restart --dry-run", "config show"] {
         for (target, error) in [
             ("sts/db", "there is no StatefulSet db"),
             ("deploy/ledger", "there is no Deployment ledger"),

@@ -40,6 +40,8 @@ use crate::output::progress::with_spinner;
 
 /// The settings take two execs, and `--pod-timeout` is meant for one small query.
 const TIMEOUT_FACTOR: u32 = 5;
+/// No name of a cluster has these.
+const SETTING_MARKS: [char; 4] = ['_', '=', '*', '%'];
 
 pub fn run_config(args: &ConfigArgs, context: &mut CommandContext) -> Result<Exit, Failure> {
     match &args.verb {
@@ -85,7 +87,7 @@ fn with_or_without_target(
 ) -> Result<Exit, Failure> {
     let Some((first, rest)) = words
         .split_first()
-        .filter(|(first, _)| !first.contains(['_', '=', '*', '%']))
+        .filter(|(first, _)| !first.contains(SETTING_MARKS))
     else {
         return run(None, words);
     };
@@ -93,7 +95,11 @@ fn with_or_without_target(
         .parse()
         .map_err(|error| Failure::usage(format!("{first} is no name of a cluster: {error}")))?;
     match run(Some(target), rest) {
-        Err(missing) if missing.kind == FailureKind::NotFound && first.contains('-') => {
+        Err(missing)
+            if missing.kind == FailureKind::NotFound
+                && first.contains('-')
+                && !first.contains('/') =>
+        {
             // If it is no setting either, it was meant as a cluster.
             run(None, words).map_err(|failure| match failure.kind {
                 FailureKind::Usage if failure.message.ends_with(&normalize_name(first)) => missing,
@@ -159,6 +165,8 @@ fn show(
         process,
         printer,
     } = context;
+    let could_be_cluster =
+        target.is_none() && pattern.is_some_and(|word| !word.contains(SETTING_MARKS));
     let pattern = pattern.map(|pattern| normalize_name(pattern));
     let work = async {
         let (api, name) = connect_and_select(global, target.as_ref(), process).await?;
@@ -182,6 +190,9 @@ fn show(
         with_spinner(process.terminal, "reading the settings", Box::pin(reading)).await
     };
     let report = run_async(process.signals, work)?;
+    if let Some(name) = pattern.filter(|_| could_be_cluster && report.settings.is_empty()) {
+        return Err(Failure::usage(format!("no setting matches {name}")));
+    }
     Ok(printer.print_result(&report))
 }
 

@@ -468,7 +468,7 @@ fn pod_log(world: &World, pod: &str) -> FakeResponse {
             .clusters
             .iter()
             .find(|cluster| cluster.name == set)
-            .unwrap();
+            .unwrap_or_else(|| panic!("{pod} belongs to {set}, which is no cluster"));
         if job["metadata"]["labels"]["kubectl-mariadb/helper"] == "try" {
             let image = job["spec"]["template"]["spec"]["containers"][0]["image"]
                 .as_str()

@@ -11,7 +11,7 @@ pub const LARGEST_EXPECTED_ROW_BYTES: u64 = 64 * MIB;
 /// Up to this size, a statement costs a server no more than its daily work.
 pub const ORDINARY_STATEMENT_BYTES: u64 = 4 * MIB;
 /// What a server with few connections uses beside its buffer pool.
-pub const BASE_MEMORY_BYTES: u64 = 128 * MIB;
+pub(crate) const BASE_MEMORY_BYTES: u64 = 128 * MIB;
 /// For a small database: 52 MiB of `mariadb-backup`, 9 MiB of the server, and the compressor.
 const SMALL_COPY_BYTES: u64 = 64 * MIB;
 

@@ -2,13 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use bed::progress::ProgressReporter;
 use bed::testing::plugin::BINARY_ENV_VAR;
+use bed::testing::plugin_version::PluginVersion;
+use bed::testing::reliability::lives::{LifeRecord, save_lives};
+use bed::testing::reliability::update_page;
 use bed::{Bed, UpOptions};
 use jiff::SignedDuration;
 
@@ -103,7 +106,27 @@ pub fn run(bed: &Bed, args: &LifeArgs) -> Result<ExitCode> {
         std::iter::from_fn(|| (start.elapsed() < args.within?).then(|| fresh_life(&args.with)));
     let count = args.count.map_or(usize::MAX, NonZeroUsize::get);
     let queue = lives.into_iter().map(Ok).chain(fresh).take(count);
+    let version = PluginVersion::of_sources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."));
     let outcomes = batch.play_all(queue, args.clusters.get())?;
+
+    // Chosen lives are no sample, and another binary is not these sources.
+    let is_sample =
+        args.with.is_empty() && args.files.is_empty() && args.seed.is_empty() && !args.stored;
+    if is_sample && std::env::var_os(BINARY_ENV_VAR).is_none() {
+        let plugin = version.unwrap_or_default();
+        let records = outcomes.iter().map(|(_, report)| LifeRecord {
+            name: report.name.clone(),
+            plugin: plugin.clone(),
+            harms: report
+                .harms
+                .iter()
+                .map(|harm| format!("{}: after `{}`", harm.rule, harm.event))
+                .collect(),
+            doubt: report.doubt(None),
+        });
+        save_lives(records.collect())?;
+        update_page(bed.layout().root())?;
+    }
 
     let mut counts = BTreeMap::new();
     for (verdict, report) in &outcomes {

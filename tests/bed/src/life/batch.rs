@@ -185,7 +185,13 @@ impl<'a> Batch<'a> {
             screen += &save_replay(name, &played, &folder)?;
         }
         print!("{screen}");
-        Ok((verdict, report))
+        Ok((
+            verdict,
+            Report {
+                name: name.clone(),
+                ..report
+            },
+        ))
     }
 
     fn play(

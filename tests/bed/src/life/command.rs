@@ -16,13 +16,14 @@ use super::site::Site;
 use super::{items, name_of, text};
 
 /// The commands that change neither an installation nor its backups.
-pub const READING_COMMANDS: [&str; 22] = [
+pub const READING_COMMANDS: [&str; 23] = [
     "backup errant",
     "backup list",
     "backup show",
     "can-stop",
     "completion",
     "config show",
+    "database list",
     "doctor",
     "explain",
     "help",

@@ -52,6 +52,8 @@ impl fmt::Display for Harm {
 
 #[derive(Debug, Default)]
 pub struct Report {
+    /// Of the life. That of a drawn one is its seed.
+    pub name: String,
     pub harms: Vec<Harm>,
     /// Why the life could not be played to its end, if not because of a harm.
     pub obstacle: Option<String>,

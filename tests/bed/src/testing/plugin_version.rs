@@ -32,7 +32,9 @@ impl PluginVersion {
         Self::of_sources(repository).unwrap_or_default()
     }
 
-    fn of_sources(repository: &Path) -> Result<Self> {
+    /// # Errors
+    /// Git does not know the `repository`.
+    pub fn of_sources(repository: &Path) -> Result<Self> {
         let query_git = |args: &[&str]| {
             let mut git = Command::new("git");
             git.current_dir(repository).env("TZ", "UTC");

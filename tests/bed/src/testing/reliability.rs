@@ -4,6 +4,7 @@
 //! `reliability.json`, which is kept with the sources, and writes the page from it: its lines are
 //! [`rows::ROWS`].
 
+pub mod lives;
 mod page;
 mod rows;
 #[cfg(test)]

@@ -10,7 +10,7 @@ fn a_known_chart_gets_values_below_the_key_of_its_stateful_set() {
     let layout = &mut cluster.snapshot.target_workload_mut().pod_layout;
     layout.chart = Some(Chart {
         kind: ChartKind::Bitnami,
-        version: None,
+        version: Some("20.5.3".to_owned()),
     });
     layout.pod_labels =
         BTreeMap::from([("app.kubernetes.io/component".into(), "secondary".into())]);

@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 
+use super::lives::{describe_lives, read_lives};
 use super::rows::{ROWS, ReliabilityRow};
 use super::{StoredRecord, TrialObservation};
 use crate::testing::markdown::{link_finding_codes, render_table};
@@ -17,16 +18,11 @@ trials. The official image's entrypoint and `healthcheck.sh` are [imitated](clus
 [Performance](performance.md) has the times.
 ";
 
-/// Counted from the output of `cargo bed life`.
-const LIVES_SECTION: &str = "\
+const LIVES_HEADER: &str = "\
 ## Random sequences
 
 A [life](../tests/bed/lives/README.md) is a random installation and a random sequence of commands, faults and mistakes, on real servers. An
 application writes meanwhile. After each event, the life checks every acknowledged row, the application, the backups, and what `status` says.
-
-**Of twenty lives with fresh seeds, none lost a row**: 17 passed, and one was inconclusive. In two, a physical backup was so slow on the
-overloaded machine that it ended itself to let clients write. Twenty are too few to find rare faults, so expect some, above all
-[near a memory limit](backup-reference.md#memory-and-locks).
 ";
 
 const MISSING_ROWS_HEADER: &str = "\
@@ -51,7 +47,7 @@ pub(super) fn render_page(data: &str) -> Result<String> {
         describe_versions(records.iter().map(|record| &record.plugin)),
         format!("## Failed trials\n\n{}", describe_failures(&records)),
         format!("{MISSING_ROWS_HEADER}\n{}", describe_missing_rows(&records)),
-        LIVES_SECTION.to_owned(),
+        format!("{LIVES_HEADER}\n{}", describe_lives(&read_lives()?)),
     ];
     for rows in ROWS.chunk_by(|row, next| row.heading == next.heading) {
         let lines = rows.iter().map(|row| render_row(row, &records));
