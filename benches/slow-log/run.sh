@@ -27,7 +27,7 @@ for _ in {1..60}; do in_pod 'mariadb -h127.0.0.1 -e "DO 1"' </dev/null 2>/dev/nu
 {
 	echo 'CREATE TABLE orders (id INT PRIMARY KEY, item TEXT); SET GLOBAL slow_query_log = 1; SET slow_query_log = 1, long_query_time = 0;'
 	for i in {1..2000}; do
-		echo "INSERT INTO orders VALUES ($i, 'it\\'s $i'), (-$i, 'b');"
+		printf '%s\n' "INSERT INTO orders VALUES ($i, 'it\\'s $i'), (-$i, 'b');"
 		echo "SELECT COUNT(*) FROM orders WHERE item LIKE '%$i%' AND id IN ($(seq -s , $((i % 7 + 1))));"
 		((i % 3)) || printf 'update orders\n  set item = "x"\n  where id = %s;\n' "$i"
 	done
