@@ -14,6 +14,8 @@ const TARGET_NAMESPACE: &str = "speed-copy";
 /// The size of a dump, unless `SPEED_BACKUP_MB` gives another.
 const MEGABYTES: u64 = 1000;
 const PLAIN_MEGABYTES: u64 = 140;
+/// The sizes of a table with two indexes, and the bar for each.
+const INDEXED_MEGABYTES: [(u64, f64); 2] = [(370, 0.45), (40, 1.4)];
 const ROWS_PER_MEGABYTE: u64 = 4000;
 const LARGE_TABLES: u64 = 16;
 const SMALL_TABLE_COUNTS: [u64; 2] = [500, 2000];
@@ -206,6 +208,26 @@ pub fn measure_plain_dump(report: &mut Report, program: &Program, place: &Place)
         "plugin backup create db --to out.sql",
         &[("the pipe", pipe, Some(1.1))],
     )
+}
+
+/// One table with two secondary indexes, into a server with the default sizes.
+pub fn measure_indexed_table(report: &mut Report, program: &Program, place: &Place) -> Result<()> {
+    let bench = Bench::start(program, place)?;
+    for (megabytes, bar) in INDEXED_MEGABYTES {
+        bench.create_shop(1, megabytes * ROWS_PER_MEGABYTE)?;
+        bench.run(&format!(
+            "sql 'CREATE INDEX note ON shop.t1 (note(40))'; {DUMP_BY_HAND} | zstd -d >shop.sql
+            sql 'SET GLOBAL innodb_buffer_pool_size = 128 << 20, GLOBAL innodb_log_file_size = 96 << 20'"
+        ))?;
+        bench.compare(
+            report,
+            &format!("restore of {megabytes} MB with two indexes"),
+            DROP_SHOP,
+            "plugin restore db --from shop.sql --save-to out.zst --yes",
+            &[("the client", "inside 'mariadb -uroot' <shop.sql", Some(bar))],
+        )?;
+    }
+    Ok(())
 }
 
 /// The times of `copy`, of encryption, and of the pause of `pvc move`.

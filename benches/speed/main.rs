@@ -118,6 +118,10 @@ fn all(words: &[String]) -> Result<()> {
             report.section("A small backup to plain SQL");
             backup::measure_plain_dump(&mut report, &program, place)?;
         }
+        if wanted("indexes") {
+            report.section("Restore of a table with indexes");
+            backup::measure_indexed_table(&mut report, &program, place)?;
+        }
         if wanted("rollout") {
             report.section("Restart and upgrade of three Galera members");
             rollout::measure(&mut report, &program, place)?;

@@ -53,7 +53,7 @@ pub fn measure(report: &mut Report, program: &Program, place: &Place) -> Result<
             median(times.iter().map(|it| it.0 / it.1)),
             2,
             " ×",
-            Bar::AtMost(1.8),
+            Bar::AtMost(1.4),
         );
     }
     Ok(())

@@ -5,6 +5,7 @@ mod capture;
 mod catalog;
 mod definitions;
 mod in_place;
+mod indexes;
 pub mod kept_accounts;
 mod live_load;
 mod new_database;
@@ -65,6 +66,8 @@ enum RestoreStepError {
     LoadFailed(#[from] LoadError),
     #[error("the server rejects {0}")]
     DefinitionsRejected(String),
+    #[error("the indexes cannot be built after the rows: {0}")]
+    IndexesNotBuilt(String),
     #[error("a request has failed")]
     RequestFailed(ChangeFailure),
     #[error(

@@ -114,6 +114,16 @@ impl InputEncoding {
     }
 }
 
+/// The total and the available bytes of the disk on which the server of `pod` sorts. `None` if that is
+/// unknown, or no disk.
+pub(crate) async fn measure_sort_folder(api: &Api, pod: &PodRef) -> Option<(u64, u64)> {
+    let script = in_pod::build_sql_script(api, pod, &[], &[LOADER_SCRIPT], "measure_sort_folder");
+    let output = in_pod::run_script_for_text(api, pod, &script, DESCRIBE_CONTAINER_TIMEOUT).await;
+    let (total, available) = find_reported_value(output.as_ref().ok()?, "disk")?.split_once(' ')?;
+    let bytes = |kibibytes: &str| Some(kibibytes.parse::<u64>().ok()? << 10);
+    bytes(total).zip(bytes(available))
+}
+
 /// Runs `statements` in one session, and stops at the first error. The iterator is read on another
 /// thread.
 pub async fn load_statements(

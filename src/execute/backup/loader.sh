@@ -52,3 +52,12 @@ describe_container() {
   if [ "$(echo ab | zstd -q -c | zstd -q -d -c | { head -c 1 >/dev/null; cat; })" = b ]; then echo 'kubectl-mariadb: frames yes'; fi
   echo "$done"
 }
+
+# Reports the total and the free KiB of the disk on which InnoDB sorts. It reports nothing for a folder in memory.
+measure_sort_folder() {
+  begin_load
+  folder=$(ask "SELECT COALESCE(NULLIF(@@GLOBAL.innodb_tmpdir, ''), @@tmpdir)")
+  rest
+  df -Pk "$folder" | { read -r _; read -r device total _ free _; [ "$device" = tmpfs ] || echo "kubectl-mariadb: disk $total $free"; }
+  echo "$done"
+}

@@ -10,7 +10,7 @@ use crate::executor::server::with_statements_timeout;
 
 /// The session settings for a restore. Foreign key checks are off, so that the restore's temporary
 /// databases can be dropped in any order.
-const SESSION_SETUP_SQL: &str = "SET SESSION foreign_key_checks = 0, lock_wait_timeout = 60, \
+pub(super) const SESSION_SETUP_SQL: &str = "SET SESSION foreign_key_checks = 0, lock_wait_timeout = 60, \
     innodb_strict_mode = OFF, system_versioning_alter_history = KEEP";
 
 pub(super) struct RestoreSession {

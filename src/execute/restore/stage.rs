@@ -9,6 +9,7 @@ use futures::future::try_join_all;
 use api::writes::ChangeFailure;
 use model::cluster::member_lookup::responding_server;
 use plan::operations::restore::logical::accounts::system_rows_query;
+use plan::operations::restore::logical::deferred_indexes::{IndexedTable, find_indexed_tables};
 use plan::operations::restore::logical::foreign_keys::{
     ForeignKey, MISFIT_ERROR_CODES, NAME_CLASH_ERROR_CODE,
 };
@@ -68,8 +69,19 @@ impl Restorer<'_> {
         self.with_load_site(&inventory, async |site, encoding| {
             capacity.free_memory_bytes = site.free_memory_bytes;
             let rounds = plan_staging_rounds(self.job, &inventory, capacity);
-            self.load_rounds(session, &inventory, rounds, (site, encoding))
-                .await
+            let indexed = find_indexed_tables(self.job, &inventory, self.snapshot, self.ordinal);
+            let route = (site, encoding);
+            match Box::pin(self.load_rounds(session, &inventory, &rounds, &indexed, route)).await {
+                Err(error @ RestoreStepError::IndexesNotBuilt(_)) => {
+                    let notice = format!("loading again, row by row, because {error}");
+                    self.api
+                        .log_notice(&scope.replace_temporary_database_names(&notice));
+                    self.drop_scratch_databases(session).await?;
+                    self.create_scratch_databases(session).await?;
+                    Box::pin(self.load_rounds(session, &inventory, &rounds, &[], route)).await
+                }
+                other => other,
+            }
         })
         .await?;
         self.rehearse_foreign_keys(session, &inventory).await?;
@@ -91,33 +103,39 @@ impl Restorer<'_> {
         &self,
         session: &mut RestoreSession,
         inventory: &Arc<DumpInventory>,
-        rounds: Vec<Vec<LoadTask>>,
+        rounds: &[Vec<LoadTask>],
+        indexed_tables: &[IndexedTable],
         route: (&ClientSite, InputEncoding),
     ) -> Result<(), RestoreStepError> {
         let first_with_rows = rounds.iter().position(|round| round[0].reads_rows());
         let (before_rows, others) = rounds.split_at(first_with_rows.unwrap_or(0));
         let run = async |session: &mut RestoreSession, rounds: &[Vec<LoadTask>]| {
             for round in rounds {
-                let mut detached = Vec::new();
+                let (mut detached, mut pending) = (Vec::new(), None);
                 if matches!(round[..], [LoadTask::Rows { .. }, ..]) {
                     detached = self.detach_from_live_parents(session).await?;
+                    pending =
+                        Box::pin(self.defer_indexes(session, indexed_tables, round.len())).await?;
                 }
                 let passes = round
                     .iter()
                     .map(|pass| self.load_part_of_dump(inventory, *pass, route, Vec::new()));
                 try_join_all(passes).await?;
+                if let Some(pending) = pending {
+                    Box::pin(self.build_indexes(session, pending)).await?;
+                }
                 add_keys(session, &detached).await?;
             }
             Ok::<_, RestoreStepError>(())
         };
 
         if inventory.depends_on_load_order {
-            run(session, &rounds).await?;
+            run(session, rounds).await?;
             return self.test_stored_programs(session, inventory).await;
         }
         if before_rows.is_empty() || others.len() > 1 {
             self.try_all_definitions(session, inventory).await?;
-            return run(session, &rounds).await;
+            return run(session, rounds).await;
         }
 
         // These rounds create every table anyway. Only a rejection makes a separate trial worthwhile.

@@ -194,6 +194,7 @@ pub(crate) fn ensure_operator_suspended(view: &MariaDbObject) -> Result<(), Wait
 pub(crate) fn begin_operator_recovery(
     snapshot: &Snapshot,
     stop_record: Option<&ClusterStopRecord>,
+    adds_passwords: bool,
 ) -> Option<BeginDecision<()>> {
     let view = mariadb_object(snapshot)?;
     let replicas = snapshot.desired_member_count();
@@ -206,7 +207,9 @@ pub(crate) fn begin_operator_recovery(
         ));
     }
 
-    let operator_recovers = view.recovers_galera();
+    // The operator would bootstrap a member that rejects it, and that can be no donor.
+    let operator_recovers =
+        view.recovers_galera() && (!adds_passwords || describe_rejected_option(snapshot).is_some());
     let leave_to_operator = || {
         if let Some(fault) = describe_rejected_option(snapshot) {
             let refusal = Refusal::new(

@@ -154,12 +154,34 @@ impl TableSize {
             return self.row_text_bytes * 100 / ROW_FILL_PERCENT;
         }
 
+        let is_innodb = engine.is_none_or(|it| it == "innodb");
+        let (row, entries) = self.bytes_of_row_and_index_entries(is_innodb);
+        if !is_innodb {
+            return self.row_count * (row + entries);
+        }
+
+        let row_with_indexes = row * 100 / ROW_FILL_PERCENT + entries * 100 / INDEX_FILL_PERCENT;
+        let pages = self.row_count * row_with_indexes / if self.is_compressed { 2 } else { 1 };
+        let reserved = if pages > SMALL_TABLE_BYTES {
+            RESERVED_BYTES
+        } else {
+            0
+        };
+        pages + reserved + (EMPTY_TABLE_PAGES + self.indexes.len() as u64) * PAGE_BYTES
+    }
+
+    /// The temporary files with which InnoDB builds all secondary indexes: their entries, twice.
+    #[must_use]
+    pub fn estimate_sort_bytes(&self) -> u64 {
+        2 * self.row_count * self.bytes_of_row_and_index_entries(true).1
+    }
+
+    fn bytes_of_row_and_index_entries(&self, is_innodb: bool) -> (u64, u64) {
         let widths = self.average_widths();
         let width_of = |is_included: &dyn Fn(&String) -> bool| -> u64 {
             let included = widths.iter().filter(|(name, _)| is_included(name));
             included.map(|(_, width)| width).sum()
         };
-        let is_innodb = engine.is_none_or(|it| it == "innodb");
         let row_key = if is_innodb {
             &self.primary_key[..]
         } else {
@@ -173,19 +195,7 @@ impl TableSize {
                 + row_id
                 + width_of(&|it| index.contains(it) || row_key.contains(it))
         });
-        let entries: u64 = entries.sum();
-        if !is_innodb {
-            return self.row_count * (row + entries);
-        }
-
-        let row_with_indexes = row * 100 / ROW_FILL_PERCENT + entries * 100 / INDEX_FILL_PERCENT;
-        let pages = self.row_count * row_with_indexes / if self.is_compressed { 2 } else { 1 };
-        let reserved = if pages > SMALL_TABLE_BYTES {
-            RESERVED_BYTES
-        } else {
-            0
-        };
-        pages + reserved + (EMPTY_TABLE_PAGES + self.indexes.len() as u64) * PAGE_BYTES
+        (row, entries.sum())
     }
 
     /// The stored bytes of each column in an average row. The strings share the text that the other

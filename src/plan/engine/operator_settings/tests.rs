@@ -82,5 +82,5 @@ fn the_operator_is_not_awaited_while_members_serve_with_a_zero_uuid() {
 
     let risk = ensure_operator_recovery_is_lossless(&snapshot).unwrap_err();
     assert!(risk.to_string().contains("second cluster"), "{risk}");
-    assert!(begin_operator_recovery(&snapshot, None).is_none());
+    assert!(begin_operator_recovery(&snapshot, None, false).is_none());
 }

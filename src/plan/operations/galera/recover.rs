@@ -72,9 +72,13 @@ pub(crate) fn begin_recovery(
     }
 
     let adds_passwords = request.adds_passwords || are_probes_denied(snapshot);
-    let decision = match operator_settings::begin_operator_recovery(snapshot, stop_record)
-        .filter(|_| request.bootstrap_choice.is_none())
-        .filter(|_| stop_record.is_none() || request.member_count_from_user.is_none())
+    let decision = match operator_settings::begin_operator_recovery(
+        snapshot,
+        stop_record,
+        request.adds_passwords,
+    )
+    .filter(|_| request.bootstrap_choice.is_none())
+    .filter(|_| stop_record.is_none() || request.member_count_from_user.is_none())
     {
         // The operator cannot be told to keep clients away.
         Some(decision)

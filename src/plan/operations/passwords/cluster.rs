@@ -53,7 +53,7 @@ pub fn choose_reset_route(snapshot: &Snapshot) -> ResetRoute {
     if snapshot.desired_member_count() < 2 || !has_signs_of_galera(snapshot, None) {
         ResetRoute::MemberByMember
     } else if lacks_primary_component(snapshot) || are_probes_denied(snapshot) {
-        operator.map_or(ResetRoute::Recovery, |_| ResetRoute::AwaitOperator)
+        ResetRoute::Recovery
     } else if denying().next().is_some()
         && snapshot
             .members

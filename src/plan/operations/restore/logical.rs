@@ -8,6 +8,7 @@
 pub mod accounts;
 pub mod affected_tables;
 pub mod catalog;
+pub mod deferred_indexes;
 mod enum_keys;
 pub mod forecast;
 pub mod foreign_keys;

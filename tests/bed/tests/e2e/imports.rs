@@ -147,3 +147,56 @@ pub fn objects_work(stage: &TestStage) -> Result<()> {
     ensure!(findings(&audit(stage)?, "MDB575").is_empty());
     cluster.sql(0, "DROP DATABASE in_hotel").map(drop)
 }
+
+const INDEXED_TABLES: &str = "CREATE DATABASE in_indexes; USE in_indexes;
+CREATE TABLE parents (id INT PRIMARY KEY, code INT, note TEXT, KEY (code));
+CREATE TABLE children (id SERIAL, parent INT, code INT, note TEXT, KEY `a, b` (note(200), code DESC) COMMENT 'it''s ö',
+  FOREIGN KEY (parent) REFERENCES parents (id) ON DELETE CASCADE, FOREIGN KEY (code) REFERENCES parents (code));
+CREATE TABLE counted (id INT AUTO_INCREMENT, note TEXT, KEY (id));
+CREATE TABLE searched (id INT PRIMARY KEY, code INT, note TEXT, KEY (code), FULLTEXT (note));
+INSERT parents SELECT seq, seq, REPEAT('p', 250) FROM seq_1_to_20000;
+INSERT children SELECT id, id, id, note FROM parents;
+INSERT counted SELECT id, note FROM parents;
+INSERT searched SELECT * FROM parents";
+
+/// `counted` and `searched` cannot do without their indexes during the load.
+pub fn indexes_are_built_last(stage: &TestStage) -> Result<()> {
+    let cluster = &stage.cluster;
+    let describe = || {
+        let tables = ["parents", "children", "counted", "searched"];
+        let queries = tables
+            .map(|it| format!("SHOW CREATE TABLE {it}; CHECKSUM TABLE {it}; CHECK TABLE {it}"));
+        cluster.sql(0, &format!("USE in_indexes; {}", queries.join("; ")))
+    };
+    let restore = || {
+        cluster.sql(0, "DROP DATABASE in_indexes; TRUNCATE mysql.general_log")?;
+        let command = "kubectl mariadb restore db --from indexed.sql";
+        let said = run_in_shell(stage, command, &[0])?.stderr;
+        let built = "SELECT COUNT(*) FROM mysql.general_log WHERE argument LIKE 'SET STATEMENT%children` ADD KEY%'";
+        ensure!(cluster.sql(0, built)? == "1", "{said}");
+        Ok(said)
+    };
+    cluster.sql(0, INDEXED_TABLES)?;
+    let before = describe()?;
+    let backup = "kubectl mariadb backup create db -D in_indexes --to indexed.sql";
+    run_in_shell(stage, backup, &[0])?;
+    cluster.sql(0, "SET GLOBAL log_output = 'TABLE', GLOBAL general_log = 1")?;
+
+    let said = restore()?;
+    ensure!(!said.contains("loading again"), "{said}");
+    ensure!(describe()? == before);
+    let cascade = "USE in_indexes; BEGIN; UPDATE children SET code = 2 WHERE id = 1; \
+        DELETE FROM parents WHERE id = 1; SELECT COUNT(*) FROM children; ROLLBACK";
+    ensure!(cluster.sql(0, cascade)? == "19999");
+
+    // The server cannot sort in a folder to which it may not write.
+    let in_pod =
+        |command| run_in_shell(stage, &format!("kubectl exec deploy/db -- {command}"), &[0]);
+    in_pod("mkdir -m 777 /tmp/sort")?;
+    cluster.sql(0, "SET GLOBAL innodb_tmpdir = '/tmp/sort'")?;
+    in_pod("chmod 555 /tmp/sort")?;
+    let said = restore()?;
+    ensure!(said.contains("loading again"), "{said}");
+    ensure!(describe()? == before);
+    Ok(())
+}

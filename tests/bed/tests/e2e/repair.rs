@@ -159,6 +159,16 @@ pub fn lost_root_password(stage: &TestStage) -> Result<()> {
     })
 }
 
+/// The reset begins before the probes notice, and must not leave the outage to mariadb-operator.
+pub fn root_password_reset_at_once(stage: &TestStage) -> Result<()> {
+    with_writers(stage, || {
+        stage.cluster.sql(0, LOSE_ROOT_PASSWORD)?;
+        let said = run(stage, &["password", "reset"], 0)?;
+        ensure!(!said.contains("mariadb-operator is recovering"), "{said}");
+        Ok(())
+    })
+}
+
 pub fn rotated_root_password(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     let mut shown = String::new();

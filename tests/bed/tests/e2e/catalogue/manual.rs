@@ -118,6 +118,11 @@ pub(super) fn manual_groups() -> Vec<TestGroup> {
             crate::doctor::admission_policy,
         ),
         trial(
+            "reset_at_once",
+            &ClusterShape::operator(ClusterKind::Galera, V10_11),
+            crate::repair::root_password_reset_at_once,
+        ),
+        trial(
             "revocation",
             &ClusterShape::operator(ClusterKind::Single, V11_8),
             crate::password_check::revocation_with_operator,

@@ -44,6 +44,14 @@ pub(super) fn full_groups() -> Vec<TestGroup> {
             ],
         ),
         group(
+            ClusterShape::deployment(V10_11),
+            &[(
+                "imports::indexes_last",
+                SPOILS,
+                imports::indexes_are_built_last,
+            )],
+        ),
+        group(
             ClusterShape::deployment(V11_8),
             &[
                 (
@@ -83,6 +91,14 @@ pub(super) fn slow_groups() -> Vec<TestGroup> {
         )
     };
     let mut groups = Vec::from(shapes.map(trials));
+    groups.push(group(
+        ClusterShape::deployment(V11_8),
+        &[(
+            "imports::indexes_last",
+            SPOILS,
+            imports::indexes_are_built_last,
+        )],
+    ));
     groups.push(group(
         ClusterShape::new(Replication, V10_11),
         &[(
