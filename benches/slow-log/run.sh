@@ -1,6 +1,6 @@
 #!/bin/bash
 # Compares `top --since` with pt-query-digest on one slow log: counts, times, speed and memory.
-# A real server writes the log, which is then repeated to its size.
+# A real server writes the log, which is then repeated to its size, without its three header lines.
 #
 # Usage: cargo bed shell -- benches/slow-log/run.sh    (requires Debian's percona-toolkit, and jq)
 #
@@ -31,7 +31,7 @@ for _ in {1..60}; do in_pod 'mariadb -h127.0.0.1 -e "DO 1"' </dev/null 2>/dev/nu
 		echo "SELECT COUNT(*) FROM orders WHERE item LIKE '%$i%' AND id IN ($(seq -s , $((i % 7 + 1))));"
 		((i % 3)) || printf 'update orders\n  set item = "x"\n  where id = %s;\n' "$i"
 	done
-} | in_pod 'mariadb shop >/dev/null; cp /var/lib/mysql/db-slow.log /tmp/sample'
+} | in_pod 'mariadb shop >/dev/null; tail -n +4 /var/lib/mysql/db-slow.log >/tmp/sample'
 
 grow_log "${SPEED_FILE_MIB:-50}" </dev/null
 in_pod 'cat /var/lib/mysql/db-slow.log' </dev/null >"$work/slow.log"

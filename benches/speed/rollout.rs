@@ -13,7 +13,7 @@ use crate::report::{Bar, Report};
 const PRELUDE: &str = r#"set -e
 program=$1 ns=$2 set=$3 container=$4
 plugin() { "$program" -n "$ns" "$@"; }
-by_hand() { kubectl -n "$ns" "$@"; kubectl -n "$ns" rollout status "statefulset/$set"; plugin status "$set" || true; }
+by_hand() { kubectl -n "$ns" "$@"; kubectl -n "$ns" rollout status "statefulset/$set" --timeout=5m; plugin status "$set" || true; }
 set_image() { by_hand set image "statefulset/$set" "$container=$1"; }
 "#;
 const AWAIT_HEALTH: &str = r#"plugin wait "$set" --for=healthy --timeout 5m"#;
@@ -28,10 +28,11 @@ pub fn measure(report: &mut Report, program: &Program, place: &Place) -> Result<
             .args([&ask.namespace, &ask.set, &ask.container]);
         time(&mut command, &[0]).map(|taken| taken.as_secs_f64())
     };
-    let images = std::env::var("SPEED_IMAGES").context("SPEED_IMAGES is not set")?;
+    // Galera can reject an older patch release, so the two images are tags of one version.
+    let images = std::env::var("SPEED_TAGS").context("SPEED_TAGS is not set")?;
     let (old, new) = images
         .split_once(' ')
-        .context("SPEED_IMAGES is not `OLD NEW`")?;
+        .context("SPEED_TAGS is not `OLD NEW`")?;
     seconds(&format!("set_image {old}"))?;
 
     let restart = [

@@ -81,6 +81,8 @@ impl StepExecutor<'_> {
             return Ok(None);
         };
 
+        let can_skip_removal_wait = !runner.may_have_quota().await;
+        let runner = runner.with_removal_wait_skipped(can_skip_removal_wait);
         runner.probe_image_version(&helper).await.map(Some)
     }
 }

@@ -5,7 +5,9 @@ use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
 use api::objects::{NamespaceScope, PodFilter, list_pods};
-use api::writes::{ChangeFailure, ResourceKind, create_object, delete_object, read_object};
+use api::writes::{
+    ChangeFailure, ResourceKind, create_object, delete_object, read_all_objects, read_object,
+};
 use diagnose::manifests::helper::{
     HELPER_LABEL, Helper, HelperKind, STATEFUL_SET_LABEL, helper_selector,
 };
@@ -40,6 +42,12 @@ impl<'a> HelperRunner<'a> {
             .filter(|(is_gone, _)| !is_gone)
             .map(|(_, (job, _))| job)
             .collect()
+    }
+
+    /// Whether a pod that its node is still removing could keep the next one from being created.
+    pub async fn may_have_quota(&self) -> bool {
+        let quotas = read_all_objects(self.api, ResourceKind::Quotas, self.namespace).await;
+        !quotas.is_ok_and(|it| it.is_empty())
     }
 
     /// Waits until all helper pods of the StatefulSet `set` are gone. A helper pod may exist for

@@ -35,8 +35,8 @@ pub(super) struct OperationLoopState {
     pub unreadable_since: Option<Instant>,
     /// Whether the loop most recently waited for a member that is joining the cluster.
     pub has_waited_for_joiner: bool,
-    /// Whether a step on a stopped cluster has just returned the result that the next decision
-    /// depends on. A pause before the next observation would only prolong the outage.
+    /// Whether a step has just returned the result that the next decision depends on, and no other
+    /// server has to follow it. A pause before the next observation would only prolong the outage.
     pub has_new_result: bool,
     /// Whether the user has been told that the operation will stop.
     pub has_announced_stop: bool,

@@ -151,8 +151,10 @@ impl OperationRunner<'_> {
 
         match outcome {
             Ok(results) => {
-                state.has_new_result =
-                    snapshot.is_scaled_to_zero() && step.action.properties().has_result_to_store;
+                let restores_alone = snapshot.members.len() == 1
+                    && matches!(step.action, Action::StagedRestoreStep { .. });
+                state.has_new_result = (snapshot.is_scaled_to_zero() || restores_alone)
+                    && step.action.properties().has_result_to_store;
                 self.record_step_result(handle, snapshot, step, &results)
                     .await
             }

@@ -83,8 +83,10 @@ pub(super) async fn confirm_and_rehearse(
     let limit = context.deadline.remaining();
     let waiting = async { Ok(tokio::time::timeout(limit, rehearsals.as_mut()).await) };
     let waited = run_until_interrupted(process.signals, waiting).await;
-    // Under a quota, a remaining pod could take the place of the next one.
-    runner.remove_all_jobs().await;
+    // A finished rehearsal has deleted its Job, and its pod goes while the first step runs.
+    if !matches!(waited, Ok(Ok(()))) || runner.may_have_quota().await {
+        runner.remove_all_jobs().await;
+    }
     waited.map_err(add_nothing_changed_note)?.ok();
     let Some(reports) = rehearsals.as_mut().take_output() else {
         return Ok(Some(messages.wait_timed_out_output(&activity, limit)));
@@ -97,6 +99,7 @@ pub(super) async fn confirm_and_rehearse(
             .refusal(snapshot, request, &command_line)
             .or_else(|| report.password_refusal(prepared))
         {
+            runner.remove_all_jobs().await;
             return Ok(Some(messages.refusal_output(&refusal, false)));
         }
         warnings.extend(report.warnings(snapshot, request));

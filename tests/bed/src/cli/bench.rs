@@ -39,6 +39,7 @@ pub fn run(bed: &Bed, parts: &[String]) -> Result<ExitCode> {
     )?;
 
     let images = bed::images::upgrade_versions("11.8")?;
+    let patch = images.newest.version.rsplit('.').next().unwrap_or_default();
     bed.enter_network()?;
     let mut bench = Command::new(speed.test_path("speed")?);
     set_bed_environment(&mut bench, bed, plugin.parent())?;
@@ -48,6 +49,10 @@ pub fn run(bed: &Bed, parts: &[String]) -> Result<ExitCode> {
         .env(
             "SPEED_IMAGES",
             format!("{} {}", images.other.image, images.newest.image),
+        )
+        .env(
+            "SPEED_TAGS",
+            format!("{0} {0}.{patch}", images.newest.image),
         )
         .env("SPEED_CLUSTER", format!("{DEMO_NAMESPACE}/{CLUSTER_NAME}"));
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use bed::testing::oracle;
 use bed::testing::run::wait_until;
-use bed::testing::shape::CLIENT_SERVICE;
+use bed::testing::shape::{CLIENT_SERVICE, ManifestSource};
 use bed::testing::writers::{WriteTarget, Writers};
 use serde_json::json;
 
@@ -15,6 +15,7 @@ use crate::operations::{
 };
 use crate::permissions::run_with_documented_roles;
 use crate::stage::TestStage;
+use crate::support::cell::OPERATOR_PRIMARY_SERVICE;
 use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
 
 const TIMEOUT: Duration = Duration::from_secs(180);
@@ -30,7 +31,11 @@ pub fn run(stage: &TestStage, command: &[&str], exit: i32) -> Result<String> {
 
 /// Runs `incident` under writers, and checks that all ends healthy with every acknowledged row.
 pub fn with_writers(stage: &TestStage, incident: impl FnOnce() -> Result<()>) -> Result<()> {
-    let target = WriteTarget::Service(CLIENT_SERVICE.to_owned());
+    let service = match stage.cluster.shape.source {
+        ManifestSource::Operator => OPERATOR_PRIMARY_SERVICE,
+        _ => CLIENT_SERVICE,
+    };
+    let target = WriteTarget::Service(service.to_owned());
     let log = stage.artifacts_folder.join("acknowledged");
     let writers =
         Writers::start_steady(&stage.cluster, &target, 2, Duration::from_millis(200), &log)?;

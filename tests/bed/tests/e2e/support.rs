@@ -2,7 +2,7 @@
 //! refusal is a failure. What a cell changes or adds to make its command work is a
 //! [`SupportCondition`].
 
-mod cell;
+pub mod cell;
 mod data;
 mod galera;
 mod members;
