@@ -70,6 +70,20 @@ pub struct InstalledSchedule {
     pub login: Option<(String, SecretKey)>,
 }
 
+/// The schedules that copy binary logs, and have made their last backup before `volumes_since`.
+/// The logs that continued it were on the earlier volumes.
+pub fn logs_left_behind(
+    jobs: &[BackupCronJob],
+    volumes_since: Timestamp,
+) -> impl Iterator<Item = &str> {
+    let copiers = jobs.iter().filter(|it| it.is_copying_logs());
+    let schedules = copiers.filter_map(|it| Some(it.installed.as_ref()?.name.as_str()));
+    schedules.filter(move |name| {
+        let backups = jobs.iter().find(|it| it.name == *name);
+        (backups.and_then(|it| it.last_success_at)).is_some_and(|at| at < volumes_since)
+    })
+}
+
 /// Whether more than two intervals of the `cron` schedule lie between `since` and `now`.
 #[must_use]
 pub fn is_overdue(cron: &str, since: Timestamp, now: Timestamp) -> bool {

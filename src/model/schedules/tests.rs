@@ -17,3 +17,32 @@ fn a_schedule_gives_the_longest_time_between_two_runs() {
         assert_eq!(max_interval_hours(schedule), hours, "{schedule}");
     }
 }
+
+#[test]
+fn logs_are_left_behind_if_the_volumes_are_newer_than_the_last_backup() {
+    let at = |second| Timestamp::from_second(second).unwrap();
+    let job = |name: &str, copies_binlogs, last_success_at| BackupCronJob {
+        name: name.to_owned(),
+        cron: "@daily".to_owned(),
+        is_suspended: false,
+        is_running: false,
+        created_at: None,
+        last_scheduled_at: None,
+        last_success_at,
+        storage_location: None,
+        copies_binlogs,
+        installed: Some(InstalledSchedule {
+            name: "db-backup".to_owned(),
+            ..InstalledSchedule::default()
+        }),
+    };
+    let backups = job("db-backup", false, Some(at(10)));
+    let logs = job("db-backup-logs", true, Some(at(30)));
+    let left =
+        |jobs: &[BackupCronJob], since| Vec::from_iter(logs_left_behind(jobs, at(since))).join(" ");
+
+    assert_eq!(left(&[backups.clone(), logs.clone()], 20), "db-backup");
+    assert_eq!(left(&[backups.clone(), logs.clone()], 5), "");
+    assert_eq!(left(&[backups], 20), "", "no logs are copied");
+    assert_eq!(left(&[job("db-backup", false, None), logs], 20), "");
+}

@@ -37,6 +37,8 @@ pub(super) async fn finish_completed(
         }
     }
     remarks.extend(Box::pin(super::schedules::refresh(context, api, goal, snapshot)).await);
+    let log_gaps = super::schedules::log_gap_remarks(context, api, goal, snapshot);
+    remarks.extend(Box::pin(log_gaps).await);
     if goal.kind().may_change_accounts {
         let mut logins = StoredLogins::check(api, snapshot).await;
         // `restore` itself then admits the application of mariadb-operator.

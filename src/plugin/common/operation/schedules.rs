@@ -1,14 +1,14 @@
 //! Keeps the backup schedules in step with an operation that changes the image or the servers.
 
 use api::Api;
-use diagnose::manifests::schedules::{OutdatedSchedule, plan_refresh};
+use diagnose::manifests::schedules::{OutdatedSchedule, manual_job_name, plan_refresh};
 use diagnose::operation::goal::Goal;
 use execute::backup::job::JobClient;
 use execute::schedules::ScheduleObjects;
 use execute::schedules::log_gap::restart_log_copies;
 use model::cluster::snapshot::Snapshot;
 use model::failure::Failure;
-use model::schedules::BackupCronJob;
+use model::schedules::{BackupCronJob, logs_left_behind};
 use observe::objects::cron_jobs::ScheduleCronJobs;
 
 use super::context::OperationContext;
@@ -22,6 +22,14 @@ async fn list_affected(
     if !goal.kind().affects_schedules {
         return Vec::new();
     }
+    list_cron_jobs(context, api, snapshot).await
+}
+
+async fn list_cron_jobs(
+    context: &OperationContext<'_>,
+    api: &Api,
+    snapshot: &Snapshot,
+) -> Vec<BackupCronJob> {
     let limit = context.observe_options.pod_timeout;
     ScheduleCronJobs::list(api, &snapshot.target.namespace, limit)
         .await
@@ -102,4 +110,33 @@ pub(super) async fn refresh(
         }
     }
     remarks
+}
+
+/// After a logical restore onto new volumes, says how to have the binary logs copied again. The
+/// backup is left to the user, who may have more to restore.
+pub(super) async fn log_gap_remarks(
+    context: &OperationContext<'_>,
+    api: &Api,
+    goal: Goal,
+    snapshot: &Snapshot,
+) -> Vec<String> {
+    let volumes_since = snapshot.desired_ordinals().map(|member| {
+        let name = snapshot.data_pvc_name(member).ok()?;
+        let claim = snapshot.known_claims().find(|it| it.name == name)?;
+        claim.unconfirmed_since
+    });
+    let (true, Some(Some(since))) = (goal.replaces_databases(), volumes_since.min()) else {
+        return Vec::new();
+    };
+    let now = context.process.clock.now().strftime("%Y%m%d%H%M%S");
+    let jobs = list_cron_jobs(context, api, snapshot).await;
+    let remarks = logs_left_behind(&jobs, since).map(|schedule| {
+        let job = manual_job_name(schedule, &now.to_string());
+        format!(
+            "The last backup of {schedule} is older than the volume, so no binary logs are copied \
+             until its next backup. When all is restored, start one: \
+             `kubectl create job {job} --from=cronjob/{schedule}`."
+        )
+    });
+    Vec::from_iter(remarks.map(|it| context.flags.add_to_quoted_commands(&it)))
 }

@@ -134,6 +134,12 @@ impl Player<'_> {
             && ["manifest", "Helm", "helm "]
                 .iter()
                 .any(|word| result.output.contains(word));
+        let notes = items(&result.document["notes"]);
+        for line in notes.flat_map(|note| text(note).split('`')) {
+            if line.starts_with("kubectl create job ") {
+                self.site.run_shell(line)?;
+            }
+        }
         // A physical restore or a purge may start a backup, which must not see the application's next work.
         if result.is_success()
             && (result.document["operation"] == "restore"
