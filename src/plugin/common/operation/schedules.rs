@@ -120,12 +120,16 @@ pub(super) async fn log_gap_remarks(
     goal: Goal,
     snapshot: &Snapshot,
 ) -> Vec<String> {
+    if !goal.replaces_databases() {
+        return Vec::new();
+    }
     let volumes_since = snapshot.desired_ordinals().map(|member| {
         let name = snapshot.data_pvc_name(member).ok()?;
         let claim = snapshot.known_claims().find(|it| it.name == name)?;
         claim.unconfirmed_since
     });
-    let (true, Some(Some(since))) = (goal.replaces_databases(), volumes_since.min()) else {
+    // `None` is the least: one volume of unknown age may still have the logs.
+    let Some(since) = volumes_since.min().flatten() else {
         return Vec::new();
     };
     let now = context.process.clock.now().strftime("%Y%m%d%H%M%S");
@@ -134,7 +138,8 @@ pub(super) async fn log_gap_remarks(
         let job = manual_job_name(schedule, &now.to_string());
         format!(
             "The last backup of {schedule} is older than the volume, so no binary logs are copied \
-             until its next backup. When all is restored, start one: \
+             until its next backup. Like each of its backups, that one deletes those that are \
+             no longer kept, with their logs. So start it only when all is restored: \
              `kubectl create job {job} --from=cronjob/{schedule}`."
         )
     });
