@@ -138,8 +138,7 @@ pub(super) async fn log_gap_remarks(
         let job = manual_job_name(schedule, &now.to_string());
         format!(
             "The last backup of {schedule} is older than the volume, so no binary logs are copied \
-             until its next backup. Like each of its backups, that one deletes those that are \
-             no longer kept, with their logs. So start it only when all is restored: \
+             until its next backup. When all is restored, start one: \
              `kubectl create job {job} --from=cronjob/{schedule}`."
         )
     });
