@@ -413,6 +413,7 @@ impl Bed {
 
         let lock = lock_state_dir()?;
         self.power_off_all()?;
+        operator::archive_store(self).kill()?;
         for part in ControlPlaneComponent::ALL.into_iter().rev() {
             self.component(part).kill()?;
         }

@@ -1,4 +1,5 @@
-//! mariadb-operator in the bed: installed only on request, since its build takes minutes.
+//! mariadb-operator in the bed: installed only on request, since its build takes minutes. One that
+//! was installed by hand is used instead.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,8 +9,10 @@ use anyhow::{Context, Result, ensure};
 
 use crate::cache::{Cache, digest};
 use crate::command::{run_checked, run_with_input};
+use crate::layout::API_ADDRESS;
 use crate::process::wait_until;
 use crate::progress::{ProgressReporter, ProgressStep};
+use crate::service::{Service, ServiceLocation, ServiceSpec};
 use crate::{Bed, components, images};
 
 /// The operator's manifests that its Go module does not ship.
@@ -41,6 +44,14 @@ const USUAL_INSTALL_DURATION: Duration = Duration::from_secs(15);
 /// If it cannot be built, the bed has no nodes, or a part of it does not become ready.
 pub fn install_operator(bed: &Bed, progress: &ProgressReporter) -> Result<()> {
     let cache = Cache::open()?;
+    if has_archive() {
+        start_archive_store(bed, &components::ensure_minio(&cache, progress)?)?;
+    }
+    if let Some(version) = installed_version(bed).filter(|_| !was_installed(bed)) {
+        let activity = format!("waiting for mariadb-operator {version}");
+        return progress.run_step(activity, None, |step| wait_until_ready(bed, step));
+    }
+
     let built = components::ensure_operator(&cache, progress)?;
     let image = images::ensure_operator_archive(&cache, progress)?;
     ensure!(
@@ -62,7 +73,68 @@ pub fn install_operator(bed: &Bed, progress: &ProgressReporter) -> Result<()> {
     )
 }
 
-/// Whether the operator has been installed in this bed before.
+/// The tag of the image of the bed's operator, if it has one.
+fn installed_version(bed: &Bed) -> Option<String> {
+    let image = run_checked(&mut bed.kubectl(&[
+        "--namespace=mariadb-operator",
+        "get",
+        "deployment/mariadb-operator",
+        "--output=jsonpath={.spec.template.spec.containers[0].image}",
+    ]));
+    Some(image.ok()?.rsplit_once(':')?.1.to_owned())
+}
+
+/// What the records of trials and lives say about the operator, such as `26.6.0 with an archive`.
+#[must_use]
+pub fn describe_operator(bed: &Bed) -> Option<String> {
+    let suffix = if has_archive() {
+        " with an archive"
+    } else {
+        ""
+    };
+    Some(format!("{}{suffix}", installed_version(bed)?))
+}
+
+/// Whether the operator's replication clusters archive their binary logs, which needs version 26.
+pub(crate) fn has_archive() -> bool {
+    std::env::var_os("BED_OPERATOR_ARCHIVE").is_some()
+}
+
+/// The bucket of the archives, and also the user and the password of its store.
+pub(crate) const ARCHIVE_NAME: &str = "operator-archive";
+
+pub(crate) fn archive_address() -> String {
+    format!("{API_ADDRESS}:9000")
+}
+
+pub(crate) fn archive_store(bed: &Bed) -> Service {
+    let layout = bed.layout();
+    Service::new(ARCHIVE_NAME, &layout.run_dir(), &layout.log_dir())
+}
+
+fn start_archive_store(bed: &Bed, minio: &Path) -> Result<()> {
+    let folder = bed.layout().root().join(ARCHIVE_NAME);
+    fs::create_dir_all(folder.join(ARCHIVE_NAME))?;
+    let command_line = vec![
+        "env".to_owned(),
+        format!("HOME={}", folder.display()),
+        format!("MINIO_ROOT_USER={ARCHIVE_NAME}"),
+        format!("MINIO_ROOT_PASSWORD={ARCHIVE_NAME}"),
+        "MINIO_UPDATE=off".to_owned(),
+        "MINIO_BROWSER=off".to_owned(),
+        minio.display().to_string(),
+        "server".to_owned(),
+        format!("--address={}", archive_address()),
+        folder.display().to_string(),
+    ];
+    archive_store(bed).start(&ServiceSpec {
+        location: ServiceLocation::Network(bed.layout().netns_path()),
+        command_line,
+        configuration: Vec::new(),
+    })
+}
+
+/// Whether the bed has installed its own operator before.
 pub(crate) fn was_installed(bed: &Bed) -> bool {
     record_path(bed).exists()
 }

@@ -314,9 +314,9 @@ fn plays_the_official_image(series: &str) {
             .unwrap(),
         "2"
     );
-    // An SST may have removed the file in the data directory.
+    // As after an SST.
     fs::remove_file(machine.path("var/lib/mysql/.my-healthcheck.cnf")).unwrap();
-    assert!(server.healthy(&["--su-mysql", "--connect", "--innodb_initialized"]));
+    assert!(!server.healthy(&["--connect", "--innodb_initialized"]));
     server.stop();
 }
 

@@ -4,7 +4,6 @@
 set -eo pipefail
 shopt -s nullglob
 
-SOCKET=/run/mysqld/init.sock # of the temporary server: no probe and no client finds it by chance
 ROOT_PASSWORD= # as the temporary server knows it
 
 say() { printf '%s [%s] [Entrypoint]: %s\n' "$(date --rfc-3339=seconds)" "$1" "$2" >&2; }
@@ -53,15 +52,13 @@ literal() { # an SQL string
 identifier() { printf '`%s`' "${1//\`/\`\`}"; }
 account() { printf '%s@%s' "$(literal "$1")" "$(literal "$2")"; }
 
-# The health check's password follows from root's, so that it is the same on every member of a Galera
-# cluster: a state transfer brings the donor's accounts, and mariadb-backup's removes the file here.
-write_credentials() { # FILE ROOT_PASSWORD ROOT_PASSWORD_HASH
+# Only this file has the health check's password. A Galera member that joins by SST loses it.
+write_credentials() { # PASSWORD
 	(
 		umask 077
-		printf '[mariadb-client]\nuser=healthcheck\npassword=%s\nskip-ssl\n' "$(healthcheck_password "$2" "$3")" >"$1"
+		printf '[mariadb-client]\nsocket=%s\nuser=healthcheck\npassword=%s\nskip-ssl\n' "$SOCKET" "$1" >"$DATADIR/.my-healthcheck.cnf"
 	)
 }
-healthcheck_password() { printf 'healthcheck %s %s' "$1" "$2" | sha256sum | cut -c 1-32; }
 
 # SQL from stdin on the temporary server, as root. Scripts in /docker-entrypoint-initdb.d may use it.
 # The password goes by the environment: arguments can be seen by others.
@@ -69,8 +66,8 @@ docker_process_sql() {
 	MYSQL_PWD=$ROOT_PASSWORD mariadb --no-defaults --protocol=socket --socket="$SOCKET" --user=root --skip-ssl --comments "$@"
 }
 
-# A server that nobody else reaches: no network, no cluster, no replica threads. From 11.4 on a client
-# insists on TLS unless both sides do without.
+# A server on the real socket, with no network, no cluster and no replica threads. From 11.4 on a
+# client insists on TLS unless both sides do without.
 start_temporary() {
 	note "Starting temporary server"
 	"$@" --skip-networking --socket="$SOCKET" --wsrep-on=OFF --wsrep-provider=none --skip-slave-start \
@@ -98,7 +95,8 @@ password_clause() {
 # Accounts of this server alone: never written to the binary log.
 own_accounts() {
 	local clause host grants check
-	check=$(healthcheck_password "$1" "$2")
+	check=$(head -c 16 /dev/urandom | sha256sum | cut -c 1-32)
+	write_credentials "$check"
 	clause=$(password_clause "$1" "$2")
 	# mariadb-install-db makes root accounts without a password; those of a host win over root@'%'.
 	echo "DELETE FROM mysql.proxies_priv WHERE host <> 'localhost';"
@@ -183,7 +181,6 @@ initialise() {
 		echo "SET SESSION sql_log_bin = @binlog;"
 		shared_accounts
 	} | docker_process_sql mysql
-	write_credentials "$DATADIR/.my-healthcheck.cnf" "$password" "$hash"
 	ROOT_PASSWORD=$password
 	run_init_files
 	stop_temporary
@@ -192,10 +189,8 @@ initialise() {
 
 upgrade() {
 	local binary tables info
-	for info in "$DATADIR/mariadb_upgrade_info" "$DATADIR/mysql_upgrade_info"; do
-		if [ -e "$info" ]; then break; fi
-	done
 	binary=$(mariadbd --version | sed -E 's/.*Ver ([0-9.]+)-.*/\1/')
+	case $binary in 10.*) info=$DATADIR/mysql_upgrade_info ;; *) info=$DATADIR/mariadb_upgrade_info ;; esac
 	tables=$(sed -E 's/^([0-9.]+)-.*/\1/; s/[^0-9.]//g' "$info" 2>/dev/null || true)
 	if [ "${binary%.*}" = "${tables%.*}" ]; then
 		note "MariaDB upgrade not required"
@@ -203,6 +198,10 @@ upgrade() {
 	fi
 	note "Starting mariadb-upgrade (from ${tables:-unknown} to $binary)"
 	start_temporary "$@" --skip-grant-tables
+	if [ -z "$(setting DISABLE_UPGRADE_BACKUP)" ] && command -v zstd >/dev/null; then
+		mariadb-dump --no-defaults --protocol=socket --socket="$SOCKET" --user=root --skip-ssl --skip-lock-tables \
+			--databases mysql | zstd >"$DATADIR/system_mysql_backup_${tables:-unknown_version}.sql.zst"
+	fi
 	mariadb-upgrade --no-defaults --protocol=socket --socket="$SOCKET" --user=root --skip-ssl --upgrade-system-tables
 	stop_temporary
 	note "Finished mariadb-upgrade"
@@ -217,7 +216,10 @@ for argument in "$@"; do # questions to the server, not starts of it
 done
 
 # Asked, because it may be set in a file or an argument. The binary log must not be opened for it.
-DATADIR=$("$@" --verbose --help --log-bin-index="$(mktemp -u)" 2>/dev/null | awk '$1 == "datadir" {print $2; exit}') || true
+OPTIONS=$("$@" --verbose --help --log-bin-index="$(mktemp -u)" 2>/dev/null) || true
+SOCKET=$(awk '$1 == "socket" {print $2; exit}' <<<"$OPTIONS")
+SOCKET=${SOCKET:-/run/mysqld/mysqld.sock}
+DATADIR=$(awk '$1 == "datadir" {print $2; exit}' <<<"$OPTIONS")
 DATADIR=${DATADIR:-/var/lib/mysql}
 DATADIR=${DATADIR%/}
 
@@ -232,8 +234,7 @@ check_files
 mkdir -p "$DATADIR"
 if [ ! -d "$DATADIR/mysql" ]; then
 	initialise "$@"
-elif [ -n "$(setting AUTO_UPGRADE)" ]; then
+elif [ "$(setting AUTO_UPGRADE 0)" != 0 ]; then
 	upgrade "$@"
 fi
-write_credentials /run/mysqld/healthcheck.cnf "$(setting ROOT_PASSWORD)" "$(setting ROOT_PASSWORD_HASH)"
 exec "$@"

@@ -7,10 +7,10 @@ DATADIR=/var/lib/mysql
 CREDENTIALS=
 CHANNEL=
 
-ask() { # SQL [OPTION]; the account is the one that the entry point made
-	local file=$CREDENTIALS own=$DATADIR/.my-healthcheck.cnf
-	[ -n "$file" ] || { [ -e "$own" ] && file=$own; } || file=/run/mysqld/healthcheck.cnf
-	timeout 5 mariadb --defaults-file="$file" --protocol=socket --connect-timeout=3 \
+ask() { # SQL [OPTION]; as the account that the entry point made, or without its file as the unix user
+	local file=${CREDENTIALS:-$DATADIR/.my-healthcheck.cnf}
+	[ -e "$file" ] || file=
+	timeout 5 mariadb ${file:+--defaults-file="$file"} --protocol=socket --connect-timeout=3 \
 		--skip-column-names --batch "${@:2}" --execute="$1" 2>/dev/null
 }
 status() { ask "SELECT variable_value FROM information_schema.global_status WHERE variable_name = '$1'"; }

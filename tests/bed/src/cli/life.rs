@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
+use bed::operator::describe_operator;
 use bed::progress::ProgressReporter;
 use bed::testing::plugin::BINARY_ENV_VAR;
 use bed::testing::plugin_version::PluginVersion;
@@ -113,7 +114,7 @@ pub fn run(bed: &Bed, args: &LifeArgs) -> Result<ExitCode> {
     let is_sample =
         args.with.is_empty() && args.files.is_empty() && args.seed.is_empty() && !args.stored;
     if is_sample && std::env::var_os(BINARY_ENV_VAR).is_none() {
-        let plugin = version.unwrap_or_default();
+        let plugin = (version.unwrap_or_default()).with_operator(describe_operator(bed).as_deref());
         let records = outcomes.iter().map(|(_, report)| LifeRecord {
             name: report.name.clone(),
             plugin: plugin.clone(),

@@ -1,5 +1,6 @@
 //! The version of the plugin that the result of a trial is of.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -10,11 +11,12 @@ use serde::{Deserialize, Serialize};
 use super::run::checked_stdout;
 
 const SOURCE_PATHS: [&str; 3] = ["src", "Cargo.toml", "Cargo.lock"];
+const OPERATOR_SEPARATOR: &str = " on mariadb-operator ";
 const GIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The last commit that changed the plugin's sources, with `-dirty` if they have changed since, and
-/// their version number: `2027-01-04T06:28:00 368ead8d 0.3.0`. Sorts by age. The default, an unknown
-/// version, comes first.
+/// their version number: `2027-01-04T06:28:00 368ead8d 0.3.0`. For a cluster of mariadb-operator,
+/// its version follows. Sorts by age. The default, an unknown version, comes first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PluginVersion(String);
 
@@ -54,6 +56,20 @@ impl PluginVersion {
         Ok(Self(format!("{}{suffix} {number}", commit.trim())))
     }
 
+    #[must_use]
+    pub fn with_operator(&self, operator: Option<&str>) -> Self {
+        match operator {
+            Some(operator) if self.number().is_some() => {
+                Self(format!("{}{OPERATOR_SEPARATOR}{operator}", self.0))
+            }
+            _ => self.clone(),
+        }
+    }
+
+    fn operator(&self) -> Option<&str> {
+        Some(self.0.split_once(OPERATOR_SEPARATOR)?.1)
+    }
+
     /// Results from before 0.3.0 have none.
     fn number(&self) -> Option<&str> {
         self.0.split(' ').nth(2)
@@ -68,13 +84,22 @@ pub(super) fn describe_versions<'a>(
         return "The version that was tried is unknown.\n".to_owned();
     };
     let all = versions.clone().count();
+    let operators: BTreeSet<&str> = (versions.clone())
+        .filter_map(PluginVersion::operator)
+        .collect();
     let current = versions.filter(|it| it.number() == Some(number)).count();
-    if current == all {
-        return format!("All results are of version {number}.\n");
+    let plugin = if current == all {
+        format!("All results are of version {number}.")
+    } else {
+        format!(
+            "Of the {all} results, {current} are of version {number}. The other trials have not been repeated with it."
+        )
+    };
+    if operators.is_empty() {
+        return format!("{plugin}\n");
     }
-    format!(
-        "Of the {all} results, {current} are of version {number}. The other trials have not been repeated with it.\n"
-    )
+    let operators = Vec::from_iter(operators).join(", and ");
+    format!("{plugin} They name mariadb-operator {operators}.\n")
 }
 
 #[cfg(test)]
@@ -105,5 +130,9 @@ mod tests {
         );
         assert!(describe(&versions).starts_with("Of the 4 results, 2 are of version 0.4.0."));
         assert!(describe(&versions[3..]).contains("unknown"));
+        assert_eq!(
+            describe(&[versions[0].with_operator(Some("26.6.0"))]),
+            "All results are of version 0.4.0. They name mariadb-operator 26.6.0.\n"
+        );
     }
 }

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow};
 use bed::Bed;
+use bed::operator::describe_operator;
 use bed::testing::artifacts;
 use bed::testing::cluster::TestCluster;
 use bed::testing::faults::FaultInjector;
@@ -20,6 +21,7 @@ use bed::testing::plugin::Plugin;
 use bed::testing::plugin_version::PluginVersion;
 use bed::testing::reliability;
 use bed::testing::shape::ClusterShape;
+use bed::testing::shape::ManifestSource;
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 
 use crate::stage::{SharedResults, TestStage};
@@ -222,7 +224,10 @@ impl Work {
         results: &SharedResults,
     ) -> Result<()> {
         let mut results = results.lock();
-        let version = &run.plugin_version;
+        let operator = (self.shape.source == ManifestSource::Operator)
+            .then(|| describe_operator(&run.bed))
+            .flatten();
+        let version = &run.plugin_version.with_operator(operator.as_deref());
         if trial.starts_with(support::TRIAL_PREFIX) {
             return support::save_cells(&self.shape, &results.support_cells, version);
         }

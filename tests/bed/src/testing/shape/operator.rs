@@ -1,4 +1,4 @@
-//! An object of mariadb-operator 25.10, as its documents show it; everything else is made by the
+//! An object of mariadb-operator, as its documents show it; everything else is made by the
 //! operator.
 
 use serde_json::{Value, json};
@@ -8,6 +8,7 @@ use super::{
     SMALL_SERVER_CONFIG, WRITER_DATABASE, WRITER_USER, container_resources,
     restricted_security_context,
 };
+use crate::operator::{ARCHIVE_NAME, archive_address, has_archive};
 
 pub(super) const POD_LAYOUT: PodLayout = PodLayout {
     container: "mariadb",
@@ -52,9 +53,33 @@ pub(super) fn objects(shape: &ClusterShape) -> Vec<Value> {
             "enabled": true,
             "agent": agent,
             "replica": {"replPasswordSecretKeyRef": password("replication"), "connectionRetrySeconds": 2},
-            // A switchover waits this long for a replica that it has not attached yet.
+            // The operator's own switchover waits this long for a replica that it has not attached yet.
             "semiSyncAckTimeout": "500ms",
         });
+        if has_archive() {
+            object["spec"]["pointInTimeRecoveryRef"] = json!({"name": ARCHIVE_NAME});
+            return [archive_objects(), vec![object]].concat();
+        }
     }
     vec![object]
+}
+
+fn archive_objects() -> Vec<Value> {
+    let key = json!({"name": ARCHIVE_NAME, "key": "key"});
+    let storage = json!({"s3": {
+        "endpoint": archive_address(), "bucket": ARCHIVE_NAME, "prefix": fastrand::u64(..).to_string(),
+        "accessKeyIdSecretKeyRef": key, "secretAccessKeySecretKeyRef": key,
+    }});
+    let metadata = json!({"name": ARCHIVE_NAME});
+    vec![
+        json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": {"key": ARCHIVE_NAME}}),
+        json!({
+            "apiVersion": "k8s.mariadb.com/v1alpha1", "kind": "PhysicalBackup", "metadata": metadata,
+            "spec": {"mariaDbRef": {"name": CLUSTER_NAME}, "schedule": {"cron": "0 0 1 1 *", "immediate": false}, "storage": storage},
+        }),
+        json!({
+            "apiVersion": "k8s.mariadb.com/v1alpha1", "kind": "PointInTimeRecovery", "metadata": metadata,
+            "spec": {"physicalBackupRef": metadata, "storage": storage},
+        }),
+    ]
 }

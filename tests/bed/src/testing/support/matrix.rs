@@ -63,7 +63,7 @@ pub fn support_rows() -> Vec<SupportRow> {
         ),
         row(
             "operator: single server",
-            "a `MariaDB` object of mariadb-operator 25.10.4",
+            "a `MariaDB` object of mariadb-operator",
             ClusterShape::operator(Single, V11_8),
         ),
         row(
