@@ -57,6 +57,31 @@ async fn it_ends_when_two_checks_agree() {
 }
 
 #[tokio::test]
+async fn it_waits_for_the_stateful_set_of_a_new_mariadb_object() {
+    let mut cluster = SimCluster::galera("shop", "db", 3).with_passive_operator();
+    cluster.operator().is_set_missing = true;
+    let world = World::with_clusters([cluster]);
+    let server = world.serve().await;
+    let wait =
+        |args: &[&str]| start_plugin(&server, &[&["wait", "--for=healthy"], args].concat(), false);
+
+    for name in [&["db"][..], &["mariadb/db"], &[]] {
+        let run = wait(&[name, &["--timeout=1s"]].concat())
+            .wait_for_exit()
+            .await;
+        assert_eq!(run.exit_code, 6, "{}", run.stderr);
+    }
+    let typo = wait(&["bd"]).wait_for_exit().await;
+    assert_eq!(typo.exit_code, 1, "{}", typo.stderr);
+
+    let run = wait(&["db"]);
+    run.wait_for_output("MariaDB db has no StatefulSet yet")
+        .await;
+    world.lock().cluster("db").operator().is_set_missing = false;
+    assert_eq!(run.wait_for_exit().await.exit_code, 0);
+}
+
+#[tokio::test]
 async fn a_deadline_ends_it_with_the_state() {
     let world = World::with_clusters([SimCluster::galera("shop", "db", 3)]);
     world.lock().cluster("db").member(2).exec = ExecBehavior::Hangs;

@@ -5,16 +5,21 @@ pub mod screen;
 
 use std::time::Duration;
 
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use api::Api;
+use api::lookup::names::list_mariadb_names;
 use api::lookup::workloads::get_workload;
+use api::objects::get_mariadb_object;
 use api::process::{Terminal, run_async};
 use diagnose::report::finding::Severity;
 use diagnose::verdict::compute_verdict;
 use model::cluster::snapshot::Snapshot;
+use model::fact::Fact;
 use model::failure::{Exit, Failure, FailureKind};
 use model::kubernetes::Workload;
+use model::kubernetes::target_name::TargetName;
+use model::operator::{MariaDbObject, OperatorApiGroup};
 use observe::ObserveOptions;
 use observe::inspect::client_access::survey::SurveyWatch;
 use observe::watch::{ClusterWatch, ClustersView, WatchSelection};
@@ -47,18 +52,11 @@ pub fn run_wait(args: &WaitArgs, context: &mut CommandContext) -> Result<Exit, F
 
     let work = async {
         let api = connect_with_password(global, process, false).await?;
-        let set = find_workload(&api, args).await?;
         let observe_options = ObserveOptions::new(global.pod_timeout, process.clock);
-
-        let mut watching = ClusterWatch::start(
-            &api,
-            &WatchSelection::for_cluster_of(&api, &set, observe_options).await?,
-            observe_options,
-            SERVER_POLL_INTERVAL,
-        );
+        let found = find_workload(&api, args).await?;
         let met = wait_until_conditions_met(
             (&api, observe_options),
-            &mut watching,
+            found,
             args,
             printer,
             &mut last_snapshot,
@@ -100,7 +98,7 @@ pub fn run_wait(args: &WaitArgs, context: &mut CommandContext) -> Result<Exit, F
 /// the conditions that are not met yet.
 async fn wait_until_conditions_met(
     (api, options): (&Api, ObserveOptions),
-    watching: &mut ClusterWatch,
+    mut found: Found,
     args: &WaitArgs,
     printer: &mut Printer,
     last_snapshot: &mut Option<Snapshot>,
@@ -109,6 +107,24 @@ async fn wait_until_conditions_met(
     let mut waiting = ConditionWaiter::new(args.wishes.clone());
     let mut surveys = SurveyWatch::default();
     let mut reporter = WaitReporter::new(&args.wishes);
+    let set = loop {
+        match found {
+            Found::Workload(set) => break set,
+            Found::Uncreated(object) => {
+                *unmet_conditions = vec![format!(
+                    "MariaDB {} has no StatefulSet yet: {}",
+                    object.name,
+                    object.describe_status()
+                )];
+                reporter.report_unmet_conditions(unmet_conditions, printer);
+                sleep(SERVER_POLL_INTERVAL).await;
+                found = find_workload(api, args).await?;
+            }
+        }
+    };
+
+    let selection = WatchSelection::for_cluster_of(api, &set, options).await?;
+    let mut watching = ClusterWatch::start(api, &selection, options, SERVER_POLL_INTERVAL);
     loop {
         let ClustersView {
             mut clusters,
@@ -158,7 +174,33 @@ async fn wait_until_conditions_met(
     }
 }
 
-async fn find_workload(api: &Api, args: &WaitArgs) -> Result<Workload, Failure> {
-    let target = select_target(api, args.target.as_ref(), Terminal::default()).await?;
-    get_workload(api, &target.namespace, &target.name).await
+enum Found {
+    Workload(Box<Workload>),
+    /// The operator creates the StatefulSet only after its first Jobs.
+    Uncreated(Box<MariaDbObject>),
+}
+
+async fn find_workload(api: &Api, args: &WaitArgs) -> Result<Found, Failure> {
+    let workload = async {
+        let target = select_target(api, args.target.as_ref(), Terminal::default()).await?;
+        get_workload(api, &target.namespace, &target.name).await
+    };
+    let not_found = match workload.await {
+        Ok(set) => return Ok(Found::Workload(Box::new(set))),
+        Err(failure) if failure.kind == FailureKind::NotFound => failure,
+        Err(failure) => return Err(failure),
+    };
+
+    let name = match &args.target {
+        Some(TargetName::AnyKind(name) | TargetName::MariaDb(name)) => name.clone(),
+        Some(_) => return Err(not_found),
+        None => match list_mariadb_names(api, api.namespace()).await.as_deref() {
+            Ok([only]) => only.clone(),
+            _ => return Err(not_found),
+        },
+    };
+    match get_mariadb_object(api, OperatorApiGroup::MariaDb, api.namespace(), &name).await {
+        Fact::Known(Some(object)) => Ok(Found::Uncreated(Box::new(object))),
+        _ => Err(not_found),
+    }
 }
