@@ -487,6 +487,7 @@ pub fn writable_server(ordinal: u32) -> Server {
         read_only: false,
         binlog: Binlog {
             start: None,
+            may_continue_other_log: false,
             is_enabled: true,
             logs_replica_updates: true,
             basename: Some("/var/lib/mysql/binlog".to_owned()),

@@ -27,6 +27,7 @@ use model::kubernetes::{
 use model::names::Target;
 use model::operator::{MariaDbObject, OperatorApiGroup};
 
+use crate::cluster::binary_logs::BinlogStartLookup;
 use crate::cluster::peer_sets::observe_if_it_has_peers;
 
 use crate::objects::assemble;
@@ -163,6 +164,7 @@ impl ClusterWatch {
         let (sender, views) = tokio::sync::watch::channel(None);
         let mut engine = ViewBuilder::new(api, selection, observe_options, sample_interval);
         let mut volumes = crate::ReservedVolumeLookup::default();
+        let mut log_starts = BinlogStartLookup::default();
         let task = tokio::spawn(async move {
             loop {
                 let mut view = engine.next_view().await;
@@ -173,6 +175,9 @@ impl ClusterWatch {
                             &mut view.clusters,
                             observe_options.pod_timeout,
                         )
+                        .await;
+                    log_starts
+                        .add_to(&engine.watcher.api, &mut view.clusters, observe_options)
                         .await;
                 }
                 if sender.send(Some(view)).is_err() {

@@ -128,6 +128,10 @@ pub struct Binlog {
     /// connection and is rarely required.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start: Option<Fact<BinlogStart>>,
+    /// Whether mariadb-operator lets a former primary keep its log, and yet empties `gtid_slave_pos`
+    /// of the server that it promotes. It is set together with `start`.
+    #[serde(skip)]
+    pub may_continue_other_log: bool,
 }
 
 /// The settings of semi-synchronous replication. A variable that a server does not have counts as
@@ -210,7 +214,12 @@ impl Server {
             Some(Fact::Known(start)) if start.purged_gtids.is_empty() => true,
             // Replication does not continue after another server's errant transaction, nor in
             // strict mode after one of its own.
-            Some(_) | None => self.gtid_variables.is_strict_mode || errant.server != self.server_id,
+            Some(_) | None => {
+                let may_have_been_replica = source.binlog.may_continue_other_log
+                    || !source.gtid_variables.slave_pos.is_empty();
+                may_have_been_replica
+                    && (self.gtid_variables.is_strict_mode || errant.server != self.server_id)
+            }
         };
 
         let mut errant = self
@@ -252,9 +261,10 @@ impl Server {
     /// Whether the `errant` transactions may be older than the binary log of `source`, and so only
     /// seem to be missing there.
     ///
-    /// A server that was created from a copy has the transactions of earlier primaries, but its
-    /// binary log does not list them. Returns `true` if that log has nothing from the server that
-    /// wrote `errant`, and both servers are past the end of `errant`.
+    /// A server that was created from a copy, or promoted without `log_slave_updates`, has the
+    /// transactions of earlier primaries, but its binary log does not list them. Returns `true` if
+    /// that log has nothing from the server that wrote `errant`, and both servers are past the end
+    /// of `errant`.
     fn may_predate_source_binlog(&self, errant: &ErrantRange, source: &Self) -> bool {
         let sequence_in_domain =
             |position: &GtidList| position.0.get(&errant.domain).map(|gtid| gtid.sequence);
@@ -264,7 +274,8 @@ impl Server {
             .binlog_state
             .last_sequence(errant.domain, errant.server)
             == 0
-            && sequence_in_domain(&source.gtid_variables.slave_pos) > Some(errant.last_sequence)
+            && sequence_in_domain(&source.gtid_variables.applied_position())
+                > Some(errant.last_sequence)
             && sequence_in_domain(&self.gtid_variables.applied_position())
                 > Some(errant.last_sequence)
     }

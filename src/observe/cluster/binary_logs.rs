@@ -1,5 +1,8 @@
 //! Reads where the binary logs of the servers begin.
 
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
 use futures::future::join_all;
 
 use api::sql::connection::SqlConnection;
@@ -52,11 +55,14 @@ async fn add_binlog_starts_where(
     let pods: Vec<PodRef> = ordinals
         .map(|it| PodRef::for_member(snapshot, *it))
         .collect();
+    let has_archive = (snapshot.mariadb_object())
+        .is_some_and(|object| object.spec.point_in_time_recovery_ref.is_some());
     let members = snapshot.members.values_mut().zip(pods);
     let reads = members.map(async |(member, pod)| {
         let Fact::Known(server) = &mut member.server else {
             return;
         };
+        server.binlog.may_continue_other_log = has_archive;
         if !server.binlog.is_enabled || !is_wanted(server) || server.binlog.start.is_some() {
             return;
         }
@@ -122,4 +128,42 @@ pub(crate) async fn add_binlog_starts_if_needed(
     }) {
         add_binlog_starts(api, snapshot, observe_options).await;
     }
+}
+
+/// The starts of binary logs for a watch, which reads them far less often than its samples.
+#[derive(Default)]
+pub(crate) struct BinlogStartLookup {
+    starts_by_pod_uid: BTreeMap<String, (Instant, Fact<BinlogStart>)>,
+}
+
+impl BinlogStartLookup {
+    const MAX_AGE: Duration = Duration::from_secs(30);
+
+    pub(crate) async fn add_to(
+        &mut self,
+        api: &Api,
+        clusters: &mut [Snapshot],
+        observe_options: ObserveOptions,
+    ) {
+        let starts = &mut self.starts_by_pod_uid;
+        starts.retain(|_, (read_at, _)| read_at.elapsed() < Self::MAX_AGE);
+        for snapshot in clusters {
+            for (uid, server) in servers_by_pod_uid(snapshot) {
+                server.binlog.start = starts.get(uid).map(|(_, start)| start.clone());
+            }
+            add_binlog_starts_if_needed(api, snapshot, observe_options).await;
+            for (uid, server) in servers_by_pod_uid(snapshot) {
+                if let Some(start) = &server.binlog.start {
+                    (starts.entry(uid.clone())).or_insert_with(|| (Instant::now(), start.clone()));
+                }
+            }
+        }
+    }
+}
+
+fn servers_by_pod_uid(snapshot: &mut Snapshot) -> impl Iterator<Item = (&String, &mut Server)> {
+    (snapshot.members.values_mut()).filter_map(|member| match (&member.pod, &mut member.server) {
+        (Some(pod), Fact::Known(server)) => Some((&pod.uid, server)),
+        _ => None,
+    })
 }

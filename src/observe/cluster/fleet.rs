@@ -340,6 +340,12 @@ async fn observe_matching_clusters(
                 ))
                 .await;
             }
+            Box::pin(super::binary_logs::add_binlog_starts_if_needed(
+                api,
+                &mut snapshot,
+                observe_options,
+            ))
+            .await;
             // Failing Jobs are only read for a single cluster: a table has no room for them, and
             // the number of lists must not depend on the number of clusters.
             if !has_several {

@@ -167,6 +167,7 @@ pub(crate) fn parse_server(
                 .optional_value("binlog_storage_engine")
                 .is_some_and(|engine| engine.eq_ignore_ascii_case("innodb")),
             start: None,
+            may_continue_other_log: false,
         },
         gtid_variables: GtidVariables {
             domain: variables.required_number("gtid_domain_id")?,
