@@ -131,6 +131,12 @@ impl Node {
             .iter()
             .any(|taint| taint.starts_with(OUT_OF_SERVICE_TAINT))
     }
+
+    /// The arguments of the `kubectl` command that removes [`OUT_OF_SERVICE_TAINT`].
+    #[must_use]
+    pub fn untaint_arguments(&self) -> String {
+        format!("taint node {} {OUT_OF_SERVICE_TAINT}-", self.name)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use model::kubernetes::OUT_OF_SERVICE_TAINT;
+
 use crate::report::advice::{ManualChange, SpecChange, can_stop_server};
 
 /// A command that a finding or refusal suggests to the user.
@@ -218,6 +220,12 @@ impl NextCommand {
             Self::Plugin(Verb::RollBackRepair, _)
                 | Self::Change(ManualChange::Object(_, SpecChange::UndoRollout))
         )
+    }
+
+    /// Whether it adds the taint by which the user vouches that a machine is off.
+    pub(crate) fn declares_node_off(&self) -> bool {
+        let is_taint = |word: &String| word.starts_with(&format!("{OUT_OF_SERVICE_TAINT}="));
+        matches!(self, Self::Kubectl(args) if args.iter().any(is_taint))
     }
 
     pub(super) fn deletes_pvcs(&self) -> bool {

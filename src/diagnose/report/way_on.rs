@@ -237,7 +237,12 @@ pub fn correct_findings<'f>(
             }
             _ => {
                 finding.next_commands = way_on.commands;
-                finding.obstacle = way_on.to_do;
+                let needs_taint =
+                    (finding.next_commands.iter()).any(NextCommand::declares_node_off);
+                finding.obstacle = way_on.to_do.or_else(|| {
+                    needs_taint
+                        .then(|| "Add the taint only if the machine is certainly off.".into())
+                });
                 if let Some((command, reason)) = way_on.replaced {
                     finding.evidence.insert(
                         0,

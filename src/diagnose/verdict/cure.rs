@@ -111,7 +111,7 @@ fn repair_commands(context: &VerdictContext, finding: &Finding) -> Vec<NextComma
                 .into_iter()
                 .collect()
         }
-        kubernetes::UNSCHEDULABLE => pods::rebuild_on_new_volume_commands(context, finding),
+        kubernetes::UNSCHEDULABLE => pods::scheduling_commands(context, finding),
         start::RESTORE_INCOMPLETE => vec![list_restore_pvcs_command()],
         start::PROTOCOL_TOO_OLD => Vec::from_iter(
             affected_ordinals(context, finding)

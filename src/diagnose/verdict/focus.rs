@@ -109,6 +109,7 @@ impl Verdict {
             Some(NextCommand::KubectlToFile { .. }) if worst.rule == &storage::CLAIM_DELETED => {
                 worst.next_commands.clone()
             }
+            Some(command) if command.declares_node_off() => worst.next_commands.clone(),
             Some(NextCommand::Create(_)) => worst.next_commands.clone(),
             _ if is_probe_patch(&findings[cause]) => findings[cause].next_commands.clone(),
             _ if !findings[cause].alternatives.is_empty() => findings[cause].next_commands.clone(),

@@ -25,6 +25,7 @@ use crate::report::rules::replication as rule;
 
 use super::galera::check_mixed_versions;
 use crate::evidence::exit::ServerAvailability;
+use crate::evidence::witnesses::proof_of_life;
 use crate::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
 use settings::{
     check_external_replicas, check_primary_has_binary_log, check_replica_versions,
@@ -326,6 +327,20 @@ fn writability_findings(
                 ..Finding::new(&rule::PRIMARY_READ_ONLY, summary)
             }
         }
+        // Kubernetes takes the pods of such a node out of the Services.
+        (Some(ordinal), _)
+            if context.is_on_failed_node(ordinal)
+                && proof_of_life(context.snapshot, ordinal).is_none() =>
+        {
+            let node = context.pod(ordinal).and_then(|pod| pod.node.as_deref());
+            let summary = format!(
+                "no primary: {} is on node {}, which is down or cut off",
+                context.pod_name(ordinal),
+                node.unwrap_or_default()
+            );
+            Finding::new(&rule::NO_PRIMARY, summary)
+                .suggest(Verb::Failover, &context.snapshot.target.name)
+        }
         // The primary could not be queried, so its state is unknown: a finding `MDB9xx` reports
         // that.
         (Some(_), Some(ServerAvailability::Unknown(_))) => return findings,
@@ -335,8 +350,10 @@ fn writability_findings(
                 context.pod_name(ordinal)
             );
             let finding = Finding::new(&rule::NO_PRIMARY, summary);
-            let has_operator = context.snapshot.mariadb_object().is_some();
-            if has_operator {
+            // The operator promotes only a replica that is Ready.
+            let can_operator_fail_over = context.snapshot.mariadb_object().is_some()
+                && (context.pods()).any(|(other, pod)| other != ordinal && pod.is_ready);
+            if can_operator_fail_over {
                 finding
             } else {
                 finding.suggest(Verb::Failover, &context.snapshot.target.name)

@@ -232,6 +232,15 @@ impl Operation {
         let task_remarks = self.task.final_remarks(snapshot);
         let operator_remark = (self.task.as_switchover())
             .and_then(|failover| operator_remark(snapshot, &self.memo, failover));
+        let nodes = snapshot.objects.nodes.known().into_iter().flatten();
+        let taint_remarks = nodes.filter(|node| node.is_out_of_service()).map(|node| {
+            format!(
+                "No pod starts on node {} while it has the taint out-of-service. When it is back, \
+                 run `kubectl {}`.",
+                node.name,
+                node.untaint_arguments()
+            )
+        });
         termination::pod_shutdown_time_remark(&self.memo)
             .into_iter()
             .chain(task_remarks)
@@ -242,6 +251,7 @@ impl Operation {
                     .and_then(|it| it.volume_passwords.final_remark(&snapshot.target.name)),
             )
             .chain(operator_remark)
+            .chain(taint_remarks)
             .collect()
     }
 

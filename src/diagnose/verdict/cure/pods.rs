@@ -2,7 +2,7 @@
 //! 0.
 
 use model::cluster::topology::Topology;
-use model::kubernetes::{Claim, PodManagement};
+use model::kubernetes::{Claim, Node, NodeReady, PodManagement};
 use model::names::Ordinal;
 use model::operator::ClusterMode;
 
@@ -128,12 +128,30 @@ fn data_outlives_pod(context: &VerdictContext, ordinal: Ordinal) -> bool {
         && pod_claims(context, ordinal).is_some_and(|mut claims| claims.all(is_retained))
 }
 
+/// Returns the commands for pods that cannot be scheduled because of the node of their volume.
+pub(super) fn scheduling_commands(context: &VerdictContext, finding: &Finding) -> Vec<NextCommand> {
+    let has_volume = |node: &Node| {
+        affected_ordinals(context, finding)
+            .filter_map(|ordinal| pod_claims(context, ordinal))
+            .flatten()
+            .any(|claim| claim.selected_node.as_ref() == Some(&node.name))
+    };
+    let nodes = context.snapshot.objects.nodes.known().into_iter().flatten();
+    let untaint: Vec<NextCommand> = nodes
+        .filter(|node| node.readiness == NodeReady::Yes && node.is_out_of_service())
+        .filter(|node| has_volume(node))
+        .map(|node| NextCommand::kubectl(&node.untaint_arguments()))
+        .collect();
+    if untaint.is_empty() {
+        rebuild_on_new_volume_commands(context, finding)
+    } else {
+        untaint
+    }
+}
+
 /// Returns `rebuild --new-volume` commands for pods whose local volume is on a node that is down.
 /// Empty if no running server can provide a copy of the data.
-pub(super) fn rebuild_on_new_volume_commands(
-    context: &VerdictContext,
-    finding: &Finding,
-) -> Vec<NextCommand> {
+fn rebuild_on_new_volume_commands(context: &VerdictContext, finding: &Finding) -> Vec<NextCommand> {
     if !super::has_server_to_rebuild_from(context, finding) {
         return Vec::new();
     }

@@ -1,7 +1,9 @@
 //! Pods whose readiness disagrees with the state of their server.
 
+use model::cluster::member_lookup::responding_server;
 use model::kubernetes::{Pod, ProbeHandler};
 use model::names::Ordinal;
+use model::replication::replica::ReplicationChannel;
 
 use crate::client_access::login::with_database_fix;
 use crate::evidence::exit::ServerAvailability;
@@ -41,13 +43,20 @@ fn remaining_pods<'a>(context: &'a VerdictContext) -> impl Iterator<Item = (Ordi
 
 /// Whether the server can serve clients, and the kubelet has had the time to notice that.
 fn is_long_healthy(context: &VerdictContext, ordinal: Ordinal) -> bool {
-    context.can_serve_clients(ordinal) == Some(true)
+    is_healthy(context, ordinal)
         && container_age_secs(context, ordinal).is_some_and(|age| age > KUBELET_TOLERANCE_SECS)
+}
+
+/// A probe may fail for a replica that does not replicate, which has a finding of its own.
+fn is_healthy(context: &VerdictContext, ordinal: Ordinal) -> bool {
+    context.can_serve_clients(ordinal) == Some(true)
+        && responding_server(context.snapshot, ordinal)
+            .is_some_and(|server| server.channels.iter().all(ReplicationChannel::is_running))
 }
 
 fn fails_probe_test(context: &VerdictContext, ordinal: Ordinal) -> bool {
     let test = context.snapshot.probe_tests.get(&ordinal);
-    context.can_serve_clients(ordinal) == Some(true) && test.is_some_and(|it| it.failure.is_some())
+    is_healthy(context, ordinal) && test.is_some_and(|it| it.failure.is_some())
 }
 
 /// Whether the server cannot be queried, although it is not still creating its database.
@@ -64,6 +73,7 @@ fn is_unknown_after_first_start(context: &VerdictContext, ordinal: Ordinal) -> b
         ServerAvailability::Unknown(_)
     ) && (has_restarted || is_old)
         && !is_initializing
+        && !context.is_on_failed_node(ordinal)
 }
 
 /// Returns a finding if the readiness probes of all pods fail, and no fault of a server explains

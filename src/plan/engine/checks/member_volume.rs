@@ -185,7 +185,8 @@ fn node_not_ready_refusal(name: &str, node: &str) -> Refusal {
     );
     Refusal::new(&rules::NODE_UNAVAILABLE, summary)
         .with_evidence([format!(
-            "node {node}: NotReady. Add the taint only when you know that the machine is off"
+            "node {node}: NotReady. Add the taint only when you know that the machine is off, \
+             and remove it when the machine is back"
         )])
         .suggest_kubectl(&format!("describe node {node}"))
         .suggest_kubectl(&format!(

@@ -241,7 +241,9 @@ fn image_change_notes(before: &BTreeMap<String, String>, snapshot: &Snapshot) ->
 
     let containers = pods.filter_map(|pod| Some((pod, snapshot.server_container_in(pod)?)));
     let changed = containers.filter(|(pod, container)| {
-        (before.get(&pod.name)).is_some_and(|image_id| *image_id != container.image_id)
+        // A container that has not started has no image ID.
+        let now = &container.image_id;
+        (before.get(&pod.name)).is_some_and(|old| !old.is_empty() && !now.is_empty() && old != now)
     });
     changed
         .map(|(pod, container)| {

@@ -101,7 +101,8 @@ fn unresponsive_node_refusal(
         format!("the node {node} does not respond, so {pod} may still run there and accept writes");
     Refusal::new(&rules::PRIMARY_MAY_RUN, summary)
         .with_evidence([format!(
-            "node {node}: NotReady. Add the taint only when you know that the machine is off"
+            "node {node}: NotReady. Add the taint only when you know that the machine is off, \
+             and remove it when the machine is back"
         )])
         .suggest_kubectl(&format!(
             "taint node {node} {OUT_OF_SERVICE_TAINT}=nodeshutdown:NoExecute"
