@@ -26,6 +26,7 @@ mod left;
 mod left_behind;
 mod operated;
 mod operator;
+mod operator_primary;
 mod outside;
 mod primary_move;
 mod rebuild;

@@ -62,6 +62,11 @@ impl CopyRequest<'_> {
             ))
             .with_hint(format!("`kubectl mariadb status {name}` prints the fix")));
         }
+        if let Some(hint) = crate::manager::maintenance::drained_sessions_hint(source) {
+            let name = &source.target.name;
+            let message = format!("mariadb-operator would end the pause of the writes to {name}");
+            return Err(Failure::refused(message).with_hint(hint));
+        }
         let without_final = "stop the clients yourself, and leave out --final";
         if let Some((cluster, user)) = [source, target]
             .into_iter()

@@ -3,12 +3,14 @@
 
 pub mod chart;
 pub mod conditions;
+pub mod maintenance;
 pub mod max_scale;
 pub mod rebuild;
 pub mod refusals;
 pub mod replica_backup;
 pub mod rollout;
 pub mod storage;
+pub mod switchover;
 
 use model::cluster::manager::OperatorObjects;
 use model::cluster::snapshot::Snapshot;
@@ -139,12 +141,25 @@ pub fn is_mariadb_object_unreadable(snapshot: &Snapshot) -> bool {
         && mariadb_object(snapshot).is_none()
 }
 
-/// Whether the operator deletes the binary logs of a server that it makes a replica. `None` if
-/// neither its Deployment nor its agents show a version.
+/// Whether the operator deletes the binary logs of the old primary in a switchover. `None` if that
+/// depends on its version, which is unknown.
 pub fn resets_binary_logs(snapshot: &Snapshot) -> Option<bool> {
+    match point_in_time_recovery_name(snapshot) {
+        Some(_) => Some(false),
+        None => resets_returning_server(snapshot),
+    }
+}
+
+/// Whether the operator deletes the binary logs of a server that it finds without a source, and makes
+/// a replica. `None` if neither its Deployment nor its agents show a version.
+pub fn resets_returning_server(snapshot: &Snapshot) -> Option<bool> {
+    let object = mariadb_object(snapshot)?;
+    if object.spec.primary_cluster.is_some() {
+        return Some(false);
+    }
     let version = match snapshot.operator()?.operator_version() {
         Fact::Known(version) => version,
-        Fact::Unknown(_) => mariadb_object(snapshot)?.data_plane_version()?,
+        Fact::Unknown(_) => object.data_plane_version()?,
     };
     Some(version < FIRST_VERSION_KEEPING_LOGS)
 }
@@ -155,8 +170,7 @@ pub fn resets_binary_logs(snapshot: &Snapshot) -> Option<bool> {
 pub fn refuse_outdated_operator(snapshot: &Snapshot, series: Series) -> Option<Refusal> {
     let is_affected = series >= (12, 3)
         && mariadb_object(snapshot)?.spec.mode == ClusterMode::Replication
-        && resets_binary_logs(snapshot)?
-        && point_in_time_recovery_name(snapshot).is_none();
+        && resets_binary_logs(snapshot)?;
     is_affected.then(|| {
         let summary = format!(
             "this mariadb-operator cannot switch the primary of MariaDB {}.{}",

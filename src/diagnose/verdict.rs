@@ -131,9 +131,11 @@ fn verdict_with(
     let mut findings = start::add_start_failure_causes(&context, findings);
     tls::attribute_to_certificates(&context, &mut findings);
     let mut findings = merge_alike_findings(findings);
+    let is_suspended = (snapshot.mariadb_object()).is_some_and(|it| it.spec.is_suspended);
     findings.sort_by(|a, b| {
         let rank = |Finding { rule, .. }: &Finding| {
-            let is_expected = HELD_CANARY_RULES.contains(rule);
+            let is_expected = HELD_CANARY_RULES.contains(rule)
+                || (is_suspended && SUSPENDED_OPERATOR_RULES.contains(rule));
             (Reverse(rule_weight(rule)), is_expected, rule.code)
         };
         (rank(a), &a.pods).cmp(&(rank(b), &b.pods))
@@ -290,6 +292,12 @@ const HELD_CANARY_RULES: [&Rule; 4] = [
     &rules::galera::MIXED_VERSIONS,
     &rules::replication::MIXED_VERSIONS,
     &rules::managers::UPDATE_PAUSED,
+];
+
+/// These end when the operator is resumed, and must not hide that command.
+const SUSPENDED_OPERATOR_RULES: [&Rule; 2] = [
+    &rules::replication::RESTARTS_WRITABLE,
+    &rules::replication::NOT_A_CANDIDATE,
 ];
 
 /// The weight of a rule, which determines the order of findings and the state of the cluster.

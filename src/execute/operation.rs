@@ -275,6 +275,10 @@ impl OperationRunner<'_> {
             report_progress(&OperationEvent::StopRequested);
         }
 
+        if self.interrupt_count.get() > 0 {
+            state.interrupted_at.get_or_insert_with(Instant::now);
+        }
+
         match operation.decide_next(&snapshot) {
             Err(why) => {
                 self.wait_for_missing_information(handle, state, &snapshot, &why, report_progress)
@@ -380,7 +384,11 @@ impl OperationRunner<'_> {
         let last_step_id = operation.started_steps.last().map(|begun| begun.id.clone());
         let should_stop = self.interrupt_count.get() > 0 || operation.is_stop_requested;
         let is_urgent = step.is_emergency || step.action.properties().defers_ctrl_c;
-        if should_stop && !is_urgent && last_step_id.as_ref() != Some(&step.id) {
+        let is_repeated = last_step_id.as_ref() == Some(&step.id);
+        if is_repeated && !is_urgent && self.is_interrupt_overdue(state) {
+            return Err(self.end_interrupted_wait(handle, snapshot).await?);
+        }
+        if should_stop && !is_urgent && !is_repeated {
             self.restore_writes(handle).await?;
             return Err(release_lock(
                 handle,
@@ -582,6 +590,11 @@ impl OperationRunner<'_> {
         waited
     }
 
+    /// Whether the current step has had its time to end after Ctrl-C or SIGTERM.
+    fn is_interrupt_overdue(&self, state: &OperationLoopState) -> bool {
+        (state.interrupted_at).is_some_and(|at| at.elapsed() >= self.pace.settle)
+    }
+
     fn has_stalled(&self, state: &OperationLoopState) -> bool {
         state.progress.idle_time() >= self.stall_timeout
     }
@@ -612,8 +625,8 @@ impl OperationRunner<'_> {
         .await
     }
 
-    /// Reports the reason for waiting. Ends the loop if `is_overdue` is set or the command's
-    /// deadline has passed.
+    /// Reports the reason for waiting. Ends the loop if `is_overdue` is set, the command's
+    /// deadline has passed, or it was interrupted.
     async fn wait_or_time_out(
         &self,
         handle: &mut JournalHandle<'_>,
@@ -629,12 +642,17 @@ impl OperationRunner<'_> {
             operation.is_some_and(|operation| operation.is_waiting_for_joiner(snapshot));
         let can_check_less_often =
             operation.is_some_and(|operation| operation.can_check_less_often(snapshot));
+        // A primary that restarts may need the next step to accept writes again.
+        let owes_writes = operation.is_some_and(|operation| {
+            !operation.moves_primary() && operation.blocked_writes_warning(snapshot).is_some()
+        });
         if state.record_wait(why, can_check_less_often) {
             report_progress(&OperationEvent::Waiting { why });
         }
 
-        // The current step is completed even after a request to stop, so that the journal describes
-        // the real state.
+        if self.is_interrupt_overdue(state) && !owes_writes {
+            return Err(self.end_interrupted_wait(handle, snapshot).await?);
+        }
         let has_stalled = self.has_stalled(state);
         if self.sleep_detector.has_slept()
             || (!is_overdue && !has_stalled && !self.is_past_deadline())

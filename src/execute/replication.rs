@@ -1,6 +1,5 @@
 //! Changes replicas, their sources, and the route of clients to the primary.
 
-mod operator_switchover;
 pub(crate) mod relay_log;
 pub(crate) mod replication_source;
 mod routing;

@@ -266,6 +266,14 @@ impl MariaDbStatus {
             .is_some_and(|ready| ready.status == Some(true) || ready.is_about_log_archive())
     }
 
+    /// The error at which the operator's last reconciliation has stopped.
+    #[must_use]
+    pub fn error(&self) -> Option<&str> {
+        let ready = self.condition("Ready")?;
+        let has_failed = ready.reason == "Failed" || ready.reason.ends_with("Error");
+        (has_failed && !self.is_ready()).then_some(&ready.message)
+    }
+
     /// Whether the operator has confirmed that it is suspended. It does so only after it has
     /// finished its current work.
     #[must_use]
@@ -328,6 +336,13 @@ impl MariaDbObject {
         !self.spec.is_suspended
             && self.spec.recovery_enabled == Some(true)
             && self.spec.mode == ClusterMode::Galera
+    }
+
+    /// Whether both the spec and the status name this primary.
+    #[must_use]
+    pub fn names_primary(&self, primary: Ordinal) -> bool {
+        self.status.current_primary_index == Some(primary)
+            && (self.spec.primary_index).is_none_or(|wanted| wanted == primary)
     }
 
     /// The maintenance mode that the operator enforces now. `None` if there is none, or if the

@@ -367,6 +367,16 @@ const COMMANDS: &[Command] = &[
     ),
     Command::new("restart NAME", &["restart", "db", "--yes"], controlled),
     Command::new(
+        "restart NAME (replication of mariadb-operator)",
+        &["restart", "db", "--yes"],
+        seeding,
+    ),
+    Command::new(
+        "switchover NAME (of mariadb-operator)",
+        &["switchover", "db", "--yes"],
+        seeding,
+    ),
+    Command::new(
         "switchover NAME",
         &["switchover", "db", "--yes"],
         led_by_another,
@@ -550,11 +560,10 @@ const NOT_GRANTED: [&str; 1] = ["secrets"];
 /// The permissions on objects of mariadb-operator that the simulated cluster does not run. The
 /// trial `backup_schedule::by_the_operator` checks those on backups.
 fn unmeasured_operator_permissions() -> BTreeSet<Permission> {
-    let resources: [(&str, &[&str]); 4] = [
+    let resources: [(&str, &[&str]); 3] = [
         ("backups", &["get", "create", "patch", "delete"]),
         ("physicalbackups", &["get", "create", "patch", "delete"]),
         ("restores", &["get", "list", "create", "delete"]),
-        ("mariadbs/status", &["patch"]),
     ];
     let on_resource = |(resource, verbs): (&'static str, &'static [&'static str])| {
         verbs.iter().map(move |&verb| Permission {

@@ -6,6 +6,7 @@ use super::recover::RECOVER;
 use super::upgrade::OLD;
 use super::*;
 use crate::support::interruptions::{CONCURRENT_RUNS, interruption_points};
+use crate::support::world::PodState;
 
 const NEW: &str = "mariadb:12.3.3";
 
@@ -99,6 +100,34 @@ async fn a_recovery_pauses_a_rollout_that_has_stopped_halfway() {
     world.lock().cluster("db").partition = 0;
     let run = played(&serve_plainly(&world).await, RECOVER, 0).await;
     assert_still_held(&world, &run.stderr);
+}
+
+/// Kubernetes 1.37 would replace the donor as soon as it is not Ready.
+#[tokio::test]
+async fn a_parallel_rollout_that_has_stopped_halfway_is_paused_before_a_rebuild() {
+    let world = hold_canary(cluster(false), "2").await;
+    {
+        let mut world = world.lock();
+        let cluster = world.cluster("db");
+        cluster.as_galera().disconnect(2);
+        cluster.member(2).pod = PodState::Running { ready: false };
+        cluster.partition = 0;
+    }
+    let server = serve_plainly(&world).await;
+    let status = played(&server, &["status", "db", "-o", "wide"], 3)
+        .await
+        .stdout;
+    assert!(
+        status.contains(r#"{"rollingUpdate":{"partition":2}}"#),
+        "{status}"
+    );
+
+    let plan = ["rebuild", "db-2", "--dry-run", "-o", "wide"];
+    let plan = played(&server, &plan, 0).await.stdout;
+    assert!(
+        plan.contains("1  pause the rollout at partition 2"),
+        "{plan}"
+    );
 }
 
 #[tokio::test]

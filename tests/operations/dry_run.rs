@@ -48,7 +48,7 @@ fn all_actions(snapshot: &Snapshot) -> Vec<Action> {
     let (name, uid) = (|| claim.name.clone(), || claim.uid.clone());
     let primary_move = PrimaryMove {
         from: first, to: ordinal, primary_service_names: vec![], role_label: None, has_begun_promotion: false, down_replicas: BTreeSet::new(),
-        unattachable_replicas_with_reasons: vec![], replicas_with_accepted_loss: BTreeSet::new(), semi_sync_to_copy: None,
+        unattachable_replicas_with_reasons: vec![], replicas_with_accepted_loss: BTreeSet::new(), semi_sync_to_copy: None, suspends_operator: false,
     };
     let stop_record = Box::new(ClusterStopRecord {
         stopped_at: snapshot.taken_at, stopped_by: text(), original_ordinals: range, had_delete_on_scale_policy: false, last_stopped_member: first,
@@ -131,6 +131,8 @@ fn all_actions(snapshot: &Snapshot) -> Vec<Action> {
         SetOperatorReplicaCount { from: 3, to: 5, scale_out_failure_reason: None },
         RecordOperatorPrimary { ordinal },
         ResetBinaryLog { ordinal },
+        LogEmptyTransaction { ordinal },
+        SetReplicaPosition { ordinal, position: None },
         DiscardSetupStatements { ordinal },
         CreateMemberPod { ordinal },
         ProvideReplicationAccount { primary: first },

@@ -310,34 +310,6 @@ async fn the_service_for_writers_of_galera_selects_another_member() {
     );
 }
 
-/// mariadb-operator moves the primary. Clients wait neither for an acknowledgement that no replica
-/// can give, nor for the pass in which it points its Service to the new primary.
-#[tokio::test]
-async fn clients_of_an_operator_wait_briefly() {
-    let world = World::with_clusters([SimCluster::replication("shop", "db", 3)
-        .with_controller(false)
-        .with_seeding_operator()]);
-    for ordinal in 0..3 {
-        world
-            .lock()
-            .cluster("db")
-            .as_replication()
-            .server(ordinal)
-            .semi_sync_timeout_ms = Some(10_000);
-    }
-    let server = serve(&world, &Fates::default()).await;
-    let run = played(&server, &["switchover", "db", "--to", "db-2", "-y"], 0).await;
-    assert_eq!(stands(&world), with(OLD, 2), "{}", run.stderr);
-    let mut world = world.lock();
-    let replication = world.cluster("db").as_replication();
-    assert_eq!(replication.promotion_wait_ms, Some(50));
-    assert_eq!(
-        replication.server(2).semi_sync_timeout_ms,
-        Some(10_000),
-        "restored"
-    );
-}
-
 /// Resumes or aborts what a first run left.
 async fn ended(world: &SharedWorld, first: &RunOutput, way: &[&str], cut: &str) {
     let begun = unfinished(world);

@@ -30,6 +30,7 @@ mod log_files;
 mod logins;
 mod objects;
 mod operator;
+mod operator_roles;
 mod relay;
 pub mod replication;
 mod responses;
@@ -105,6 +106,10 @@ pub enum NodeState {
     NotReady,
     /// Its kubelet has stopped reporting.
     Unresponsive,
+    /// With the taint `out-of-service`.
+    OutOfService {
+        is_back: bool,
+    },
 }
 
 /// A world that a server and a test share.

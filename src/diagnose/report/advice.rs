@@ -89,6 +89,9 @@ impl SpecChange {
                 let mut fields = spec.as_object().into_iter().flatten();
                 fields.any(|(field, value)| match field.as_str() {
                     "replicas" => Some(u64::from(index)) >= value.as_u64(),
+                    "updateStrategy" => {
+                        Some(u64::from(index)) >= value["rollingUpdate"]["partition"].as_u64()
+                    }
                     _ => !FIELDS_THAT_KEEP_PODS.contains(&field.as_str()),
                 })
             }

@@ -10,12 +10,15 @@ mod pods;
 mod probe_faults;
 mod readiness;
 
+use serde_json::json;
+
 use model::cluster::member_lookup::creator_of_pods;
 use model::kubernetes::{Pod, PodManagement, UpdateStrategy, Workload};
 use model::names::Ordinal;
 
 use crate::evidence::unselected_pods::check_unselected_pods;
 use crate::manifests::helper::bootstrap_pod::bootstrap_pod_name;
+use crate::report::advice::SpecChange;
 use crate::report::command::Verb;
 use crate::report::finding::Finding;
 use crate::report::rules::kubernetes as rule;
@@ -318,7 +321,16 @@ fn check_rollout_state(context: &VerdictContext, set: &Workload) -> Option<Findi
         );
     }
 
-    if has_older_image && context.snapshot.held_rollout(set).is_some() {
+    let held = context.snapshot.held_rollout(set);
+    if let Some(rollout) = held.as_ref().filter(|it| it.exposes_unready_members(set)) {
+        let partition = rollout.first_new - set.start_ordinal;
+        let pause = json!({"updateStrategy": {"rollingUpdate": {"partition": partition}}});
+        finding = finding.with_command(match context.snapshot.mariadb_object() {
+            Some(object) => SpecChange::Merge(pause).of_mariadb(object.api_group, &object.name),
+            None => SpecChange::Merge(pause).of_stateful_set(&set.name),
+        });
+    }
+    if has_older_image && held.is_some() {
         let undo = Verb::Upgrade.command(&format!("{} --undo", set.name));
         finding.alternatives.push(undo);
     }

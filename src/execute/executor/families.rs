@@ -39,6 +39,7 @@ impl StepExecutor<'_> {
             | Action::SetOperatorSettings { .. }
             | Action::SetOperatorReplicaCount { .. }
             | Action::RecordOperatorPrimary { .. }
+            | Action::RequestOperatorSwitchover { .. }
             | Action::SetOperatorStorageSize { .. } => {
                 Box::pin(self.change_workload(action, snapshot)).await
             }
@@ -88,7 +89,8 @@ impl StepExecutor<'_> {
             | Action::ChangePasswords { .. } => {
                 Box::pin(self.change_servers(action, snapshot)).await
             }
-            Action::RequestOperatorSwitchover { .. }
+            Action::LogEmptyTransaction { .. }
+            | Action::SetReplicaPosition { .. }
             | Action::MakeWritable { .. }
             | Action::MakeReadOnly { .. }
             | Action::SetReadOnly { .. }

@@ -39,6 +39,17 @@ impl StepExecutor<'_> {
         self.edit_mariadb_spec(snapshot, change).await
     }
 
+    pub(super) async fn request_operator_primary(
+        &self,
+        snapshot: &Snapshot,
+        primary: Ordinal,
+    ) -> Result<(), ChangeFailure> {
+        let view = mariadb_object(snapshot).ok_or(ChangeFailure::NotFound)?;
+        let change =
+            |spec: &mut Value| spec::set_operator_primary(spec, view.spec.mode, primary.number());
+        self.edit_mariadb_spec(snapshot, change).await
+    }
+
     /// The operator runs a switchover as long as spec and status name different primaries, and that
     /// never ends if the requested one is no replica any more.
     pub(super) async fn record_operator_primary(
@@ -47,11 +58,20 @@ impl StepExecutor<'_> {
         primary: Ordinal,
     ) -> Result<(), ChangeFailure> {
         let view = mariadb_object(snapshot).ok_or(ChangeFailure::NotFound)?;
-        let status = json!({
+        let mut status = json!({
             "currentPrimary": snapshot.pod_name(primary),
             "currentPrimaryPodIndex": primary.number(),
             "currentPrimaryFailingSince": null,
         });
+        if view.status.is_condition_false("PrimarySwitched") {
+            // Its webhook would reject another primary, and it would not update its status.
+            let kind = ResourceKind::MariaDbs(view.api_group);
+            let mut object = read_object(self.api, kind, &view.namespace, &view.name).await?;
+            status["conditions"] = object["status"]["conditions"].take();
+            if let Some(conditions) = status["conditions"].as_array_mut() {
+                conditions.retain(|condition| condition["type"] != "PrimarySwitched");
+            }
+        }
         patch_mariadb_status(self.api, view, &status).await?;
 
         // An interrupted scale-out may have added the new primary.

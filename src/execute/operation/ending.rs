@@ -7,7 +7,7 @@ use diagnose::operation::goal::Goal;
 use diagnose::report::refusal::Refusal;
 use model::cluster::snapshot::Snapshot;
 use plan::engine::decision::Step;
-use plan::lifecycle::events::OperationEnd;
+use plan::lifecycle::events::{OperationEnd, StopPoint};
 use plan::lifecycle::journal::{Operation, Outcome};
 
 use super::steps::{
@@ -44,6 +44,22 @@ impl OperationRunner<'_> {
             }
             Err(end) => end,
         }
+    }
+
+    /// Ends a wait after Ctrl-C or SIGTERM, in the same state as a timeout would.
+    pub(super) async fn end_interrupted_wait(
+        &self,
+        handle: &mut JournalHandle<'_>,
+        snapshot: &Snapshot,
+    ) -> Result<OperationEnd, OperationEnd> {
+        let operation = handle.journal.current_operation.as_ref();
+        let stop_point = match operation.and_then(|operation| operation.started_steps.last()) {
+            Some(step) => StopPoint::During(step.id.clone()),
+            None => StopPoint::BeforeFirstStep,
+        };
+        self.revert_after_timeout(handle, snapshot).await?;
+        self.restore_writes(handle).await?;
+        Ok(release_lock(handle, OperationEnd::Stopped(stop_point)).await)
     }
 
     /// After a timeout, reverts a change that the controller has not acted on yet. Otherwise the

@@ -40,6 +40,8 @@ pub(super) struct OperationLoopState {
     pub has_new_result: bool,
     /// Whether the user has been told that the operation will stop.
     pub has_announced_stop: bool,
+    /// When the loop noticed Ctrl-C or SIGTERM.
+    pub interrupted_at: Option<Instant>,
     pub wait_reason: String,
     /// Since when the loop has been waiting for the same thing. `None` if it does not wait, or if
     /// the wait must be checked at full pace.
@@ -76,6 +78,7 @@ impl OperationLoopState {
             has_waited_for_joiner: false,
             has_new_result: false,
             has_announced_stop: false,
+            interrupted_at: None,
             wait_reason,
             steady_wait_since: None,
             is_waiting: false,

@@ -18,7 +18,7 @@ use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 use model::replication::gtid::GtidList;
 use observe::inspect::client_access::activity::describe_long_statements;
-use plan::engine::decision::action::{Action, PrimaryMove, SemiSyncWaitSettings};
+use plan::engine::decision::action::{Action, PrimaryMove};
 use plan::engine::decision::action_results::ActionResults;
 use plan::engine::decision::{Plan, Step};
 use plan::lifecycle::events::{OperationEnd, OperationEvent};
@@ -59,7 +59,7 @@ const SLAVE_RUNNING_QUERY: &str = "SELECT VARIABLE_VALUE FROM information_schema
 struct PrimaryMoveConnections {
     old_primary: Ordinal,
     new_primary: Ordinal,
-    semi_sync_settings: Option<SemiSyncWaitSettings>,
+    promotion_statements: Vec<String>,
     /// The GTID domain of the new primary, if it has no binary log.
     unlogged_domain: Option<u32>,
     connections: BTreeMap<Ordinal, SqlConnection>,
@@ -328,7 +328,11 @@ impl PrimaryMoveConnections {
         Ok(Self {
             old_primary,
             new_primary,
-            semi_sync_settings: primary_move.semi_sync_to_copy,
+            promotion_statements: promotion_statements(
+                snapshot,
+                new_primary,
+                primary_move.semi_sync_to_copy,
+            ),
             unlogged_domain: unlogged_domain(snapshot, new_primary),
             connections,
             repoint_statements,
@@ -568,7 +572,7 @@ impl PrimaryMoveConnections {
             {
                 mark_unlogged_writes(connection, domain).await?;
             }
-            let statements = promotion_statements(self.semi_sync_settings);
+            let statements = self.promotion_statements.clone();
             self.execute_statements(self.new_primary, &statements).await
         };
         matches!(timeout(CATCH_UP_TIMEOUT, promotion).await, Ok(Ok(())))

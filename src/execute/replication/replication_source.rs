@@ -1,5 +1,4 @@
-//! Changes the source of replicas when another server becomes the primary of a StatefulSet without
-//! an operator.
+//! Changes the source of replicas when another server becomes the primary.
 
 use std::time::{Duration, Instant};
 
@@ -374,7 +373,7 @@ impl StepExecutor<'_> {
             &PodRef::for_member(snapshot, ordinal),
             &[
                 select_channel_statements(snapshot, ordinal),
-                promotion_statements(semi_sync),
+                promotion_statements(snapshot, ordinal, semi_sync),
             ]
             .concat(),
         )
@@ -552,7 +551,11 @@ fn change_host_statements(host: &str) -> [String; 2] {
 
 /// Builds the statements that promote a fully caught-up replica: they end its replication and make
 /// it writable. Run [`select_channel_statements`] first.
-pub(crate) fn promotion_statements(semi_sync: Option<SemiSyncWaitSettings>) -> Vec<String> {
+pub(crate) fn promotion_statements(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    semi_sync: Option<SemiSyncWaitSettings>,
+) -> Vec<String> {
     let semi_sync = semi_sync.map(|SemiSyncWaitSettings { timeout_ms, is_wait_point_after_sync }| {
         let point = if is_wait_point_after_sync { "AFTER_SYNC" } else { "AFTER_COMMIT" };
         format!(
@@ -561,6 +564,18 @@ pub(crate) fn promotion_statements(semi_sync: Option<SemiSyncWaitSettings>) -> V
         )
     });
     let mut statements = vec!["STOP SLAVE".to_owned(), "RESET SLAVE ALL".to_owned()];
+    // After RESET MASTER, a server numbers its transactions from 1 again, until it has replicated one
+    // or is told its position.
+    let may_count_from_one = responding_server(snapshot, ordinal).is_some_and(|server| {
+        let gtids = &server.gtid_variables;
+        server.binlog.is_enabled
+            && server.channels.len() <= 1
+            && gtids.binlog_pos.is_empty()
+            && !gtids.slave_pos.is_empty()
+    });
+    if may_count_from_one {
+        statements.push("SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_slave_pos".to_owned());
+    }
     statements.extend(semi_sync);
     statements.push("SET GLOBAL read_only = OFF".to_owned());
     statements

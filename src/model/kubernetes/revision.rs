@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{UpdateStrategy, Workload};
+use super::{PodManagement, UpdateStrategy, Workload};
 use crate::names::Ordinal;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +26,15 @@ pub struct HeldRollout {
 }
 
 impl HeldRollout {
+    /// Whether Kubernetes, from 1.37 on, replaces a member that is held back as soon as its pod is
+    /// not Ready, because no partition protects it.
+    #[must_use]
+    pub fn exposes_unready_members(&self, set: &Workload) -> bool {
+        set.pod_management == PodManagement::Parallel
+            && set.update_strategy != UpdateStrategy::OnDelete
+            && set.first_released_ordinal() < self.first_new
+    }
+
     #[must_use]
     pub fn holds_back(&self, member: Ordinal) -> bool {
         member.number() < self.first_new

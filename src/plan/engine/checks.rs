@@ -4,7 +4,7 @@ pub(crate) mod donor;
 pub(crate) mod expected_topology;
 pub mod gates;
 pub(crate) mod member_volume;
-pub mod operator_primary;
+mod operator_primary;
 pub(crate) mod preflight;
 pub(crate) mod standby;
 mod workload_kind;

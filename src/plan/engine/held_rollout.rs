@@ -5,6 +5,7 @@ pub(crate) mod donors;
 
 use diagnose::evidence::start_fault::outdated_system_tables;
 use diagnose::manager::rollout::RolloutSettings;
+use diagnose::operation::goal::{Goal, GoalEffect};
 use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 use model::kubernetes::revision::HeldRollout;
@@ -17,7 +18,12 @@ use crate::engine::decision::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
 use crate::engine::decision::{Decision, Plan, Step, StepId};
 
 /// Adds the steps without which Kubernetes would give a member another revision.
-pub(crate) fn keep_revisions(snapshot: &Snapshot, memo: &Memo, decision: Decision) -> Decision {
+pub(crate) fn keep_revisions(
+    goal: Goal,
+    snapshot: &Snapshot,
+    memo: &Memo,
+    decision: Decision,
+) -> Decision {
     let Decision::Proceed(mut plan) = decision else {
         return decision;
     };
@@ -32,12 +38,21 @@ pub(crate) fn keep_revisions(snapshot: &Snapshot, memo: &Memo, decision: Decisio
         return Decision::Proceed(plan);
     };
 
-    if ends_pod_above_partition(snapshot, &rollout, &plan) {
-        let partition = rollout.first_new - memo.original_ordinal_range.start();
-        let Some((from, to)) = rollout_with_partition(snapshot, partition) else {
-            let why = "mariadb-operator has not applied the partition yet";
-            return wait_decision(why, CONVERGENCE_TIMEOUT);
-        };
+    let partition = rollout.first_new - memo.original_ordinal_range.start();
+    let ends_old_pod = ends_pod_above_partition(snapshot, &rollout, &plan);
+    let pause = rollout_with_partition(snapshot, partition);
+    if ends_old_pod && pause.is_none() {
+        let why = "mariadb-operator has not applied the partition yet";
+        return wait_decision(why, CONVERGENCE_TIMEOUT);
+    }
+    // Any work on the servers can make an old pod unready for a moment, such as a donor.
+    let touches_servers = !matches!(
+        goal.effect(),
+        GoalEffect::ChangesOperatorSettings | GoalEffect::ChangesPvcs
+    );
+    if let Some((from, to)) = pause
+        && (ends_old_pod || (touches_servers && rollout.exposes_unready_members(set)))
+    {
         let description = (
             format!("pause the rollout at partition {partition}"),
             format!(", so that the pods below it keep {}", rollout.old.image),

@@ -27,7 +27,7 @@ pub(crate) fn decide_operation(
     if goal.kind().changes_image {
         return Ok(decision);
     }
-    Ok(keep_revisions(snapshot, memo, decision))
+    Ok(keep_revisions(goal, snapshot, memo, decision))
 }
 
 fn decide_around_operator(

@@ -459,11 +459,10 @@ impl ManualCommandList<'_> {
                 json!({"persistentVolumeClaimRetentionPolicy": {"whenScaled": "Delete"}}),
             ));
         }
-        if operation
-            .memo
-            .original_operator_settings
-            .as_ref()
+        let was_operator_active = (operation.memo.original_operator_settings.as_ref())
             .is_some_and(|before| !before.is_suspended)
+            || (operation.task.primary_move()).is_some_and(|it| it.suspends_operator);
+        if was_operator_active
             && manager::operator_settings(snapshot).is_some_and(|now| now.is_suspended)
         {
             self.push_plugin_command(&["unsuspend", name]);

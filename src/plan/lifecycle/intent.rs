@@ -30,6 +30,7 @@ use crate::operations::galera::{chosen_bootstrap_node, recover, start, stop};
 use crate::operations::operator::failover::begin_failover_around_operator;
 use crate::operations::operator::scale::begin_operator_scale;
 use crate::operations::operator::scale::suspended::begin_suspended_scale;
+use crate::operations::operator::stuck_switchover::begin_ending_switchover;
 use crate::operations::operator::suspension;
 use crate::operations::passwords::begin::{PasswordMode, PasswordRequest};
 use crate::operations::pvc::relocate::begin::MoveRequest;
@@ -255,11 +256,13 @@ impl Intent {
         }
 
         let decision = self.begin_procedure(snapshot, controllers, stop_record)?;
-        // Staging changes no setting that the operator would revert.
-        let is_staged = matches!(decision, BeginDecision::Begin(_, Task::StagedRestore(_)));
+        // Staging changes no setting that the operator would revert, but it has long sessions.
+        let tolerates_operator =
+            matches!(decision, BeginDecision::Begin(_, Task::StagedRestore(_)))
+                && diagnose::manager::maintenance::drained_sessions_hint(snapshot).is_none();
         Ok(decision.map_memo(|memo| {
             let memo = with_facts_for_goal(memo, goal, snapshot);
-            if goal.suspends_operator() && !is_staged {
+            if goal.suspends_operator() && !tolerates_operator {
                 operator_settings::with_operator_settings(snapshot, memo)
             } else {
                 memo
@@ -369,6 +372,11 @@ impl Intent {
             Self::Restart(only) => restart::begin_restart(*only, snapshot)?.map(Task::Restart),
             Self::Switchover(request) => switchover::begin_switchover(request, snapshot)?
                 .map(|switchover| Task::Switchover(Box::new(switchover))),
+            Self::Failover(request)
+                if let Some(decision) = begin_ending_switchover(request, snapshot) =>
+            {
+                decision.map(|ending| Task::EndStuckSwitchover(Box::new(ending)))
+            }
             Self::Failover(request) => begin_failover_around_operator(request, snapshot)?
                 .map(|switchover| Task::Switchover(Box::new(switchover))),
             Self::PhysicalRestore(request) => {

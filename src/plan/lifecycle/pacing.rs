@@ -9,7 +9,7 @@ use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 
 use diagnose::manager;
-use diagnose::operation::goal::Goal;
+use diagnose::manager::switchover::refuse_during_stuck_switchover;
 
 use super::abort::{drop_unavailable_commands, plan_operation_abort};
 use super::journal::Operation;
@@ -61,6 +61,13 @@ fn with_last_log_line(snapshot: &Snapshot, why: String) -> String {
     }
 }
 
+fn with_operator_error(snapshot: &Snapshot, why: String) -> String {
+    match manager::mariadb_object(snapshot).and_then(|object| object.status.error()) {
+        Some(error) if !why.contains(error) => format!("{why}; mariadb-operator reports: {error}"),
+        _ => why,
+    }
+}
+
 impl Operation {
     /// Whether a changed plan is part of the operation's course, so that the user is asked at once.
     #[must_use]
@@ -85,16 +92,13 @@ impl Operation {
     /// the primary moves.
     #[must_use]
     pub fn can_prolong_wait(&self, snapshot: &Snapshot, limit: Duration) -> bool {
-        let mut steps = self.started_steps.iter();
-        let may_have_requested_move = self.goal == Goal::Switchover
-            || steps.any(|it| matches!(it.action, Action::RequestOperatorSwitchover { .. }));
-        let is_operator_moving = may_have_requested_move
-            && manager::mariadb_object(snapshot)
-                .is_some_and(|it| it.spec.primary_index != it.status.current_primary_index);
         let awaits_promotion = self
             .task
             .primary_move()
             .is_some_and(|it| !it.has_begun_promotion);
+        let is_operator_moving = manager::mariadb_object(snapshot).is_some_and(|it| {
+            !it.spec.is_suspended && it.status.is_condition_false("PrimarySwitched")
+        });
         limit > WRITE_OUTAGE_TIMEOUT && !awaits_promotion && !is_operator_moving
     }
 
@@ -123,7 +127,12 @@ impl Operation {
         } else {
             self.other_volume_refusal(snapshot)?
         };
-        if let Some(refusal) = refusal {
+        // Neither the operation nor its abort can give the writes back; a failover ends it.
+        let stuck_switchover = || {
+            let needs_primary = self.goal.kind().replaces_pods_in_turn && !self.moves_primary();
+            needs_primary.then(|| refuse_during_stuck_switchover(snapshot))?
+        };
+        if let Some(refusal) = refusal.or_else(stuck_switchover) {
             return Ok(Decision::Refuse(refusal));
         }
         let mut decision = self.decide_by_procedure(snapshot)?;
@@ -145,7 +154,7 @@ impl Operation {
                     Some(failure) => {
                         format!("{why}; the last attempt to create a pod failed: {failure}")
                     }
-                    None => with_last_log_line(snapshot, why),
+                    None => with_operator_error(snapshot, with_last_log_line(snapshot, why)),
                 },
                 limit,
             },
@@ -184,7 +193,7 @@ impl Operation {
         if self.is_aborting {
             let decision = plan_operation_abort(snapshot, self);
             return Ok(match self.memo.held_rollout {
-                Some(_) => keep_revisions(snapshot, &self.memo, decision),
+                Some(_) => keep_revisions(self.goal, snapshot, &self.memo, decision),
                 None => decision,
             });
         }
@@ -289,6 +298,8 @@ impl Operation {
         if has_waited_for_joiner
             || (responding_count < 2 && !self.goal.kind().deletes_pvcs)
             || self.task.traits().tolerates_network_partition
+            // Positions prove a switchover, and the operator must not stay suspended for long.
+            || (self.task.primary_move()).is_some_and(|it| it.suspends_operator)
             || self.goal.can_skip_delay_between_observations(snapshot)
         {
             RequiredSnapshots::TwoConsecutive
@@ -345,7 +356,10 @@ impl Operation {
         plan: &Plan,
         step: &Step,
     ) -> Option<&PrimaryMove> {
-        let primary_move = self.task.primary_move().filter(|_| !self.is_aborting)?;
+        if self.is_aborting && !PrimaryMove::is_part_of_abort(&self.started_steps) {
+            return None;
+        }
+        let primary_move = self.task.primary_move()?;
         let begins_write_downtime = match step.action {
             Action::MakeReadOnly { ordinal } | Action::FencePod { ordinal } => {
                 ordinal == primary_move.from

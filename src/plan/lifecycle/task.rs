@@ -21,6 +21,7 @@ use crate::operations::galera::stop::StopProcedure;
 use crate::operations::operator::failover::decide_failover_around_operator;
 use crate::operations::operator::scale::OperatorScale;
 use crate::operations::operator::scale::suspended::decide_suspended_scale;
+use crate::operations::operator::stuck_switchover::EndStuckSwitchover;
 use crate::operations::operator::suspension::{SuspendOperator, UnsuspendOperator};
 use crate::operations::passwords::PasswordChange;
 use crate::operations::pvc::expand::ExpandProcedure;
@@ -99,6 +100,8 @@ define_tasks! {
     OperatorScale(OperatorScale) = "operated",
     /// A switchover, or a failover.
     Switchover(Box<Switchover>) = "switchover",
+    /// A failover while a switchover of mariadb-operator hangs.
+    EndStuckSwitchover(Box<EndStuckSwitchover>) = "endStuckSwitchover",
     /// A restore into the databases in use.
     InPlaceRestore(Box<InPlaceRestore>) = "restoring",
     /// A restore through staging databases.
@@ -164,6 +167,7 @@ impl Task {
             Self::Switchover(failover) if goal == Goal::Failover => {
                 Some(decide_failover_around_operator(snapshot, memo, failover))
             }
+            Self::EndStuckSwitchover(ending) => Some(ending.decide(snapshot, memo)),
             Self::Scale(scale) if memo.original_operator_settings.is_some() => {
                 Some(decide_suspended_scale(snapshot, memo, scale))
             }

@@ -25,7 +25,7 @@ use model::kubernetes::disruption::DisruptionBudget;
 use model::names::Ordinal;
 
 use crate::engine::checks::gates::wait_for_controller;
-use crate::engine::decision::action::Action;
+use crate::engine::decision::action::{Action, PrimaryMove};
 use crate::engine::decision::action_results::ActionResults;
 use crate::engine::decision::memo::Memo;
 use crate::engine::decision::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
@@ -309,7 +309,12 @@ impl Procedure for SettingsChange {
         Leftovers::with_commands(self.manual_commands(given_up.snapshot))
     }
 
-    fn plan_abort(&self, snapshot: &Snapshot, memo: &Memo, _: &[StartedStep]) -> Decision {
+    fn plan_abort(&self, snapshot: &Snapshot, memo: &Memo, started: &[StartedStep]) -> Decision {
+        if let Some(restart) = &self.restart
+            && let Some(decision) = restart.abort_primary_move(snapshot, started)
+        {
+            return decision;
+        }
         let mut reverting = self.clone();
         reverting.begin_revert(None);
         (reverting.decide(snapshot, memo))
@@ -375,12 +380,20 @@ impl Procedure for SettingsChange {
             member_pod(snapshot, *member).filter(|pod| !old_pod.is(pod))?;
             failed_start(snapshot, *member)
         });
-        if self.stage == Stage::Restart && failure.is_some() {
+        // A revert needs the operator, which is suspended while the primary moves.
+        if self.stage == Stage::Restart && failure.is_some() && restart.primary_move.is_none() {
             self.begin_revert(failure);
         }
     }
 
-    fn record_step_start(&mut self, step: &Step, _: Timestamp) {
+    fn primary_move(&self) -> Option<&PrimaryMove> {
+        self.restart.as_ref()?.primary_move()
+    }
+
+    fn record_step_start(&mut self, step: &Step, at: Timestamp) {
+        if let Some(restart) = &mut self.restart {
+            restart.record_step_start(step, at);
+        }
         let is_in = |steps: &[Step]| steps.iter().any(|other| other.id == step.id);
         if self.revert.is_none() && is_in(&self.first_steps) && !is_in(&self.started) {
             self.started.push(step.clone());

@@ -3,4 +3,5 @@
 
 pub(crate) mod failover;
 pub(crate) mod scale;
+pub(crate) mod stuck_switchover;
 pub(crate) mod suspension;

@@ -49,6 +49,7 @@ use crate::engine::procedure::{
     describe_field, plugin_command,
 };
 use crate::operations::rolling::pod_labels::PodLabelsToRestore;
+use crate::operations::rolling::primary_switch::record_move_result;
 use crate::operations::rolling::recreate::decide_around_recreation;
 use crate::operations::rolling::restarted_primary::{
     RestartedPrimary, still_read_only_note, writable_standalone_ordinal,
@@ -564,6 +565,9 @@ impl Procedure for Upgrade {
     }
 
     fn record_observations(&mut self, snapshot: &Snapshot) {
+        if self.primary_move.is_none() {
+            self.topology.follow_operator(snapshot);
+        }
         self.pod_labels_to_restore
             .refresh_from_current_pods(snapshot);
     }
@@ -677,6 +681,7 @@ impl Procedure for Upgrade {
     }
 
     fn record_result(&mut self, action: &Action, results: &ActionResults, _aborting: bool) {
+        record_move_result(action, &mut self.primary_move, &mut self.topology);
         match action {
             Action::SetImageAndPartition { to, .. } => {
                 self.possibly_applied_rollout_settings = vec![to.clone()];
@@ -688,24 +693,6 @@ impl Procedure for Upgrade {
             Action::TestImage { .. } => self
                 .image_test_result
                 .clone_from(&results.image_test_result),
-            Action::BeginPrimaryMove { primary_move } => {
-                self.primary_move = Some(primary_move.clone());
-            }
-            Action::RequestOperatorSwitchover { to: primary } => {
-                self.topology = ExpectedTopology::Replication {
-                    primary: *primary,
-                    was_writable: true,
-                }
-            }
-            Action::FinishPrimaryMove {
-                ordinal: primary, ..
-            } => {
-                self.primary_move = None;
-                self.topology = ExpectedTopology::Replication {
-                    primary: *primary,
-                    was_writable: true,
-                };
-            }
             Action::UpgradeSystemTables { ordinal } => {
                 self.members_with_upgraded_tables.insert(*ordinal);
             }

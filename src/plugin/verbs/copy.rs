@@ -15,6 +15,7 @@ use api::{Api, PodRef};
 use diagnose::backup::databases::select_databases;
 use diagnose::backup::source::CatchUpTarget;
 use diagnose::copy::CopyRequest;
+use diagnose::manager::maintenance::explain_drained_dump;
 use execute::backup::storage::local::remove_local_backup;
 use execute::backup::{BackupTask, read_server_contents};
 use execute::client_site::{ClientTarget, NoClientSite};
@@ -384,7 +385,8 @@ impl<'a> CopyRun<'a> {
             Ok(task.create_local_file(file, report_bytes).await?)
         };
         let dump = limits.apply(dumping).await.map_err(|it| {
-            it.with_detail(&format!("{} was not changed", self.messages.target_name))
+            explain_drained_dump(&self.source.snapshot, it)
+                .with_detail(&format!("{} was not changed", self.messages.target_name))
         })?;
 
         let step_before = context.last_step_number;

@@ -25,9 +25,9 @@ use crate::flags::write::{ClusterChangeArgs, Routing};
 /// If --to names the current primary, the roles are restored, for example after restarts or a
 /// failover: it becomes the only writable server, and the others are attached to it.
 ///
-/// On a cluster of mariadb-operator, the operator moves the primary. On a Galera cluster, where
-/// every member is writable, only the Services that select a single member change. Clients keep
-/// their connections to the old member, unless you add --drain.
+/// mariadb-operator is suspended meanwhile, and then adopts the new primary. On a Galera cluster,
+/// where every member is writable, only the Services that select a single member change. Clients
+/// keep their connections to the old member, unless you add --drain.
 #[derive(Args, Clone, Debug)]
 pub struct SwitchoverArgs {
     /// New primary [default: the replica that is closest to the primary]

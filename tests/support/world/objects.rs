@@ -361,16 +361,19 @@ fn object_uid(name: &str, recreations: u32) -> String {
 impl NodeState {
     pub fn to_object(self, name: &str) -> Value {
         let (status, reason) = match self {
-            Self::Ready => ("True", "KubeletReady"),
+            Self::Ready | Self::OutOfService { is_back: true } => ("True", "KubeletReady"),
             Self::NotReady => ("False", "KubeletNotReady"),
-            Self::Unresponsive => ("Unknown", "NodeStatusUnknown"),
+            Self::Unresponsive | Self::OutOfService { .. } => ("Unknown", "NodeStatusUnknown"),
         };
+        let taint = matches!(self, Self::OutOfService { .. }).then(|| {
+            json!({ "key": "node.kubernetes.io/out-of-service", "value": "nodeshutdown", "effect": "NoExecute" })
+        });
         json!({
             "metadata": {
                 "name": name, "uid": format!("uid-{name}"), "creationTimestamp": CREATION_TIME,
                 "labels": { "topology.kubernetes.io/zone": format!("zone-{name}") },
             },
-            "spec": {},
+            "spec": { "taints": Vec::from_iter(taint) },
             "status": { "conditions": [{ "type": "Ready", "status": status, "reason": reason, "message": "as the test says",
                 "lastTransitionTime": CREATION_TIME }] },
         })

@@ -33,6 +33,10 @@ pub struct SimOperator {
     pub scale_out_phase: ScaleOutPhase,
     /// The backup that the operator takes for a new replica fails.
     pub backup_fails: bool,
+    /// Each reconcile makes the primary writable, and the replicas read-only.
+    pub resets_read_only: bool,
+    /// How many switchovers the operator itself has begun in a replication cluster.
+    pub own_switchover_count: u32,
     generation: u64,
 }
 
@@ -82,6 +86,8 @@ impl SimOperator {
             bootstrapped: Vec::new(),
             scale_out_phase: ScaleOutPhase::Idle,
             backup_fails: false,
+            resets_read_only: false,
+            own_switchover_count: 0,
             generation: 1,
         }
     }

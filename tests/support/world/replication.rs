@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+mod by_operator;
 mod statements;
 
 /// A server error: its code and message.
@@ -15,8 +16,8 @@ pub struct SimReplication {
     pub lagging_replica: Option<LaggingReplica>,
     /// The highest number of servers that were writable at once.
     pub max_writable_at_once: usize,
-    /// The semi-sync timeout that the server last promoted by an operator had at its promotion.
-    pub promotion_wait_ms: Option<u64>,
+    /// `log_slave_updates`
+    logs_replica_updates: bool,
 }
 
 /// A replica that stops applying before its primary's last transactions.
@@ -37,6 +38,10 @@ pub struct GtidServer {
     binlog: BTreeMap<(u32, u32), u64>,
     /// The last transaction applied from a source, by domain: server ID and sequence.
     applied: BTreeMap<u32, (u32, u64)>,
+    /// The first transaction in a binary log that was emptied: server ID and sequence.
+    first_logged: Option<(u32, u64)>,
+    /// The sequence after which the server numbers its own transactions, if its log has no higher one.
+    counter: u64,
     /// The rows on its volume, by server id and sequence of the transaction that wrote each.
     rows: BTreeSet<(u32, u64)>,
 }
@@ -92,6 +97,13 @@ impl GtidServer {
             .max_by_key(|(_, sequence)| **sequence)
             .map(|((domain, id), sequence)| (*domain, *id, *sequence))
     }
+
+    /// The last transaction that the server has logged or applied.
+    fn newest_gtid(&self) -> Option<(u32, u32, u64)> {
+        let applied =
+            (self.applied.iter()).map(|(domain, (id, sequence))| (*domain, *id, *sequence));
+        (applied.chain(self.last_logged_gtid())).max_by_key(|(_, _, sequence)| *sequence)
+    }
 }
 
 pub const fn default_server_id(ordinal: u32) -> u32 {
@@ -120,6 +132,8 @@ impl SimReplication {
                 semi_sync_timeout_ms: None,
                 binlog: BTreeMap::new(),
                 applied: BTreeMap::new(),
+                first_logged: None,
+                counter: 0,
                 rows: BTreeSet::new(),
             };
             (ordinal, server)
@@ -130,7 +144,7 @@ impl SimReplication {
             servers,
             lagging_replica: None,
             max_writable_at_once: 0,
-            promotion_wait_ms: None,
+            logs_replica_updates: true,
         };
         if let Some(primary) = primary {
             replication.write(primary, 7);
@@ -175,6 +189,7 @@ impl SimReplication {
         (server.is_running, server.read_only, server.channel) = (false, true, None);
         server.binlog.clear();
         server.applied.clear();
+        server.counter = 0;
         server.rows.clear();
     }
 
@@ -200,6 +215,8 @@ impl SimReplication {
             read_only: true,
             channel: donor.channel.clone().or(previous_channel),
             semi_sync_timeout_ms: donor.semi_sync_timeout_ms,
+            first_logged: None,
+            counter: 0,
             rows: donor.rows.clone(),
             binlog: BTreeMap::new(),
             applied: newest.map_or_else(
@@ -231,6 +248,8 @@ impl SimReplication {
             semi_sync_timeout_ms,
             binlog,
             applied,
+            first_logged: None,
+            counter: 0,
             rows: self.servers[&donor].rows.clone(),
         };
         self.servers.insert(ordinal, copy);
@@ -255,16 +274,23 @@ impl SimReplication {
         let newest = self.servers[&source].last_logged_gtid();
         let rows = self.servers[&source].rows.clone();
 
+        let logs_updates = self.logs_replica_updates;
         let replica = self.server(ordinal);
         replica.rows.extend(rows);
-        for (writer, sequence) in binlog {
+        for (writer, sequence) in binlog.into_iter().filter(|_| logs_updates) {
             let own = replica.binlog.entry(writer).or_default();
             *own = sequence.max(*own);
         }
 
-        replica
-            .applied
-            .extend(newest.map(|(domain, id, sequence)| (domain, (id, sequence))));
+        if let Some((domain, id, sequence)) = newest {
+            let is_new = (replica.applied.get(&domain)).is_none_or(|(_, last)| *last < sequence);
+            if is_new && !logs_updates {
+                replica.counter = sequence;
+            }
+            if is_new || logs_updates {
+                replica.applied.insert(domain, (id, sequence));
+            }
+        }
         replica.channel = Some(ReplicaChannel {
             host,
             ..ReplicaChannel::from_source(source)
@@ -290,8 +316,12 @@ impl SimReplication {
             .filter(|((domain, _), _)| *domain == 0)
             .map(|(_, sequence)| *sequence)
             .max();
-        let sequence = last.unwrap_or(0) + transactions;
+        let last = last.unwrap_or(0).max(self.servers[&ordinal].counter);
+        let sequence = last + transactions;
         let id = default_server_id(ordinal);
+        if self.servers[&ordinal].binlog.is_empty() {
+            self.server(ordinal).first_logged = Some((id, last + 1));
+        }
 
         let mut reached = BTreeSet::from([ordinal]);
         while let Some(next) = self.find_new_replica(&reached) {
@@ -300,7 +330,11 @@ impl SimReplication {
         }
 
         for server in reached {
-            self.server(server).binlog.insert((0, id), sequence);
+            if server == ordinal || self.logs_replica_updates {
+                self.server(server).binlog.insert((0, id), sequence);
+            } else {
+                self.server(server).counter = sequence;
+            }
             let rows = (0..transactions).map(|offset| (id, sequence - offset));
             self.server(server).rows.extend(rows);
         }
@@ -342,14 +376,20 @@ impl SimReplication {
             .iter()
             .map(|(domain, (id, sequence))| gtid((*domain, *id, *sequence)))
             .collect();
-        let read_only = if server.read_only { "ON" } else { "OFF" };
+        let current = if self.logs_replica_updates {
+            position.clone()
+        } else {
+            server.newest_gtid().map_or_else(String::new, gtid)
+        };
+        let on_or_off = |is_on| if is_on { "ON" } else { "OFF" }.to_owned();
 
         [
-            ("gtid_binlog_pos", position.clone()),
+            ("gtid_binlog_pos", position),
             ("gtid_binlog_state", state.join(",")),
             ("gtid_slave_pos", applied.join(",")),
-            ("gtid_current_pos", position),
-            ("read_only", read_only.to_owned()),
+            ("gtid_current_pos", current),
+            ("read_only", on_or_off(server.read_only)),
+            ("log_slave_updates", on_or_off(self.logs_replica_updates)),
         ]
         .into_iter()
         .chain(
@@ -394,7 +434,7 @@ impl SimReplication {
         } else {
             ordinal
         };
-        let io_position = self.variables(position_owner)["gtid_binlog_pos"].clone();
+        let io_position = self.variables(position_owner)["gtid_current_pos"].clone();
 
         Some(vec![
             ("Connection_name", String::new()),

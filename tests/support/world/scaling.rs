@@ -39,7 +39,7 @@ impl SimCluster {
     }
 
     /// Whether all pods of the set run and are Ready.
-    fn is_ready(&self) -> bool {
+    pub(super) fn is_ready(&self) -> bool {
         (0..self.replicas).all(|ordinal| {
             self.members
                 .get(&ordinal)
@@ -55,7 +55,12 @@ impl SimCluster {
             return;
         }
 
-        let replicas = u32::try_from(operator.spec["replicas"].as_u64().unwrap()).unwrap();
+        let spec = operator.spec.clone();
+        if self.apply_operator_spec(&spec) || !self.reconcile_roles() {
+            return;
+        }
+
+        let replicas = u32::try_from(spec["replicas"].as_u64().unwrap()).unwrap();
         let ready = self.is_ready();
         let needs_more = replicas > self.replicas;
         let needs_fewer = replicas < self.replicas;
@@ -65,7 +70,9 @@ impl SimCluster {
             ScaleOutPhase::ConfiguringReplica => self.configure_new_replica(),
             ScaleOutPhase::Idle if needs_more => self.begin_scale_out(replicas),
             ScaleOutPhase::Idle => {
-                let ready_condition = if ready {
+                let ready_condition = if spec["maintenance"]["cordon"] == true {
+                    ("False", "Cordoned", "Cordoned")
+                } else if ready {
                     ("True", "StatefulSetReady", "Running")
                 } else {
                     ("False", "StatefulSetNotReady", "Not ready")
@@ -92,56 +99,6 @@ impl SimCluster {
                 self.operator().scale_out_phase = ScaleOutPhase::ConfiguringReplica;
                 self.scale_from_outside(replicas);
             }
-        }
-    }
-
-    /// The old and the new primary, if the primary is to move.
-    fn pending_switchover(&self) -> Option<(u32, u32)> {
-        let operator = self
-            .operator
-            .as_ref()
-            .filter(|operator| operator.is_active)?;
-        let index = |value: &Value| value.as_u64().map(|index| u32::try_from(index).unwrap());
-        let mode = match self.engine {
-            ClusterEngine::Galera(_) => "galera",
-            ClusterEngine::Gtid(_) => "replication",
-        };
-        let wanted = index(&operator.spec[mode]["primary"]["podIndex"])?;
-        let current = index(&operator.status["currentPrimaryPodIndex"])?;
-        (wanted != current).then_some((current, wanted))
-    }
-
-    /// Performs the operator's pending switchover. Its Service for writers would follow in a later
-    /// pass, for which no test waits.
-    pub(super) fn move_primary(&mut self) {
-        let Some((from, to)) = self.pending_switchover() else {
-            return;
-        };
-        if matches!(self.engine, ClusterEngine::Gtid(_)) {
-            self.switch_roles(from, to);
-        }
-
-        let pod = self.pod_name(to);
-        let operator = self.operator();
-        operator.status["currentPrimaryPodIndex"] = json!(to);
-        operator.status["currentPrimary"] = json!(pod);
-    }
-
-    fn switch_roles(&mut self, from: u32, to: u32) {
-        let others: Vec<u32> = self
-            .members
-            .keys()
-            .copied()
-            .filter(|ordinal| *ordinal != to)
-            .collect();
-
-        let replication = self.as_replication();
-        replication.promotion_wait_ms = replication.server(to).semi_sync_timeout_ms;
-        replication.server(from).read_only = true;
-        replication.server(to).channel = None;
-        replication.server(to).read_only = false;
-        for ordinal in others {
-            replication.set_source(ordinal, to);
         }
     }
 

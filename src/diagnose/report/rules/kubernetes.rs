@@ -182,7 +182,8 @@ its servers still run, and may accept writes. So Kubernetes does not replace its
 
 Bring the node back if you can. If the machine is certainly off, run `kubectl taint node NODE \
 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute`, or delete the Node. Its pods then move, \
-unless their volumes are local. If it had the primary, run `kubectl mariadb failover NAME`.
+unless their volumes are local. If it had the primary, run `kubectl mariadb failover NAME`. When the \
+machine is back, remove the taint: `kubectl taint node NODE node.kubernetes.io/out-of-service-`.
 
 Never force-delete the pods while the machine may run: two servers could use one volume.";
 
@@ -257,7 +258,11 @@ that is not Ready. Kubernetes checks only readiness, not whether a server is Syn
 up.
 
 Watch it with `kubectl mariadb status NAME --watch`, and start no other change. If a new pod is \
-broken, correct the template, and then delete that pod.";
+broken, correct the template, and then delete that pod.
+
+With `podManagementPolicy: Parallel`, Kubernetes 1.37 also replaces an old pod as soon as it is not \
+Ready, such as a donor. If the rollout changes the release series, the printed patch holds the old \
+pods with a partition, and `kubectl mariadb upgrade NAME` continues it.";
 
     PARTITION_PAUSED = "MDB133", Warning, "A rollout is held by its partition",
     "`rollingUpdate.partition` keeps the pods with lower ordinals on the old template. This is \

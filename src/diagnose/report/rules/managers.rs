@@ -88,12 +88,13 @@ replicas have caught up, which takes about 10 s with default settings.
 Check again in half a minute.";
 
     SWITCHOVER_HANGS = "MDB512", Error, "A switchover of the operator hangs, and the primary may be read-only",
-    "The operator has been moving the primary for more than a minute, and has no time limit. \
-Clients cannot write while it waits for a replica.
+    "The operator has been moving the primary for more than a minute, or reports an error. It has \
+no time limit, and clients cannot write meanwhile. Usually a replica is stopped or has the wrong \
+source (MDB335); with `pointInTimeRecoveryRef`, a server has rejected its new position (error 1947).
 
-Repair the replica that the other findings name; usually it is stopped, or has the wrong source \
-(MDB335). Or cancel the switchover: set `primary.podIndex` back to the current primary. During a \
-rollout, run `kubectl mariadb suspend NAME` first, or the operator begins again.";
+Run `kubectl mariadb failover NAME`. It completes the switchover if the requested server is proven \
+to have every transaction, and otherwise keeps the old primary. Do not set `primary.podIndex` back \
+by hand: the operator would then attach the others at wrong positions.";
 
     SWITCHOVER_PENDING = "MDB513", Warning, "A switchover of the operator is pending",
     "`primary.podIndex` of the `MariaDB` object names another pod than the current primary. The \
@@ -226,8 +227,8 @@ already be newer.";
     "Before 26.10, the operator can leave a new primary read-only (error 1948), delete a replica's \
 binary logs, or leave a NotReady replica on the old primary.
 
-Upgrade the operator. Until then, run `kubectl mariadb status NAME` after each switchover and \
-failover. If the evidence is the agent's image, the operator itself may already be newer.";
+Upgrade the operator. Until then, use `kubectl mariadb switchover`, `restart` and `upgrade`, which \
+move the primary themselves, and run `status` after each switchover or failover by the operator. If the evidence is the agent's image, the operator itself may already be newer.";
 
     CERTIFICATE_EXPIRING = "MDB541", Warning, "The servers' certificate expires soon",
     "The certificate expires within two weeks, or is in the last third of a shorter validity.

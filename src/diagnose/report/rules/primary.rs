@@ -51,8 +51,8 @@ In a network partition, `failover` works once every replica reports that it cann
 another server could leave two primaries, whose data cannot be merged.
 
 Make sure that the machine is off. Then set the taint `node.kubernetes.io/out-of-service` with the \
-printed command, or delete the Node, and run the command again. If only the server hangs, the \
-printed command deletes its pod.";
+printed command, or delete the Node, and run the command again. Remove the taint when the machine is \
+back. If only the server hangs, the printed command deletes its pod.";
 
     PROMOTION_MAY_LOSE = "MDB799", Error, "The failover may lose transactions that another server has",
     "Another server may have transactions that the new primary lacks. For example, a replica does \
@@ -70,9 +70,9 @@ Save its own transactions with `kubectl mariadb backup errant POD --to errant.sq
 `kubectl mariadb rebuild POD`, which prints the `--accept-data-loss` that it requires.";
 
     OPERATOR_CANNOT_SWITCH = "MDB801", Error, "mariadb-operator cannot do a switchover now",
-    "mariadb-operator moves the primary of this cluster, and it is suspended or busy with an \
-update, a restore, a recovery or a resize. A switchover could stop halfway, with the primary \
-read-only. Before 26.10, it also cannot complete one with MariaDB 12.3 or later.
+    "mariadb-operator has to adopt the new primary, and it is suspended or busy with an update, a \
+restore, a recovery or a resize. Before 26.10, it also cannot move the primary of MariaDB 12.3 or \
+later.
 
 Wait, or run the printed command, then try again. If a MaxScale chooses the primary, the printed \
 command moves it through MaxScale; that command is untested.";

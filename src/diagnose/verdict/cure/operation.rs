@@ -2,10 +2,10 @@
 
 use crate::evidence::start_fault::upgrade_to_rejoin;
 use crate::galera::signs::has_signs_of_galera;
-use crate::operation::goal::Goal;
+use crate::operation::goal::{Goal, GoalEffect};
 use crate::report::command::{NextCommand, Verb};
 use crate::report::finding::Finding;
-use crate::report::rules::{galera, kubernetes, replication, start, unreadable};
+use crate::report::rules::{galera, kubernetes, managers, replication, start, unreadable};
 use crate::verdict::context::VerdictContext;
 
 /// If an operation is unfinished, makes the command that resumes or ends it the first suggestion.
@@ -34,6 +34,13 @@ pub(super) fn put_operation_command_first(context: &VerdictContext, findings: &m
         // A recovery or start suspends a restore.
         None if is_restore && findings.iter().any(needs_bootstrap) => return,
         None if is_restore && context.snapshot.is_scaled_to_zero() => Verb::Start.command(name),
+        // A failover ends the operation that waits for the operator's switchover.
+        None if findings[0].rule == &managers::SWITCHOVER_HANGS
+            && unfinished_operation_goal(context)
+                .is_some_and(|goal| goal.effect() == GoalEffect::StopsOrStartsPods) =>
+        {
+            return;
+        }
         None if command == resume && must_be_cured_first(context, findings) => return,
         None if command == resume && would_resume_wait_forever(context, findings) => {
             Verb::GiveUp.command(name)

@@ -147,7 +147,8 @@ pub(super) fn replication_repair_commands(
                 .collect()
         }
         rule::STOPPED
-            if !has_operator(context)
+            if (!has_operator(context)
+                || has_operator_left_replica_behind(context.snapshot, primary))
                 && others().any(|replica| has_had_other_source(context, replica, primary)) =>
         {
             vec![attach_replicas_command(context, primary)]

@@ -7,6 +7,7 @@ use model::kubernetes::{Claim, UpdateStrategy};
 use model::names::Ordinal;
 use model::operator::{ClusterMode, Condition, MaintenanceMode, OperatorVersion};
 
+use crate::manager::maintenance::end_maintenance_command;
 use crate::report::advice::SpecChange;
 use crate::report::finding::Finding;
 use crate::report::rules::managers as rule;
@@ -171,8 +172,7 @@ fn check_maintenance(context: &OperatorContext) -> Option<Finding> {
         ),
     };
 
-    let disable_patch = SpecChange::Merge(json!({"maintenance": {"enabled": false}}));
-    let patch = disable_patch.of_mariadb(context.operator.api_group, &context.operator.name);
+    let patch = end_maintenance_command(context.mariadb_object);
     Some(
         context
             .with_condition(

@@ -1,26 +1,22 @@
 //! Whether the operator, the labels, the Services and the servers agree on which server is the
 //! primary.
 
-use serde_json::json;
-
+use model::cluster::member_lookup::responding_server;
 use model::cluster::topology::{ReplicationPrimary, Topology};
 use model::kubernetes::{LabelledRole, RoleLabel};
 use model::names::Ordinal;
 use model::operator::ClusterMode;
 
-use crate::report::advice::SpecChange;
-use crate::report::command::NextCommand;
+use crate::manager::switchover::is_switchover_stuck;
 use crate::report::command::Verb;
 use crate::report::finding::Finding;
 use crate::report::rules::managers as rule;
-use crate::report::rules::replication::INDEPENDENT;
+use crate::report::rules::replication::{
+    INDEPENDENT, NO_PRIMARY, PRIMARY_DISPUTED, PRIMARY_READ_ONLY,
+};
 use crate::verdict::context::{VerdictContext, join_with_and, singular_or_plural};
 
 use super::OperatorContext;
-
-/// How many seconds a switchover may take before it is reported as stuck. With default settings, it
-/// takes 10 s.
-const SWITCHOVER_STUCK_SECS: i64 = 60;
 
 pub(super) fn primary_findings(context: &OperatorContext) -> Vec<Finding> {
     let findings = [
@@ -93,18 +89,18 @@ fn check_switchover(context: &OperatorContext) -> Option<Finding> {
         .condition("PrimarySwitched")
         .filter(|switched| switched.status == Some(false))?;
 
-    let finding = if context
-        .condition_age_secs(switched)
-        .is_some_and(|age| age > SWITCHOVER_STUCK_SECS)
-    {
-        let summary = if are_all_read_only(context.cluster) {
-            "no server accepts writes: the operator's switchover hangs".to_owned()
+    let snapshot = context.cluster.snapshot;
+    let finding = if is_switchover_stuck(snapshot) {
+        let summary = if is_old_primary_read_only(context.cluster) {
+            "clients cannot write: the operator's switchover hangs".to_owned()
         } else {
             format!("the operator's switchover hangs: {}", switched.message)
         };
-        Finding {
-            next_commands: Vec::from_iter(cancel_switchover_command(context)),
-            ..Finding::new(&rule::SWITCHOVER_HANGS, summary)
+        let finding = Finding::new(&rule::SWITCHOVER_HANGS, summary);
+        if context.mariadb_object.spec.mode == ClusterMode::Replication {
+            finding.suggest(Verb::Failover, &snapshot.target.name)
+        } else {
+            finding
         }
     } else {
         Finding::new(
@@ -131,30 +127,24 @@ fn check_switchover(context: &OperatorContext) -> Option<Finding> {
     )
 }
 
-fn cancel_switchover_command(context: &OperatorContext) -> Option<NextCommand> {
-    let object = context.mariadb_object;
-    let current = object.status.current_primary_index?;
-    let change =
-        SpecChange::Merge(json!({"replication": {"primary": {"podIndex": current.number()}}}));
-    (object.spec.mode == ClusterMode::Replication && object.spec.primary_index != Some(current))
-        .then(|| change.of_mariadb(context.operator.api_group, &object.name))
+/// Whether the server to which the operator's Service still leads accepts no writes.
+fn is_old_primary_read_only(context: &VerdictContext) -> bool {
+    let snapshot = context.snapshot;
+    let old_primary = (snapshot.mariadb_object())
+        .and_then(|object| responding_server(snapshot, object.status.current_primary_index?));
+    old_primary.is_some_and(|server| server.read_only)
 }
 
-fn are_all_read_only(context: &VerdictContext) -> bool {
-    let mut servers = context.responding_servers().peekable();
-    servers.peek().is_some() && servers.all(|(_, server)| server.read_only)
-}
-
-/// Whether the finding is about a switchover that has left no server writable.
+/// Whether the finding is about a switchover that keeps clients from writing.
 pub(in crate::verdict) fn is_switchover_blocking(
     context: &VerdictContext,
     finding: &Finding,
 ) -> bool {
     [&rule::SWITCHOVER_HANGS, &rule::SWITCHING].contains(&finding.rule)
-        && are_all_read_only(context)
+        && is_old_primary_read_only(context)
 }
 
-/// Puts such a switchover first. Halfway through it, the servers only look independent.
+/// Puts such a switchover first. Halfway through it, the roles of the servers mean nothing.
 pub(in crate::verdict) fn lead_with_switchover(
     context: &VerdictContext,
     findings: &mut Vec<Finding>,
@@ -162,7 +152,13 @@ pub(in crate::verdict) fn lead_with_switchover(
     let is_blocking = |finding: &Finding| is_switchover_blocking(context, finding);
     if let Some(position) = findings.iter().position(is_blocking) {
         findings[..=position].rotate_right(1);
-        findings.retain(|finding| finding.rule != &INDEPENDENT);
+        let symptoms = [
+            &INDEPENDENT,
+            &NO_PRIMARY,
+            &PRIMARY_DISPUTED,
+            &PRIMARY_READ_ONLY,
+        ];
+        findings.retain(|finding| !symptoms.contains(&finding.rule));
     }
 }
 

@@ -364,7 +364,7 @@ fn a_certificate_in_a_container_is_reported_by_its_own_validity() {
 }
 
 #[test]
-fn a_switchover_that_blocks_all_writes_leads_with_its_cancellation() {
+fn a_switchover_that_blocks_all_writes_leads_with_failover() {
     let mut snapshot = managed_replication();
     switch_primary(&mut snapshot, 90);
     operator_view_mut(&mut snapshot).spec.primary_index = Some(Ordinal::new(1));
@@ -378,10 +378,12 @@ fn a_switchover_that_blocks_all_writes_leads_with_its_cancellation() {
     assert!(
         verdict
             .headline
-            .starts_with("Critical: no server accepts writes"),
+            .starts_with("Critical: clients cannot write"),
         "{verdict:#?}"
     );
-    let command = verdict.findings[0].next_commands[0].words().join(" ");
-    assert!(command.contains(r#""podIndex":0"#), "{command}");
+    assert_eq!(
+        verdict.findings[0].next_commands[0].words(),
+        ["failover", "db"]
+    );
     assert!(!finding_codes(&snapshot).contains("MDB304"));
 }

@@ -6,7 +6,7 @@ use model::cluster::snapshot::Snapshot;
 use plan::engine::decision::action::Action;
 use plan::engine::decision::action_results::ActionResults;
 
-use crate::executor::server::{demote_server, make_writable};
+use crate::executor::server::{demote_server, execute_idempotent, make_writable};
 
 use crate::executor::StepExecutor;
 
@@ -17,8 +17,17 @@ impl StepExecutor<'_> {
         snapshot: &Snapshot,
     ) -> Result<ActionResults, ChangeFailure> {
         match action {
-            Action::RequestOperatorSwitchover { to } => {
-                Box::pin(self.move_primary_by_operator(snapshot, *to)).await?;
+            Action::LogEmptyTransaction { ordinal } => {
+                let pod = PodRef::for_member(snapshot, *ordinal);
+                Box::pin(execute_idempotent(self.api, &pod, &["FLUSH ENGINE LOGS"])).await?;
+            }
+            Action::SetReplicaPosition { ordinal, position } => {
+                let pod = PodRef::for_member(snapshot, *ordinal);
+                let gtids = position.clone().unwrap_or_default();
+                let set_position = format!("SET GLOBAL gtid_slave_pos = '{gtids}'");
+                let mut statements = vec!["STOP SLAVE", &set_position];
+                statements.extend(position.is_none().then_some("RESET SLAVE ALL"));
+                Box::pin(execute_idempotent(self.api, &pod, &statements)).await?;
             }
             Action::MakeWritable { ordinal } => {
                 Box::pin(make_writable(

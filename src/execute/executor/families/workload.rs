@@ -64,6 +64,9 @@ impl StepExecutor<'_> {
             Action::SetOperatorReplicaCount { to, .. } => {
                 self.set_operator_replicas(snapshot, *to).await?;
             }
+            Action::RequestOperatorSwitchover { to } => {
+                Box::pin(self.request_operator_primary(snapshot, *to)).await?;
+            }
             Action::RecordOperatorPrimary { ordinal } => {
                 Box::pin(self.record_operator_primary(snapshot, *ordinal)).await?;
             }

@@ -28,7 +28,6 @@ use model::names::Ordinal;
 use diagnose::evidence::wait_reason::WaitReason;
 
 use super::writable_replicas::starts_writable;
-use crate::engine::checks::operator_primary::restore_semi_sync_timeout_step;
 use crate::engine::decision::action::Action;
 use crate::engine::decision::waiting::MEMBER_JOIN_TIMEOUT;
 use crate::engine::decision::{Step, StepId};
@@ -315,18 +314,6 @@ impl ExpectedTopology {
         }
 
         Ok(())
-    }
-
-    /// The step that corrects a setting that a restart or a switchover has left wrong on a cluster of
-    /// mariadb-operator: a replica that is writable, or a semi-sync timeout that is still lowered.
-    #[must_use]
-    pub(crate) fn settings_correction_step(
-        self,
-        snapshot: &Snapshot,
-        is_restarted: impl Fn(&Ordinal) -> bool,
-    ) -> Option<Step> {
-        self.make_replica_read_only_step(snapshot, &is_restarted)
-            .or_else(|| restore_semi_sync_timeout_step(snapshot))
     }
 }
 

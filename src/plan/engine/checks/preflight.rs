@@ -54,6 +54,11 @@ pub(crate) fn run_shared_preflight_checks(
     if let Some(finding) = unsupported {
         return Some(Refusal::from_finding(&finding));
     }
+    if request.goal.kind().needs_running_cluster
+        && let Some(refusal) = manager::switchover::refuse_during_stuck_switchover(snapshot)
+    {
+        return Some(refusal);
+    }
     if request.keeps_pods {
         return None;
     }

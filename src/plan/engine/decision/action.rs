@@ -15,6 +15,7 @@ use model::kubernetes::ordinal_range::OrdinalRange;
 use model::kubernetes::revision::Revision;
 use model::names::{Ordinal, Target};
 use model::operator::OperatorControls;
+use model::replication::gtid::GtidList;
 use model::volumes::quantity::Quantity;
 
 use diagnose::galera::stop_record::{BootstrapNode, ClusterStopRecord};
@@ -62,6 +63,10 @@ pub struct PrimaryMove {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "semiSync")]
     pub semi_sync_to_copy: Option<SemiSyncWaitSettings>,
+    /// Whether the move suspends mariadb-operator, and hands the result back to it. A failover does
+    /// that around its move.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub suspends_operator: bool,
 }
 
 /// The settings of semi-synchronous replication that control how a primary waits for a replica's
@@ -387,7 +392,7 @@ pub enum Action {
     #[serde(rename = "unpark")]
     ReleaseHeldPod { ordinal: Ordinal },
     /// Sets how long a primary waits for the acknowledgement of a replica
-    /// (`rpl_semi_sync_master_timeout`).
+    /// (`rpl_semi_sync_master_timeout`). Only stored journals have it.
     #[serde(rename = "acknowledge")]
     SetSemiSyncTimeout { ordinal: Ordinal, milliseconds: u64 },
     /// Sets the quorum weight (`pc.weight`) of a running Galera member.
@@ -432,7 +437,7 @@ pub enum Action {
         volumes: Box<RestoreVolumes>,
         action: PhysicalRestoreAction,
     },
-    /// Asks mariadb-operator to make another server the primary, without data loss.
+    /// Asks mariadb-operator to point the Services of a Galera cluster to another member.
     #[serde(rename = "movePrimary")]
     RequestOperatorSwitchover { to: Ordinal },
     /// Asks mariadb-operator to change the number of replicas. If this cancels a failed scale-out,
@@ -449,6 +454,14 @@ pub enum Action {
     RecordOperatorPrimary { ordinal: Ordinal },
     /// Deletes the binary logs of a replica that was the primary.
     ResetBinaryLog { ordinal: Ordinal },
+    /// Gives the binary log of a primary a transaction that changes nothing.
+    LogEmptyTransaction { ordinal: Ordinal },
+    /// Stops the replication of a server, and sets its `gtid_slave_pos`. Without a position, the
+    /// server forgets its source, too.
+    SetReplicaPosition {
+        ordinal: Ordinal,
+        position: Option<GtidList>,
+    },
     /// Empties the binary log of a rebuilt replica, if only its `postStart` hook has written there.
     DiscardSetupStatements { ordinal: Ordinal },
     /// Creates the pod of a member, which the StatefulSet then adopts.

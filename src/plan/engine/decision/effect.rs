@@ -156,6 +156,8 @@ impl Action {
             | Self::LoadDump { .. }
             | Self::StagedRestoreStep { .. }
             | Self::ResetBinaryLog { .. }
+            | Self::LogEmptyTransaction { .. }
+            | Self::SetReplicaPosition { .. }
             | Self::DiscardSetupStatements { .. }
             | Self::ProvideReplicationAccount { .. }
             | Self::ChangePasswords { .. }

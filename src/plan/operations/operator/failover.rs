@@ -28,24 +28,22 @@ use model::fact::Why;
 use model::names::Ordinal;
 use model::operator::{ClusterMode, MariaDbObject};
 
-use crate::engine::decision::action::Action;
 use crate::engine::decision::begin_decision::BeginDecision;
 use crate::engine::decision::memo::Memo;
 use crate::engine::decision::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
-use crate::engine::decision::{Decision, Note, Step, StepId};
+use crate::engine::decision::{Decision, Note, Step};
 use crate::engine::operator_settings;
 use crate::engine::procedure::Procedure;
+use crate::operations::replication::primary_move::operator::{
+    CONFIRMATION_TIMEOUT, binary_log_steps, deleted_logs_note, record_primary_step,
+};
 use crate::operations::replication::primary_move::routing::ensure_endpoints_updated;
-use crate::operations::replication::primary_move::{ReplicationProgress, replication_progress};
 use crate::operations::replication::switchover::failover::{FailoverRequest, begin_failover};
 use crate::operations::replication::switchover::roles::begin_restoring_roles;
 use crate::operations::replication::switchover::{Switchover, SwitchoverMethod, SwitchoverRequest};
 
 /// How long a failover that the operator has begun may take before the plugin takes over.
-const OPERATOR_FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long to wait for the operator to confirm its suspension. A hanging primary blocks it for
-/// 30 s. An operator that needs longer is taken not to run.
-const SUSPENSION_TIMEOUT: Duration = Duration::from_secs(45);
+pub(super) const OPERATOR_FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long after the promotion the operator stays suspended while other servers are waited for.
 const ATTACH_TIMEOUT: Duration = Duration::from_secs(90);
 
@@ -193,7 +191,12 @@ pub(crate) fn decide_failover_around_operator(
     } else if view.spec.is_suspended {
         decide_before_resuming(snapshot, memo, failover)
     } else {
-        Ok(wait_until_adopted(snapshot, view, failover))
+        Ok(wait_until_adopted(
+            snapshot,
+            view,
+            failover.from,
+            failover.to,
+        ))
     }
 }
 
@@ -213,11 +216,8 @@ fn decide_until_promoted(
 
         let failed_primary = failover.failed_primary.as_ref();
         let suspended_at = failed_primary.and_then(|failed| failed.operator_suspended_at);
-        if view.spec.is_suspended
-            && is_within(snapshot, suspended_at, SUSPENSION_TIMEOUT)
-            && let Err(why) = operator_settings::ensure_operator_suspended(view)
-        {
-            return Ok(wait_decision(why, 2 * SUSPENSION_TIMEOUT));
+        if let Some(wait) = wait_for_suspension(snapshot, view, suspended_at) {
+            return Ok(wait);
         }
     }
 
@@ -232,10 +232,21 @@ fn decide_until_promoted(
     plan.steps
         .extend(hand_back_steps(snapshot, memo, failover.to));
     plan.notes
-        .extend(binary_log_note(snapshot, failover).map(Note::detail));
+        .extend(deleted_logs_note(snapshot, failover.from).map(Note::detail));
     plan.notes
         .push(Note::warning(late_return_note(snapshot, failover)));
     Ok(Decision::Proceed(plan))
+}
+
+/// Waits until the operator confirms its suspension. One that needs too long is taken not to run.
+pub(super) fn wait_for_suspension(
+    snapshot: &Snapshot,
+    view: &MariaDbObject,
+    suspended_at: Option<Timestamp>,
+) -> Option<Decision> {
+    let why = operator_settings::ensure_operator_suspended(view).err()?;
+    (view.spec.is_suspended && is_within(snapshot, suspended_at, CONFIRMATION_TIMEOUT))
+        .then(|| wait_decision(why, 2 * CONFIRMATION_TIMEOUT))
 }
 
 /// Refuses if the operator has completed a failover of its own before it was suspended.
@@ -267,19 +278,6 @@ fn hand_back_steps(snapshot: &Snapshot, memo: &Memo, primary: Ordinal) -> Vec<St
     steps.map(without_confirmation).collect()
 }
 
-pub(crate) fn record_primary_step(snapshot: &Snapshot, primary: Ordinal) -> Step {
-    let description = format!(
-        "name {} as the primary in the spec and the status of MariaDB {}",
-        snapshot.pod_name(primary),
-        snapshot.target.name
-    );
-    Step::new(
-        StepId::SetOperatorPrimary,
-        description,
-        Action::RecordOperatorPrimary { ordinal: primary },
-    )
-}
-
 /// The step that moves the Services of a Galera cluster to the member that the spec names. While
 /// its rollout is held, the operator requests that when its primary fails, but never does it.
 pub(crate) fn complete_galera_switchover_step(snapshot: &Snapshot) -> Option<Step> {
@@ -294,7 +292,7 @@ pub(crate) fn complete_galera_switchover_step(snapshot: &Snapshot) -> Option<Ste
     is_due.then(|| record_primary_step(snapshot, requested).into_unconfirmed())
 }
 
-fn resume_step(snapshot: &Snapshot, memo: &Memo) -> Option<Step> {
+pub(super) fn resume_step(snapshot: &Snapshot, memo: &Memo) -> Option<Step> {
     let original = memo.original_operator_settings.clone()?;
     let range = memo.original_ordinal_range;
     operator_settings::resume_operator_steps(snapshot, mariadb_object(snapshot)?, original, range)
@@ -320,72 +318,30 @@ fn decide_before_resuming(
 
     let resume =
         resume_step(snapshot, memo).filter(|_| !failover.has_old_primary_diverged(snapshot));
-    let steps = reset_binary_log_step(snapshot, failover)
+    let steps = binary_log_steps(snapshot, failover.from, failover.to)
         .into_iter()
         .chain(resume);
     Ok(Decision::Done.with_steps_appended(steps.map(without_confirmation)))
 }
 
-fn binary_log_note(snapshot: &Snapshot, failover: &Switchover) -> Option<String> {
-    let old = snapshot.pod_name(failover.from);
-    match manager::resets_binary_logs(snapshot) {
-        _ if manager::point_in_time_recovery_name(snapshot).is_some() => None,
-        Some(false) => None,
-        Some(true) => Some(format!(
-            "When {old} has become a replica, its binary logs are deleted: mariadb-operator before \
-             26.10 requires that."
-        )),
-        None => Some(format!(
-            "The version of mariadb-operator is unknown, so {old} keeps its binary logs. If it is \
-             older than 26.10, run RESET MASTER on {old} once it is a replica: a switchover to it \
-             would fail with error 1948."
-        )),
-    }
-}
-
-/// The step that empties the binary log of the old primary once it is a replica, as an operator
-/// before 26.10 does unless it archives them. Its next switchover to this server would otherwise
-/// fail with error 1948, and leave no server writable.
-fn reset_binary_log_step(snapshot: &Snapshot, failover: &Switchover) -> Option<Step> {
-    let ordinal = failover.from;
-    let logged = &responding_server(snapshot, ordinal)?
-        .gtid_variables
-        .binlog_pos;
-    let received = &responding_server(snapshot, failover.to)?
-        .gtid_variables
-        .slave_pos;
-    let is_needed = manager::resets_binary_logs(snapshot) == Some(true)
-        && !logged.is_empty()
-        && received.covers(logged)
-        && replication_progress(snapshot, ordinal, failover.to) == ReplicationProgress::Replicating
-        && manager::point_in_time_recovery_name(snapshot).is_none();
-
-    let pod = snapshot.pod_name(ordinal);
-    is_needed.then(|| {
-        Step::new(
-            StepId::ResetBinlog(ordinal),
-            format!("delete the binary logs of {pod}, as mariadb-operator does on a new replica"),
-            Action::ResetBinaryLog { ordinal },
-        )
-    })
-}
-
 /// Waits until the operator works again, and clients reach the new primary.
-fn wait_until_adopted(
+pub(super) fn wait_until_adopted(
     snapshot: &Snapshot,
     view: &MariaDbObject,
-    failover: &Switchover,
+    from: Ordinal,
+    to: Ordinal,
 ) -> Decision {
-    let pod = snapshot.pod_name(failover.to);
+    let pod = snapshot.pod_name(to);
     let service = format!("{}-primary", view.name);
     let why = if view.status.is_suspended() {
         "mariadb-operator has not resumed its work yet".to_owned()
-    } else if responding_server(snapshot, failover.to).is_none_or(|server| server.read_only) {
+    } else if responding_server(snapshot, to).is_none_or(|server| server.read_only) {
         format!("{pod} does not accept writes")
-    } else if primary_services(snapshot, failover.from).is_ok_and(|names| names.contains(&service))
+    } else if from != to
+        && primary_services(snapshot, from).is_ok_and(|names| names.contains(&service))
     {
         format!("Service {service} does not select {pod} yet")
-    } else if let Err(why) = ensure_endpoints_updated(snapshot, failover.to) {
+    } else if let Err(why) = ensure_endpoints_updated(snapshot, to) {
         why.to_string()
     } else {
         return Decision::Done;
@@ -397,7 +353,7 @@ fn late_return_note(snapshot: &Snapshot, failover: &Switchover) -> String {
     let name = &snapshot.target.name;
     let old = snapshot.pod_name(failover.from);
     let new = snapshot.pod_name(failover.to);
-    let deletion = match manager::resets_binary_logs(snapshot) {
+    let deletion = match manager::resets_returning_server(snapshot) {
         Some(false) => {
             return format!(
                 "If {old} returns after this command, mariadb-operator makes it a replica and keeps \

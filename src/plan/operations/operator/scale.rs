@@ -220,6 +220,11 @@ fn decide_against_scale<T>(
 }
 
 fn busy_operator_refusal(snapshot: &Snapshot, because: Vec<String>) -> Refusal {
+    if let Some(refusal) =
+        diagnose::manager::maintenance::refuse_in_maintenance(snapshot, "it is scaled")
+    {
+        return refusal;
+    }
     let name = &snapshot.target.name;
     let summary = format!(
         "{name} is not healthy, or mariadb-operator is changing it, so spec.replicas is not changed now"

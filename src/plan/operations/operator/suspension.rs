@@ -33,7 +33,7 @@ use crate::engine::operator_settings::{
     resume_operator_steps, suspend_operator_step,
 };
 use crate::engine::procedure::{OperationSummary, Procedure};
-use crate::operations::operator::failover::record_primary_step;
+use crate::operations::replication::primary_move::operator::record_primary_step;
 use crate::operations::replication::switchover::roles::source_in_cluster;
 
 pub(crate) fn begin_suspend_or_unsuspend(

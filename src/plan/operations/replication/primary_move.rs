@@ -1,5 +1,5 @@
-//! A switchover between servers of a StatefulSet without an operator, without losing a row (safety
-//! D3, F2, F6).
+//! A switchover between the servers of a replication cluster, without losing a row (safety D3, F2,
+//! F6). mariadb-operator is suspended for it ([`operator`]).
 //!
 //! The old primary is made read-only first, and the next step comes when every replica has applied
 //! all of its transactions. The new primary keeps replicating from the old one until its promotion,
@@ -13,6 +13,7 @@ mod catch_up;
 pub mod declared_source;
 pub mod logins;
 mod obstacle;
+pub(crate) mod operator;
 mod restart_forecast;
 pub mod routing;
 #[cfg(test)]
@@ -23,6 +24,7 @@ mod wait;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use diagnose::manager::operator_manages_replication_roles;
 use diagnose::replication::primary_services::primary_services;
 
 use model::cluster::member_lookup::responding_server;
@@ -68,6 +70,7 @@ impl PrimaryMove {
             unattachable_replicas_with_reasons: Vec::new(),
             replicas_with_accepted_loss: BTreeSet::new(),
             semi_sync_to_copy: None,
+            suspends_operator: false,
         }
     }
 
@@ -122,6 +125,7 @@ impl PrimaryMove {
             unattachable_replicas_with_reasons: unattachable.collect(),
             down_replicas,
             semi_sync_to_copy: semi_sync_settings_to_copy(snapshot, from, to),
+            suspends_operator: operator_manages_replication_roles(snapshot),
             ..Self::new(from, to)
         })
     }
@@ -253,7 +257,7 @@ impl PrimaryMove {
                 .all(|(detached, _)| *detached != ordinal)
     }
 
-    fn promotion_step(&self, snapshot: &Snapshot, ordinal: Ordinal) -> Step {
+    pub(crate) fn promotion_step(&self, snapshot: &Snapshot, ordinal: Ordinal) -> Step {
         let pod = snapshot.pod_name(ordinal);
         let semi_sync_clause = if self.semi_sync_to_copy.is_some() {
             ", enable semi-synchronous replication,"
@@ -308,6 +312,17 @@ impl PrimaryMove {
     /// # Errors
     /// The switchover cannot continue yet. The error says what it is waiting for.
     pub fn remaining_steps(&self, snapshot: &Snapshot) -> Result<Vec<Step>, PrimaryMoveWaitReason> {
+        if self.suspends_operator {
+            self.remaining_steps_around_operator(snapshot)
+        } else {
+            self.remaining_server_steps(snapshot)
+        }
+    }
+
+    fn remaining_server_steps(
+        &self,
+        snapshot: &Snapshot,
+    ) -> Result<Vec<Step>, PrimaryMoveWaitReason> {
         let new = require_responding_server(snapshot, self.to)?;
         if self.has_begun_promotion && !is_writable_primary(new) {
             return self.finish_promotion_steps(snapshot);
@@ -498,7 +513,11 @@ impl PrimaryMove {
                 "Scheduled events (`CREATE EVENT`) then run on {new}, and are disabled on {old}."
             ))
         };
-        let mut notes = self.client_routing_notes(snapshot);
+        let mut notes = if self.suspends_operator {
+            Vec::from_iter(operator::deleted_logs_note(snapshot, self.from).map(Note::warning))
+        } else {
+            self.client_routing_notes(snapshot)
+        };
         notes.extend([
             events,
             Note::detail("Accounts that may write on a read-only server must not write meanwhile."),
@@ -622,7 +641,7 @@ fn was_stopped_without_error(channel: &ReplicationChannel) -> bool {
     stopped && channel.current_io_error().is_none() && channel.sql_error.is_none()
 }
 
-fn is_writable_primary(server: &Server) -> bool {
+pub(crate) fn is_writable_primary(server: &Server) -> bool {
     !server.read_only && server.channels.is_empty()
 }
 
@@ -663,7 +682,11 @@ pub fn semi_sync_settings_to_copy(
     })
 }
 
-fn record_new_primary_step(snapshot: &Snapshot, ordinal: Ordinal, from: Ordinal) -> Step {
+pub(crate) fn record_new_primary_step(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    from: Ordinal,
+) -> Step {
     let pod = snapshot.pod_name(ordinal);
     Step::new(
         StepId::RecordPrimary(ordinal),

@@ -1,12 +1,11 @@
 //! `switchover`: makes another server the primary in a planned way, and moves its clients with it.
 //! No acknowledged row is lost.
 //!
-//! In a plain replication cluster, the plugin reconfigures each server ([`super::primary_move`]).
-//! mariadb-operator moves the primary of its clusters itself, when the `MariaDB` object asks for
-//! it. In a Galera cluster every member is writable, so only the clients move. If the requested
+//! In a replication cluster, the plugin reconfigures each server ([`super::primary_move`]). In a
+//! Galera cluster every member is writable, so only the clients move. If the requested
 //! server is the primary already, the roles of all servers are restored ([`roles`]).
 
-mod attach;
+pub(crate) mod attach;
 mod begin;
 mod candidates;
 mod dispute;
@@ -55,6 +54,7 @@ use crate::engine::decision::{Decision, Note, StartedStep, Step};
 use crate::engine::procedure::{OperationSummary, Outlook, PreflightQuery, Procedure, Wording};
 pub(crate) use begin::begin_switchover;
 use begin::resolve_requested_pod;
+pub(crate) use candidates::{plan_default_switchover, ranked_candidates};
 use refusals::{no_primary_refusal, promotion_refusal};
 
 /// What the user requests with `switchover`.
@@ -107,8 +107,8 @@ pub struct Switchover {
     pub to: Ordinal,
     #[serde(rename = "way")]
     pub method: SwitchoverMethod,
-    /// The progress of moving the primary role, for a cluster without an operator. `None` until the
-    /// move has begun.
+    /// The progress of moving the primary role in a replication cluster. `None` until the move has
+    /// begun.
     #[serde(default, rename = "handover")]
     pub primary_move: Option<PrimaryMove>,
     /// Whether the new server is the primary, or mariadb-operator has been told to promote it.
@@ -211,7 +211,7 @@ pub struct FailedPrimary {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 pub enum SwitchoverMethod {
-    /// The plugin itself reconfigures replication on the servers of a cluster without an operator.
+    /// The plugin itself reconfigures replication on the servers.
     /// If `has_external_routing` is set, no Service is changed and the user redirects the clients.
     #[serde(rename = "servers")]
     ReconfigureServers {
@@ -225,7 +225,7 @@ pub enum SwitchoverMethod {
         #[serde(rename = "names")]
         service_names: Vec<String>,
     },
-    /// mariadb-operator does the switchover.
+    /// mariadb-operator points the Services of its Galera cluster to another member.
     #[serde(rename = "operator")]
     DelegateToOperator {},
     /// The requested server is already the primary. The switchover makes it the only writable

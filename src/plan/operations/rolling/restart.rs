@@ -3,13 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use diagnose::evidence::exit::{ServerAvailability, server_availability};
 use diagnose::manager::mariadb_object;
-use diagnose::manager::{
-    is_mariadb_object_unreadable, max_scale, refuse_switchover_by_outdated_operator,
-};
+use diagnose::manager::{is_mariadb_object_unreadable, max_scale};
 use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
@@ -25,6 +24,9 @@ use diagnose::evidence::wait_reason::WaitReason;
 use diagnose::galera::stop_record::ClusterStopRecord;
 
 use super::pod_labels::PodLabelsToRestore;
+use super::primary_switch::{
+    record_move_result, remaining_move_steps, switchover_before_replacing,
+};
 use super::restarted_primary::{
     RestartedPrimary, still_read_only_note, writable_standalone_ordinal,
 };
@@ -34,7 +36,7 @@ use crate::engine::checks::expected_topology::{
     ExpectedTopology, POD_STARTUP_TIMEOUT, permanent_start_failure,
 };
 use crate::engine::checks::gates::{check_external_changes, refuse_if_bootstrapped_alone};
-use crate::engine::decision::action::Action;
+use crate::engine::decision::action::{Action, PrimaryMove};
 use crate::engine::decision::action_results::ActionResults;
 use crate::engine::decision::begin_decision::BeginDecision;
 use crate::engine::decision::memo::Memo;
@@ -42,6 +44,7 @@ use crate::engine::decision::waiting::wait_decision;
 use crate::engine::decision::{Decision, Note, Plan, StartedStep, Step, StepId};
 use crate::engine::operator_settings::wait_for_operator_object;
 use crate::engine::procedure::{OperationSummary, PreflightQuery, Procedure, Traits};
+use crate::operations::replication::primary_move::WRITE_OUTAGE_TIMEOUT;
 use crate::operations::rolling::recreate::{decide_around_recreation, strategy_clause};
 
 /// The pod of a member before its restart. The journal stores the uid, or an empty text.
@@ -105,6 +108,9 @@ pub struct RestartProcedure {
     /// never allow its eviction.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub overridden_budgets: BTreeMap<Ordinal, String>,
+    /// The switchover in progress, if any. `topology` names the old primary until it is complete.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub primary_move: Option<PrimaryMove>,
 }
 
 impl RestartProcedure {
@@ -122,6 +128,19 @@ impl RestartProcedure {
 
         pod.is_none_or(|pod| !old_pod.is(pod) || pod.deletion_timestamp.is_some())
             .then_some(primary)
+    }
+
+    /// How an abort ends the switchover in progress, if there is one.
+    pub(crate) fn abort_primary_move(
+        &self,
+        snapshot: &Snapshot,
+        started_steps: &[StartedStep],
+    ) -> Option<Decision> {
+        let steps = (self.primary_move.as_ref()?).abort_steps(snapshot, started_steps);
+        Some(steps.map_or_else(
+            |why| wait_decision(why, WRITE_OUTAGE_TIMEOUT),
+            Decision::take,
+        ))
     }
 
     /// The steps that restore the labels and the write access that the replaced pods had.
@@ -190,12 +209,6 @@ pub(crate) fn begin_restart(
     if let Some(refusal) = max_scale::restart_refusal(snapshot, &pending_pods) {
         return Ok(BeginDecision::Refuse(refusal));
     }
-    let moves_primary = topology
-        .primary()
-        .is_some_and(|it| pending_pods.contains(&it));
-    if moves_primary && let Some(refusal) = refuse_switchover_by_outdated_operator(snapshot) {
-        return Ok(BeginDecision::Refuse(refusal));
-    }
 
     Ok(BeginDecision::begin_from_snapshot(
         snapshot,
@@ -207,6 +220,7 @@ pub(crate) fn begin_restart(
             writable_replicas: WritableReplicas::from_snapshot(snapshot, topology),
             pod_labels_to_restore: PodLabelsToRestore::from_snapshot(snapshot),
             overridden_budgets: BTreeMap::new(),
+            primary_move: None,
         },
     ))
 }
@@ -359,11 +373,11 @@ impl Procedure for RestartProcedure {
         &self,
         snapshot: &Snapshot,
         memo: &Memo,
-        _started_steps: &[StartedStep],
+        started_steps: &[StartedStep],
     ) -> Decision {
         let decision = self
-            .pod_labels_to_restore
-            .plan_abort(snapshot)
+            .abort_primary_move(snapshot, started_steps)
+            .or_else(|| self.pod_labels_to_restore.plan_abort(snapshot))
             .or_else(|| {
                 self.primary_to_make_writable(snapshot)?
                     .plan_abort(snapshot)
@@ -375,23 +389,36 @@ impl Procedure for RestartProcedure {
     fn steps_to_restore_writes(
         &self,
         snapshot: &Snapshot,
-        _started_steps: &[StartedStep],
+        started_steps: &[StartedStep],
     ) -> Vec<Step> {
-        self.restore_labels_and_writes_steps(snapshot)
+        match &self.primary_move {
+            Some(primary_move) => primary_move.steps_to_restore_writes(snapshot, started_steps),
+            None => self.restore_labels_and_writes_steps(snapshot),
+        }
     }
 
     fn blocked_writes_warning(
         &self,
         snapshot: &Snapshot,
-        _started_steps: &[StartedStep],
+        started_steps: &[StartedStep],
     ) -> Option<String> {
+        if let Some(primary_move) = &self.primary_move {
+            return primary_move.no_writable_server_warning(snapshot, started_steps);
+        }
         let primary = self.primary_to_make_writable(snapshot);
         primary
             .and_then(|primary| primary.read_only_warning(snapshot))
             .or_else(|| self.pod_labels_to_restore.missing_labels_warning(snapshot))
     }
 
+    fn primary_move(&self) -> Option<&PrimaryMove> {
+        self.primary_move.as_ref()
+    }
+
     fn record_observations(&mut self, snapshot: &Snapshot) {
+        if self.primary_move.is_none() {
+            self.topology.follow_operator(snapshot);
+        }
         self.pod_labels_to_restore
             .refresh_from_current_pods(snapshot);
     }
@@ -406,8 +433,13 @@ impl Procedure for RestartProcedure {
         &self,
         first: &Snapshot,
         second: &Snapshot,
-        _is_aborting: bool,
+        is_aborting: bool,
     ) -> Result<(), WaitReason> {
+        match &self.primary_move {
+            Some(_) if is_aborting => return Ok(()),
+            Some(primary_move) => return Ok(primary_move.ensure_no_new_writes(first, second)?),
+            None => {}
+        }
         // Replicas may be unable to catch up until labels and roles are restored.
         if is_restarting_broken_primary(second, self)
             || !self.restore_labels_and_writes_steps(second).is_empty()
@@ -422,7 +454,10 @@ impl Procedure for RestartProcedure {
     }
 
     fn preflight_queries(&self, _snapshot: &Snapshot) -> Vec<PreflightQuery> {
-        vec![PreflightQuery::DisruptionBudgets]
+        vec![
+            PreflightQuery::DisruptionBudgets,
+            PreflightQuery::ReplicaLogins,
+        ]
     }
 
     fn adapt_to_budgets(&mut self, snapshot: &Snapshot, budgets: &[DisruptionBudget]) -> bool {
@@ -440,13 +475,16 @@ impl Procedure for RestartProcedure {
         !self.overridden_budgets.is_empty()
     }
 
-    fn record_result(&mut self, action: &Action, _results: &ActionResults, _is_aborting: bool) {
-        if let Action::RequestOperatorSwitchover { to } = action {
-            self.topology = ExpectedTopology::Replication {
-                primary: *to,
-                was_writable: true,
-            };
+    fn record_step_start(&mut self, step: &Step, _at: Timestamp) {
+        if let (Action::PromoteReplica { ordinal, .. }, Some(primary_move)) =
+            (&step.action, &mut self.primary_move)
+        {
+            primary_move.record_promotion_start(*ordinal);
         }
+    }
+
+    fn record_result(&mut self, action: &Action, _results: &ActionResults, _is_aborting: bool) {
+        record_move_result(action, &mut self.primary_move, &mut self.topology);
     }
 }
 
@@ -468,6 +506,15 @@ fn decide_restart(
         restart.old_pod_uids.contains_key(ordinal) && !pending_pods.contains(ordinal)
     };
 
+    if let Some(primary_move) = &restart.primary_move {
+        let mut steps = match remaining_move_steps(snapshot, primary_move) {
+            Ok(steps) => steps,
+            Err(decision) => return Ok(*decision),
+        };
+        let restart_step = |member: &Ordinal| restart_pod_step(snapshot, *member, restart, false);
+        steps.extend(pending_pods.iter().map(restart_step));
+        return Ok(Decision::take(steps));
+    }
     if let Some(refusal) = refuse_if_bootstrapped_alone(snapshot, is_restarted) {
         return Ok(Decision::Refuse(refusal));
     }
@@ -483,7 +530,7 @@ fn decide_restart(
     if let Some(step) = correction.or_else(|| {
         restart
             .topology
-            .settings_correction_step(snapshot, is_restarted)
+            .make_replica_read_only_step(snapshot, is_restarted)
     }) {
         return Ok(Decision::take(vec![step]));
     }
@@ -501,29 +548,20 @@ fn decide_restart(
     }
 
     let mut steps = Vec::new();
-    let mut topology = restart.topology;
-    let mut remaining_pods = pending_pods.clone();
+    let mut notes = Vec::new();
     for ordinal in &pending_pods {
-        // A canary becomes the primary only if the operator would otherwise fail over to it.
-        let is_newer = |other: Ordinal| {
-            snapshot.volume_series(other).proven > snapshot.volume_series(*ordinal).proven
-                && responding_server(snapshot, *ordinal).is_some()
-        };
-        let others = || snapshot.desired_ordinals().filter(|other| other != ordinal);
-        let fails_over =
-            mariadb_object(snapshot).is_some_and(|object| object.spec.auto_failover != Some(false));
-        let needs_canary = fails_over && others().all(is_newer);
-        let candidates = others().filter(|other| needs_canary || !is_newer(*other));
-        if let Some((new_topology, step)) = topology.operator_switchover_before_stop(
-            snapshot,
-            *ordinal,
-            candidates,
-            &remaining_pods,
-        ) {
-            steps.push(step);
-            topology = new_topology;
+        if restart.topology.primary() == Some(*ordinal) {
+            match switchover_before_replacing(snapshot, *ordinal, &steps) {
+                Ok(Some((primary_move, move_steps)))
+                    if !promotes_canary_needlessly(snapshot, &primary_move) =>
+                {
+                    steps.extend(move_steps);
+                    notes.extend(primary_move.switchover_notes(snapshot));
+                }
+                Ok(_) => {}
+                Err(decision) => return Ok(*decision),
+            }
         }
-        remaining_pods.retain(|other| other != ordinal);
         steps.push(restart_pod_step(
             snapshot,
             *ordinal,
@@ -541,28 +579,21 @@ fn decide_restart(
         steps.extend(primary.map(|primary| primary.forecast_make_writable_step(snapshot)));
     }
 
-    let notes = restart
-        .topology
-        .operator_switchover_warning(snapshot, &pending_pods)
-        .filter(|_| {
-            steps
-                .iter()
-                .any(|step| step.action.promoted_member().is_some())
-        })
-        .into_iter()
-        .chain(
-            restart
-                .writable_replicas
-                .plan_notes(snapshot, restart.topology),
-        )
-        .map(Note::warning)
-        .collect();
+    let warnings = (restart.writable_replicas).plan_notes(snapshot, restart.topology);
+    notes.extend(warnings.into_iter().map(Note::warning));
     Ok(refuse_if_pod_was_killed(
         snapshot,
         memo,
         Decision::take_with_notes(steps, notes),
         &pending_pods,
     ))
+}
+
+/// A canary becomes the primary only if the operator would otherwise fail over to it.
+fn promotes_canary_needlessly(snapshot: &Snapshot, primary_move: &PrimaryMove) -> bool {
+    let series = |member| snapshot.volume_series(member).proven;
+    series(primary_move.to) > series(primary_move.from)
+        && mariadb_object(snapshot).is_some_and(|object| object.spec.auto_failover == Some(false))
 }
 
 /// The pods that were not replaced yet: the highest ordinal first, and the primary last.

@@ -108,9 +108,8 @@ pub(crate) fn refuse_if_pod_was_killed(
 const fn leads_to_pod_stop(action: &Action) -> bool {
     match action {
         Action::SetImageAndPartition { from, to, .. } => to.partition < from.partition,
-        Action::EvictPod { .. }
-        | Action::DeletePods { .. }
-        | Action::RequestOperatorSwitchover { .. } => true,
+        Action::BeginPrimaryMove { primary_move } => primary_move.suspends_operator,
+        Action::EvictPod { .. } | Action::DeletePods { .. } => true,
         _ => false,
     }
 }

@@ -25,8 +25,8 @@ use crate::engine::decision::action::Action;
 use crate::engine::decision::waiting::{MEMBER_JOIN_TIMEOUT, wait_decision};
 use crate::engine::decision::{Decision, Step, StepId};
 use crate::engine::procedure::stop_all::wait_for_free_volume;
-use crate::operations::operator::failover::record_primary_step;
 use crate::operations::replication::primary_move::broken_replica::fatal_replication_error;
+use crate::operations::replication::primary_move::operator::record_primary_step;
 use crate::operations::replication::primary_move::{
     ReplicationProgress, replication_progress, why_cannot_attach,
 };

@@ -17,6 +17,9 @@ use crate::engine::decision::action::{Action, PrimaryMove};
 use crate::engine::decision::waiting::{CONVERGENCE_TIMEOUT, SHUTDOWN_TIMEOUT, wait_decision};
 use crate::engine::decision::{Decision, Step, StepId, StepText};
 use crate::operations::replication::primary_move::{PrimaryMoveError, PromotionObstacle};
+use crate::operations::rolling::primary_switch::{
+    remaining_move_steps, switchover_before_replacing,
+};
 use crate::operations::rolling::recreate::strategy_clause;
 use crate::operations::rolling::restarted_replicas::refuse_if_replica_is_broken;
 
@@ -45,11 +48,11 @@ impl UpgradePlanner<'_> {
     /// Plans the remaining steps, and appends them to `steps`.
     pub(crate) fn plan_remaining_steps(&self, mut steps: Vec<Step>) -> Decision {
         if let Some(primary_move) = &self.primary_move {
-            return match primary_move.remaining_steps(self.snapshot) {
+            return match remaining_move_steps(self.snapshot, primary_move) {
                 Ok(switchover_steps) => {
                     self.plan_after_switchover(primary_move, [steps, switchover_steps].concat())
                 }
-                Err(why) => primary_move.wait_or_refuse(self.snapshot, why),
+                Err(decision) => *decision,
             };
         }
 
@@ -75,7 +78,9 @@ impl UpgradePlanner<'_> {
         .or_else(|| {
             // An undo also begins after a crash, which may have left any replica writable.
             let is_due = |member: &Ordinal| upgrade.is_undo || was_restarted(member);
-            upgrade.topology.settings_correction_step(snapshot, is_due)
+            upgrade
+                .topology
+                .make_replica_read_only_step(snapshot, is_due)
         });
         if let Some(step) = correction {
             return Decision::take(vec![step]);
@@ -262,20 +267,23 @@ impl UpgradePlanner<'_> {
             self.servers_needing_table_upgrade()
                 .map(|ordinal| upgrade_system_tables_step(snapshot, ordinal)),
         );
-        let mut formation = upgrade.topology;
-        let mut remaining = self.outdated_pods.clone();
+        let mut primary = upgrade.topology.primary();
+        let mut notes = pods::upgrade_notes(snapshot, upgrade, &self.outdated_pods);
         for ordinal in &self.outdated_pods {
-            if let Some((new_formation, step)) = formation.operator_switchover_before_stop(
-                snapshot,
-                *ordinal,
-                snapshot.desired_ordinals(),
-                &remaining,
-            ) {
-                steps.push(step);
-                formation = new_formation;
+            if primary == Some(*ordinal) {
+                match switchover_before_replacing(snapshot, *ordinal, &steps) {
+                    Ok(Some((primary_move, move_steps))) => {
+                        steps.extend(move_steps);
+                        if primary_move.suspends_operator {
+                            notes.extend(primary_move.switchover_notes(snapshot));
+                        }
+                        primary = Some(primary_move.to);
+                    }
+                    Ok(None) => {}
+                    Err(decision) => return *decision,
+                }
             }
             partition = self.push_replacement_steps(*ordinal, partition, &broken, &mut steps);
-            remaining.retain(|other| other != ordinal);
         }
 
         // Nothing was changed yet, so the operator still has its own update strategy.
@@ -300,10 +308,7 @@ impl UpgradePlanner<'_> {
         if steps.is_empty() {
             return Decision::Done;
         }
-        Decision::take_with_notes(
-            steps,
-            pods::upgrade_notes(snapshot, upgrade, &self.outdated_pods),
-        )
+        Decision::take_with_notes(steps, notes)
     }
 
     /// Decides to wait if the partition already allows a pod to be replaced, but Kubernetes has not

@@ -11,6 +11,7 @@ use diagnose::report::finding::Severity;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::galera::BOOTSTRAP_SWITCH;
 use diagnose::report::rules::kubernetes::SERVER_OLDER_THAN_DATA;
+use diagnose::report::rules::managers::MAINTENANCE_BLOCKS_CLIENTS;
 use diagnose::report::rules::operations as rules;
 use diagnose::report::rules::replication::INDEPENDENT;
 use diagnose::report::rules::storage::VOLUME_REPLACED;
@@ -184,8 +185,8 @@ fn is_rollback_to_old_image(snapshot: &Snapshot, target: &RolloutSettings) -> bo
 
 /// Refuses an upgrade if the `status` command would report an error (safety D4). This includes
 /// errors that leave all members healthy, such as a full volume or a setting that forces a
-/// bootstrap. Missing facts, independent servers and unused volumes do not count, nor does a downgrade, which the
-/// upgrade corrects.
+/// bootstrap. Missing facts, independent servers, unused volumes and the operator's maintenance mode
+/// do not count, nor does a downgrade, which the upgrade corrects.
 pub(crate) fn status_error_refusal(snapshot: &Snapshot) -> Option<Refusal> {
     let verdict = compute_verdict_ignoring_sessions(snapshot);
     // The upgrade removes the second pod of a stalled rollout.
@@ -195,7 +196,13 @@ pub(crate) fn status_error_refusal(snapshot: &Snapshot) -> Option<Refusal> {
         .then(|| snapshot.pod_name(set.ordinal(1)));
     let mut errors = verdict.findings.iter().filter(|finding| {
         finding.rule.severity == Severity::Error
-            && ![&INDEPENDENT, &SERVER_OLDER_THAN_DATA, &VOLUME_REPLACED].contains(&finding.rule)
+            && ![
+                &INDEPENDENT,
+                &SERVER_OLDER_THAN_DATA,
+                &VOLUME_REPLACED,
+                &MAINTENANCE_BLOCKS_CLIENTS,
+            ]
+            .contains(&finding.rule)
             && second_pod
                 .as_ref()
                 .is_none_or(|pod| !finding.pods.contains(pod))
@@ -450,7 +457,6 @@ pub(crate) fn upgrade_notes(
                 .to_owned(),
         );
     }
-    warnings.extend((upgrade.topology).operator_switchover_warning(snapshot, outdated));
     warnings.extend(external_replicas_note(snapshot, upgrade, outdated));
     warnings.extend((upgrade.writable_replicas).plan_notes(snapshot, upgrade.topology));
     notes.extend(warnings.into_iter().map(Note::warning));

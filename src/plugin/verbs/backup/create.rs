@@ -11,6 +11,7 @@ use diagnose::backup::request::{BackupRequest, choose_backup_location};
 use diagnose::backup::saved_accounts::AccountScope;
 use diagnose::backup::source::{catch_up_target, choose_backup_source};
 use diagnose::backup::undeclared_accounts::operator_omits_accounts;
+use diagnose::manager::maintenance::explain_drained_dump;
 use diagnose::operation::goal::Goal;
 use diagnose::report::advice::ADMINISTRATOR_HINT;
 use diagnose::servers::limited_account::limited_account;
@@ -140,7 +141,8 @@ async fn create_and_record_backup(
     let backup = Box::pin(create_backup_at(
         &place, method, &cluster, &snapshot, args, printer,
     ))
-    .await?;
+    .await
+    .map_err(|failure| explain_drained_dump(&snapshot, failure))?;
     // It is not known whether the reader of stdout has kept the backup.
     if !place.is_stdin_or_stdout()
         && !backup.is_incomplete

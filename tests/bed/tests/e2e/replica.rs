@@ -318,75 +318,32 @@ fn held_up(stage: &TestStage, change: &Value) -> Result<()> {
         cluster.sql(leader, "SELECT @@read_only")? != "0",
         "the operator has not waited for {pod}"
     );
-    let refused = run_expecting_exit(stage, &["rebuild", &pod, "--yes", LONG_POD_TIMEOUT_FLAG], 5)?;
-    ensure!(
-        stdout_contains(&refused, "MDB802") && stdout_contains(&refused, "suspend db"),
-        "{}",
-        describe_output(&refused)
-    );
     let began = Instant::now();
-    run_expecting_exit(stage, &["suspend", "db", "--yes", LONG_POD_TIMEOUT_FLAG], 0)?;
     run_expecting_exit(
         stage,
-        &[
-            "sql",
-            "db",
-            "--on",
-            &old,
-            "--write",
-            "--execute",
-            "SET GLOBAL read_only = OFF",
-        ],
+        &["failover", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
         0,
-    )?;
-    let writable = began.elapsed();
-    run_expecting_exit(stage, &["rebuild", &pod, "--yes", LONG_POD_TIMEOUT_FLAG], 0)?;
-    run_expecting_exit(
-        stage,
-        &["unsuspend", "db", "--yes", LONG_POD_TIMEOUT_FLAG],
-        0,
-    )?;
-    wait_until(
-        "the operator has moved the primary",
-        DEFAULT_WAIT_TIMEOUT,
-        || {
-            let now = cluster.get_object("mariadb/db")?["status"]["currentPrimaryPodIndex"].clone();
-            ensure!(now.is_number() && now != leader, "it is {now}");
-            Ok(())
-        },
     )?;
     let took = began.elapsed();
-    // mariadb-operator 25.10.4 leaves the old primary writable after its restart in an update.
-    wait_until(
-        "the old primary has restarted",
-        DEFAULT_WAIT_TIMEOUT,
-        || {
+    if change["spec"]["podMetadata"].is_object() {
+        wait_until("the update has ended", 2 * DEFAULT_WAIT_TIMEOUT, || {
+            let set = cluster.get_object("statefulset/db")?;
+            ensure!(set["status"]["updatedReplicas"] == 3, "{old} is outdated");
             ensure!(
                 cluster.pod(leader)?.is_ready && cluster.replication_source(leader)?.is_some(),
                 "{old} is no replica yet"
             );
             Ok(())
-        },
-    )?;
-    run_expecting_exit(
-        stage,
-        &[
-            "sql",
-            "db",
-            "--on",
-            &old,
-            "--write",
-            "--execute",
-            "SET GLOBAL read_only = ON",
-        ],
-        0,
-    )?;
+        })?;
+        // mariadb-operator 25.10.4 leaves the old primary writable after its restart in an update.
+        cluster.sql(leader, "SET GLOBAL read_only = ON")?;
+    }
     cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     let written = writers.stop()?;
     oracle::check_final_state(cluster, &written.acknowledged)?;
     stage.record_result(TrialRecord {
         fault: "a replica follows the wrong server: mariadb-operator waits for it, and keeps the primary read-only".to_owned(),
-        plugin_actions: format!("clients could write again after {:.0} s, and the operator completed its work", writable.as_secs_f32()),
+        plugin_actions: "`failover` ended the switchover, and attached that replica".to_owned(),
         duration: Some(took),
         acknowledged_rows: Some(written.acknowledged.row_count()),
     })

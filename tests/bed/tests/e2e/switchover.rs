@@ -19,7 +19,7 @@ use crate::operations::{
 };
 use crate::permissions::run_with_documented_roles;
 use crate::stage::{DEFAULT_WAIT_TIMEOUT, ExpectedStatus, TestStage};
-use crate::upgrade::{LONG_POD_TIMEOUT_FLAG, ensure_primary_is};
+use crate::upgrade::{LONG_POD_TIMEOUT_FLAG, ensure_primary_is, run_under_load};
 
 /// Of each writer after a row: short enough for writes to be in flight when the primary is closed.
 const REST: Duration = Duration::from_millis(20);
@@ -29,15 +29,30 @@ pub fn in_turn(stage: &TestStage) -> Result<()> {
     switched(stage, 3)
 }
 
-/// The same fifty times.
+/// The primary moves three times while no client writes, twice to a server that has just restarted.
+pub fn idle(stage: &TestStage) -> Result<()> {
+    for command in ["switchover", "restart", "restart"] {
+        run_expecting_exit(stage, &[command, "db", "--yes", LONG_POD_TIMEOUT_FLAG], 0)?;
+        stage.expect_status(&ExpectedStatus::default())?;
+    }
+    let written = run_under_load(stage, || {
+        thread::sleep(Duration::from_secs(2));
+        Ok(())
+    })?;
+    oracle::check_final_state(&stage.cluster, &written.acknowledged)?;
+    stage.record_message(
+        "none: a switchover and two restarts, while no client writes",
+        "moved the primary each time; later rows reached every replica",
+    )
+}
+
+/// Fifty switchovers.
 pub fn fifty_times(stage: &TestStage) -> Result<()> {
     switched(stage, 50)
 }
 
 fn switched(stage: &TestStage, times: u32) -> Result<()> {
     let is_operated = stage.cluster.shape.source == ManifestSource::Operator;
-    // mariadb-operator makes the new primary writable before the replicas have their positions:
-    // clients have to use its Service.
     let target = if is_operated {
         WriteTarget::Service("db-primary".to_owned())
     } else {
@@ -64,7 +79,7 @@ fn switched(stage: &TestStage, times: u32) -> Result<()> {
             "--yes",
             LONG_POD_TIMEOUT_FLAG,
         ];
-        let ended = if number == 1 && !is_operated {
+        let ended = if number == 1 {
             run_with_documented_roles(stage, &args)?
         } else {
             run_expecting_exit(stage, &args, 0)?

@@ -32,9 +32,7 @@ pub const LONG_POD_TIMEOUT_FLAG: &str = "--pod-timeout=15s";
 /// Runs `work` while clients insert rows, and returns the clients' report.
 pub fn run_under_load(stage: &TestStage, work: impl FnOnce() -> Result<()>) -> Result<WriteReport> {
     let target = match stage.cluster.shape.kind {
-        // Clients that write to the new primary while the operator still connects the replicas to
-        // it lose rows (25.10.4, seen): the operator sets the replicas to the current position of
-        // the primary, not to the one at which it was promoted.
+        // The primary moves during an upgrade.
         ClusterKind::Replication if is_operated(stage) => {
             WriteTarget::Service("db-primary".to_owned())
         }

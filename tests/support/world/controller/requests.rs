@@ -64,6 +64,12 @@ impl SharedWorld {
                 };
                 Some(answer.map_or_else(refused, FakeResponse::Json))
             }
+            ("patch", "mariadbs/status", Some(name)) => {
+                let is_dry_run = request.query_param("dryRun").is_some();
+                let object =
+                    (world.cluster(name)).patch_operator_status(&body()["status"], is_dry_run);
+                Some(FakeResponse::Json(object))
+            }
             ("patch", "services", Some(name)) => {
                 let has_service = |cluster: &&mut SimCluster| {
                     cluster

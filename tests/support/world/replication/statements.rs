@@ -61,6 +61,19 @@ impl SimReplication {
             {
                 Err(SLAVE_RUNNING_ERROR)
             }
+            "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_slave_pos" => {
+                let server = self.server(ordinal);
+                server.counter = server.newest_gtid().map_or(0, |(_, _, sequence)| sequence);
+                Ok(())
+            }
+            "RESET MASTER" => {
+                self.reset_binary_log(ordinal);
+                Ok(())
+            }
+            "FLUSH ENGINE LOGS" => {
+                self.write(ordinal, 1);
+                Ok(())
+            }
             text if text.starts_with(SET_SLAVE_POS) => {
                 let gtids = text[SET_SLAVE_POS.len()..].trim_matches('\'').split(',');
                 let applied = gtids.filter_map(|gtid| {
@@ -131,9 +144,15 @@ impl SimReplication {
             return Some(vec![("Log_name", "binlog.000001".to_owned())]);
         }
         if text.starts_with("SHOW BINLOG EVENTS") {
+            let server = &self.servers[&ordinal];
+            let (kind, (id, sequence)) = match server.first_logged {
+                _ if self.logs_replica_updates => ("Gtid", (100, 1)),
+                Some(first) => ("Gtid", first),
+                None => ("Format_desc", (0, 0)),
+            };
             return Some(vec![
-                ("Event_type", "Gtid".to_owned()),
-                ("Info", "BEGIN GTID 0-100-1".to_owned()),
+                ("Event_type", kind.to_owned()),
+                ("Info", format!("BEGIN GTID 0-{id}-{sequence}")),
             ]);
         }
         Some(
@@ -270,7 +289,13 @@ impl SimReplication {
                 .map_or(0, |(_, _, sequence)| sequence)
         };
         let own_sequence = sequence(server);
-        let source_sequence = sequence(source);
+        let source_sequence = sequence(source).max(source.counter).max(
+            (source
+                .applied
+                .get(&0)
+                .filter(|_| !self.logs_replica_updates))
+            .map_or(0, |(_, sequence)| *sequence),
+        );
         let applied_sequence = server.applied.get(&0).map_or(0, |(_, sequence)| *sequence);
         let connected = ReplicaChannel {
             io_state: "Yes",

@@ -167,6 +167,8 @@ impl Action {
             Self::ClearSafeToBootstrap { .. }
             | Self::MakeReadOnly { .. }
             | Self::ResetBinaryLog { .. }
+            | Self::LogEmptyTransaction { .. }
+            | Self::SetReplicaPosition { .. }
             | Self::SetSemiSyncTimeout { .. }
             | Self::SetQuorumWeight { .. }
             | Self::SetReadOnly {
@@ -342,7 +344,7 @@ impl Action {
         matches!(self, Self::MakeReadOnly { .. } | Self::SetReadOnly { .. })
     }
 
-    /// Whether this action makes a server read-only, directly or through mariadb-operator.
+    /// Whether this action makes a server read-only.
     #[must_use]
     pub const fn makes_read_only(&self) -> bool {
         matches!(
@@ -352,7 +354,6 @@ impl Action {
                     read_only: true,
                     ..
                 }
-                | Self::RequestOperatorSwitchover { .. }
         )
     }
 }

@@ -1,5 +1,6 @@
 use super::*;
 use crate::engine::decision::StepId;
+use crate::engine::decision::action::Action;
 use crate::testing::{NewOperation, begin_test_operation, default_intent, try_begin_operation};
 use diagnose::manager::conditions::busy_reasons_beside_held_rollout;
 use diagnose::operation::goal::Goal;
@@ -65,7 +66,7 @@ fn an_operator_that_does_not_confirm_its_suspension_delays_the_failover_for_a_li
         Ok(Decision::Wait { .. })
     ));
 
-    snapshot.taken_at = noon() + SUSPENSION_TIMEOUT;
+    snapshot.taken_at = noon() + CONFIRMATION_TIMEOUT;
     assert!(matches!(
         failover.decide_next(&snapshot),
         Ok(Decision::Proceed(_))
@@ -177,8 +178,9 @@ fn binary_logs_are_deleted_only_for_an_operator_that_is_known_to_require_it() {
                 image: format!("mariadb-operator:{tag}"),
             }]);
         }
-        let step = reset_binary_log_step(&snapshot, failover);
-        assert_eq!(step.is_some(), expected, "{tag}");
+        let steps = binary_log_steps(&snapshot, failover.from, failover.to);
+        let resets = |step: &Step| step.id == StepId::ResetBinlog(failover.from);
+        assert_eq!(steps.iter().any(resets), expected, "{tag}");
     }
 }
 

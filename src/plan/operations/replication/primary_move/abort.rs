@@ -1,12 +1,13 @@
 //! Aborts a switchover: the old primary is made writable again, unless the new one has been
 //! promoted.
 
+use diagnose::manager::mariadb_object;
 use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 
 use crate::engine::decision::action::{Action, PrimaryMove};
-use crate::engine::decision::{StartedStep, Step};
+use crate::engine::decision::{StartedStep, Step, StepId};
 
 use super::{
     PrimaryMoveWaitReason, ReplicationProgress, is_writable_primary, record_new_primary_step,
@@ -14,11 +15,48 @@ use super::{
 };
 
 impl PrimaryMove {
-    /// Returns the remaining steps that abort this switchover or failover.
+    /// Whether an abort has begun the last move, because it replaces the pod of the primary.
+    #[must_use]
+    pub(crate) fn is_part_of_abort(begun_steps: &[StartedStep]) -> bool {
+        let is_start = |step: &&StartedStep| matches!(step.action, Action::BeginPrimaryMove { .. });
+        (begun_steps.iter().rfind(is_start)).is_some_and(|step| step.undoes_earlier_step)
+    }
+
+    /// Returns the remaining steps that abort this switchover or failover. A move that the abort
+    /// itself needs is completed.
     ///
     /// # Errors
     /// The abort cannot continue yet. The error says what it is waiting for.
     pub(crate) fn abort_steps(
+        &self,
+        snapshot: &Snapshot,
+        begun_steps: &[StartedStep],
+    ) -> Result<Vec<Step>, PrimaryMoveWaitReason> {
+        if Self::is_part_of_abort(begun_steps) {
+            self.remaining_steps(snapshot)
+        } else {
+            self.steps_to_call_off(snapshot, begun_steps)
+        }
+    }
+
+    fn steps_to_call_off(
+        &self,
+        snapshot: &Snapshot,
+        begun_steps: &[StartedStep],
+    ) -> Result<Vec<Step>, PrimaryMoveWaitReason> {
+        let mut steps = self.server_steps_to_call_off(snapshot, begun_steps)?;
+        if !self.suspends_operator {
+            return Ok(steps);
+        }
+
+        let object = mariadb_object(snapshot).ok_or(PrimaryMoveWaitReason::OperatorUnreadable)?;
+        if steps.is_empty() {
+            steps.push(record_new_primary_step(snapshot, self.from, self.to));
+        }
+        Ok(self.with_hand_back(snapshot, object, steps))
+    }
+
+    fn server_steps_to_call_off(
         &self,
         snapshot: &Snapshot,
         begun_steps: &[StartedStep],
@@ -100,10 +138,30 @@ impl PrimaryMove {
         Ok(steps)
     }
 
-    /// The steps that make the old primary writable again after a switchover has timed out. Empty
-    /// if it is already writable, or if making it writable is unsafe.
+    /// The next steps that leave a writable primary when the command ends early. mariadb-operator
+    /// also gets the cluster back, but only once a snapshot shows that the steps before have worked.
     #[must_use]
     pub fn steps_to_restore_writes(
+        &self,
+        snapshot: &Snapshot,
+        begun_steps: &[StartedStep],
+    ) -> Vec<Step> {
+        match self.steps_to_call_off(snapshot, begun_steps) {
+            Ok(mut steps) if self.suspends_operator => {
+                steps.pop();
+                let edits_object = |step: &Step| {
+                    [StepId::SetOperatorPrimary, StepId::ResumeOperator].contains(&step.id)
+                };
+                let first_edit = steps.iter().position(edits_object);
+                steps.truncate(first_edit.map_or(steps.len(), |index| index.max(1)));
+                steps
+            }
+            _ => self.steps_to_make_old_primary_writable(snapshot, begun_steps),
+        }
+    }
+
+    /// Empty if it is already writable, or if making it writable is unsafe.
+    fn steps_to_make_old_primary_writable(
         &self,
         snapshot: &Snapshot,
         begun_steps: &[StartedStep],
@@ -141,7 +199,7 @@ impl PrimaryMove {
     }
 
     /// The warning to print if the command ends while neither the old nor the new primary is known
-    /// to be writable.
+    /// to be writable, or while mariadb-operator is still suspended.
     #[must_use]
     pub(crate) fn no_writable_server_warning(
         &self,
@@ -156,11 +214,15 @@ impl PrimaryMove {
             ));
         }
 
-        let is_still_read_only = !self
-            .steps_to_restore_writes(snapshot, begun_steps)
-            .is_empty();
-        is_still_read_only.then(|| {
-            format!("{old} was not seen to be writable again: no client can write until `operation abort` has made it writable")
+        if !(self.steps_to_make_old_primary_writable(snapshot, begun_steps)).is_empty() {
+            return Some(format!(
+                "{old} was not seen to be writable again: no client can write until `operation abort` has made it writable"
+            ));
+        }
+        let is_suspended = mariadb_object(snapshot).is_none_or(|object| object.spec.is_suspended);
+        (self.suspends_operator && is_suspended).then(|| {
+            "mariadb-operator stays suspended until `operation resume` or `operation abort`"
+                .to_owned()
         })
     }
 

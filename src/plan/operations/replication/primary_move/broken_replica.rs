@@ -133,6 +133,9 @@ impl PrimaryMove {
         servers.push(self.to);
         match broken_replica_refusal(snapshot, servers) {
             Some(refusal) => Decision::Refuse(refusal.suggest(Verb::Abort, &snapshot.target.name)),
+            None if matches!(why, PrimaryMoveWaitReason::Operator { .. }) => {
+                wait_decision(why, super::operator::CONFIRMATION_TIMEOUT)
+            }
             None => wait_decision(why, WRITE_OUTAGE_TIMEOUT),
         }
     }

@@ -11,6 +11,10 @@ use model::replication::gtid::ErrantRange;
 pub enum PrimaryMoveWaitReason {
     #[error("{pod} does not respond")]
     Unresponsive { pod: String },
+    #[error("the MariaDB object of the cluster cannot be read")]
+    OperatorUnreadable,
+    #[error("until mariadb-operator {until}: {status}")]
+    Operator { until: &'static str, status: String },
     #[error("the Services could not be read: {0}")]
     ServicesUnknown(Why),
     #[error("{pod} is not a ready endpoint of Service {service} yet")]

@@ -164,7 +164,7 @@ fn writable_unattached_servers(
 }
 
 /// The step that makes a server read-only because another one is the primary.
-pub(super) fn demotion_step(snapshot: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Step {
+pub(crate) fn demotion_step(snapshot: &Snapshot, ordinal: Ordinal, primary: Ordinal) -> Step {
     let pod = snapshot.pod_name(ordinal);
     let primary = snapshot.pod_name(primary);
     Step::new(

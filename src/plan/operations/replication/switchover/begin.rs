@@ -105,12 +105,17 @@ pub(super) fn choose_new_primary_and_method(
         let chosen = candidates::choose_new_primary(snapshot, from, to, request);
         if !matches!(chosen, Err(PreconditionFailure::MissingInformation(_))) {
             operator::ensure_operator_can_switch(snapshot, chosen.as_ref().ok().copied())?;
+            operator::ensure_operator_is_idle(snapshot)?;
         }
-        Ok(Switchover::new(
-            from,
-            chosen?,
-            SwitchoverMethod::DelegateToOperator {},
-        ))
+        let method = if Topology::from_snapshot(snapshot) == Topology::Galera {
+            SwitchoverMethod::DelegateToOperator {}
+        } else {
+            // The operator would move its Service anyway.
+            SwitchoverMethod::ReconfigureServers {
+                has_external_routing: false,
+            }
+        };
+        Ok(Switchover::new(from, chosen?, method))
     } else if is_replication_without_operator(snapshot) {
         let to = candidates::choose_new_primary(snapshot, from, to, request)?;
         let method = SwitchoverMethod::ReconfigureServers {

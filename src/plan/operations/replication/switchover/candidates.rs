@@ -1,6 +1,5 @@
 //! Chooses the replica that becomes the primary in a planned switchover.
 
-use diagnose::manager;
 use diagnose::operation::goal::Goal;
 use diagnose::replication::binary_log_setup::lacks_binary_log;
 use diagnose::report::command::Verb;
@@ -12,14 +11,13 @@ use model::cluster::topology::Topology;
 use model::fact::Why;
 use model::names::Ordinal;
 
-use crate::engine::checks::expected_topology::replica_lag_seconds;
+use crate::engine::checks::expected_topology::{MAX_LAG_SECONDS, replica_lag_seconds};
 use crate::engine::decision::action::PrimaryMove;
 use crate::operations::replication::primary_move::{
-    PrimaryMoveError, PromotionObstacle, find_down_replicas, own_errant_transactions,
-    replica_repair_commands, why_data_may_differ,
+    PrimaryMoveError, PromotionObstacle, find_down_replicas, replica_repair_commands,
 };
 
-use super::{SwitchoverRequest, promotion_refusal};
+use super::{SwitchoverRequest, operator, promotion_refusal};
 
 /// Chooses the requested server, or else the eligible replica with the least lag. Replicas that log
 /// what they replicate are preferred.
@@ -49,18 +47,8 @@ pub(crate) fn choose_new_primary(
     }
 
     let mut reasons = Vec::new();
-    let mut candidates = replicas_by_lag(snapshot, from);
-    // Replicas that are down can continue later only from a server that has logged everything.
-    // And an older series may be unable to replicate from a canary.
-    candidates.sort_by_key(|ordinal| {
-        let replica = responding_server(snapshot, *ordinal);
-        (
-            replica.is_none_or(|replica| !replica.logs_all_changes()),
-            replica.map(|replica| replica.version.series_numbers()),
-        )
-    });
     let mut unlogged_candidate = None;
-    for ordinal in candidates {
+    for ordinal in ranked_candidates(snapshot, from) {
         match obstacle_of(ordinal)? {
             // Its promotion ends all replication, so the user has to name it.
             None if lacks_binary_log(snapshot, ordinal)
@@ -105,6 +93,42 @@ pub(crate) fn choose_new_primary(
         .into())
 }
 
+/// The replicas of `from`, the best new primary first.
+///
+/// Replicas that are down can continue later only from a server that has logged everything. And an
+/// older series may be unable to replicate from a canary.
+pub(crate) fn ranked_candidates(snapshot: &Snapshot, from: Ordinal) -> Vec<Ordinal> {
+    let mut candidates = replicas_by_lag(snapshot, from);
+    candidates.sort_by_key(|ordinal| {
+        let replica = responding_server(snapshot, *ordinal);
+        (
+            replica.is_none_or(|replica| !replica.logs_replicated_writes()),
+            replica.is_none(),
+            replica.map(|replica| replica.version.series_numbers()),
+        )
+    });
+    candidates
+}
+
+/// The move that `switchover` makes without flags, for an operation that has to stop `from`.
+///
+/// # Errors
+/// No server can be promoted, or a required fact is not known.
+pub(crate) fn plan_default_switchover(
+    snapshot: &Snapshot,
+    from: Ordinal,
+) -> Result<PrimaryMove, PreconditionFailure> {
+    let chosen = choose_new_primary(snapshot, from, None, &SwitchoverRequest::default());
+    operator::ensure_operator_can_switch(snapshot, chosen.as_ref().ok().copied())?;
+    let to = chosen?;
+    plan_primary_move(snapshot, from, to, false).map_err(|error| match error {
+        PrimaryMoveError::ServicesUnknown(why) => why.into(),
+        PrimaryMoveError::Obstacle(obstacle) => {
+            promotion_refusal(snapshot, Goal::Switchover, (from, to), &obstacle).into()
+        }
+    })
+}
+
 /// Plans the move of the primary role from `from` to `to`. If `has_external_routing` is set, no
 /// Service is changed and the user redirects the clients.
 pub(crate) fn plan_primary_move(
@@ -122,7 +146,7 @@ pub(crate) fn plan_primary_move(
     }
 }
 
-/// The replicas of `primary`, the one with the least lag first.
+/// The replicas of `primary`, the one with the least lag first. All that have caught up are equal.
 pub(crate) fn replicas_by_lag(snapshot: &Snapshot, primary: Ordinal) -> Vec<Ordinal> {
     let mut replicas: Vec<Ordinal> = snapshot
         .expected_ordinals()
@@ -130,16 +154,15 @@ pub(crate) fn replicas_by_lag(snapshot: &Snapshot, primary: Ordinal) -> Vec<Ordi
         .collect();
     replicas.sort_by_key(|ordinal| {
         (
-            replica_lag_seconds(snapshot, *ordinal).unwrap_or(u64::MAX),
+            replica_lag_seconds(snapshot, *ordinal)
+                .map_or(u64::MAX, |lag| lag.max(MAX_LAG_SECONDS)),
             *ordinal,
         )
     });
     replicas
 }
 
-/// The reason why the replica `to` cannot become the primary, if any. With mariadb-operator only
-/// the replica's data is checked: the operator handles the configuration, but would promote any
-/// replica.
+/// The reason why the replica `to` cannot become the primary, if any.
 ///
 /// # Errors
 /// Required information about the cluster could not be read.
@@ -149,30 +172,13 @@ pub(crate) fn find_candidate_promotion_obstacle(
     to: Ordinal,
     has_external_routing: bool,
 ) -> Result<Option<PromotionObstacle>, Why> {
-    if !manager::operator_manages_replication_roles(snapshot) {
-        return match plan_primary_move(snapshot, from, to, has_external_routing) {
-            Ok(_) => Ok(None),
-            Err(PrimaryMoveError::Obstacle(obstacle)) => Ok(Some(obstacle)),
-            Err(PrimaryMoveError::ServicesUnknown(why)) => Err(why),
-        };
+    // Any Galera member can take the writes.
+    if Topology::from_snapshot(snapshot) == Topology::Galera {
+        return Ok(None);
     }
-
-    let both = responding_server(snapshot, to)
-        .zip(responding_server(snapshot, from))
-        .filter(|(new, _)| new.galera.is_none());
-    let why = both.and_then(|(new, old)| {
-        let errant = own_errant_transactions(new, old).map(|errant| {
-            format!(
-                "has transactions that {} lacks ({errant})",
-                snapshot.pod_name(from)
-            )
-        });
-        why_data_may_differ(new).or(errant)
-    });
-
-    Ok(
-        why.map(|why| {
-            PromotionObstacle::UnfitCandidate(format!("{} {why}", snapshot.pod_name(to)))
-        }),
-    )
+    match plan_primary_move(snapshot, from, to, has_external_routing) {
+        Ok(_) => Ok(None),
+        Err(PrimaryMoveError::Obstacle(obstacle)) => Ok(Some(obstacle)),
+        Err(PrimaryMoveError::ServicesUnknown(why)) => Err(why),
+    }
 }

@@ -1,7 +1,4 @@
 use super::*;
-use crate::engine::checks::operator_primary::{
-    LOWERED_SEMI_SYNC_TIMEOUT_MS, restore_semi_sync_timeout_step,
-};
 use crate::lifecycle::intent::Intent;
 use crate::testing::{NewOperation, begin_test_operation, try_begin_operation};
 use model::fact::Fact;
@@ -88,18 +85,25 @@ fn the_eligible_replica_with_the_least_lag_is_chosen() {
 
     let mut behind = snapshot.clone();
     server_report_mut(&mut behind, 1).channels[0].lag_seconds = Some(1);
-    assert_eq!(chosen(&behind), 2);
+    assert_eq!(
+        chosen(&behind),
+        1,
+        "a busy replica is often a second behind"
+    );
+    server_report_mut(&mut behind, 1).channels[0].lag_seconds = Some(2);
+    let by_lag = candidates::replicas_by_lag(&behind, Ordinal::new(0));
+    assert_eq!(by_lag, [2, 1].map(Ordinal::new));
 
-    let mut unlogged = behind.clone();
-    server_report_mut(&mut unlogged, 2)
-        .binlog
-        .logs_replica_updates = false;
-    assert_eq!(chosen(&unlogged), 1, "db-1 logs what it replicates");
-
+    let mut unlogged = snapshot.clone();
     server_report_mut(&mut unlogged, 1)
         .binlog
         .logs_replica_updates = false;
-    assert_eq!(chosen(&unlogged), 2);
+    assert_eq!(chosen(&unlogged), 2, "db-2 logs what it replicates");
+
+    server_report_mut(&mut unlogged, 2)
+        .binlog
+        .logs_replica_updates = false;
+    assert_eq!(chosen(&unlogged), 1);
 
     let request_for = |pod: &str| SwitchoverRequest {
         to: Some(pod.to_owned()),
@@ -112,94 +116,6 @@ fn the_eligible_replica_with_the_least_lag_is_chosen() {
         Ordinal::new(2)
     );
     assert!(why_not_begun(&healthy_replication(), request_for("db-0")).contains("already"));
-}
-
-#[test]
-fn an_idle_operator_is_asked_to_move_the_primary() {
-    let mut snapshot = operator_managed_replication();
-    for ordinal in 0..3 {
-        server_report_mut(&mut snapshot, ordinal).semi_sync_timeout_ms = Some(10_000);
-    }
-    let mut operation = begin_test_switchover(&snapshot, SwitchoverRequest::default());
-    assert_eq!(
-        next_step_ids(&snapshot, &operation),
-        ["make db-1 the primary"]
-    );
-
-    server_report_mut(&mut snapshot, 1).semi_sync_timeout_ms = Some(LOWERED_SEMI_SYNC_TIMEOUT_MS);
-    operation.switchover().is_promotion_done_or_requested = true;
-    operator_view_mut(&mut snapshot).spec.primary_index = Some(Ordinal::new(1));
-    assert!(why_no_next_step(&snapshot, &operation).contains("has not made db-1 the primary yet"));
-
-    // The operator has no deadline of its own.
-    let switchover = operation.switchover().clone();
-    let cancel_step = switchover
-        .revert_after_timeout(&snapshot, &operation, &[])
-        .unwrap();
-    assert_eq!(
-        cancel_step.action,
-        Action::RequestOperatorSwitchover {
-            to: Ordinal::new(0)
-        }
-    );
-
-    operator_view_mut(&mut snapshot)
-        .status
-        .current_primary_index = Some(Ordinal::new(1));
-    assert_eq!(
-        switchover.revert_after_timeout(&snapshot, &operation, &[]),
-        None
-    );
-    assert!(
-        !why_no_next_step(&snapshot, &operation).is_empty(),
-        "the others do not replicate from it yet"
-    );
-
-    let old = server_report_mut(&mut snapshot, 1).channels.remove(0);
-    server_report_mut(&mut snapshot, 1).read_only = false;
-    for ordinal in [0, 2] {
-        let source_host = old.source_host.replacen("db-0", "db-1", 1);
-        let channel = model::replication::replica::ReplicationChannel {
-            source_host,
-            ..old.clone()
-        };
-        let server = server_report_mut(&mut snapshot, ordinal);
-        (server.channels, server.read_only) = (vec![channel], true);
-    }
-
-    // The plugin was killed before it restored the variable.
-    assert_eq!(
-        next_step_ids(&snapshot, &operation),
-        ["restore rpl_semi_sync_master_timeout of db-1"]
-    );
-    server_report_mut(&mut snapshot, 1).semi_sync_timeout_ms = Some(10_000);
-    assert_eq!(next_step_ids(&snapshot, &operation), Vec::<String>::new());
-
-    operator_view_mut(&mut snapshot).spec.primary_index = Some(Ordinal::new(2));
-    assert!(why_no_next_step(&snapshot, &operation).contains("another client chose a primary"));
-}
-
-/// `replication.semiSyncAckTimeout` may be as short.
-#[test]
-fn a_short_wait_for_replicas_that_all_servers_have_stays() {
-    let mut snapshot = operator_managed_replication();
-    for ordinal in 0..3 {
-        server_report_mut(&mut snapshot, ordinal).semi_sync_timeout_ms =
-            Some(LOWERED_SEMI_SYNC_TIMEOUT_MS);
-    }
-    assert_eq!(restore_semi_sync_timeout_step(&snapshot), None);
-
-    server_report_mut(&mut snapshot, 2).semi_sync_timeout_ms = Some(700);
-    let action = restore_semi_sync_timeout_step(&snapshot)
-        .expect("a step")
-        .action;
-    assert_eq!(
-        action,
-        Action::SetSemiSyncTimeout {
-            ordinal: Ordinal::new(0),
-            milliseconds: 700
-        }
-    );
 }
 
 #[test]
@@ -297,7 +213,7 @@ fn a_galera_member_needs_no_binary_log_to_become_the_operators_primary() {
 /// The operator would promote such a replica.
 #[test]
 fn an_operator_is_not_given_a_replica_with_other_data() {
-    let mut snapshot = operator_managed_replication();
+    let mut snapshot = with_service_selecting(operator_managed_replication(), "db-0");
     server_report_mut(&mut snapshot, 1).channels[0].delay_seconds = 600;
     assert_eq!(
         begin_test_switchover(&snapshot, SwitchoverRequest::default())
@@ -431,38 +347,17 @@ fn a_replica_without_a_binary_log_is_promoted_only_by_name() {
 
 #[test]
 fn progress_does_not_prolong_the_wait_for_the_operator_to_move_the_primary() {
-    let mut snapshot = operator_managed_replication();
+    let snapshot = with_service_selecting(operator_managed_replication(), "db-0");
     let operation = begin_test_switchover(&snapshot, SwitchoverRequest::default()).into_operation();
-    operator_view_mut(&mut snapshot).spec.primary_index = Some(Ordinal::new(1));
-    assert!(!operation.can_prolong_wait(&snapshot, CONVERGENCE_TIMEOUT));
-
-    operator_view_mut(&mut snapshot)
-        .status
-        .current_primary_index = Some(Ordinal::new(1));
+    let mut moving = snapshot.clone();
+    set_condition_false(&mut moving, "PrimarySwitched");
+    assert!(!operation.can_prolong_wait(&moving, CONVERGENCE_TIMEOUT));
     assert!(operation.can_prolong_wait(&snapshot, CONVERGENCE_TIMEOUT));
     assert!(!operation.can_prolong_wait(&snapshot, WRITE_OUTAGE_TIMEOUT));
 }
 
 #[test]
-fn with_the_operator_only_the_data_of_a_candidate_is_checked() {
-    let mut snapshot = operator_managed_replication();
-    snapshot.objects.services = Fact::Unknown(Why::Forbidden("list services".to_owned()));
-    server_report_mut(&mut snapshot, 2).channels[0].delay_seconds = 60;
-    let is_fit = |to| {
-        candidates::find_candidate_promotion_obstacle(
-            &snapshot,
-            Ordinal::new(0),
-            Ordinal::new(to),
-            false,
-        )
-        .unwrap()
-        .is_none()
-    };
-    assert_eq!([1, 2].map(is_fit), [true, false]);
-}
-
-#[test]
-fn without_the_operator_no_candidate_is_fit_while_the_services_are_unknown() {
+fn no_candidate_is_fit_while_the_services_are_unknown() {
     let mut snapshot = healthy_replication();
     snapshot.objects.services = Fact::Unknown(Why::Forbidden("list services".to_owned()));
     let (from, to) = (Ordinal::new(0), Ordinal::new(1));

@@ -1,7 +1,9 @@
 use super::*;
-use crate::testing::{default_intent, try_begin_operation};
+use crate::lifecycle::intent::Intent;
+use crate::testing::{begin_test_operation, default_intent, try_begin_operation};
 use diagnose::operation::goal::Goal;
 use model::fact::Fact;
+use model::kubernetes::POD_NAME_LABEL;
 use model::testing::{
     noon, replication_in_two_sets, server_report_mut, snapshot_from_servers, writable_server,
 };
@@ -46,14 +48,16 @@ fn an_operator_before_26_10_restarts_only_the_replicas_of_mariadb_12_3() {
     let mut snapshot = model::testing::operator_managed_replication();
     let operator = model::testing::operator_view_mut(&mut snapshot);
     operator.spec.data_plane_image = Some("operator:26.6.0".to_owned());
-    let refusal = |snapshot: &Snapshot, pod: Option<u32>| match begin_restart(
-        pod.map(Ordinal::new),
-        snapshot,
-    )
-    .unwrap()
-    {
-        BeginDecision::Refuse(refusal) => Some(refusal.rule.code),
-        _ => None,
+    let mut primary_service = snapshot.objects.services.known().unwrap()[0].clone();
+    primary_service.is_headless = false;
+    (primary_service.selector).insert(POD_NAME_LABEL.to_owned(), "db-0".to_owned());
+    snapshot.objects.services = Fact::Known(vec![primary_service]);
+    let refusal = |snapshot: &Snapshot, pod: Option<u32>| {
+        let restart = begin_test_operation(&Intent::Restart(pod.map(Ordinal::new)), snapshot);
+        match restart.decide_next(snapshot).unwrap() {
+            Decision::Refuse(refusal) => Some(refusal.rule.code),
+            _ => None,
+        }
     };
     assert_eq!(refusal(&snapshot, None), None);
 

@@ -155,6 +155,7 @@ pub(super) fn switchovers(version: MariadbSeries) -> Vec<TestGroup> {
         group(
             ClusterShape::operator(ClusterKind::Replication, version),
             &[
+                ("switchover::idle", KEEPS, switchover::idle),
                 (
                     "replica::follows_the_wrong_server",
                     KEEPS,
