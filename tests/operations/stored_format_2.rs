@@ -1,4 +1,4 @@
-//! The journals of the releases e6c7f58, dfa7c86 and 2c79fed5: every later release shows their
+//! The journals of the releases e6c7f58 to cc3a7e89: every later release shows their
 //! unfinished operations, resumes them, and aborts them.
 
 use serde_json::{Value, json};
@@ -28,7 +28,7 @@ struct Interrupted {
     is_aborted: Option<fn(&SharedWorld) -> bool>,
 }
 
-const OPERATIONS: [Interrupted; 10] = [
+const OPERATIONS: [Interrupted; 11] = [
     Interrupted {
         name: "e6c7f58/recover",
         cluster: || {
@@ -181,6 +181,21 @@ const OPERATIONS: [Interrupted; 10] = [
             images == [FORMER_IMAGE; 3] && standing(world) == runs(false)
         },
         is_aborted: None,
+    },
+    Interrupted {
+        name: "cc3a7e89/restore-indexes",
+        cluster: || SimCluster::replication("shop", "db", 1).with_controller(true),
+        command: "restore db -y --from FOLDER/monday --save-to FOLDER/before",
+        earlier_command: Some("backup create db --to FOLDER/monday"),
+        identities: &[
+            "/staging/job/file",
+            "/staging/job/dump",
+            "/staging/job/scope/control",
+            "/staging/saveTo",
+            "/dataLocations",
+        ],
+        is_finished: |world| serves_rows(world, "all rows"),
+        is_aborted: Some(|world| serves_rows(world, "newer rows")),
     },
 ];
 
@@ -348,25 +363,77 @@ async fn their_operations_are_aborted() {
     }
 }
 
-/// The model cluster cannot change settings, so this operation is not resumed.
+/// Replaces the journal of a world in which an operation has run.
+fn store_journal(world: &SharedWorld, name: &str) {
+    let text = (stored_data(name).to_string())
+        .replace("bed.local/mariadb:10.11", FORMER_IMAGE)
+        .replace("bed.local/mariadb:11.8", "mariadb:11.8.9");
+    let mut data: Value = serde_json::from_str(&text).unwrap();
+    data.as_object_mut().unwrap().remove("setUid");
+    let patch = json!({"metadata": {"resourceVersion": world.lock().config_maps.latest_version()}, "data": data});
+    world.lock().config_maps.merge_patch(JOURNAL, &patch);
+}
+
+/// The model cluster cannot change settings, so these operations are not resumed.
 #[tokio::test]
 async fn an_unfinished_change_of_settings_is_shown() {
     let world = World::with_clusters([cluster(true)]);
     let server = world.serve().await;
     played(&server, &["restart", "db", "-y"], 0).await;
 
-    let mut data = stored_data("2c79fed5/config-set");
-    data.as_object_mut().unwrap().remove("setUid");
-    let patch = json!({"metadata": {"resourceVersion": world.lock().config_maps.latest_version()}, "data": data});
-    world.lock().config_maps.merge_patch(JOURNAL, &patch);
+    for (name, setting) in [
+        ("2c79fed5/config-set", "innodb_ft_min_token_size=4"),
+        ("cc3a7e89/scale-memory", "memory=768Mi"),
+    ] {
+        store_journal(&world, name);
+        let shown = played(&server, &["operation", "show", "db"], 0)
+            .await
+            .stdout;
+        assert!(
+            shown.contains("operation resume db") && shown.contains(setting),
+            "{shown}"
+        );
+    }
+}
 
-    let shown = played(&server, &["operation", "show", "db"], 0)
-        .await
-        .stdout;
+#[tokio::test]
+async fn a_restart_that_hangs_in_the_operators_switchover_is_ended_by_failover() {
+    let world = World::with_clusters([SimCluster::replication("shop", "db", 3)
+        .with_controller(false)
+        .with_operator_26(true)]);
+    let server = world.serve().await;
+    played(&server, &["switchover", "db", "--to", "db-1", "-y"], 0).await;
+    store_journal(&world, "cc3a7e89/operator-restart");
+    {
+        let mut world = world.lock();
+        let cluster = world.cluster("db");
+        cluster.edit_operator_spec(|spec| spec["replication"]["primary"]["podIndex"] = json!(0));
+        cluster.move_primary();
+    }
+
+    let status = played(&server, &["status", "db"], 3).await.stdout;
+    assert!(status.contains("→ kubectl mariadb failover db"), "{status}");
+    let run = played(&server, &["failover", "db", "-y"], 0).await;
     assert!(
-        shown.contains("operation resume db") && shown.contains("innodb_ft_min_token_size=4"),
-        "{shown}"
+        is_only_writer(&world, 0) && !unfinished(&world),
+        "{}",
+        run.stderr
     );
+}
+
+#[tokio::test]
+async fn the_upgrade_after_a_held_canary_takes_its_donors_back() {
+    let mut cluster = cluster(true);
+    (cluster.version, cluster.image) = ("10.11.19".into(), FORMER_IMAGE.into());
+    let world = World::with_clusters([cluster]);
+    let server = world.serve().await;
+    let canary = "upgrade db --image mariadb:11.8.9 --partition 2 --allow-lts-skip -y";
+    played(&server, &Vec::from_iter(canary.split(' ')), 0).await;
+    store_journal(&world, "cc3a7e89/canary");
+
+    let finish = ["upgrade", "db", "--allow-lts-skip", "--dry-run", "-owide"];
+    let plan = played(&server, &finish, 0).await.stdout;
+    assert!(plan.contains("remove wsrep_sst_donor"), "{plan}");
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! The schedules and backups of releases 368ead8d, 63404d80 and 2c79fed5. The trials `released::`
+//! The schedules and backups of releases 368ead8d to cc3a7e89. The trials `released::`
 //! restore the backups on a real server.
 
 use std::fs;
@@ -156,6 +156,10 @@ async fn the_backups_are_listed_and_verified() {
         (format!("list {PLAIN_FIXTURES}"), &["plain.sql.gz"]),
         (
             format!("verify {PLAIN_FIXTURES}/plain.sql.gz"),
+            &["shop (1 table)"],
+        ),
+        (
+            "verify tests/fixtures/backups-cc3a7e89/four.sql.zst".to_owned(),
             &["shop (1 table)"],
         ),
         ("list cronjob/db-backup".to_owned(), &[FIRST, SECOND]),

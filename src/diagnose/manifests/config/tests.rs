@@ -349,6 +349,18 @@ fn preferred_donors_are_added_changed_and_removed_without_a_trace() {
 }
 
 #[test]
+fn the_donors_that_release_cc3a7e89_has_set_are_removed() {
+    let stored = include_str!("../../../../tests/fixtures/journals/cc3a7e89/canary.config.json");
+    let stored: serde_json::Value = serde_json::from_str(stored).unwrap();
+    let text = stored["data"]["galera.cnf"].as_str().unwrap();
+    let mut server = server(READ, text, &[]);
+    let sources = server.sources.values().next().unwrap();
+    let edits = replace_donor_blocks(&sources.config_maps, "");
+    let (original, _) = text.split_once("\n# Until").unwrap();
+    assert_eq!(apply_to_options(&mut server, &edits), original);
+}
+
+#[test]
 fn donors_of_the_owner_are_kept_and_a_file_that_is_not_read_gets_none() {
     let mut own = server(READ, "[galera]\nwsrep_sst_donor=db-2\n", &[]);
     let why = prefer_donor(&mut own, "db-0").unwrap_err();

@@ -37,8 +37,8 @@ pub fn files(stage: &TestStage) -> Result<()> {
     Ok(())
 }
 
-/// A dump of release dfa7c86, and a backup of its schedule with the binary logs beside it; and a
-/// dump of release 2c79fed5.
+/// A dump of release dfa7c86, and a backup of its schedule with the binary logs beside it; and
+/// dumps of the releases 2c79fed5 and cc3a7e89.
 pub fn scheduled(stage: &TestStage) -> Result<()> {
     let fixtures = concat!(env!("CARGO_MANIFEST_DIR"), "/../fixtures/backups-dfa7c86");
     for (file, flags, expected) in [
@@ -51,8 +51,15 @@ pub fn scheduled(stage: &TestStage) -> Result<()> {
     ] {
         restore_customers(stage, &format!("{fixtures}/{file}"), flags, expected)?;
     }
-    let plain = format!("{fixtures}/../backups-2c79fed5/plain.sql.gz");
-    restore_customers(stage, &plain, &[], "Ana,Zoë")
+    for file in ["2c79fed5/plain.sql.gz", "cc3a7e89/four.sql.zst"] {
+        restore_customers(
+            stage,
+            &format!("{fixtures}/../backups-{file}"),
+            &[],
+            "Ana,Zoë",
+        )?;
+    }
+    Ok(())
 }
 
 /// A dump that release 368ead8d made of a Deployment.
