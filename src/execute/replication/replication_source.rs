@@ -6,6 +6,7 @@ use futures::future::{join_all, try_join_all};
 
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
+use diagnose::manager::resets_returning_server;
 use diagnose::replication::primary_services::single_pod_services;
 use model::cluster::member_lookup::responding_server;
 use model::cluster::replication_source::{
@@ -564,17 +565,24 @@ pub(crate) fn promotion_statements(
         )
     });
     let mut statements = vec!["STOP SLAVE".to_owned(), "RESET SLAVE ALL".to_owned()];
-    // After RESET MASTER, a server numbers its transactions from 1 again, until it has replicated one
-    // or is told its position.
-    let may_count_from_one = responding_server(snapshot, ordinal).is_some_and(|server| {
+    let with_empty_log = responding_server(snapshot, ordinal).filter(|server| {
         let gtids = &server.gtid_variables;
         server.binlog.is_enabled
             && server.channels.len() <= 1
             && gtids.binlog_pos.is_empty()
             && !gtids.slave_pos.is_empty()
     });
-    if may_count_from_one {
+    if let Some(server) = with_empty_log {
+        // After RESET MASTER, a server numbers its transactions from 1 again, until it has replicated
+        // one or is told its position.
         statements.push("SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_slave_pos".to_owned());
+        // If this server fails, mariadb-operator deletes its log, and it must read that of its
+        // successor from the start. Until it stops, it keeps the position for replicas that connect.
+        if resets_returning_server(snapshot) == Some(true) && !server.binlog.logs_replica_updates {
+            statements.push(
+                "SET STATEMENT sql_log_bin = 0 FOR DELETE FROM mysql.gtid_slave_pos".to_owned(),
+            );
+        }
     }
     statements.extend(semi_sync);
     statements.push("SET GLOBAL read_only = OFF".to_owned());

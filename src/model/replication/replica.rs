@@ -15,6 +15,8 @@ pub enum IoThreadState {
     Yes,
     No,
     Connecting,
+    /// Connected, but nothing has arrived yet. The server itself says Yes while a source that rejects
+    /// the replica's position hangs before it sends the error.
     Preparing,
 }
 
@@ -170,6 +172,9 @@ impl ReplicationChannel {
             source_port: columns.number("Master_Port")?,
             source_server_id: columns.number("Master_Server_Id")?,
             io_thread: match columns.text("Slave_IO_Running")? {
+                "Yes" if columns.text("Master_Log_File").is_ok_and(str::is_empty) => {
+                    IoThreadState::Preparing
+                }
                 "Yes" => IoThreadState::Yes,
                 "No" => IoThreadState::No,
                 "Connecting" => IoThreadState::Connecting,

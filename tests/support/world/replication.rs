@@ -40,6 +40,8 @@ pub struct GtidServer {
     applied: BTreeMap<u32, (u32, u64)>,
     /// The first transaction in a binary log that was emptied: server ID and sequence.
     first_logged: Option<(u32, u64)>,
+    /// `mysql.gtid_slave_pos` was emptied: `applied` is lost at the next start.
+    pub forgets_position: bool,
     /// The sequence after which the server numbers its own transactions, if its log has no higher one.
     counter: u64,
     /// The rows on its volume, by server id and sequence of the transaction that wrote each.
@@ -55,6 +57,8 @@ pub struct ReplicaChannel {
     /// The replica has no account, or a wrong password.
     pub is_login_refused: bool,
     pub io_state: &'static str,
+    /// Empty until the source has sent anything.
+    pub source_log_file: &'static str,
     pub is_sql_running: bool,
     pub io_error: Option<(u32, &'static str)>,
     pub sql_error: Option<(u32, &'static str)>,
@@ -69,6 +73,7 @@ impl ReplicaChannel {
             host: None,
             is_login_refused: false,
             io_state: "Yes",
+            source_log_file: "binlog.000001",
             is_sql_running: true,
             io_error: None,
             sql_error: None,
@@ -133,6 +138,7 @@ impl SimReplication {
                 binlog: BTreeMap::new(),
                 applied: BTreeMap::new(),
                 first_logged: None,
+                forgets_position: false,
                 counter: 0,
                 rows: BTreeSet::new(),
             };
@@ -216,6 +222,7 @@ impl SimReplication {
             channel: donor.channel.clone().or(previous_channel),
             semi_sync_timeout_ms: donor.semi_sync_timeout_ms,
             first_logged: None,
+            forgets_position: false,
             counter: 0,
             rows: donor.rows.clone(),
             binlog: BTreeMap::new(),
@@ -249,6 +256,7 @@ impl SimReplication {
             binlog,
             applied,
             first_logged: None,
+            forgets_position: false,
             counter: 0,
             rows: self.servers[&donor].rows.clone(),
         };
@@ -443,6 +451,7 @@ impl SimReplication {
                 channel.host.clone().unwrap_or_else(|| host(channel.source)),
             ),
             ("Master_Port", "3306".to_owned()),
+            ("Master_Log_File", channel.source_log_file.to_owned()),
             ("Slave_IO_Running", channel.io_state.to_owned()),
             (
                 "Slave_SQL_Running",

@@ -59,7 +59,8 @@ Run `kubectl mariadb rebuild POD`, and consider raising `binlog_expire_logs_seco
 
     DIVERGED = "MDB314", Error, "A replica has transactions that its source does not have",
     "Error 1236: the replica has transactions that its source never had. Usually it is an old \
-primary, whose last commits reached no replica before a failover.
+primary, whose last commits reached no replica before a failover. Or mariadb-operator has deleted \
+the binary logs of such a server, and with them its position.
 
 Save them with `kubectl mariadb backup errant POD --to errant.sql`, then run `kubectl mariadb \
 rebuild POD`. Do not set `gtid_slave_pos` back: the different rows would stay, and stop \
@@ -109,7 +110,9 @@ receives nothing.
 
 The last IO error gives the reason. Check DNS, NetworkPolicies, the port, and the source's \
 connection limit. From MariaDB 11.4 on, a replica requires TLS by default, which an older source \
-may not offer. The replica reconnects by itself once this is corrected.";
+may not offer. The replica reconnects by itself once this is corrected.
+
+If it stays at `Preparing`, the source does not have its position: run `kubectl mariadb rebuild POD`.";
 
     LAG = "MDB331", Warning, "A replica is more than 30 s behind",
     "The replica applies transactions that are more than 30 s old, not counting an intended delay. \

@@ -4,6 +4,7 @@ use model::cluster::member_lookup::responding_server;
 use model::cluster::replication_source::upstream_channel;
 use model::kubernetes::Service;
 use model::names::Ordinal;
+use model::replication::replica::IoThreadState;
 
 use model::cluster::topology::{PrimaryEvidence, ReplicationPrimary, Topology};
 use model::cluster::writer_service::{
@@ -139,6 +140,13 @@ pub(super) fn replication_repair_commands(
             || RULES_REQUIRING_REBUILD.contains(&finding.rule) =>
         {
             rebuild_commands(&context.pod_names(others()))
+        }
+        rule::CONNECTING => {
+            let is_unanswered = |replica: &Ordinal| {
+                upstream_channel(context.snapshot, *replica)
+                    .is_some_and(|channel| channel.io_thread == IoThreadState::Preparing)
+            };
+            rebuild_commands(&context.pod_names(others().filter(is_unanswered)))
         }
         rule::CHAINED if !has_operator(context) => vec![attach_replicas_command(context, primary)],
         rule::PRIMARY_READ_ONLY if finding.next_commands.is_empty() => {

@@ -145,7 +145,11 @@ impl ChannelContext<'_> {
                 if self.is_source_down() {
                     return None;
                 }
-                let finding = self.new_finding(&rule::CONNECTING, "cannot reach its source");
+                let phrase = match channel.io_thread {
+                    IoThreadState::Preparing => "has received nothing from its source",
+                    _ => "cannot reach its source",
+                };
+                let finding = self.new_finding(&rule::CONNECTING, phrase);
                 match error {
                     Some(error) => finding.with_evidence(
                         format!("Last_IO_Error on {}", self.pod_name),
@@ -340,6 +344,7 @@ pub(super) fn is_login_error(error: &ServerError) -> bool {
 pub(super) fn rule_for_io_error(error: &ServerError) -> &'static Rule {
     let diverged = [
         "not in the master's binlog",
+        "missing the gtid",
         "diverged",
         "not in the source's binlog",
     ];

@@ -18,6 +18,20 @@ impl SimReplication {
         (server.binlog, server.first_logged, server.counter) = Default::default();
     }
 
+    /// Makes a server that has started without a source a replica. Returns whether its source finds
+    /// the position that is left after `RESET MASTER`.
+    pub fn attach_by_operator(&mut self, ordinal: u32, primary: u32) -> bool {
+        self.reset_binary_log(ordinal);
+        self.set_source(ordinal, primary);
+        let server = self.server(ordinal);
+        if std::mem::take(&mut server.forgets_position) {
+            server.applied.clear();
+        }
+        let position = server.applied.get(&0).map(|(_, sequence)| *sequence);
+        let first = self.servers[&primary].first_logged.map(|(_, first)| first);
+        position.is_none_or(|position| Some(position + 1) >= first)
+    }
+
     /// The operator's own switchover. With an archive, it deletes no binary log.
     ///
     /// # Errors

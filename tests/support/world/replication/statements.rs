@@ -66,6 +66,10 @@ impl SimReplication {
                 server.counter = server.newest_gtid().map_or(0, |(_, _, sequence)| sequence);
                 Ok(())
             }
+            "SET STATEMENT sql_log_bin = 0 FOR DELETE FROM mysql.gtid_slave_pos" => {
+                self.server(ordinal).forgets_position = true;
+                Ok(())
+            }
             "RESET MASTER" => {
                 self.reset_binary_log(ordinal);
                 Ok(())
@@ -85,6 +89,7 @@ impl SimReplication {
                     ))
                 });
                 self.server(ordinal).applied = applied.collect();
+                self.server(ordinal).forgets_position = false;
                 Ok(())
             }
             "RESET SLAVE ALL" => {
