@@ -99,6 +99,35 @@ async fn a_replica_whose_log_was_reset_continues_the_numbers() {
 }
 
 #[tokio::test]
+async fn the_operator_can_attach_our_primary_after_its_own_failover() {
+    let world = operated(false);
+    played(&world.serve().await, SWITCHOVER, 0).await;
+    world.lock().cluster("db").as_replication().write(1, 5);
+    let mut world = world.lock();
+    let replication = world.cluster("db").as_replication();
+    replication.server(0).channel = None;
+    replication.write(0, 2);
+    assert!(replication.attach_by_operator(1, 0));
+}
+
+#[tokio::test]
+async fn a_replica_that_is_connected_and_gets_nothing_is_not_healthy() {
+    let world = operated(false);
+    {
+        let mut world = world.lock();
+        let channel = &mut world.cluster("db").as_replication().server(1).channel;
+        channel.as_mut().unwrap().source_log_file = "";
+    }
+    let server = world.serve().await;
+    let status = played(&server, STATUS, 3).await.stdout;
+    assert!(
+        status.contains("→ kubectl mariadb rebuild db-1"),
+        "{status}"
+    );
+    played(&server, &[SWITCHOVER, &["--dry-run"]].concat(), 5).await;
+}
+
+#[tokio::test]
 async fn a_missing_permission_is_found_before_the_operator_is_suspended() {
     for args in [SWITCHOVER, RESTART] {
         let world = operated(true);
@@ -125,9 +154,14 @@ async fn wherever_a_move_is_cut_the_operator_gets_one_writable_server_back() {
             let mut transcript = run_quickly(&serve(&world, &dying).await, args).await.stderr;
             if unfinished(&world) {
                 let server = serve(&world, &Fates::default()).await;
-                transcript += &played(&server, way, 0).await.stderr;
+                let status = run_quickly(&server, STATUS).await.stdout;
+                assert!(!status.contains("MDB509"), "{status}");
+                let run = played(&server, way, 0).await;
+                transcript = format!("{transcript}{}{}", run.stderr, run.stdout);
             }
-            assert_sound(&world, &format!("{number}, {way:?}: {transcript}"));
+            let primary = assert_sound(&world, &format!("{number}, {way:?}: {transcript}"));
+            let claims_revert = transcript.contains("The switchover of db was reverted");
+            assert!(primary == 0 || !claims_revert, "{transcript}");
         };
         let points = interruption_points(fates.count());
         let cuts = points

@@ -117,8 +117,13 @@ impl<'a> Briefer<'a> {
         let (name, command) = (&self.snapshot.target.name, self.goal.command_name());
         let traits = self.task.traits();
         let subject = (traits.target_ordinal).map_or_else(|| name.clone(), Ordinal::name);
+        let is_promoted = (self.task.as_switchover()).is_some_and(|it| {
+            it.is_promotion_done_or_requested && it.from != it.to && !self.is_galera()
+        });
         if self.is_aborting && traits.is_undo {
             format!("Cancel the undo, and keep the {command} of {name}")
+        } else if self.is_aborting && is_promoted {
+            format!("End the {command} of {name}: it is too late to revert it")
         } else if self.is_aborting {
             format!("Revert the {command} of {subject}")
         } else if let Some(count) = traits.desired_member_count {

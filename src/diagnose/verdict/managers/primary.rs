@@ -102,6 +102,9 @@ fn check_switchover(context: &OperatorContext) -> Option<Finding> {
         } else {
             finding
         }
+    } else if is_old_primary_read_only(context.cluster) {
+        let summary = "clients cannot write: the operator's switchover is under way";
+        Finding::new(&rule::SWITCHING, summary)
     } else {
         Finding::new(
             &rule::SWITCHING,
@@ -199,8 +202,13 @@ fn check_operator_primary_mismatch(context: &OperatorContext) -> Option<Finding>
     let primary = context
         .cluster
         .pod_name(primary_reported_by_servers(context.cluster)?);
+    // An operation names the new primary in the object before it resumes the operator.
+    let journal = context.cluster.snapshot.objects.journal_summary.known();
+    let is_being_moved = context.mariadb_object.spec.is_suspended
+        && journal.is_some_and(|journal| journal.unfinished_operation.is_some());
     if context.mariadb_object.spec.mode != ClusterMode::Replication
         || *operator_primary == primary
+        || is_being_moved
         || context
             .mariadb_object
             .status

@@ -147,6 +147,9 @@ impl Briefer<'_> {
             (_, Action::BeginPrimaryMove { primary_move }) if !moves_primary => {
                 of("make {} the primary", &primary_move.to)
             }
+            (_, Action::FinishPrimaryMove { ordinal, .. }) if !moves_primary => {
+                of("make {} the primary", ordinal)
+            }
             (
                 _,
                 Action::ReadStateFiles { .. }

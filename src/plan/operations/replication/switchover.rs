@@ -399,6 +399,23 @@ impl Procedure for Switchover {
         )
     }
 
+    fn abort_summary(
+        &self,
+        snapshot: &Snapshot,
+        _memo: &Memo,
+        reverted: OperationSummary,
+    ) -> OperationSummary {
+        let is_promoted = responding_server(snapshot, self.to)
+            .is_some_and(|new| new.galera.is_none() && !new.read_only && new.channels.is_empty());
+        if !is_promoted || self.from == self.to {
+            return reverted;
+        }
+        let (name, new) = (&snapshot.target.name, snapshot.pod_name(self.to));
+        OperationSummary::new(format!(
+            "{new} was promoted already, and stays the primary of {name}."
+        ))
+    }
+
     fn plan_abort(
         &self,
         snapshot: &Snapshot,

@@ -130,6 +130,17 @@ impl RestartProcedure {
             .then_some(primary)
     }
 
+    /// This restart as it will be when `primary` has been promoted.
+    fn after_move_to(&self, primary: Ordinal) -> Self {
+        Self {
+            topology: ExpectedTopology::Replication {
+                primary,
+                was_writable: true,
+            },
+            ..self.clone()
+        }
+    }
+
     /// How an abort ends the switchover in progress, if there is one.
     pub(crate) fn abort_primary_move(
         &self,
@@ -511,6 +522,7 @@ fn decide_restart(
             Ok(steps) => steps,
             Err(decision) => return Ok(*decision),
         };
+        let restart = &restart.after_move_to(primary_move.to);
         let restart_step = |member: &Ordinal| restart_pod_step(snapshot, *member, restart, false);
         steps.extend(pending_pods.iter().map(restart_step));
         return Ok(Decision::take(steps));
@@ -550,12 +562,14 @@ fn decide_restart(
     let mut steps = Vec::new();
     let mut notes = Vec::new();
     for ordinal in &pending_pods {
+        let mut moved = None;
         if restart.topology.primary() == Some(*ordinal) {
             match switchover_before_replacing(snapshot, *ordinal, &steps) {
                 Ok(Some((primary_move, move_steps)))
                     if !promotes_canary_needlessly(snapshot, &primary_move) =>
                 {
                     steps.extend(move_steps);
+                    moved = Some(restart.after_move_to(primary_move.to));
                     notes.extend(primary_move.switchover_notes(snapshot));
                 }
                 Ok(_) => {}
@@ -565,7 +579,7 @@ fn decide_restart(
         steps.push(restart_pod_step(
             snapshot,
             *ordinal,
-            restart,
+            moved.as_ref().unwrap_or(restart),
             broken_pods.contains(ordinal),
         ));
         steps.extend(

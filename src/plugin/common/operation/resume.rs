@@ -163,7 +163,10 @@ pub async fn resume_operation(
     }
 
     operation.lock_holder = Some(context.own_lock_identity.clone());
-    operation.confirmed_plan = plan;
+    // A correction comes alone, and the steps after it stay confirmed.
+    if operation.is_aborting || plan.steps.iter().any(|step| !step.skips_confirmation) {
+        operation.confirmed_plan = plan;
+    }
     if let Err(why) = handle
         .write(|journal| {
             journal.current_operation = Some(Operation {
