@@ -127,6 +127,45 @@ async fn a_replica_that_is_connected_and_gets_nothing_is_not_healthy() {
     played(&server, &[SWITCHOVER, &["--dry-run"]].concat(), 5).await;
 }
 
+/// Root writes despite `read_only`.
+#[tokio::test]
+async fn clients_are_moved_after_the_promotion_while_the_old_primary_is_locked() {
+    let world = operated(true);
+    let shared = world.clone();
+    let server = FakeApiServer::start(move |request| {
+        let is_change = request.method == "PATCH" && request.query_param("dryRun").is_none();
+        if is_change && request.path.contains("/services/") {
+            let mut world = shared.lock();
+            let statements = format!("{:?}", world.statements);
+            assert!(statements.contains("READ LOCK") && !statements.contains("UNLOCK"));
+            assert!(!world.cluster("db").as_replication().server(1).read_only);
+        }
+        shared.respond(request)
+    });
+    let run = played(&server.await, SWITCHOVER, 0).await;
+    assert_eq!(assert_sound(&world, &run.stderr), 1);
+}
+
+#[tokio::test]
+async fn the_operator_stays_suspended_while_a_replica_is_returned_to_the_old_primary() {
+    let world = operated(true);
+    let shared = world.clone();
+    let dying = FakeApiServer::start(move |request| {
+        if shared.lock().cluster("db").operator().spec["suspend"] == true {
+            return FakeResponse::error(401, "Unauthorized");
+        }
+        shared.respond(request)
+    });
+    run_quickly(&dying.await, SWITCHOVER).await;
+    world.lock().cluster("db").as_replication().set_source(2, 1);
+
+    let run = played(&world.serve().await, RESUME, 0).await;
+    let steps = run.stderr.lines().filter(|line| line.contains("[step "));
+    let resumptions = steps.filter(|line| line.contains("resume mariadb-operator"));
+    assert_eq!(resumptions.count(), 1, "{}", run.stderr);
+    assert_eq!(assert_sound(&world, &run.stderr), 1);
+}
+
 #[tokio::test]
 async fn a_missing_permission_is_found_before_the_operator_is_suspended() {
     for args in [SWITCHOVER, RESTART] {

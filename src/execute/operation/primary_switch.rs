@@ -64,6 +64,8 @@ struct PrimaryMoveConnections {
     unlogged_domain: Option<u32>,
     connections: BTreeMap<Ordinal, SqlConnection>,
     repoint_statements: BTreeMap<Ordinal, ChangeSourceStatements>,
+    /// If the old primary is locked: its statements, which can only run after the lock.
+    locked_primary_statements: Option<ChangeSourceStatements>,
 }
 
 impl OperationRunner<'_> {
@@ -91,6 +93,10 @@ impl OperationRunner<'_> {
 
         let began = Instant::now();
         servers.make_old_primary_read_only().await?;
+        // The operator's examples have no account but root, which writes despite `read_only`.
+        if primary_move.suspends_operator {
+            servers.lock_old_primary().await?;
+        }
         let repointed = timeout(
             3 * CATCH_UP_TIMEOUT,
             servers.catch_up_and_repoint(&executor, snapshot, primary_move),
@@ -106,6 +112,9 @@ impl OperationRunner<'_> {
             return Ok(ActionResults::default());
         }
 
+        if servers.locked_primary_statements.is_some() {
+            repoint_services(&executor, snapshot, primary_move).await?;
+        }
         let write_downtime = began.elapsed();
         servers.disconnect_old_clients().await;
         Ok(ActionResults {
@@ -253,6 +262,24 @@ impl OperationRunner<'_> {
     }
 }
 
+async fn repoint_services(
+    executor: &StepExecutor<'_>,
+    snapshot: &Snapshot,
+    primary_move: &PrimaryMove,
+) -> Result<(), ChangeFailure> {
+    let (services, label) = (
+        &primary_move.primary_service_names,
+        primary_move.role_label.as_ref(),
+    );
+    (executor.repoint_services(
+        snapshot,
+        services,
+        label,
+        (primary_move.from, primary_move.to),
+    ))
+    .await
+}
+
 fn accepted_loss_tokens<'a>(handle: &'a JournalHandle<'_>) -> &'a [DataLossToken] {
     if let Some(operation) = &handle.journal.current_operation
         && let Task::Switchover(switchover) = &operation.task
@@ -336,6 +363,7 @@ impl PrimaryMoveConnections {
             unlogged_domain: unlogged_domain(snapshot, new_primary),
             connections,
             repoint_statements,
+            locked_primary_statements: None,
         })
     }
 
@@ -393,6 +421,17 @@ impl PrimaryMoveConnections {
         }
     }
 
+    /// Holds back every write on the old primary, until its clients have been disconnected or the
+    /// connection ends. The Services then move only after the promotion, so that no client writes on
+    /// a server that may stay a replica.
+    async fn lock_old_primary(&mut self) -> Result<(), ChangeFailure> {
+        let old = self.old_primary;
+        with_statements_timeout(self.execute_statements(old, &["FLUSH TABLES WITH READ LOCK"]))
+            .await?;
+        self.locked_primary_statements = self.repoint_statements.remove(&old);
+        Ok(())
+    }
+
     /// Reads the GTID position at the end of the old primary's binary log. Returns `None` if it
     /// cannot be read, or is empty: an empty position would be reached at once.
     async fn old_primary_position(&mut self) -> Option<GtidList> {
@@ -428,12 +467,13 @@ impl PrimaryMoveConnections {
             return false;
         }
 
-        let repointing_services = executor.repoint_services(
-            snapshot,
-            &primary_move.primary_service_names,
-            primary_move.role_label.as_ref(),
-            (primary_move.from, primary_move.to),
-        );
+        let locked = (self.locked_primary_statements.as_ref()).map(|_| self.old_primary);
+        let repointing_services = async {
+            match locked {
+                Some(_) => Ok(()),
+                None => repoint_services(executor, snapshot, primary_move).await,
+            }
+        };
         let is_repointed = if self
             .repoint_statements
             .values()
@@ -450,7 +490,7 @@ impl PrimaryMoveConnections {
         let deadline = Instant::now() + CATCH_UP_TIMEOUT;
         while !self
             .query_matches_on_selected_servers(
-                |ordinal| primary_move.is_future_replica(ordinal),
+                |ordinal| primary_move.is_future_replica(ordinal) && Some(ordinal) != locked,
                 SLAVE_RUNNING_QUERY,
                 "ON",
             )
@@ -589,6 +629,16 @@ impl PrimaryMoveConnections {
             if let Some(connection) = self.connections.get_mut(&self.old_primary) {
                 let _ = timeout(CATCH_UP_TIMEOUT, kill_client_connections(connection)).await;
             }
+        }
+        if let Some(statements) = &self.locked_primary_statements
+            && let Some(connection) = self.connections.get_mut(&self.old_primary)
+        {
+            // The next check shows whether it replicates.
+            let attaching = async {
+                connection.execute("UNLOCK TABLES").await?;
+                statements.execute(connection).await
+            };
+            let _ = timeout(CATCH_UP_TIMEOUT, attaching).await;
         }
         self.connections
             .into_values()

@@ -11,6 +11,7 @@ use crate::engine::checks::expected_topology::ExpectedTopology;
 use crate::engine::decision::action::{Action, PrimaryMove};
 use crate::engine::decision::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
 use crate::engine::decision::{Decision, Step};
+use crate::operations::replication::primary_move::operator::ends_move;
 use crate::operations::replication::primary_move::record_new_primary_step;
 use crate::operations::replication::switchover::{plan_default_switchover, ranked_candidates};
 
@@ -29,7 +30,6 @@ pub(crate) fn switchover_before_replacing(
     }
 
     // A second move can be checked only after the first.
-    let ends_move = |step: &Step| matches!(step.action, Action::FinishPrimaryMove { .. });
     if earlier_steps.iter().any(ends_move) {
         let lowest = ranked_candidates(snapshot, primary).into_iter().min();
         return Ok(lowest.map(|to| {

@@ -70,6 +70,7 @@ impl SimReplication {
                 self.server(ordinal).forgets_position = true;
                 Ok(())
             }
+            "FLUSH TABLES WITH READ LOCK" | "UNLOCK TABLES" if !self.logs_replica_updates => Ok(()),
             "RESET MASTER" => {
                 self.reset_binary_log(ordinal);
                 Ok(())

@@ -148,7 +148,7 @@ impl PrimaryMove {
     ) -> Vec<Step> {
         match self.steps_to_call_off(snapshot, begun_steps) {
             Ok(mut steps) if self.suspends_operator => {
-                steps.pop();
+                steps.pop_if(|step| super::operator::ends_move(step));
                 let edits_object = |step: &Step| {
                     [StepId::SetOperatorPrimary, StepId::ResumeOperator].contains(&step.id)
                 };

@@ -47,25 +47,27 @@ impl PrimaryMove {
         steps.extend(self.remaining_server_steps(snapshot)?);
 
         let steps = self.with_hand_back(snapshot, object, steps);
-        if steps.len() == 1 && object.status.is_suspended() {
+        if steps.first().is_some_and(ends_move) && object.status.is_suspended() {
             return Err(waiting_until("has resumed its work"));
         }
         Ok(steps)
     }
 
-    /// Inserts the steps that give the cluster back to the operator before the last of `steps`,
-    /// which ends the move.
+    /// Inserts the steps that give the cluster back to the operator before the last of `steps`, if
+    /// that ends the move.
     pub(super) fn with_hand_back(
         &self,
         snapshot: &Snapshot,
         object: &MariaDbObject,
         mut steps: Vec<Step>,
     ) -> Vec<Step> {
-        let last = steps.pop();
+        let Some(last) = steps.pop_if(|step| ends_move(step)) else {
+            return steps;
+        };
         let will_be_suspended =
             object.spec.is_suspended || steps.iter().any(|step| step.id == StepId::SuspendOperator);
 
-        if (last.as_ref()).is_some_and(|step| step.id == StepId::RecordPrimary(self.to)) {
+        if last.id == StepId::RecordPrimary(self.to) {
             if !object.names_primary(self.to) {
                 steps.push(record_primary_step(snapshot, self.to).into_unconfirmed());
             }
@@ -76,9 +78,13 @@ impl PrimaryMove {
         if will_be_suspended {
             steps.push(resume_step(object));
         }
-        steps.extend(last);
+        steps.push(last);
         steps
     }
+}
+
+pub(crate) const fn ends_move(step: &Step) -> bool {
+    matches!(step.action, Action::FinishPrimaryMove { .. })
 }
 
 pub(crate) fn record_primary_step(snapshot: &Snapshot, primary: Ordinal) -> Step {
