@@ -49,6 +49,7 @@ macro_rules! define_tasks {
         /// The kind of an operation, with the state that only this kind needs. State that all kinds
         /// share is kept in `Memo`.
         #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+        #[expect(clippy::large_enum_variant, reason = "an operation has only one")]
         pub enum Task {
             $($(#[$doc])* #[serde(rename = $key)] $kind($procedure),)*
         }
