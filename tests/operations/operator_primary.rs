@@ -110,6 +110,21 @@ async fn the_operator_can_attach_our_primary_after_its_own_failover() {
     assert!(replication.attach_by_operator(1, 0));
 }
 
+/// Without a position, it would apply the old log of its successor again.
+#[tokio::test]
+async fn beside_a_kept_log_our_primary_keeps_its_position() {
+    let world = operated(true);
+    played(&world.serve().await, SWITCHOVER, 0).await;
+    let mut world = world.lock();
+    assert!(
+        !world
+            .cluster("db")
+            .as_replication()
+            .server(1)
+            .forgets_position
+    );
+}
+
 #[tokio::test]
 async fn a_replica_that_is_connected_and_gets_nothing_is_not_healthy() {
     let world = operated(false);

@@ -356,6 +356,7 @@ impl PrimaryMoveConnections {
             old_primary,
             new_primary,
             promotion_statements: promotion_statements(
+                executor,
                 snapshot,
                 new_primary,
                 primary_move.semi_sync_to_copy,

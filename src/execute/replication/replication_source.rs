@@ -6,7 +6,7 @@ use futures::future::{join_all, try_join_all};
 
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
-use diagnose::manager::resets_returning_server;
+use diagnose::manager::{resets_binary_logs, resets_returning_server};
 use diagnose::replication::primary_services::single_pod_services;
 use model::cluster::member_lookup::responding_server;
 use model::cluster::replication_source::{
@@ -20,6 +20,7 @@ use model::replication::replica::IoThreadState;
 use model::replication::replica_login::LoginError;
 use plan::engine::checks::writable_replicas::starts_writable;
 use plan::engine::decision::action::{PrimaryMove, SemiSyncWaitSettings};
+use plan::lifecycle::task::Task;
 use plan::operations::replication::primary_move::declared_source::declared_source_hosts;
 use plan::operations::replication::primary_move::logins::FailedReplicaLogin;
 use plan::operations::replication::primary_move::{
@@ -374,7 +375,7 @@ impl StepExecutor<'_> {
             &PodRef::for_member(snapshot, ordinal),
             &[
                 select_channel_statements(snapshot, ordinal),
-                promotion_statements(snapshot, ordinal, semi_sync),
+                promotion_statements(self, snapshot, ordinal, semi_sync),
             ]
             .concat(),
         )
@@ -553,6 +554,7 @@ fn change_host_statements(host: &str) -> [String; 2] {
 /// Builds the statements that promote a fully caught-up replica: they end its replication and make
 /// it writable. Run [`select_channel_statements`] first.
 pub(crate) fn promotion_statements(
+    executor: &StepExecutor<'_>,
     snapshot: &Snapshot,
     ordinal: Ordinal,
     semi_sync: Option<SemiSyncWaitSettings>,
@@ -578,7 +580,16 @@ pub(crate) fn promotion_statements(
         statements.push("SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_slave_pos".to_owned());
         // If this server fails, mariadb-operator deletes its log, and it must read that of its
         // successor from the start. Until it stops, it keeps the position for replicas that connect.
-        if resets_returning_server(snapshot) == Some(true) && !server.binlog.logs_replica_updates {
+        // It would apply an old log of that successor again. A rolling operation ends with none.
+        let keeps_old_log = matches!(executor.operation_details, Some(Task::Switchover(_)))
+            && resets_binary_logs(snapshot) == Some(false)
+            && snapshot
+                .servers()
+                .any(|other| !other.gtid_variables.binlog_pos.is_empty());
+        if resets_returning_server(snapshot) == Some(true)
+            && !server.binlog.logs_replica_updates
+            && !keeps_old_log
+        {
             statements.push(
                 "SET STATEMENT sql_log_bin = 0 FOR DELETE FROM mysql.gtid_slave_pos".to_owned(),
             );
