@@ -260,6 +260,30 @@ async fn failover_completes_a_switchover_at_which_the_operator_has_failed() {
     played(&server, STATUS, 0).await;
 }
 
+/// The operator does that if it has an update to finish.
+#[tokio::test]
+async fn a_move_by_the_resumed_operator_is_left_to_it() {
+    let world = operated(true);
+    switch_by_operator(&world, 1);
+    world.lock().cluster("db").as_replication().write(1, 3);
+    switch_by_operator(&world, 0);
+
+    let shared = world.clone();
+    let server = FakeApiServer::start(move |request| {
+        let is_suspended = || shared.lock().cluster("db").operator().spec["suspend"] == true;
+        let was_suspended = is_suspended();
+        let response = shared.respond(request);
+        if was_suspended && !is_suspended() {
+            shared.lock().cluster("db").as_replication().write(0, 1);
+            switch_by_operator(&shared, 2);
+        }
+        response
+    });
+    let run = played(&server.await, FAILOVER, 0).await;
+    assert_eq!(assert_sound(&world, &run.stderr), 2);
+    assert!(run.stdout.contains("since made db-2"), "{}", run.stdout);
+}
+
 /// The requested server counts from 1, and the operator has erased its position.
 #[tokio::test]
 async fn failover_returns_to_the_old_primary_if_the_other_proves_nothing() {

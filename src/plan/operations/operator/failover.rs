@@ -181,8 +181,13 @@ pub(crate) fn decide_failover_around_operator(
 
     let is_recorded = view.spec.primary_index == Some(failover.to)
         && view.status.current_primary_index == Some(failover.to);
+    let is_handed_back = !view.spec.is_suspended
+        && (failover.failed_primary.as_ref()).is_some_and(|failed| failed.has_resumed_operator);
     if is_delegated && !is_recorded {
         failover.decide(snapshot, memo)
+    } else if is_handed_back {
+        let Switchover { from, to, .. } = *failover;
+        Ok(wait_until_adopted(snapshot, view, from, to))
     } else if failover.primary_move.is_some() {
         decide_until_promoted(snapshot, memo, view, failover)
     } else if !is_recorded {
@@ -324,17 +329,22 @@ fn decide_before_resuming(
     Ok(Decision::Done.with_steps_appended(steps.map(without_confirmation)))
 }
 
-/// Waits until the operator works again, and clients reach the new primary.
+/// Waits until the operator works again, and clients reach the new primary. If it has an update to
+/// finish, it may move the primary at once. That is left to it.
 pub(super) fn wait_until_adopted(
     snapshot: &Snapshot,
     view: &MariaDbObject,
     from: Ordinal,
     to: Ordinal,
 ) -> Decision {
+    let to = view.spec.primary_index.unwrap_or(to);
     let pod = snapshot.pod_name(to);
     let service = format!("{}-primary", view.name);
     let why = if view.status.is_suspended() {
         "mariadb-operator has not resumed its work yet".to_owned()
+    } else if !view.names_primary(to) {
+        let status = view.describe_status();
+        format!("mariadb-operator is moving the primary to {pod}: {status}")
     } else if responding_server(snapshot, to).is_none_or(|server| server.read_only) {
         format!("{pod} does not accept writes")
     } else if from != to
@@ -371,6 +381,12 @@ fn late_return_note(snapshot: &Snapshot, failover: &Switchover) -> String {
     )
 }
 
+pub(super) fn moved_again_note(snapshot: &Snapshot, promoted: Ordinal) -> Option<String> {
+    let primary = mariadb_object(snapshot)?.status.current_primary_index?;
+    let pod = snapshot.pod_name(primary);
+    (primary != promoted).then(|| format!("mariadb-operator has since made {pod} the primary."))
+}
+
 /// What the user has to know about the operator when a failover has ended.
 #[must_use]
 pub(crate) fn operator_remark(
@@ -385,7 +401,8 @@ pub(crate) fn operator_remark(
     let old = snapshot.pod_name(failover.from);
 
     Some(if manager::is_operator_active(snapshot) {
-        let manages = format!("mariadb-operator manages {name} again.");
+        let manages = moved_again_note(snapshot, failover.to)
+            .unwrap_or_else(|| format!("mariadb-operator manages {name} again."));
         match responding_server(snapshot, failover.from) {
             Some(_) => manages,
             None => format!("{manages} {}", late_return_note(snapshot, failover)),

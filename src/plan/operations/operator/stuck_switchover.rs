@@ -45,7 +45,7 @@ use crate::operations::replication::switchover::failover::{
 use crate::operations::replication::switchover::roles::source_in_cluster;
 
 use super::failover::{
-    OPERATOR_FAILOVER_TIMEOUT, resume_step, wait_for_suspension, wait_until_adopted,
+    OPERATOR_FAILOVER_TIMEOUT, moved_again_note, resume_step, wait_for_suspension, wait_until_adopted,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -246,7 +246,7 @@ impl Procedure for EndStuckSwitchover {
         };
         let (from, to) = (self.old_primary, self.primary);
         let is_recorded = object.names_primary(to);
-        if self.has_begun_promotion && is_recorded && !object.spec.is_suspended {
+        if self.has_begun_promotion && !object.spec.is_suspended {
             return Ok(wait_until_adopted(snapshot, object, from, to));
         }
         if let Some(wait) = wait_for_suspension(snapshot, object, self.operator_suspended_at) {
@@ -331,7 +331,8 @@ impl Procedure for EndStuckSwitchover {
     fn final_remarks(&self, snapshot: &Snapshot) -> Vec<String> {
         if is_operator_active(snapshot) {
             // It attaches the servers without a source.
-            return Vec::from_iter(self.interrupted_operation_note.clone());
+            let moved = moved_again_note(snapshot, self.primary).into_iter();
+            return moved.chain(self.interrupted_operation_note.clone()).collect();
         }
         let mut remarks = self.left_behind_notes(snapshot);
         remarks.push(format!(

@@ -50,7 +50,7 @@ use crate::engine::decision::action::{Action, PrimaryMove};
 use crate::engine::decision::action_results::ActionResults;
 use crate::engine::decision::memo::Memo;
 use crate::engine::decision::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
-use crate::engine::decision::{Decision, Note, StartedStep, Step};
+use crate::engine::decision::{Decision, Note, StartedStep, Step, StepId};
 use crate::engine::procedure::{OperationSummary, Outlook, PreflightQuery, Procedure, Wording};
 pub(crate) use begin::begin_switchover;
 use begin::resolve_requested_pod;
@@ -205,6 +205,8 @@ pub struct FailedPrimary {
     /// When this failover suspended mariadb-operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operator_suspended_at: Option<Timestamp>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_resumed_operator: bool,
 }
 
 /// The way in which a switchover is carried out, which depends on the kind of cluster.
@@ -519,6 +521,7 @@ impl Procedure for Switchover {
             (&step.action, &mut self.failed_primary)
         {
             failed.operator_suspended_at.get_or_insert(at);
+            failed.has_resumed_operator |= step.id == StepId::ResumeOperator;
         }
         if let Action::PromoteReplica { ordinal, .. } = step.action {
             if let Some(primary_move) = &mut self.primary_move {
