@@ -2,6 +2,7 @@
 //! `rebuild` deletes them.
 
 use model::cluster::member_lookup::responding_server;
+use model::cluster::server::Server;
 use model::cluster::snapshot::Snapshot;
 use model::cluster::topology::{PrimaryEvidence, ReplicationPrimary, Topology};
 use model::fact::Why;
@@ -32,6 +33,17 @@ pub fn find_replication_primary(snapshot: &Snapshot) -> Option<Ordinal> {
         | ReplicationPrimary::Ambiguous(_)
         | ReplicationPrimary::Unidentified => None,
     }
+}
+
+/// Whether the source has refused the position of a replica as one that it never had. Without
+/// `log_slave_updates`, nothing else shows what the replica has got from a former primary.
+#[must_use]
+pub fn is_position_rejected(replica: &Server) -> bool {
+    let mut errors = replica
+        .channels
+        .iter()
+        .filter_map(|it| it.io_error.as_ref());
+    errors.any(|error| error.code == 1236 && error.text.contains("not in the master's binlog"))
 }
 
 /// Returns the errant transactions of the server `ordinal`, as `status` reports them. `None` if

@@ -4,7 +4,9 @@ use diagnose::evidence::restarts::{is_between_restarts, is_in_back_off};
 use diagnose::manifests::helper::exclusive_mount_conflict;
 use diagnose::replication::binary_log_setup::{commands_to_enable_binary_log, lacks_binary_log};
 use diagnose::replication::disputed_primary::{ambiguous_primary_refusal, make_read_only_command};
-use diagnose::replication::errant::{find_replication_primary, transactions_missing_on_primary};
+use diagnose::replication::errant::{
+    find_replication_primary, is_position_rejected, transactions_missing_on_primary,
+};
 use diagnose::report::command::{NextCommand, Verb};
 use diagnose::report::refusal::Refusal;
 use diagnose::report::refusal::loss_token::DataLossToken;
@@ -194,7 +196,7 @@ pub(crate) fn copy_obstacle_refusal(
     }
     let is_restarting = is_between_restarts(snapshot, ordinal);
     let errant = transactions_missing_on_primary(snapshot, ordinal, primary).unwrap_or_default();
-    if errant.iter().any(ErrantRange::is_unlogged) {
+    if errant.iter().any(ErrantRange::is_unlogged) || responds && errant.is_empty() {
         refusal = refusal.suggest_plugin_command(&format!(
             "backup create {name} --from {pod_name} --to {pod_name}.sql"
         ));
@@ -284,7 +286,11 @@ pub(crate) fn replica_loss_token(
             )
         })
         .collect();
-    (!errant.is_empty()).then(|| DataLossToken(errant.join("+")))
+    if errant.is_empty() {
+        let position = &replica.gtid_variables.slave_pos;
+        return is_position_rejected(replica).then(|| DataLossToken(format!("{pod}:{position}")));
+    }
+    Some(DataLossToken(errant.join("+")))
 }
 
 /// The server to copy, with its data directory.
