@@ -16,10 +16,10 @@ use crate::life::{name_of, text};
 const SETTINGS: &str = "SELECT CONCAT_WS(' ', @@global.sql_mode, @@global.foreign_key_checks, \
     @@global.unique_checks, @@global.max_allowed_packet, @@event_scheduler, @@max_connections, \
     @@log_bin, @@sync_binlog, @@innodb_flush_log_at_trx_commit, @@log_bin_trust_function_creators)";
-/// All but those that the plugin names after itself.
+/// All but those that the plugin names after itself, and the one whose password each server draws.
 const ACCOUNTS: &str = "SELECT GROUP_CONCAT(user, '@', host, ' ', \
     MD5(COALESCE(JSON_VALUE(priv, '$.authentication_string'), '')) ORDER BY user, host) \
-    FROM mysql.global_priv WHERE user NOT LIKE 'kubectl%'";
+    FROM mysql.global_priv WHERE user NOT LIKE 'kubectl%' AND user <> 'healthcheck'";
 
 /// Something beside the data that the owner has set up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
