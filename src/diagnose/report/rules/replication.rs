@@ -110,9 +110,7 @@ receives nothing.
 
 The last IO error gives the reason. Check DNS, NetworkPolicies, the port, and the source's \
 connection limit. From MariaDB 11.4 on, a replica requires TLS by default, which an older source \
-may not offer. The replica reconnects by itself once this is corrected.
-
-If it stays at `Preparing`, the source does not have its position: run `kubectl mariadb rebuild POD`.";
+may not offer. The replica reconnects by itself once this is corrected.";
 
     LAG = "MDB331", Warning, "A replica is more than 30 s behind",
     "The replica applies transactions that are more than 30 s old, not counting an intended delay. \
