@@ -4,12 +4,14 @@ mod blockers;
 mod capture;
 mod catalog;
 mod definitions;
+mod encryption;
 mod in_place;
 mod indexes;
 pub mod kept_accounts;
 mod live_load;
 mod new_database;
 pub mod operator;
+mod orphans;
 pub mod other_members;
 pub mod physical;
 mod save;
@@ -43,7 +45,7 @@ use plan::operations::restore::logical::script::LoadTaskTranslator;
 use plan::operations::restore::logical::swap::RestoreProgressMarker;
 use plan::operations::restore::logical::write_counts::OTHER_WRITER_ADVICE;
 use plan::operations::restore::staged::StagedRestore;
-use sql::dump::inventory::DumpInventory;
+use sql::dump::inventory::{DumpInventory, ObjectKey};
 use sql::dump::{DumpError, DumpReadOptions, OutgoingStatement};
 
 use crate::client_site::{ClientSite, ClientTarget};
@@ -246,8 +248,20 @@ impl Restorer<'_> {
                     .await?);
             }
             (DropStagingAfterSuccess | DropStagingAfterAbort, _) => {
+                let mut remarks = Vec::new();
+                if step == DropStagingAfterSuccess && marker.is_some() {
+                    let records = self.read_swap_records(session).await?;
+                    let is_restored = |(database, table): &(String, String)| {
+                        records.iter().any(|record| {
+                            record.database.name_on_cluster == *database
+                                && record.restored_objects.contains(&ObjectKey::table(table))
+                        })
+                    };
+                    remarks = self.describe_orphans(session, is_restored).await?;
+                }
                 self.drop_scratch_databases(session).await?;
-                self.revert_settings(session).await?
+                remarks.extend(self.revert_settings(session).await?);
+                remarks
             }
         };
 

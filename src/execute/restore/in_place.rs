@@ -27,6 +27,7 @@ use plan::operations::restore::logical::scope::{RestoreScope, RestoreSelection};
 use plan::operations::restore::logical::survey::PreRestoreState;
 use plan::operations::restore::logical::write_counts::CountedSessions;
 use sql::dump::DumpReadOptions;
+use sql::dump::inventory::ObjectKey;
 use sql::dump::meaning::ObjectKind;
 use sql::quote::{quote_qualified_name, quote_string};
 use sql::statement::database_name::is_database_name;
@@ -39,6 +40,7 @@ use crate::executor::handover::{SavedTables, UnsharedTables};
 use crate::executor::server::{execute_idempotent, make_read_only, make_writable};
 
 use super::blockers::free_tables;
+use super::encryption::{decrypt_file, read_key_of};
 use super::live_load::drop_programs;
 use super::new_database::drop_unused_database;
 use super::session::RestoreSession;
@@ -60,6 +62,10 @@ impl StepExecutor<'_> {
             Some(Task::InPlaceRestore(restore)) => Some(restore),
             _ => None,
         }
+    }
+
+    fn in_place_job(&self) -> Option<&RestoreJob> {
+        self.in_place_restore()?.job.as_ref()
     }
 
     pub(super) async fn allow_writes(
@@ -193,6 +199,7 @@ impl StepExecutor<'_> {
         task.contents.has_only_replaced_tables = true;
         task.options.has_no_concurrent_writes = true;
         task.options.other_members.clear();
+        task.key = read_key_of(self.api, self.in_place_job()).await?;
         Ok(task)
     }
 
@@ -206,6 +213,16 @@ impl StepExecutor<'_> {
         expected_databases: &[String],
         databases_to_drop: &[String],
     ) -> Result<RestoreStepResult, ChangeFailure> {
+        let job_of_saved_dump = self.in_place_job().filter(|job| job.dump_path != file);
+        let clear_copy = match (dump, read_key_of(self.api, job_of_saved_dump).await?) {
+            (Some(saved), Some(key)) => Some(decrypt_file(&key, file, saved).await?),
+            _ => None,
+        };
+        let (file, dump) = match &clear_copy {
+            Some((copy, clear)) => (copy.path().to_str().unwrap_or(file), Some(clear)),
+            None => (file, dump),
+        };
+
         let pod = PodRef::for_member(snapshot, ordinal);
         let mut session = RestoreSession::open(self.api, &pod).await?;
         self.allow_writes(&mut session.connection).await?;
@@ -292,7 +309,7 @@ impl StepExecutor<'_> {
         }
 
         // An interrupted load has left its temporary settings behind.
-        let first_job = self.in_place_restore().and_then(|it| it.job.as_ref());
+        let first_job = self.in_place_job();
         let Some(dump) = dump else {
             return Ok(RestoreStepResult::Done(match first_job {
                 Some(job) => {
@@ -350,6 +367,17 @@ impl StepExecutor<'_> {
                 return Ok(RestoreStepResult::StatementRejected(error.to_string()));
             }
             loaded => remarks.extend(loaded?),
+        }
+
+        if planned_job.is_some() {
+            let inventory = restorer.load_inventory().await?;
+            let is_restored = |(database, table): &(String, String)| {
+                let dumped = job.scope.restored_as(database).and_then(|restored| {
+                    inventory.object(&restored.name_in_dump, &ObjectKey::table(table))
+                });
+                dumped.is_some_and(|object| object.is_created)
+            };
+            remarks.extend(restorer.describe_orphans(session, is_restored).await?);
         }
 
         let schemas = ServerSchemas::read(self.api, &pod, &mut session.connection).await?;

@@ -1,7 +1,8 @@
 //! Saves the tables that a swap has taken out of use to a local file, which `restore` accepts.
 
+use std::fmt::Display;
 use std::io::{self, BufWriter, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use flate2::write::GzEncoder;
 
@@ -21,6 +22,7 @@ use crate::backup::{BackupTask, run_in_thread};
 use crate::executor::handover::UnsharedTables;
 
 use super::Restorer;
+use super::encryption::{encrypt_file, read_key_of};
 use super::session::RestoreSession;
 
 impl Restorer<'_> {
@@ -147,15 +149,33 @@ impl Restorer<'_> {
             .map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
 
         let saved = ScratchDumpTranslator::new(self.job.scope.clone(), records.to_vec());
-        let from = scratch_file.clone();
-        let to = file.to_owned();
+        let key = read_key_of(self.api, Some(self.job)).await?;
+        let unwritten = |error: &dyn Display| {
+            ChangeFailure::Rejected(format!("{file} cannot be written: {error}"))
+        };
+        let format = FileFormat::from_file_name(file).map_err(|error| unwritten(&error))?;
+        let clear_file = PathBuf::from(match key {
+            Some(_) => format!("{file}.clear"),
+            None => file.to_owned(),
+        });
+        if key.is_some() {
+            remove_local_backup(&clear_file);
+        }
+        let (from, to) = (scratch_file.clone(), clear_file.clone());
         let written =
-            run_in_thread(move || write_translated_dump(saved, Path::new(&from), Path::new(&to)))
+            run_in_thread(move || write_translated_dump(saved, Path::new(&from), &to, format))
                 .await;
         remove_local_backup(Path::new(&scratch_file));
-        backup.file = written.map_err(|error| {
-            ChangeFailure::Rejected(format!("{file} cannot be written: {error}"))
-        })?;
+        backup.file = written.map_err(|error| unwritten(&error))?;
+
+        if let Some(key) = key {
+            remove_local_backup(Path::new(file));
+            let encrypted = encrypt_file(&key, &clear_file, file).await;
+            remove_local_backup(&clear_file);
+            let checksum = encrypted.map_err(|error| unwritten(&error))?;
+            (backup.file.size_bytes, backup.file.sha256) = (checksum.size, Some(checksum.sha256));
+            backup = backup.with_encryption(Some(key.description()));
+        }
 
         for database in &mut backup.contents.databases {
             database.name = self
@@ -178,29 +198,29 @@ fn with_omissions(remark: String, omissions: &[String]) -> Vec<String> {
     std::iter::once(remark).chain(lacks).collect()
 }
 
-/// Rewrites the dump `from` into the file `to`, in the format that the name of `to` implies.
+/// Rewrites the dump `from` into the file `to`.
 fn write_translated_dump(
     saved: ScratchDumpTranslator,
     from: &Path,
     to: &Path,
+    format: FileFormat,
 ) -> io::Result<BackupFileInfo> {
     let mut part = PartialFile::create(to)?;
-    let compression =
-        match FileFormat::from_file_name(&to.to_string_lossy()).map_err(io::Error::other)? {
-            FileFormat::Plain => {
-                write_statements(saved, from, BufWriter::new(&mut part.file))?.flush()?;
-                None
-            }
-            FileFormat::Compressed(Compression::Gzip) => {
-                let encoder = GzEncoder::new(&mut part.file, flate2::Compression::fast());
-                write_statements(saved, from, encoder)?.finish()?;
-                Some(Compression::Gzip)
-            }
-            FileFormat::Compressed(Compression::Zstd) | FileFormat::DefaultCompression => {
-                write_statements(saved, from, zstd::Encoder::new(&mut part.file, 1)?)?.finish()?;
-                Some(Compression::Zstd)
-            }
-        };
+    let compression = match format {
+        FileFormat::Plain => {
+            write_statements(saved, from, BufWriter::new(&mut part.file))?.flush()?;
+            None
+        }
+        FileFormat::Compressed(Compression::Gzip) => {
+            let encoder = GzEncoder::new(&mut part.file, flate2::Compression::fast());
+            write_statements(saved, from, encoder)?.finish()?;
+            Some(Compression::Gzip)
+        }
+        FileFormat::Compressed(Compression::Zstd) | FileFormat::DefaultCompression => {
+            write_statements(saved, from, zstd::Encoder::new(&mut part.file, 1)?)?.finish()?;
+            Some(Compression::Zstd)
+        }
+    };
     part.commit()?;
 
     let (size_bytes, sha256) = size_and_sha256(&mut std::fs::File::open(to)?)?;

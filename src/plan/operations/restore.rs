@@ -49,6 +49,8 @@ pub struct RestoreRequest {
     pub backup_description: Option<BackupDescription>,
     /// The local file in which the replaced data is saved.
     pub pre_restore_dump_path: String,
+    /// The key of an encrypted backup, as `--decrypt-with` would name it.
+    pub key_source: Option<String>,
     /// The contents of the dump and of the cluster, from which the restore is planned. Holds a
     /// refusal if the cluster could not be queried.
     pub dump_and_cluster_contents: Result<RestoreInputs, Refusal>,
@@ -90,6 +92,7 @@ fn choose_procedure(
         .as_ref()
         .map_err(Clone::clone)?;
     let mut job = RestoreJob::new(situation, snapshot, target);
+    job.key_source.clone_from(&request.key_source);
     if let Some(backup) = request
         .backup_description
         .as_ref()
@@ -128,6 +131,9 @@ fn choose_procedure(
         ))));
     };
 
+    ensure_dump_is_not_newer(request, snapshot, target).map_err(|refusal| {
+        refusal.with_evidence([format!("it must be loaded in place: {reason}")])
+    })?;
     if let Some(shortage) = situation.shortage_in_place(snapshot, bytes) {
         return Err(no_space_refusal(snapshot, &shortage));
     }
@@ -234,7 +240,8 @@ fn restored_database_bytes(request: &RestoreRequest, job: &RestoreJob) -> u64 {
         .sum()
 }
 
-fn ensure_dump_suits_server(
+/// Staging databases show whether an older server accepts a dump. In place, it could stop halfway.
+fn ensure_dump_is_not_newer(
     request: &RestoreRequest,
     snapshot: &Snapshot,
     target: Ordinal,
@@ -264,6 +271,21 @@ fn ensure_dump_suits_server(
             Refusal::new(&rules::NEWER_BACKUP, summary).with_commands(Vec::from_iter(finish))
         );
     }
+    Ok(())
+}
+
+fn ensure_dump_suits_server(
+    request: &RestoreRequest,
+    snapshot: &Snapshot,
+    target: Ordinal,
+) -> Result<(), Refusal> {
+    let (Some(backup), Some(server)) = (
+        &request.backup_description,
+        responding_server(snapshot, target),
+    ) else {
+        return Ok(());
+    };
+
     if backup.contents.lower_case_table_names == 0 && server.has_case_insensitive_names {
         let reason = format!(
             "lower_case_table_names of {} is not 0, and of the backup it is: of two tables whose names differ only in case, one would \

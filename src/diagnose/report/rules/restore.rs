@@ -3,7 +3,8 @@
 rules! {
     NEWER_BACKUP = "MDB803", Error, "The backup was made by a newer server",
     "A dump of a newer release series may use collations and functions that an older server does \
-not know: it would stop halfway.
+not know. A restore finds that out in its staging databases. This one must be loaded in place, and \
+could stop halfway.
 
 Upgrade the cluster first, or restore into one that runs at least the series of the backup.";
 

@@ -11,7 +11,7 @@ use std::rc::Rc;
 
 use async_trait::async_trait;
 
-pub use self::key::{BackupKey, MAX_KEY_BYTES};
+pub use self::key::BackupKey;
 use super::{
     ChecksumHasher, CountingWriter, FileChecksum, FileWriter, Storage, StorageError, detect,
 };

@@ -122,6 +122,15 @@ pub struct InPlaceRestore {
 }
 
 impl InPlaceRestore {
+    /// The arguments of `restore` that name the file with the saved databases.
+    fn saved_dump_arguments(&self) -> Vec<&str> {
+        let mut words = vec!["--from", &self.pre_restore_dump_path];
+        if let Some(key) = self.job.as_ref().and_then(|job| job.key_source.as_ref()) {
+            words.extend(["--decrypt-with", key]);
+        }
+        words
+    }
+
     pub(super) fn new(
         request: &RestoreRequest,
         situation: &RestoreInputs,

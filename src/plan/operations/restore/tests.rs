@@ -57,6 +57,7 @@ fn restore_intent(file: &str, version: &str) -> Intent {
         backup_time: String::new(),
         backup_description: Some(backup),
         pre_restore_dump_path: "/before".to_owned(),
+        key_source: None,
         dump_and_cluster_contents: Ok(build_situation(file, RestoreSelection::default()).unwrap()),
     };
 

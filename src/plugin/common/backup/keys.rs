@@ -1,10 +1,6 @@
 //! Finds the key of an encrypted backup.
 
-use std::fs::File;
-use std::io::Read as _;
-
-use api::secret::read_secret_key;
-use execute::backup::storage::encryption::{BackupKey, MAX_KEY_BYTES};
+use execute::backup::storage::encryption::BackupKey;
 use execute::backup::storage::{Storage, StorageError};
 use model::backup::BackupDescription;
 use model::backup::encryption::KeySource;
@@ -15,22 +11,7 @@ use super::storages::StorageOpener;
 
 impl StorageOpener<'_> {
     pub async fn read_key(&self, source: &KeySource, named_by: &str) -> Result<BackupKey, Failure> {
-        let bytes = match source {
-            KeySource::PublicKey(text) => text.clone().into_bytes(),
-            KeySource::Secret(key) => read_secret_key(self.api().await?, key, named_by).await?,
-            KeySource::File(path) => {
-                let mut bytes = Vec::new();
-                // The message leaves out the name, which may be the key itself.
-                File::open(path)
-                    .and_then(|it| it.take(MAX_KEY_BYTES as u64 + 1).read_to_end(&mut bytes))
-                    .map_err(|why| {
-                        Failure::usage(format!("the file of {named_by} cannot be read: {why}"))
-                            .with_hint("name a file with the key, or secret/NAME:KEY")
-                    })?;
-                bytes
-            }
-        };
-        BackupKey::parse(source.clone(), &bytes)
+        BackupKey::read(source, named_by, self.api()).await
     }
 
     /// Returns `None` if the backup is not encrypted. One without a description may be, if the user names a key.

@@ -13,6 +13,7 @@ use execute::client_site::ClientTarget;
 use execute::restore::scan_dump;
 use execute::restore::survey::{find_unknown_collations, read_default_collations, survey_cluster};
 use execute::restore::writers::find_endangered_clients;
+use model::backup::encryption::KeySource;
 use model::backup::format::FileFormat;
 use model::backup::place::BackupLocation;
 use model::backup::{BackupCreationMethod, BackupDescription, BackupFileInfo};
@@ -63,6 +64,7 @@ pub(super) fn run_logical_restore(args: &RestoreArgs, context: &mut CommandConte
             files,
             temporary_files: &mut temporary_files,
             later_time_note: None,
+            key_source: None,
         };
         run_async(false, async {
             let site =
@@ -211,6 +213,7 @@ impl RestoreSource {
             files: files.clone(),
             temporary_files: &mut Vec::new(),
             later_time_note: None,
+            key_source: None,
         };
         Box::pin(preparation.prepare_request(site, Some(self), printer)).await
     }
@@ -225,6 +228,7 @@ impl RestoreSource {
 
 struct LogicalRestorePreparation<'a> {
     later_time_note: Option<String>,
+    key_source: Option<String>,
     global: &'a GlobalArgs,
     args: &'a RestoreArgs,
     backup_location: BackupLocation,
@@ -297,6 +301,7 @@ impl LogicalRestorePreparation<'_> {
             backup_source_name,
             backup_time,
             backup_description,
+            key_source: self.key_source.clone(),
             pre_restore_dump_path: absolute_path_string(&self.files.pre_restore_backup_path)?,
             dump_and_cluster_contents,
             endangered_clients,
@@ -376,11 +381,9 @@ impl LogicalRestorePreparation<'_> {
         ) {
             (_, Ok((backup, note))) => {
                 self.later_time_note = note.filter(|_| self.args.to_time.is_none());
-                if backup.encryption.is_some() {
-                    printer.print_progress(&format!(
-                        "what is replaced is saved without encryption, in {}",
-                        self.files.pre_restore_backup_path.display()
-                    ));
+                let key = storages.key_for(&self.backup_location, Some(&backup));
+                if let Some(key) = key.await? {
+                    self.encrypt_saved_data_with(&key.source)?;
                 }
                 if backup.is_incomplete {
                     let parts = backup.omissions.join("; ");
@@ -446,6 +449,17 @@ impl LogicalRestorePreparation<'_> {
             self.files.dump_path.clone(),
             Some(backup),
         ))
+    }
+
+    fn encrypt_saved_data_with(&mut self, key: &KeySource) -> Result<(), Failure> {
+        self.key_source = Some(match key {
+            KeySource::File(path) => absolute_path_string(path)?,
+            other => other.to_string(),
+        });
+        if self.args.save_to.is_none() {
+            (self.files.pre_restore_backup_path.as_mut_os_string()).push(".age");
+        }
+        Ok(())
     }
 
     /// Turns the failure to read a missing or damaged local backup into a refusal.

@@ -1,12 +1,17 @@
 //! The key of encrypted backups, as a file or a Secret holds it.
 
+use std::fs::File;
+use std::io::Read as _;
+
 use age::{pq, x25519};
 
+use api::Api;
+use api::secret::read_secret_key;
 use model::backup::encryption::{Encryption, EncryptionFormat, KeySource};
 use model::failure::Failure;
 use model::passwords::SecretText;
 
-pub const MAX_KEY_BYTES: usize = 64 << 10;
+const MAX_KEY_BYTES: usize = 64 << 10;
 const MIN_PASSPHRASE_LENGTH: usize = 20;
 /// Takes 32 MiB. A passphrase is stored and not typed, so its length protects it.
 const SCRYPT_WORK_FACTOR: u8 = 15;
@@ -21,6 +26,30 @@ pub struct BackupKey {
 }
 
 impl BackupKey {
+    /// `api` is awaited only for a Secret. `named_by` is the flag or the file that names `source`.
+    pub async fn read<'a>(
+        source: &KeySource,
+        named_by: &str,
+        api: impl Future<Output = Result<&'a Api, Failure>>,
+    ) -> Result<Self, Failure> {
+        let bytes = match source {
+            KeySource::PublicKey(text) => text.clone().into_bytes(),
+            KeySource::Secret(key) => read_secret_key(api.await?, key, named_by).await?,
+            KeySource::File(path) => {
+                let mut bytes = Vec::new();
+                // The message leaves out the name, which may be the key itself.
+                File::open(path)
+                    .and_then(|it| it.take(MAX_KEY_BYTES as u64 + 1).read_to_end(&mut bytes))
+                    .map_err(|why| {
+                        Failure::usage(format!("the file of {named_by} cannot be read: {why}"))
+                            .with_hint("name a file with the key, or secret/NAME:KEY")
+                    })?;
+                bytes
+            }
+        };
+        Self::parse(source.clone(), &bytes)
+    }
+
     /// Comments, blank lines and the blanks around a line do not count, as in `encryption.sh`.
     pub fn parse(source: KeySource, bytes: &[u8]) -> Result<Self, Failure> {
         let text = str::from_utf8(bytes)

@@ -84,7 +84,8 @@ impl Procedure for InPlaceRestore {
                 "databases {databases}: may be incomplete; before: as in {saved_path}"
             ));
             if (self.pre_restore_dump.as_ref()).is_some_and(|saved| saved.file_info.is_some()) {
-                commands.push(plugin_command(&["restore", name, "--from", saved_path]));
+                let words = [vec!["restore", name], self.saved_dump_arguments()].concat();
+                commands.push(plugin_command(&words));
             }
         }
         commands.extend(on_each("SET GLOBAL read_only=OFF"));

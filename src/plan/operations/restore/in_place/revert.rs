@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use model::backup::join_database_names;
 use sql::dump::inventory::{DumpInventory, ObjectKey};
 use sql::dump::meaning::ObjectKind;
-use sql::quote::shell_quote;
+use sql::quote::{shell_quote, shell_quote_if_needed};
 
 use crate::engine::decision::staged_restore::Reach;
 use crate::operations::restore::logical::job::RestoreInputs;
@@ -85,7 +85,13 @@ impl InPlaceRestore {
         let advice = if tables.is_empty() {
             format!("take the definition from {file}")
         } else {
-            let arguments = format!("restore {cluster} --from {file} --table {tables}");
+            let source = Vec::from_iter(
+                self.saved_dump_arguments()
+                    .into_iter()
+                    .map(shell_quote_if_needed),
+            )
+            .join(" ");
+            let arguments = format!("restore {cluster} {source} --table {tables}");
             format!("run `kubectl mariadb {arguments}`")
         };
         format!(

@@ -75,6 +75,25 @@ impl ForeignKey {
         )
     }
 
+    /// Counts the rows of the child that have no parent. A key with a NULL needs none.
+    #[must_use]
+    pub fn count_orphans_query(&self) -> String {
+        let children = || self.child_columns.iter().map(|name| quote_name(name));
+        let is_set: String = children()
+            .map(|child| format!("c.{child} IS NOT NULL AND "))
+            .collect();
+        let pairs: Vec<String> = children()
+            .zip(&self.parent_columns)
+            .map(|(child, parent)| format!("p.{} = c.{child}", quote_name(parent)))
+            .collect();
+        format!(
+            "SELECT COUNT(*) FROM {} AS c WHERE {is_set}NOT EXISTS (SELECT 1 FROM {} AS p WHERE {})",
+            quote_table(&self.child),
+            quote_table(&self.parent),
+            pairs.join(" AND ")
+        )
+    }
+
     /// Returns statements that add the key, with another `parent`, to an empty copy of its table.
     /// They do not reach other servers.
     #[must_use]

@@ -61,6 +61,9 @@ pub struct RestoreJob {
     /// What the backup lacks, if it is incomplete.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing_parts: Vec<String>,
+    /// Where the key of an encrypted backup is. What the restore saves is encrypted with it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_source: Option<String>,
     /// The global variables that are changed for the duration of the restore.
     #[serde(rename = "settings")]
     pub temporary_settings: Vec<TemporarySetting>,
@@ -193,6 +196,7 @@ impl RestoreJob {
                 .is_some_and(|it| it.defaults_to_innodb),
             temporary_settings: Vec::new(),
             missing_parts: Vec::new(),
+            key_source: None,
             inventory: Some(Arc::clone(inventory)),
         };
         let stand_in = job
