@@ -20,6 +20,7 @@ pub const DEFAULT_DATABASE: &str = "dump";
 /// The error codes for a database, table, view, function or definer that does not exist.
 const MISSING_OBJECT_ERRORS: &str = "1049, 1146, 1305, 1356, 1449";
 const ANY_SQL_ERROR: &str = "SQLEXCEPTION";
+const VIEW_ROUNDS: usize = 3;
 
 /// The start of the statement with which mariadb-dump sets the time zone of a scheduled event.
 const EVENT_TIME_ZONE_PREFIX: &[u8] = b"/*!50003 SET time_zone ";
@@ -72,11 +73,27 @@ impl TemporaryServerDumpTranslator {
         .chain(plugins)
     }
 
-    /// Returns the statements to run after the dump.
-    pub fn epilogue() -> impl Iterator<Item = OutgoingStatement> + Send {
-        ["UNLOCK TABLES", "FLUSH PRIVILEGES"]
-            .into_iter()
-            .map(|text| text.to_owned().into())
+    /// Returns the statements to run after the dump. A view that calls a function is rejected until
+    /// the definers exist, and they come last. Each round creates the views on those of the last one.
+    #[must_use]
+    pub fn epilogue(&self) -> Vec<OutgoingStatement> {
+        let mut script = Vec::from(
+            [
+                "UNLOCK TABLES",
+                "FLUSH PRIVILEGES",
+                "SET NAMES utf8mb4, sql_mode = ''",
+            ]
+            .map(|text| OutgoingStatement::from(text.to_owned())),
+        );
+        for _ in 0..VIEW_ROUNDS {
+            for (name, definition) in &self.view_definitions {
+                let selection = format!("USE {}", quote_name(&name.database));
+                script.push(selection.into());
+                let creation = definition.clone().into();
+                script.push(wrap_to_ignore_errors(ANY_SQL_ERROR, creation));
+            }
+        }
+        script
     }
 
     /// The views that the dump has created so far.

@@ -236,6 +236,11 @@ fn translated_statements(
         let error = opened.as_ref().err().cloned().map(Err);
         opened.into_iter().flatten().chain(error)
     });
+    let translator = Arc::clone(&rehearsal);
+    let epilogue = std::iter::once_with(move || {
+        let translator = translator.lock().unwrap_or_else(PoisonError::into_inner);
+        translator.epilogue()
+    });
     let translated = statements.flat_map(move |statement| match statement {
         Ok(statement) => {
             let mut rehearsal = rehearsal.lock().unwrap_or_else(PoisonError::into_inner);
@@ -246,7 +251,7 @@ fn translated_statements(
     TemporaryServerDumpTranslator::prologue()
         .map(Ok)
         .chain(translated)
-        .chain(TemporaryServerDumpTranslator::epilogue().map(Ok))
+        .chain(epilogue.flatten().map(Ok))
 }
 
 fn copy_local_backup(
