@@ -2,8 +2,8 @@
 
 pub mod data_location;
 pub mod databases;
-pub mod dump_plan;
 pub mod logs;
+pub mod operator_dumps;
 pub mod operator_restore;
 pub mod operator_source;
 pub mod prune;
@@ -12,4 +12,4 @@ pub mod route;
 pub mod saved_accounts;
 pub mod source;
 pub mod trial_load;
-pub mod undeclared_accounts;
+pub mod unreplicated_rows;

@@ -141,6 +141,18 @@ pub fn is_mariadb_object_unreadable(snapshot: &Snapshot) -> bool {
         && mariadb_object(snapshot).is_none()
 }
 
+/// The users that mariadb-operator or the image create for themselves in every new cluster.
+#[must_use]
+pub fn managed_users(snapshot: &Snapshot, ordinal: Ordinal) -> Vec<String> {
+    if snapshot.operator().is_some() {
+        let metrics = format!("{}-metrics", snapshot.target.name);
+        vec!["repl".to_owned(), metrics]
+    } else {
+        let users = snapshot.layout_of(ordinal).profile.managed_users;
+        users.iter().map(ToString::to_string).collect()
+    }
+}
+
 /// Whether the operator deletes the binary logs of the old primary in a switchover. `None` if that
 /// depends on its version, which is unknown.
 pub fn resets_binary_logs(snapshot: &Snapshot) -> Option<bool> {

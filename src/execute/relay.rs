@@ -1,4 +1,4 @@
-//! Copies data from one pod to another, directly or through exec.
+//! Copies data from one pod to another, directly with TLS, or through exec.
 //!
 //! The script of the sender pipes the data into `send_to_peer`, and that of the receiver reads it
 //! from `receive_from_peer`. Both functions fail if the copy does, on either route. Both scripts
@@ -16,8 +16,7 @@ use api::exec::transfer::chunks::{self, ChunkReader, ChunkWriter};
 use api::exec::transfer::find_reported_value;
 use api::{Api, PodRef};
 use diagnose::backup::route::{
-    CopyRoute, MemberTrafficEncryption, PortProbeResult, choose_copy_route, socat_connect_address,
-    socat_listen_address,
+    CERTIFICATE_NAME, IndirectCopyReason, socat_connect_address, socat_listen_address,
 };
 use diagnose::manifests::helper::HelperKind;
 use model::fact::Why;
@@ -34,6 +33,33 @@ const RELAY_SHELL_FUNCTIONS: &str = include_str!("relay/relay.sh");
 const PEER_EXIT_TIMEOUT: Duration = Duration::from_secs(5);
 const PORT_PROBE_TIMEOUT: Duration = Duration::from_secs(60);
 
+const THROUGH_EXEC: [(&str, &str); 1] = [("relay_route", "exec")];
+
+/// The certificate and its private key, as PEM, with which both pods of one copy use TLS.
+struct CopyKey {
+    certificate: String,
+    key: String,
+}
+
+impl CopyKey {
+    fn generate() -> Result<Self, rcgen::Error> {
+        let made = rcgen::generate_simple_self_signed([CERTIFICATE_NAME.to_owned()])?;
+        Ok(Self {
+            certificate: made.cert.pem(),
+            key: made.signing_key.serialize_pem(),
+        })
+    }
+
+    fn preamble(&self, address: &str) -> String {
+        relay_preamble(&[
+            ("relay_route", "direct"),
+            ("relay_address", address),
+            ("relay_certificate", &self.certificate),
+            ("relay_key", &self.key),
+        ])
+    }
+}
+
 /// The sending or the receiving side of a pod-to-pod copy.
 pub(super) struct RelayEndpoint<'a> {
     pub pod: &'a PodRef,
@@ -47,24 +73,16 @@ pub(super) struct RelayEndpoint<'a> {
 /// port.
 pub(super) async fn relay_between_pods(
     api: &Api,
-    traffic: MemberTrafficEncryption,
     sender: &RelayEndpoint<'_>,
     receiver: &RelayEndpoint<'_>,
 ) -> Result<(String, String), RelayError> {
-    let mut probe = None;
-    let route = loop {
-        match choose_copy_route(traffic, probe) {
-            Some(route) => break route,
-            None => probe = Some(Box::pin(probe_port(api, sender, receiver)).await?),
-        }
-    };
-
-    match route {
-        CopyRoute::Direct => {
-            let copying = Box::pin(relay_directly(api, sender, receiver));
+    let key = CopyKey::generate()?;
+    match Box::pin(find_obstacle(api, &key, sender, receiver)).await? {
+        None => {
+            let copying = Box::pin(relay_directly(api, &key, sender, receiver));
             while_progressing(api, receiver.pod, copying).await?
         }
-        CopyRoute::ThroughApiServer(reason) => {
+        Some(reason) => {
             api.log_notice(&format!(
                 "copying from {} to {} through the API server and this machine, because {reason}",
                 sender.pod.name, receiver.pod.name
@@ -82,7 +100,7 @@ pub(super) async fn run_receiving_script(
     script: &str,
     chunks: ChunkReader,
 ) -> Result<String, RelayError> {
-    let script = format!("{}begin_receiving\n{script}", relay_preamble("exec", ""));
+    let script = format!("{}begin_receiving\n{script}", relay_preamble(&THROUGH_EXEC));
     chunks::write_to_script(api, pod, &script, chunks, DONE_LINE)
         .await
         .map_err(|error| RelayError::from_transfer(pod, error))
@@ -96,26 +114,27 @@ pub(super) async fn run_sending_script(
     script: &str,
     writer: ChunkWriter,
 ) -> Result<String, RelayError> {
-    let script = format!("{}begin_sending\n{script}", relay_preamble("exec", ""));
+    let script = format!("{}begin_sending\n{script}", relay_preamble(&THROUGH_EXEC));
     chunks::read_from_script(api, pod, &script, writer, DONE_LINE)
         .await
         .map_err(|error| RelayError::from_transfer(pod, error))
 }
 
-fn relay_preamble(route: &str, address: &str) -> String {
-    let mut script = shell_assignments(&[("relay_route", route), ("relay_address", address)]);
+fn relay_preamble(variables: &[(&str, &str)]) -> String {
+    let mut script = shell_assignments(variables);
     append_minified(&mut script, RELAY_SHELL_FUNCTIONS);
     script
 }
 
-async fn probe_port(
+/// Tries a direct connection, and returns why there is none.
+async fn find_obstacle(
     api: &Api,
+    key: &CopyKey,
     sender: &RelayEndpoint<'_>,
     receiver: &RelayEndpoint<'_>,
-) -> Result<PortProbeResult, PodScriptError> {
+) -> Result<Option<IndirectCopyReason>, PodScriptError> {
     let run = async |pod, address: String, call| {
-        let script =
-            relay_preamble("direct", &address) + &in_pod::build_plain_script(&[], &[], call);
+        let script = key.preamble(&address) + &in_pod::build_plain_script(&[], &[], call);
         in_pod::run_script_for_text(api, pod, &script, PORT_PROBE_TIMEOUT).await
     };
     let (sent, accepted) = try_join(
@@ -129,9 +148,9 @@ async fn probe_port(
     .await?;
 
     Ok(match find_reported_value(&(sent + &accepted), "probe") {
-        Some("connected") => PortProbeResult::Connected,
-        Some("without socat") => PortProbeResult::NoSocat,
-        _ => PortProbeResult::Blocked,
+        Some("connected") => None,
+        Some("without socat") => Some(IndirectCopyReason::NoSocat),
+        _ => Some(IndirectCopyReason::PortBlocked),
     })
 }
 
@@ -150,13 +169,14 @@ async fn relay_through_exec(
 
 async fn relay_directly(
     api: &Api,
+    key: &CopyKey,
     sender: &RelayEndpoint<'_>,
     receiver: &RelayEndpoint<'_>,
 ) -> Result<(String, String), RelayError> {
     use PodScriptError::MayHaveRun;
 
     let run = async |side: &RelayEndpoint<'_>, address: String| {
-        let script = relay_preamble("direct", &address) + &side.script;
+        let script = key.preamble(&address) + &side.script;
         let limit = HelperKind::BackupStorage.max_lifetime();
         in_pod::run_script_for_text(api, side.pod, &script, limit).await
     };

@@ -5,6 +5,7 @@ pub mod earlier_data;
 pub mod encryption;
 pub mod format;
 pub mod place;
+pub mod recipe;
 pub mod settings;
 
 use self::encryption::Encryption;
@@ -25,9 +26,6 @@ use crate::galera::position::GaleraPosition;
 const NEWEST_DESCRIPTION_FORMAT: u32 = ENCRYPTED_DESCRIPTION_FORMAT;
 /// An older release refuses this format instead of loading the encrypted bytes.
 const ENCRYPTED_DESCRIPTION_FORMAT: u32 = 4;
-
-pub const INEXACT_PARTS_SCRIPT: &str = include_str!("backup/inexact.sql");
-pub const DEFINITIONS_SCRIPT: &str = include_str!("backup/definitions.sql");
 
 /// How a backup is made.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -135,6 +135,16 @@ async fn a_part_of_a_dump_is_no_backup() {
     }
 }
 
+#[tokio::test]
+async fn a_disturbed_dump_starts_again() {
+    let world = replicating();
+    let folder = tempfile::tempdir().unwrap();
+    world.lock().cluster("db").databases.next_dump_outcome = DumpOutcome::Disturbed;
+    let run = with(&world.serve().await, CREATE, &folder.path().join("db")).await;
+    assert_eq!(run.exit_code, 0, "{}", run.stderr);
+    assert_eq!(files(folder.path()), ["db", "db.json"]);
+}
+
 /// Quickly, because the commands wait for helper pods.
 async fn ended(server: &FakeApiServer, args: &[&str]) -> RunOutput {
     run_quickly(server, args).await

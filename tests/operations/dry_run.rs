@@ -10,7 +10,6 @@ use uuid::Uuid;
 use api::PodRef;
 use api::process::Clock;
 use api::sql::connection::SqlConnection;
-use diagnose::backup::route::MemberTrafficEncryption;
 use diagnose::galera::stop_record::{BootstrapNode, ClusterStopRecord};
 use diagnose::manager::rollout::RolloutSettings;
 use diagnose::manifests::helper::GrastateChange;
@@ -56,7 +55,7 @@ fn all_actions(snapshot: &Snapshot) -> Vec<Action> {
     });
     let volumes = Box::new(RestoreVolumes {
         stateful_set: set.name.clone(), restore_id: text(), datadir: datadir(), data_pvc_names: [(first, name())].into(),
-        member_traffic_encryption: MemberTrafficEncryption::from_snapshot(snapshot), sub_path_digest: None,
+        sub_path_digest: None,
     });
     let changes = vec![("/spec/minReadySeconds".to_owned(), FieldChange::Value { from: json!(null), to: json!(7) })];
     let edit = Box::new(ObjectEdit { description: text(), object: EditedObject::Workload, changes });

@@ -52,6 +52,14 @@ impl MayBeForbidden for PodScriptError {
 }
 
 impl PodScriptError {
+    #[must_use]
+    pub fn reported_cause(&self) -> Option<&str> {
+        match self {
+            Self::Failed { reported_cause, .. } => reported_cause.as_deref(),
+            _ => None,
+        }
+    }
+
     /// Converts this error to a [`ChangeFailure`]. Use it only for scripts that are safe to repeat.
     /// `action` names the script in the message.
     pub fn into_change_failure(self, action: &str) -> ChangeFailure {

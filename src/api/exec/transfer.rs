@@ -77,6 +77,7 @@ pub async fn receive_file(
             ExecMessage::FinalStatus(end) => return Err(stderr.failure_reason(end).into()),
         }
 
+        stderr.ensure_no_exit_reported()?;
         if stderr
             .reported_value("sent")
             .and_then(|sent| sent.parse().ok())
@@ -130,12 +131,7 @@ pub async fn send_file(
             Some(ExecMessage::FinalStatus(end)) => return Err(stderr.failure_reason(end).into()),
         }
 
-        if let Some(code) = stderr
-            .reported_value("exit")
-            .and_then(|code| code.parse().ok())
-        {
-            return Err(stderr.failure_reason(ExecFinalStatus::Exited(code)).into());
-        }
+        stderr.ensure_no_exit_reported()?;
         if stdout.lines().any(|line| line == done_line) && stdout.ends_with('\n') {
             return Ok(());
         }
@@ -196,6 +192,16 @@ impl ScriptStderr {
     /// completely.
     fn reported_value(&self, name: &str) -> Option<&str> {
         find_reported_value(self.0.get(..=self.0.rfind('\n')?)?, name)
+    }
+
+    fn ensure_no_exit_reported(&self) -> Result<(), TransferError> {
+        match self
+            .reported_value("exit")
+            .and_then(|code| code.parse().ok())
+        {
+            Some(code) => Err(self.failure_reason(ExecFinalStatus::Exited(code))),
+            None => Ok(()),
+        }
     }
 
     fn failure_reason(&self, end: ExecFinalStatus) -> TransferError {

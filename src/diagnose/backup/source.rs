@@ -97,7 +97,8 @@ fn server_behind_writer_services(snapshot: &Snapshot) -> Option<ServerChoice> {
 }
 
 /// Returns the most up-to-date replica among those that replicate every row. Replicas that filter
-/// or skip rows are excluded, because their GTID position does not show what they lack.
+/// or skip rows are excluded, because their GTID position does not show what they lack. So
+/// are those without such a position, if the primary has one: no binary log could continue their dump.
 fn least_lagging_full_replica(
     snapshot: &Snapshot,
     primary: Option<Ordinal>,
@@ -110,9 +111,13 @@ fn least_lagging_full_replica(
             .max()
     };
 
+    let has_logging_primary = primary
+        .and_then(|primary| responding_server(snapshot, primary))
+        .is_some_and(Server::logs_all_changes);
     let servers = snapshot.servers_by_member();
     let full_replicas = servers.filter(|(ordinal, server)| {
         server.replicates_all_rows()
+            && (server.logs_all_changes() || !has_logging_primary)
             && primary.is_none_or(|it| series_of(snapshot, *ordinal) <= series_of(snapshot, it))
             && ensure_replica_is_sound(snapshot, *ordinal, primary).is_ok()
             && (primary.is_none() || lag(server) <= Some(MAX_REPLICA_LAG_SECONDS))

@@ -19,7 +19,7 @@ mod tests;
 
 pub use cron_job::{cron_job_manifests, job_from_cron_job, job_without_retention};
 pub(crate) use health::schedule_findings;
-pub use health::{BackupSchedule, ScheduleState, failed_job_finding};
+pub use health::{BackupSchedule, ScheduleState, failed_job_finding, suspended_schedules};
 pub use login::{RootAccess, ScheduleAccount, ServerAccess, uses_own_account};
 pub use on_demand::manual_job_name;
 pub use operator::operator_manifests;
@@ -28,7 +28,7 @@ pub use plan::{
     ScheduleManifests, ScheduleObjectChange, SchedulePlan, build_update_patch, object_reference,
     plan_changes, plan_pvc,
 };
-pub use refresh::{OutdatedSchedule, plan_refresh};
+pub use refresh::{OutdatedSchedule, plan_refresh, script_files};
 pub use request::{
     BinlogCopySchedule, NewPvcSpec, S3BucketAccess, ScheduleError, ScheduleName, ScheduleRequest,
     ScheduleStorage, StorageAddress,

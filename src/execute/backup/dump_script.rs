@@ -1,26 +1,26 @@
-//! Plans a dump, and turns the plan into calls of the functions in `dump.sh`.
-
-use std::collections::BTreeSet;
+//! Tells the recipe of a dump what to do, and finds what it cannot see.
 
 use futures::future::try_join_all;
+use serde_json::json;
 
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
-use diagnose::backup::dump_plan::{DumpPlan, EventDumpMode, describe_unreplicated_rows, plan_dump};
-use diagnose::backup::saved_accounts::{
-    AccountScope, AccountSelection, describe_unknown_definitions, managed_users,
-};
+use diagnose::backup::saved_accounts::AccountScope;
 use diagnose::backup::trial_load::DumpedView;
+use diagnose::backup::unreplicated_rows::describe_unreplicated_rows;
+use diagnose::manager::managed_users;
 use diagnose::servers::server_choice::synced_members;
-use model::backup::catalog::{DumpCatalog, TableKind};
-use model::backup::{DEFINITIONS_SCRIPT, INEXACT_PARTS_SCRIPT};
+use model::backup::recipe::SQL_FILES;
+use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
-use sql::quote::{quote_name, quote_string, shell_quote};
+use sql::quote::{quote_name, quote_string};
 
 use observe::backup::catalog::CatalogReader;
 
-pub(super) const DUMP_SCRIPT: &str = include_str!("dump.sh");
+use super::BackupTask;
+
+pub(super) const RUN_DUMP_SCRIPT: &str = include_str!("dump.sh");
 
 /// Options for a logical backup: what it contains besides its databases, and how it is made.
 #[derive(Clone, Debug, Default)]
@@ -32,9 +32,10 @@ pub struct DumpOptions {
     /// Database users that the cluster's operator or chart creates. They are left out of every
     /// dump.
     pub managed_users: Vec<String>,
-    /// Whether the databases are known to receive no writes during the dump. FLOAT values can only
-    /// be dumped exactly in that case.
+    /// Whether the databases are known to receive no writes during the dump.
     pub has_no_concurrent_writes: bool,
+    /// Whether the account may not read the database `mysql`.
+    pub is_account_limited: bool,
     /// Whether the dump contains only some of the objects in its databases. A partial dump has no
     /// `DROP DATABASE` statements.
     pub is_partial: bool,
@@ -57,240 +58,67 @@ impl DumpOptions {
                 .map(|other| PodRef::for_member(snapshot, other))
                 .collect(),
             managed_users: managed_users(snapshot, ordinal),
+            is_account_limited: responding_server(snapshot, ordinal)
+                .is_some_and(|server| server.limited_account.is_some()),
             ..Self::default()
         }
     }
 }
 
-/// A dump that is about to be made.
-#[derive(Clone, Debug, Default)]
-pub(super) struct PreparedDump {
-    pub plan: DumpPlan,
-    /// The statements that create the accounts. They contain password hashes.
-    accounts_sql: String,
-    skips_routines: bool,
-    checks_definitions: bool,
-    pub account_names: Vec<String>,
-}
-
-impl PreparedDump {
-    pub(super) async fn prepare(
-        api: &Api,
-        pod: &PodRef,
-        databases: &[String],
-        is_whole_server: bool,
-        options: &DumpOptions,
-    ) -> Result<Self, ChangeFailure> {
-        let mut reader = CatalogReader::open(api, pod, databases).await?;
-        let catalog = reader.read_catalog().await?;
-        let mut dump = Self {
-            plan: plan_dump(&catalog, options.has_no_concurrent_writes),
-            checks_definitions: catalog.has_question_marks,
-            ..Self::default()
-        };
-
-        let wants_accounts = options.accounts_to_include != AccountScope::None;
-        if reader.is_account_limited {
-            let hidden = reader.describe_hidden_parts(api, pod, databases, is_whole_server);
-            dump.plan.missing_parts.extend(hidden.await?);
-            dump.skips_routines = reader.has_unreadable_routines().await?;
-            if dump.skips_routines {
-                let note = "the routines, because the account may not read those of other definers";
-                dump.plan.missing_parts.push(note.to_owned());
-            }
-            if wants_accounts {
-                let note = "the accounts, which only an administrator may read";
-                dump.plan.omission_notes.push(note.to_owned());
-            }
-        } else if wants_accounts {
-            match dump
-                .add_accounts(&mut reader, &catalog, databases, options)
-                .await
-            {
-                Err(error @ (ChangeFailure::Rejected(_) | ChangeFailure::SqlError { .. })) => {
-                    let note = format!("the accounts, which cannot be read (error {error})");
-                    dump.plan.missing_parts.push(note);
-                }
-                added => added?,
-            }
-        }
-
-        reader.close();
-        Ok(dump)
-    }
-
-    async fn add_accounts(
-        &mut self,
-        reader: &mut CatalogReader,
-        catalog: &DumpCatalog,
-        databases: &[String],
-        options: &DumpOptions,
-    ) -> Result<(), ChangeFailure> {
-        let mut relations = reader.read_privileges().await?;
-        if options.accounts_to_include == AccountScope::RelatedToDatabases {
-            relations.extend(reader.read_definers().await?);
-        }
-        let selection = AccountSelection {
-            grantee_relations: &relations,
-            databases,
-            managed_users: &options.managed_users,
-        };
-        let grantees = selection.select_grantees(options.accounts_to_include);
-        let account_definitions = reader.show_accounts(&grantees).await?;
-
-        let tables: BTreeSet<_> = catalog
-            .tables
-            .iter()
-            .filter(|table| !matches!(table.kind, TableKind::BrokenView | TableKind::BrokenMerge))
-            .map(|table| table.name.clone())
-            .chain(options.extra_views.iter().map(|view| view.name.clone()))
+impl BackupTask<'_> {
+    /// The shell variables that `recipe/dump.sh` lists. `attempt` counts from 1.
+    pub(super) fn recipe_variables(&self, attempt: u32) -> Vec<(String, String)> {
+        let options = &self.options;
+        let databases = self.database_names();
+        let extra_views: Vec<&DumpedView> = (options.extra_views.iter())
+            .filter(|view| databases.contains(&view.name.database))
             .collect();
-
-        let (sql, omissions) =
-            selection.build_sql_and_notes(&grantees, &account_definitions, &tables);
-        self.accounts_sql = sql;
-        self.account_names = grantees.iter().map(ToString::to_string).collect();
-        self.plan.omission_notes.extend(omissions);
-        self.plan
-            .missing_parts
-            .extend(describe_unknown_definitions(&account_definitions));
-        Ok(())
-    }
-
-    /// Builds the shell commands that produce and send the dump; they go at the end of a script.
-    /// `events` names the scheduled events that are enabled on at least one server.
-    pub(super) fn shell_commands(
-        &self,
-        databases: &[String],
-        events: &[(Option<&str>, &str)],
-        options: &DumpOptions,
-    ) -> String {
-        let plan = &self.plan;
-        let mut common_options: Vec<String> = plan
-            .unreadable_objects
-            .iter()
-            .map(|name| format!("--ignore-table={name}"))
-            .collect();
-        if plan.includes_row_history {
-            common_options.push("--dump-history".to_owned());
-        }
-        let selection = format!(
-            "{} --databases -- \"$@\"",
-            quote_shell_words(&common_options)
-        );
-
-        let mut passes = vec![format!(
-            "print_tables {} {selection}",
-            quote_shell_words(&self.main_mariadb_dump_flags(options))
-        )];
-        for (table, query) in &plan.exact_float_queries {
-            passes.push(printf_command(&format!(
-                "USE {};\n",
-                quote_name(&table.database)
-            )));
-            let filter = format!("--where=0 UNION ALL {query}");
-            let words = [
-                filter,
-                "--".to_owned(),
-                table.database.clone(),
-                table.name.clone(),
-            ];
-            passes.push(format!(
-                "print_rows {}",
-                quote_shell_words(&[&common_options[..], &words].concat())
-            ));
-        }
-        if !plan.exact_float_queries.is_empty() {
-            passes.push(format!("print_objects --triggers {selection}"));
-        }
-        if plan.event_dump_mode == EventDumpMode::AfterRows {
-            passes.push(format!(
-                "print_events {} {selection}",
-                shell_quote(&sed_program_to_enable_events(events))
-            ));
-        }
-
-        let extra_views = options.extra_views.iter();
-        for view in extra_views.filter(|view| databases.contains(&view.name.database)) {
+        let view_names: Vec<String> = extra_views.iter().map(|view| view.name.to_sql()).collect();
+        let view_definitions = extra_views.iter().map(|view| {
             let database = quote_name(&view.name.database);
-            passes.push(printf_command(&format!(
-                "USE {database};\n{}\n;\n",
-                view.definition
-            )));
-        }
+            format!("USE {database};\n{}\n;\n", view.definition)
+        });
 
-        if passes.len() > 1 || !self.accounts_sql.is_empty() {
-            passes.push(printf_command(&format!(
-                "{}-- Dump completed\n",
-                self.accounts_sql
-            )));
-        }
+        let list = |names: &[String]| quote_string(&json!(names).to_string());
+        let request = format!(
+            "@selected = {}, @attempt = {attempt}, @drops_databases = {}, @is_quiet = {}, \
+             @has_position = {}, @accounts = '{}', @managed_users = {}, @extra_views = {}",
+            match self.contents.has_all_databases {
+                Some(true) => "NULL".to_owned(),
+                _ => list(&databases),
+            },
+            !options.is_partial,
+            options.has_no_concurrent_writes,
+            self.has_binlog,
+            options.accounts_to_include.recipe_word(),
+            list(&options.managed_users),
+            list(&view_names),
+        );
+        let events = sed_program_to_enable_events(&self.contents.enabled_events());
 
-        let names = quote_string(&serde_json::json!(databases).to_string());
-        let print_script = |script| printf_command(&format!("SET @databases = {names};\n{script}"));
-        if self.checks_definitions {
-            passes.insert(
-                0,
-                format!(
-                    "corrections=$({} | read_corrections)",
-                    print_script(DEFINITIONS_SCRIPT)
-                ),
-            );
-        }
-        if plan.may_be_inexact {
-            passes.push(format!(
-                "{} | report_inexact_parts",
-                print_script(INEXACT_PARTS_SCRIPT)
-            ));
-        }
-        format!(
-            "print_passes() {{\n{}\n}}\ndump {}",
-            passes.join(" &&\n"),
-            quote_shell_words(databases)
-        )
-    }
-
-    fn main_mariadb_dump_flags(&self, options: &DumpOptions) -> Vec<String> {
-        let plan = &self.plan;
-        let switches = [
-            // Loading the dump must not drop the routines that it lacks.
-            (
-                "--add-drop-database",
-                !options.is_partial && !self.skips_routines,
-            ),
-            ("--skip-routines", self.skips_routines),
-            (
-                "--events",
-                plan.event_dump_mode == EventDumpMode::WithTables,
-            ),
-            ("--triggers", plan.exact_float_queries.is_empty()),
+        let mut variables = vec![
+            ("dump_request".to_owned(), request),
+            ("event_corrections".to_owned(), events),
+            ("extra_definitions".to_owned(), view_definitions.collect()),
         ];
-
-        let ignore_data_options = plan
-            .exact_float_queries
-            .iter()
-            .map(|(table, _)| format!("--ignore-table-data={table}"));
-
-        switches
-            .into_iter()
-            .filter(|(_, is_on)| *is_on)
-            .map(|(switch, _)| switch.to_owned())
-            .chain(ignore_data_options)
-            .collect()
+        variables.extend(SQL_FILES.map(|(file, text)| (file.replace('.', "_"), text.to_owned())));
+        variables
     }
-}
 
-fn quote_shell_words(words: &[String]) -> String {
-    let words: Vec<String> = words.iter().map(|word| shell_quote(word)).collect();
-    words.join(" ")
-}
-
-/// Builds a shell command that prints `text`. The command is a single line, so that no line of
-/// `text` can end the script. It uses the shell's built-in `printf`, which keeps the text out of
-/// process lists.
-fn printf_command(text: &str) -> String {
-    let escaped = text.replace('\\', r"\\").replace('\n', r"\n");
-    format!("printf %b {}", shell_quote(&escaped))
+    /// Describes what the server hides from an application's account, without an error.
+    pub(super) async fn describe_hidden_parts(&self) -> Result<Vec<String>, ChangeFailure> {
+        if !self.options.is_account_limited {
+            return Ok(Vec::new());
+        }
+        let databases = self.database_names();
+        let is_whole_server = self.contents.has_all_databases == Some(true);
+        let mut reader = CatalogReader::open(self.api, &self.pod, &databases).await?;
+        let parts = reader
+            .describe_hidden_parts(self.api, &self.pod, &databases, is_whole_server)
+            .await?;
+        reader.close();
+        Ok(parts)
+    }
 }
 
 /// Builds a `sed` program that rewrites a dump so that the scheduled `events` are enabled in it. It

@@ -42,6 +42,18 @@ pub enum BackupCreationError {
     },
 }
 
+impl BackupCreationError {
+    /// Whether a schema change or a lock has ended a dump, which may succeed if it starts again.
+    pub(super) fn is_disturbance(&self) -> bool {
+        let cause = match self {
+            Self::Transfer(error) => error.reported_cause(),
+            Self::PodToPodTransferFailed(error) => error.reported_cause(),
+            _ => None,
+        };
+        cause == Some("disturbed")
+    }
+}
+
 impl MayBeForbidden for BackupCreationError {
     fn missing_permission(&self) -> Option<&str> {
         match self {

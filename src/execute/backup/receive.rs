@@ -10,6 +10,7 @@ use api::exec::in_pod::{self, PodScriptError};
 use api::exec::transfer::{FileTransferError, ReceivedFile, find_reported_value, receive_file};
 use diagnose::manifests::helper::memory::ClientProgram;
 use model::backup::format::FileFormat;
+use model::backup::recipe::MAX_ATTEMPTS;
 use model::backup::{BackupCreationMethod, BackupDescription, Compression};
 
 use crate::client_site::{ClientSite, NoClientSite};
@@ -26,8 +27,8 @@ const SIZE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const FIND_ZSTD_TIMEOUT: Duration = Duration::from_secs(60);
 const FIND_ZSTD_SCRIPT: &str =
     r#"find_zstd() { echo "kubectl-mariadb: zstd $(command -v zstd)"; echo "$done"; }"#;
-/// What `mariadb-dump` and its library say at their allowance.
-const OUT_OF_MEMORY_WORDS: [&str; 2] = ["Out of memory (Needed", "Error 2008"];
+/// What the client and its library say at their allowance.
+const OUT_OF_MEMORY_WORDS: [&str; 2] = ["Out of memory (Needed", "ERROR 2008"];
 const ZSTD_FORMAT: FileFormat = FileFormat::Compressed(Compression::Zstd);
 
 impl BackupTask<'_> {
@@ -43,15 +44,30 @@ impl BackupTask<'_> {
     }
 
     /// Creates the backup at `path` in `storage`, in the format that the file name implies. The
-    /// file appears only when it is complete.
+    /// file appears only when it is complete. A dump that is disturbed starts again.
     pub async fn create_in_storage(
         &self,
         storage: &dyn Storage,
         path: &str,
-        report_bytes: impl FnMut(u64),
+        mut report_bytes: impl FnMut(u64),
     ) -> Result<BackupDescription, BackupCreationError> {
-        self.with_room(async |site| self.store_from(site, storage, path, report_bytes).await)
-            .await
+        self.with_room(async |site| {
+            let mut attempt = 1;
+            loop {
+                let storing = self.store_from(site, attempt, storage, path, &mut report_bytes);
+                match storing.await {
+                    Err(error) if error.is_disturbance() && attempt < MAX_ATTEMPTS => {
+                        attempt += 1;
+                        self.api.log_notice(&format!(
+                            "a schema change or a lock has disturbed the dump, so it starts again \
+                             (attempt {attempt} of {MAX_ATTEMPTS})"
+                        ));
+                    }
+                    result => return result,
+                }
+            }
+        })
+        .await
     }
 
     async fn with_room<T>(
@@ -84,6 +100,7 @@ impl BackupTask<'_> {
     async fn store_from(
         &self,
         site: &ClientSite,
+        attempt: u32,
         storage: &dyn Storage,
         path: &str,
         report_bytes: impl FnMut(u64),
@@ -96,7 +113,7 @@ impl BackupTask<'_> {
             && (format != ZSTD_FORMAT || self.has_zstd().await?)
         {
             let sent = self
-                .send_to_pvc(site, pvc_storage, path, format, report_bytes)
+                .send_to_pvc(site, attempt, pvc_storage, path, format, report_bytes)
                 .await;
             if sent.is_err() {
                 pvc_storage.discard_partial_file(path).await;
@@ -109,7 +126,7 @@ impl BackupTask<'_> {
 
         let writer = storage.create_file(path, self.expected_size()).await?;
         let sent = self
-            .send_through_exec(site, writer, format, report_bytes)
+            .send_through_exec(site, attempt, writer, format, report_bytes)
             .await?;
         let backup = self.build_description(started_at, sent);
 
@@ -133,7 +150,7 @@ impl BackupTask<'_> {
         self.with_room(async |site| {
             let started_at = now_in_whole_seconds(self.clock);
             let sending =
-                self.send_through_exec(site, Box::new(writer), FileFormat::Plain, report_bytes);
+                self.send_through_exec(site, 1, Box::new(writer), FileFormat::Plain, report_bytes);
             Ok(self.build_description(started_at, sending.await?))
         })
         .await
@@ -161,11 +178,14 @@ impl BackupTask<'_> {
     async fn send_through_exec(
         &self,
         site: &ClientSite,
+        attempt: u32,
         writer: Box<dyn FileWriter + '_>,
         format: FileFormat,
         mut report_bytes: impl FnMut(u64),
     ) -> Result<TransferredBackup, BackupCreationError> {
-        let script = self.build_script(site, compressor_for(format)).await?;
+        let script = self
+            .build_script(site, compressor_for(format), attempt)
+            .await?;
         let mut encrypted = ChecksumHasher::default();
         let mut writer = match &self.key {
             Some(key) => key.encrypt(writer, &mut encrypted)?,
@@ -229,6 +249,7 @@ impl BackupTask<'_> {
     async fn send_to_pvc(
         &self,
         site: &ClientSite,
+        attempt: u32,
         pvc_storage: &PvcStorage<'_>,
         path: &str,
         format: FileFormat,
@@ -240,7 +261,9 @@ impl BackupTask<'_> {
         let sender = RelayEndpoint {
             pod: &site.pod,
             ip: site.ip.as_deref().ok_or_else(no_address)?,
-            script: self.build_script(site, compressor_for(format)).await?,
+            script: self
+                .build_script(site, compressor_for(format), attempt)
+                .await?,
         };
         let receiver = RelayEndpoint {
             pod: &pvc_storage.pod,
@@ -257,7 +280,7 @@ impl BackupTask<'_> {
             }
         };
         let (sender_output, receiver_output) = tokio::select! {
-            relayed = relay_between_pods(self.api, self.member_traffic_encryption, &sender, &receiver) => relayed?,
+            relayed = relay_between_pods(self.api, &sender, &receiver) => relayed?,
             never = report_progress => never,
         };
 

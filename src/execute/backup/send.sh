@@ -10,6 +10,14 @@ await_client() {
   awaits=$!
 }
 
+# An exec that ends with data on its way may lose the message, so the client ends this script.
+fail_sending() {
+  [ -z "$relay_route" ] || fail "$*"
+  printf '%s\nkubectl-mariadb: exit 1\n' "$*" >&2
+  wait "$awaits"
+  exit 1
+}
+
 # Sends the output of the command "$@". The command writes `made:` and its exit code to descriptor 3, and details of the backup to 5.
 send() {
   [ -n "$packer" ] || { packer=gzip; command -v zstd >/dev/null 2>&1 && packer=zstd; }
@@ -19,10 +27,11 @@ send() {
   if [ -n "$relay_route" ]; then exec 5>&1; else await_client; fi
   ended=$({ { "$@" | { pack; echo "packed:$?" >&3; } | deliver; } 6>&1 | sed -n 's/^\([0-9]*\) byte.*/sent:\1/p' >&3; } 3>&1)
   rest
-  case $ended in *made:0*) ;; *) fail "${tool##*/} did not finish${dump_allowance:+; the memory limit of the server left it $((dump_allowance / 1024)) MiB}" ;; esac
-  case $ended in *packed:0*) ;; *) fail "$packer did not finish" ;; esac
-  case $ended in *lost*) fail "the connection to the receiver failed" ;; esac
-  case $ended in *sent:*) ;; *) fail "dd did not report how many bytes were sent" ;; esac
+  case $ended in *made:75*) echo 'kubectl-mariadb: cause disturbed' >&2; fail_sending "a schema change or a lock has disturbed the dump" ;; esac
+  case $ended in *made:0*) ;; *) fail_sending "the backup did not finish${dump_allowance:+; the memory limit of the server left it $((dump_allowance / 1024)) MiB}" ;; esac
+  case $ended in *packed:0*) ;; *) fail_sending "$packer did not finish" ;; esac
+  case $ended in *lost*) fail_sending "the connection to the receiver failed" ;; esac
+  case $ended in *sent:*) ;; *) fail_sending "dd did not report how many bytes were sent" ;; esac
   for sent in $ended; do case $sent in sent:*) break ;; esac; done
   printf %s "$notes" >&5
   echo "kubectl-mariadb: compression $packer" >&5
@@ -54,39 +63,6 @@ deliver() {
   count | send_to_peer || echo lost >&3
 }
 
-# Finds mariadb-dump, and sets dump_host to an option that sets up its session, if the server limits sessions: with sql_select_limit, it
-# drops rows, columns and tables without an error. It has no --init-command, but from 10.6 on its library accepts one in a connection string.
-find_dumper() {
-  find_server
-  find_socket
-  find_client && log_in
-  find_tool mariadb-dump mysqldump
-  dump_host=''
-  limits=$(ask "SELECT CASE WHEN @@global.sql_select_limit < ~0 THEN 'silent' WHEN @@global.max_join_size < ~0 OR @@global.init_connect <> ''
-    OR @@global.idle_transaction_timeout OR @@global.idle_readonly_transaction_timeout THEN 'other' ELSE 'none' END")
-  [ "$limits" != none ] || return 0
-  dump_host=${tcp:+${remote_host:-127.0.0.1}}
-  dump_host="--host=host=${dump_host:-localhost};init_command={$session_setup}"
-  echo 'DO 0' | query "$dump_host" 2>/dev/null && return
-  dump_host=''
-  [ -n "$limits" ] || fail "the settings of the server cannot be read"
-  [ "$limits" = other ] || fail "sql_select_limit would cut the dump short: remove that setting, or use --method physical"
-}
-
-# Sends the accounts and their privileges as SQL, which replaces those of the same names.
-accounts() {
-  find_dumper
-  send print_accounts
-}
-
-print_accounts() {
-  echo 'USE mysql;'
-  { $as "$tool" $plain --user="$user" ${socket:+--socket="$socket"} $tcp $tls ${dump_host:+"$dump_host"} \
-    --default-character-set=utf8mb4 --compact --replace \
-    --no-create-info --skip-lock-tables --skip-triggers mysql global_priv db tables_priv columns_priv procs_priv proxies_priv roles_mapping \
-    </dev/null; echo "made:$?" >&3; } | sed '/^\/\*M!999999/d'
-}
-
 # Copies all files of the server with mariadb-backup.
 copy() {
   begin_copy
@@ -101,7 +77,7 @@ copied() {
   # The GTID position of the binary log or, on a replica without one, gtid_slave_pos.
   for line in "s/.*GTID of the last change '\([^']*\)'.*/\1/p" "s/.*gtid_slave_pos '\([^']*\)'.*/\1/p"; do
     at=$(sed -n "$line" "$work/log" | tail -n 1)
-    [ -z "$at" ] || { echo "gtid_slave_pos='$at'" >&5; break; }
+    [ -z "$at" ] || { echo "kubectl-mariadb: position $at" >&5; break; }
   done
   echo "kubectl-mariadb: clock $(date +%s)" >&5
   echo "made:$ended" >&3

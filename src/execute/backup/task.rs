@@ -1,19 +1,23 @@
 //! What a backup contains, and the script that makes it on a server.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use futures::future::join_all;
 use jiff::Timestamp;
 
+use api::exec::in_pod::run_script_for_text;
 use api::exec::transfer::find_reported_value;
 use api::process::Clock;
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
-use diagnose::backup::route::MemberTrafficEncryption;
 use diagnose::backup::source::CatchUpTarget;
 use diagnose::manifests::helper::SHARED_SHELL_FUNCTIONS;
 use model::backup::catalog::QualifiedName;
+use model::backup::recipe::DUMP_SCRIPT;
 use model::backup::{
     BackupContents, BackupCreationMethod, BackupDescription, BackupFileInfo, BackupOrigin,
-    Compression,
+    Compression, Database,
 };
 use model::cluster::server::Server;
 use model::cluster::snapshot::Snapshot;
@@ -23,7 +27,7 @@ use model::names::Ordinal;
 
 use observe::backup::schemas::ServerSchemas;
 
-use super::dump_script::{DUMP_SCRIPT, DumpOptions, PreparedDump, compare_unreplicated_tables};
+use super::dump_script::{DumpOptions, RUN_DUMP_SCRIPT, compare_unreplicated_tables};
 use super::{BackupCreationError, SEND_BACKUP_SCRIPT, now_in_whole_seconds};
 use crate::backup::storage::encryption::BackupKey;
 use crate::client_site::{ClientSite, ClientTarget};
@@ -32,6 +36,8 @@ use crate::replication::seed::PHYSICAL_COPY_SCRIPT;
 
 /// How long a server may take to apply what the other servers have committed.
 const CATCH_UP_TIMEOUT_SECONDS: u32 = 60;
+/// How long a server may take to list its tables.
+const PREDICTION_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Waits until the server has caught up to `awaited`, and then lists its databases, including the
 /// system databases.
@@ -125,7 +131,6 @@ pub struct BackupTask<'a> {
     pub pod: PodRef,
     /// `None` for a temporary server.
     pub member: Option<ClientTarget<'a>>,
-    pub member_traffic_encryption: MemberTrafficEncryption,
     pub method: BackupCreationMethod,
     /// Whether the server's binary log records every change. Only then can a dump contain the GTID
     /// position of its data.
@@ -147,6 +152,8 @@ pub(super) struct TransferredBackup {
     pub omissions: Vec<String>,
     pub is_incomplete: bool,
     pub accounts: Vec<String>,
+    /// The databases at the instant of a dump. Empty for other methods.
+    pub databases: Vec<Database>,
     pub gtid: Option<String>,
     /// When a physical backup ended. The time is from the server's clock, like the timestamps in
     /// binary logs.
@@ -193,7 +200,6 @@ impl<'a> BackupTask<'a> {
                 clock,
                 databases: &[],
             }),
-            member_traffic_encryption: MemberTrafficEncryption::from_snapshot(snapshot),
             method,
             has_binlog,
             contents: BackupContents::default(),
@@ -225,7 +231,7 @@ impl<'a> BackupTask<'a> {
                 .ended_at
                 .unwrap_or_else(|| now_in_whole_seconds(self.clock)),
             gtid,
-            contents: self.contents.clone(),
+            contents: self.contents_with(transferred.databases),
             file: transferred.file_info,
             omissions: transferred.omissions,
             is_incomplete: transferred.is_incomplete || self.options.is_original_backup_incomplete,
@@ -235,42 +241,47 @@ impl<'a> BackupTask<'a> {
         .with_encryption(self.key.as_ref().map(BackupKey::description))
     }
 
+    /// A database or a table may have been created since the task was prepared.
+    fn contents_with(&self, mut dumped: Vec<Database>) -> BackupContents {
+        let mut contents = self.contents.clone();
+        if !dumped.is_empty() {
+            let sizes: BTreeMap<_, _> = (contents.databases.iter())
+                .map(|database| (&database.name, database.data_bytes))
+                .collect();
+            for database in &mut dumped {
+                let measured = sizes.get(&database.name).copied().flatten();
+                database.data_bytes = database.data_bytes.max(measured);
+            }
+            contents.databases = dumped;
+        }
+        contents
+    }
+
     /// Describes the dump that this task would make, and names the views that it would leave out.
     pub async fn predict(&self) -> Result<(BackupDescription, Vec<QualifiedName>), ChangeFailure> {
-        let is_whole_server = self.contents.has_all_databases == Some(true);
-        let PreparedDump {
-            mut plan,
-            account_names,
-            ..
-        } = Box::pin(PreparedDump::prepare(
-            self.api,
-            &self.pod,
-            &self.database_names(),
-            is_whole_server,
-            &self.options,
-        ))
-        .await?;
-        plan.missing_parts
-            .extend(self.notes_on_unreplicated_rows().await);
-        let dump = TransferredBackup {
-            file_info: BackupFileInfo {
-                compression: None,
-                size_bytes: 0,
-                sha256: None,
-            },
-            is_incomplete: !plan.missing_parts.is_empty(),
-            omissions: [plan.missing_parts, plan.omission_notes].concat(),
-            accounts: account_names,
-            gtid: None,
-            ended_at: None,
+        let site = ClientSite::beside(&self.pod, None);
+        let script = self.build_call(&site, "", 1, "predict_dump").await?;
+        let output = run_script_for_text(self.api, &self.pod, &script, PREDICTION_TIMEOUT)
+            .await
+            .map_err(|error| error.into_change_failure("the plan of the dump"))?;
+
+        let unreadable = reported_texts(&output, "unreadable")
+            .filter_map(|text| serde_json::from_str(text).ok())
+            .map(|(database, name)| QualifiedName { database, name })
+            .collect();
+        let file_info = BackupFileInfo {
+            compression: None,
+            size_bytes: 0,
+            sha256: None,
         };
+        let dump = TransferredBackup::from_reports(&output, file_info);
         Ok((
             self.build_description(now_in_whole_seconds(self.clock), dump),
-            plan.unreadable_objects,
+            unreadable,
         ))
     }
 
-    fn database_names(&self) -> Vec<String> {
+    pub(super) fn database_names(&self) -> Vec<String> {
         let databases = self.contents.databases.iter();
         databases.map(|database| database.name.clone()).collect()
     }
@@ -292,53 +303,37 @@ impl<'a> BackupTask<'a> {
         &self,
         site: &ClientSite,
         compressor: &str,
+        attempt: u32,
     ) -> Result<String, ChangeFailure> {
-        let api = self.api;
-        let pod = &self.pod;
-        let options = &self.options;
-        let databases = self.database_names();
+        let call = match self.method {
+            BackupCreationMethod::Logical => "dump",
+            _ => "copy",
+        };
+        self.build_call(site, compressor, attempt, call).await
+    }
 
+    async fn build_call(
+        &self,
+        site: &ClientSite,
+        compressor: &str,
+        attempt: u32,
+        call: &str,
+    ) -> Result<String, ChangeFailure> {
         let mut notes = format_note_lines("missing", &self.notes_on_unreplicated_rows().await);
-        notes += &format_note_lines("left out", &options.omissions_of_original_backup);
-        let commands = if self.method == BackupCreationMethod::Logical {
-            let is_whole_server = self.contents.has_all_databases == Some(true);
-            let dump = Box::pin(PreparedDump::prepare(
-                api,
-                pod,
-                &databases,
-                is_whole_server,
-                options,
-            ))
-            .await?;
-            notes += &format_note_lines("missing", &dump.plan.missing_parts);
-            notes += &format_note_lines("left out", &dump.plan.omission_notes);
-            notes += &format_note_lines("account", &dump.account_names);
-            dump.shell_commands(&databases, &self.contents.enabled_events(), options)
-        } else {
-            "copy".to_owned()
-        };
+        notes += &format_note_lines("missing", &Box::pin(self.describe_hidden_parts()).await?);
+        notes += &format_note_lines("left out", &self.options.omissions_of_original_backup);
 
-        let position_options = if self.has_binlog {
-            "--master-data=2 --gtid"
+        let mut functions = vec![SHARED_SHELL_FUNCTIONS, SEND_BACKUP_SCRIPT];
+        let mut recipe = Vec::new();
+        if self.method == BackupCreationMethod::Logical {
+            functions.extend([DUMP_SCRIPT, RUN_DUMP_SCRIPT]);
+            recipe = self.recipe_variables(attempt);
         } else {
-            ""
-        };
-        let settings = [
-            ("position", position_options),
-            ("packer", compressor),
-            ("notes", &notes),
-        ];
-        Ok(site.build_script(
-            api,
-            &settings,
-            &[
-                SHARED_SHELL_FUNCTIONS,
-                PHYSICAL_COPY_SCRIPT,
-                SEND_BACKUP_SCRIPT,
-                DUMP_SCRIPT,
-            ],
-            &commands,
-        ))
+            functions.push(PHYSICAL_COPY_SCRIPT);
+        }
+        let mut settings = vec![("packer", compressor), ("notes", &notes)];
+        settings.extend(recipe.iter().map(|(name, value)| (&**name, &**value)));
+        Ok(site.build_script(self.api, &settings, &functions, call))
     }
 }
 
@@ -365,41 +360,35 @@ impl TransferredBackup {
     ) -> Result<Self, BackupCreationError> {
         let compressor = find_reported_value(script_output, "compression")
             .ok_or(BackupCreationError::CompressionUnknown)?;
-        let ended_at = find_reported_value(script_output, "clock")
-            .and_then(|clock| Timestamp::from_second(clock.parse().ok()?).ok());
-
-        let notes_with_prefix = |prefix: &str| {
-            let texts = script_output
-                .lines()
-                .filter_map(|line| line.strip_prefix(prefix));
-            texts.map(str::to_owned).collect()
+        let file_info = BackupFileInfo {
+            compression: Compression::from_program(compressor),
+            size_bytes,
+            sha256: Some(sha256),
         };
-        let missing_parts: Vec<String> = notes_with_prefix("kubectl-mariadb: missing ");
+        Ok(Self::from_reports(script_output, file_info))
+    }
 
-        Ok(Self {
-            file_info: BackupFileInfo {
-                compression: Compression::from_program(compressor),
-                size_bytes,
-                sha256: Some(sha256),
-            },
-            is_incomplete: !missing_parts.is_empty(),
-            omissions: [
-                missing_parts,
-                notes_with_prefix("kubectl-mariadb: left out "),
-            ]
-            .concat(),
-            accounts: notes_with_prefix("kubectl-mariadb: account "),
-            gtid: parse_gtid_position(script_output),
-            ended_at,
-        })
+    fn from_reports(script_output: &str, file_info: BackupFileInfo) -> Self {
+        let texts = |kind| reported_texts(script_output, kind).map(str::to_owned);
+        Self {
+            file_info,
+            is_incomplete: texts("missing").next().is_some(),
+            omissions: texts("missing").chain(texts("left out")).collect(),
+            accounts: texts("account").collect(),
+            databases: texts("database")
+                .filter_map(|text| serde_json::from_str(&text).ok())
+                .collect(),
+            gtid: texts("position").find(|position| !position.is_empty()),
+            ended_at: texts("clock")
+                .find_map(|text| Timestamp::from_second(text.parse().ok()?).ok()),
+        }
     }
 }
 
-/// Finds the GTID position in a dump comment such as `-- SET GLOBAL gtid_slave_pos='0-100-7';`.
-fn parse_gtid_position(script_output: &str) -> Option<String> {
-    let (_, after) = script_output.split_once("gtid_slave_pos='")?;
-    after
-        .split_once('\'')
-        .map(|(position, _)| position.to_owned())
-        .filter(|position| !position.is_empty())
+/// The text of each line `kubectl-mariadb: KIND TEXT`.
+fn reported_texts<'a>(script_output: &'a str, kind: &'a str) -> impl Iterator<Item = &'a str> {
+    script_output.lines().filter_map(move |line| {
+        let report = line.strip_prefix("kubectl-mariadb: ")?;
+        report.strip_prefix(kind)?.strip_prefix(' ')
+    })
 }

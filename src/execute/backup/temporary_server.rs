@@ -4,11 +4,11 @@
 
 use std::cell::OnceCell;
 
+use super::dump_script::RUN_DUMP_SCRIPT;
 use api::exec::in_pod::{self, PodScriptError};
 use api::exec::transfer::find_reported_value;
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
-use diagnose::backup::route::MemberTrafficEncryption;
 use diagnose::backup::source::CatchUpTarget;
 use diagnose::backup::trial_load::DEFAULT_DATABASE;
 use diagnose::manifests::helper::SHARED_SHELL_FUNCTIONS;
@@ -17,6 +17,7 @@ use diagnose::manifests::helper::{
 };
 use diagnose::manifests::helper::{DATADIR_FILE_SHELL_FUNCTIONS, LAUNCH_SHELL_FUNCTIONS};
 use model::backup::place::{BackupLocation, PvcPath};
+use model::backup::recipe::DUMP_SCRIPT;
 use model::backup::{BackupContents, BackupCreationMethod, BackupDescription};
 use model::cluster::snapshot::Snapshot;
 use model::kubernetes::Pod;
@@ -255,6 +256,8 @@ impl TemporaryServer {
                     SHARED_SHELL_FUNCTIONS,
                     PHYSICAL_COPY_SCRIPT,
                     SEND_BACKUP_SCRIPT,
+                    DUMP_SCRIPT,
+                    RUN_DUMP_SCRIPT,
                 ],
                 function,
             ),
@@ -265,14 +268,7 @@ impl TemporaryServer {
             script: self.build_script(&[("packer", RELAY_COMPRESSOR)], "load"),
         };
 
-        Ok(relay_between_pods(
-            &self.api,
-            MemberTrafficEncryption::from_snapshot(snapshot),
-            &sender,
-            &receiver,
-        )
-        .await?
-        .0)
+        Ok(relay_between_pods(&self.api, &sender, &receiver).await?.0)
     }
 
     pub(crate) fn build_script(&self, extra_settings: &[(&str, &str)], function: &str) -> String {

@@ -12,7 +12,6 @@ use api::exec::in_pod::build_plain_script;
 use api::writes::gitops::find_definition;
 use api::writes::{ChangeFailure, ResourceKind, read_all_objects, read_object};
 use api::{Api, PodRef};
-use diagnose::backup::route::MemberTrafficEncryption;
 use diagnose::manifests::helper::HelperBuilder;
 use diagnose::manifests::helper::HelperKind;
 use diagnose::manifests::helper::MaintenancePurpose;
@@ -458,14 +457,9 @@ impl Mover<'_> {
                 }
             };
             let counters = tokio::select! { counters = server.await_quiet() => counters?, never = keep_alive => never };
-            relay_between_pods(
-                api,
-                MemberTrafficEncryption::from_snapshot(snapshot),
-                &sender,
-                &receiver,
-            )
-            .await
-            .map_err(|it| rejected(&it.to_string()))?;
+            relay_between_pods(api, &sender, &receiver)
+                .await
+                .map_err(|it| rejected(&it.to_string()))?;
             if server.write_counters().await? == counters {
                 self.run_in(helper, "start_on_copy").await?;
                 let mut copy = helper.connect().await?;

@@ -1,7 +1,6 @@
 //! Saves what InnoDB can read from a copy of damaged files, and gives a server the data of a dump.
 
 use diagnose::backup::databases::select_databases;
-use diagnose::backup::route::MemberTrafficEncryption;
 use diagnose::backup::saved_accounts::AccountScope;
 use diagnose::report::command::Verb;
 use model::containers::start_failure::redact_log_line;
@@ -77,7 +76,6 @@ impl HeldMember<'_> {
             api: pod.server.api(),
             pod: pod.server.pod.clone(),
             member: None,
-            member_traffic_encryption: MemberTrafficEncryption::Unknown,
             method: BackupCreationMethod::Logical,
             has_binlog: false,
             contents,

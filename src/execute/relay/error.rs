@@ -41,6 +41,8 @@ pub enum RelayError {
     /// One side of a copy through exec has failed.
     #[error("{pod}: {source}")]
     ExecTransferFailed { pod: String, source: TransferError },
+    #[error("no key can be made for the copy: {0}")]
+    NoKey(#[from] rcgen::Error),
     #[error(transparent)]
     Stalled(#[from] Stall),
 }
@@ -53,6 +55,18 @@ impl RelayError {
                 pod: pod.name.clone(),
                 source,
             },
+        }
+    }
+
+    /// The cause that a script has named for its caller, with the sender's first.
+    pub(crate) fn reported_cause(&self) -> Option<&str> {
+        match self {
+            Self::ScriptFailed(error) => error.reported_cause(),
+            Self::BothSidesFailed { sender, receiver } => {
+                sender.reported_cause().or(receiver.reported_cause())
+            }
+            Self::ExecTransferFailed { source, .. } => source.reported_cause(),
+            _ => None,
         }
     }
 

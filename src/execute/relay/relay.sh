@@ -1,11 +1,20 @@
 # shellcheck shell=sh disable=SC2154,SC2086
 # The two ends of a copy between pods. POSIX sh, with common.sh. Uses the descriptors 8 and 9.
-# Set by the caller: relay_route (direct or exec), and relay_address (for socat).
+# Set by the caller: relay_route (direct or exec), and for a direct copy relay_address, relay_certificate and relay_key.
+
+# Runs socat, whose address must end with $relay_tls. Each side accepts only the certificate that was made for this copy.
+# It and its key pass through pipes, so no file or process list has them.
+relay_tls=cert=/dev/fd/4,key=/dev/fd/5,cafile=/dev/fd/6
+with_key() {
+  { echo "$relay_certificate" | { echo "$relay_key" | { echo "$relay_certificate" | "$@" 6<&0 <&7; } 5<&0; } 4<&0; } 7<&0
+}
+
+has_socat() { socat -V 2>/dev/null | grep -q 'define WITH_OPENSSL'; }
 
 # Sends stdin to the other pod.
 send_to_peer() {
   if [ "$relay_route" = direct ]; then
-    socat -u -b 262144 STDIN "$relay_address,retry=20,interval=1,connect-timeout=5" >&2
+    with_key socat -u -b 262144 STDIN "$relay_address,retry=20,interval=1,connect-timeout=5,$relay_tls" >&2
     return
   fi
   # The client confirms that everything has arrived. If it dies, a sender that is blocked must not keep its locks.
@@ -21,7 +30,7 @@ send_to_peer() {
 # Prints what the other pod sends.
 receive_from_peer() {
   if [ "$relay_route" = direct ]; then
-    socat -u -b 262144 "$relay_address,accept-timeout=120" STDOUT
+    with_key socat -u -b 262144 "$relay_address,accept-timeout=120,$relay_tls" STDOUT
     return
   fi
   { measures=$({ print_chunks | copy_and_measure; } 4>&1); } 8>&1
@@ -56,8 +65,8 @@ print_chunks() {
 
 # The two ends of a test connection.
 accept_probe() {
-  if command -v socat >/dev/null 2>&1; then
-    socat -u "$relay_address,accept-timeout=5" STDOUT 2>/dev/null
+  if has_socat; then
+    with_key timeout 10 socat -u "$relay_address,accept-timeout=5,$relay_tls" STDOUT 2>/dev/null
   else
     echo "kubectl-mariadb: probe without socat"
   fi
@@ -65,8 +74,8 @@ accept_probe() {
 }
 
 send_probe() {
-  if command -v socat >/dev/null 2>&1; then
-    echo "kubectl-mariadb: probe connected" | timeout 5 socat -u STDIN "$relay_address,retry=100,interval=0.05,connect-timeout=2" 2>/dev/null
+  if has_socat; then
+    echo "kubectl-mariadb: probe connected" | with_key timeout 5 socat -u STDIN "$relay_address,retry=100,interval=0.05,connect-timeout=2,$relay_tls" 2>/dev/null
   else
     echo "kubectl-mariadb: probe without socat"
   fi

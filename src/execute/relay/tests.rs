@@ -7,7 +7,7 @@ const ABC_SHA256: &str = "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff
 
 fn run_through_exec(calls: &str, stdin: &str) -> Output {
     let mut shell = Command::new("sh")
-        .args(["-c", &(relay_preamble("exec", "") + calls)])
+        .args(["-c", &(relay_preamble(&THROUGH_EXEC) + calls)])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use api::writes::{ChangeFailure, ResourceKind, create_object, read_object};
 use api::{Api, PodRef};
-use diagnose::backup::route::MemberTrafficEncryption;
 use diagnose::manifests::helper::SHARED_SHELL_FUNCTIONS;
 use diagnose::manifests::helper::memory::ClientProgram;
 use diagnose::manifests::helper::{
@@ -174,7 +173,6 @@ impl StepExecutor<'_> {
                 clock: self.clock,
                 databases: &[],
             },
-            member_traffic_encryption: MemberTrafficEncryption::from_snapshot(snapshot),
             datadir,
             role,
             master_info_file: master_info_file_name(snapshot, donor),
@@ -272,7 +270,6 @@ struct SeedDonor<'a> {
     ordinal: Ordinal,
     pod: PodRef,
     server: ClientTarget<'a>,
-    member_traffic_encryption: MemberTrafficEncryption,
     datadir: &'a str,
     role: DonorRole,
     master_info_file: String,
@@ -345,8 +342,7 @@ impl SeedDonor<'_> {
                 "unpack_copy",
             ),
         };
-        let copying =
-            relay_between_pods(self.api, self.member_traffic_encryption, &sender, &receiver);
+        let copying = relay_between_pods(self.api, &sender, &receiver);
         let staging = format!("{}/.kubectl-mariadb-seed", self.datadir);
         let reporting = report_copy_progress(self.api, (&self.pod, self.datadir), (&to, &staging));
         let copied = tokio::select! {

@@ -384,13 +384,7 @@ impl PhysicalRestoreStep<'_> {
                     "replace",
                 ),
             };
-            relay_between_pods(
-                api,
-                self.volumes.member_traffic_encryption,
-                &sender,
-                &receiver,
-            )
-            .await?;
+            relay_between_pods(api, &sender, &receiver).await?;
             Ok::<_, RestoreHelperError>(())
         };
 

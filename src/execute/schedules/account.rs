@@ -10,16 +10,11 @@ use api::sql::connection::SqlConnection;
 use api::sql::xml::SqlValue;
 use api::writes::{ChangeFailure, ResourceKind, apply_json_patch};
 use api::{Api, PodRef};
-use diagnose::backup::saved_accounts::managed_users;
-use diagnose::backup::undeclared_accounts::find_undeclared_account;
 use diagnose::manifests::schedules::{LoginRenewal, RootAccess, ScheduleAccount, ServerAccess};
 use model::cluster::snapshot::Snapshot;
 use model::cluster::topology::{ReplicationPrimary, Topology};
-use model::fact::{Fact, Why};
 use model::passwords::ScheduleLogin;
 use observe::backup::schemas::read_hidden_databases;
-use observe::inspect::client_access::application::read_operator_users;
-use observe::unknown_on_timeout;
 use sql::quote::quote_string;
 
 use crate::passwords::random_password::generate_password;
@@ -30,7 +25,7 @@ const ACCESS_QUERY: &str = "SELECT /* backup */ @@port, MAX(PRIVILEGE_TYPE = 'CR
     IN (QUOTE('root'), QUOTE(SUBSTRING_INDEX(CURRENT_USER(), '@', 1)))) \
     FROM information_schema.USER_PRIVILEGES";
 
-const BACKUP_PRIVILEGES: &str = "SELECT, SHOW VIEW, TRIGGER, EVENT, RELOAD, PROCESS, BINLOG MONITOR, \
+const BACKUP_PRIVILEGES: &str = "SELECT, SHOW VIEW, TRIGGER, EVENT, LOCK TABLES, RELOAD, PROCESS, BINLOG ADMIN, BINLOG MONITOR, \
     SLAVE MONITOR, REPLICATION SLAVE";
 
 /// `None` if the server cannot be asked. The first backup then shows whether the login works.
@@ -57,33 +52,6 @@ pub async fn read_server_access(
         root,
         new_password: generate_password()?,
     })
-}
-
-/// An account that mariadb-operator would not create again.
-pub async fn read_undeclared_account(
-    api: &Api,
-    snapshot: &Snapshot,
-    limit: Duration,
-) -> Fact<Option<String>> {
-    let reading = async {
-        let rows = execute(
-            api,
-            snapshot,
-            &["SELECT /* backup */ DISTINCT CAST(User AS CHAR) FROM mysql.global_priv"],
-        )
-        .await?;
-        let managed = managed_users(snapshot, snapshot.ordinal_range().first);
-        let names = rows
-            .into_iter()
-            .flatten()
-            .flatten()
-            .filter(|it| !managed.contains(it));
-        Ok::<_, Why>(find_undeclared_account(
-            names.collect(),
-            &read_operator_users(api, snapshot).await?,
-        ))
-    };
-    unknown_on_timeout(limit, Box::pin(async { reading.await.into() })).await
 }
 
 pub async fn create_account(

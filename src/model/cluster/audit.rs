@@ -40,8 +40,6 @@ pub struct AuditFacts {
     /// The databases that the plugin's account does not see. They are listed only for a schedule that
     /// uses the account of the application.
     pub hidden_databases: Fact<Vec<String>>,
-    /// An account without a `User` object. It is read only if the operator's schedules would lack it.
-    pub undeclared_account: Fact<Option<String>>,
     /// The keys of encrypted schedules that are known not to exist.
     pub missing_backup_keys: Vec<SecretKey>,
     /// Why the API server rejects a helper pod in a dry run, if it does.

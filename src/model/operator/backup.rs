@@ -20,6 +20,9 @@ pub struct OperatorBackup {
     pub is_suspended: bool,
     /// `spec.ignoreGlobalPriv`, which leaves the accounts out of a dump.
     pub ignores_global_priv: Option<bool>,
+    /// `spec.maxRetention`, if `backup schedule` has created the object.
+    pub own_retention: Option<String>,
+    pub time_zone: Option<String>,
     /// Where the backup's files are stored, in the form that `backup list` accepts.
     pub storage_location: Option<String>,
     /// The object's `Complete` condition. Up to operator version 26.6, it is `True` even if the Job

@@ -126,7 +126,6 @@ pub async fn read_audit_facts(
                 .collect(),
         ),
         hidden_databases: Fact::Unknown(Why::NotRequested),
-        undeclared_account: Fact::Unknown(Why::NotRequested),
         missing_backup_keys: Vec::new(),
         helper_rejection: Fact::Unknown(Why::NotRequested),
         next_pod_rejection: Fact::Unknown(Why::NotRequested),

@@ -1,6 +1,7 @@
 //! CronJobs that back up a cluster. Those of other tools are recognized by their text: a script in
 //! a ConfigMap or an image is not read.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use jiff::Timestamp;
@@ -62,6 +63,32 @@ pub async fn list_backup_cron_jobs(api: &Api, snapshot: &Snapshot) -> Fact<Vec<B
                 .collect()
         })
         .into()
+}
+
+/// The time of the oldest backup of each schedule, by its name, as its last Job has reported it.
+pub async fn read_earliest_backups(
+    api: &Api,
+    snapshot: &Snapshot,
+    cron_jobs: &Fact<Vec<BackupCronJob>>,
+) -> BTreeMap<String, Timestamp> {
+    if cron_jobs.known_items().all(|job| job.installed.is_none()) {
+        return BTreeMap::new();
+    }
+    let namespace = &snapshot.target.namespace;
+    let pods = read_labelled_objects(api, ResourceKind::Pods, namespace, SCHEDULE_LABEL).await;
+    let mut reports: Vec<(Timestamp, String, Timestamp)> = (pods.iter().flatten())
+        .filter_map(|pod| {
+            let end = pod.pointer("/status/containerStatuses/0/state/terminated")?;
+            let earliest = end["message"].as_str()?.strip_prefix("earliest ")?;
+            let schedule = pod["metadata"]["labels"][SCHEDULE_LABEL].as_str()?;
+            let ended_at = end["finishedAt"].as_str()?.parse().ok()?;
+            Some((ended_at, schedule.to_owned(), earliest.trim().parse().ok()?))
+        })
+        .collect();
+    reports.sort();
+    (reports.into_iter())
+        .map(|(_, schedule, earliest)| (schedule, earliest))
+        .collect()
 }
 
 /// The CronJobs that `backup schedule` created in a namespace.

@@ -11,6 +11,7 @@ use jiff::{Timestamp, ToSpan as _};
 use diagnose::backup::prune::PrunePlan;
 use diagnose::backup::source::choose_backup_source;
 use diagnose::manifests::schedules::address::ServerAddresses;
+use diagnose::manifests::schedules::script_files;
 use model::backup::{BackupCreationMethod, Database, StoredBackupFile};
 use model::cluster::server::Server;
 use model::cluster::snapshot::Snapshot;
@@ -35,8 +36,10 @@ query() {
 
 /// Runs `commands` in place of the script's main part.
 fn run_script(folder: &Path, variables: Vec<(&str, String)>, commands: &str) -> Output {
-    let script = include_str!("../../diagnose/manifests/schedules/backup.sh");
-    let (functions, _) = script.split_once("\ntrap 'exit 143'").unwrap();
+    let script = |name| script_files().find(|(file, _)| *file == name).unwrap().1;
+    let (shared, _) = script("backup.sh").split_once("\ntrap 'exit 143'").unwrap();
+    let parts = ["servers.sh", "create.sh", "retention.sh", "logs.sh"].map(script);
+    let functions = format!("{shared}\n{}", parts.concat());
     Command::new("sh")
         .args([
             "-c",

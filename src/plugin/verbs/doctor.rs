@@ -14,13 +14,11 @@ use api::secret::with_password_from_secret;
 use api::writes::{ChangeFailure, ResourceKind, read_object};
 use api::{Api, Password};
 use diagnose::ClusterState;
-use diagnose::backup::undeclared_accounts::schedule_without_accounts;
 use diagnose::manifests::helper::{HelperBuilder, HelperKind};
 use diagnose::report::way_on::correct_findings;
 use diagnose::verdict::compute_verdict;
 use execute::helper::HelperRunner;
 use execute::helper::pod_admission::find_obstacle_to_next_pod;
-use execute::schedules::account::read_undeclared_account;
 use model::cluster::audit::AuditFacts;
 use model::cluster::member_lookup::member_pod;
 use model::cluster::snapshot::Snapshot;
@@ -155,9 +153,6 @@ async fn read_clusters(
                     .await
                     .map_err(Into::into)
                     .into();
-            }
-            if schedule_without_accounts(snapshot).is_some() {
-                facts.undeclared_account = read_undeclared_account(&api, snapshot, limit).await;
             }
             facts.missing_backup_keys = find_missing_keys(&api, snapshot, &facts).await;
             (facts.helper_rejection, facts.next_pod_rejection) = tokio::join!(

@@ -158,6 +158,17 @@ impl InventoryBuilder {
         }
     }
 
+    /// Whether the statement is `ALTER TABLE t AUTO_INCREMENT=N`, for an empty table of the dump.
+    fn only_sets_counter(&self, statement: &DumpStatement, table: &ObjectName) -> bool {
+        let mut clauses = Tokens::new(&statement.text[table.span.end..], statement.quoting);
+        let key = ObjectKey::table(&table.name);
+        let object = self.inventory.object(statement.database_of(table), &key);
+        clauses.consume_if_next(&["AUTO_INCREMENT", "="])
+            && clauses.count() == 1
+            && object
+                .is_some_and(|it| it.replaces_existing_object && it.table_details.insert_bytes == 0)
+    }
+
     fn add_statement(&mut self, statement: DumpStatement) {
         self.may_need_existing_tables = self.may_need_existing_tables
             || self.inventory.depends_on_load_order
@@ -201,6 +212,7 @@ impl InventoryBuilder {
                     self.add_drop(&statement, *kind, name);
                 }
             }
+            StatementMeaning::AlterTable(table) if self.only_sets_counter(&statement, table) => {}
             StatementMeaning::AlterTable(table) => {
                 self.has_foreign_keys |= statement.contains_token("REFERENCES");
                 if let Some(object) = self.object_entry(&statement, ObjectKind::Table, table) {

@@ -197,16 +197,16 @@ async fn the_encrypted_backups_are_verified() {
     }
 }
 
-/// Otherwise `backup show` would exit with 3 for every owner, only because of the plugin's update.
+/// They round values, so their owners must refresh them.
 #[tokio::test]
-async fn the_script_of_release_63404d80_is_not_outdated() {
+async fn the_scripts_of_earlier_releases_are_outdated() {
     let store = FakeObjectStore::start().await;
-    for (world, is_outdated) in [
-        (with_encrypted_schedule(&store), false),
-        (with_bucket_schedule(&store), true),
+    for world in [
+        with_encrypted_schedule(&store),
+        with_bucket_schedule(&store),
     ] {
         let show = ["backup", "show", "db", "-o", "json"];
         let shown = run_quickly(&world.serve().await, &show).await.stdout;
-        assert_eq!(shown.contains("outdated script"), is_outdated, "{shown}");
+        assert!(shown.contains("outdated script"), "{shown}");
     }
 }

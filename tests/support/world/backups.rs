@@ -171,7 +171,7 @@ impl SharedWorld {
                 self.lock().backups.temporary_server_data.as_mut().expect("a temporary server").push_str(&text);
                 Ok(String::new())
             }
-            call if call.starts_with("dump ") => {
+            "dump" => {
                 let text = render_dump("shop", self.lock_quietly().backups.temporary_server_data.as_ref().expect("a temporary server"));
                 exec.write_stdout(&text).await;
                 exec.write_stderr(format!("kubectl-mariadb: compression zstd\nkubectl-mariadb: sent {}\n", text.len())).await;

@@ -22,6 +22,8 @@ pub enum DumpOutcome {
     Complete,
     /// The program ends with an error.
     Fails,
+    /// A schema change ends it.
+    Disturbed,
     /// The end of the output is lost, and the exit code is 0.
     Truncated,
 }
@@ -45,10 +47,11 @@ impl SharedWorld {
         cluster: String,
         script: Vec<String>,
     ) {
-        let call = script.last().unwrap();
-        let database = call
-            .strip_prefix("dump ")
-            .map(|name| name.trim_matches('\''));
+        let request = script.iter().find(|line| line.starts_with("dump_request="));
+        let database = request.map(|request| {
+            let selected = request.split_once("@attempt").unwrap().0;
+            selected.split('"').nth(1).unwrap_or("shop")
+        });
         let (content, outcome) = {
             let mut world = self.lock();
             let databases = &mut world.cluster(&cluster).databases;
@@ -62,7 +65,7 @@ impl SharedWorld {
         if super::relay::is_relayed(&script) {
             let size = content.len();
             let report = format!(
-                "gtid_slave_pos='0-100-7'\nkubectl-mariadb: compression zstd\nkubectl-mariadb: sent {size}\n"
+                "kubectl-mariadb: position 0-100-7\nkubectl-mariadb: compression zstd\nkubectl-mariadb: sent {size}\n"
             );
             return self.send_to_peer(exec, &script, &content, &report).await;
         }
@@ -78,9 +81,17 @@ impl SharedWorld {
             return exec.exit(1).await;
         }
 
+        if outcome == DumpOutcome::Disturbed {
+            exec.write_stderr("kubectl-mariadb: cause disturbed\n")
+                .await;
+            exec.write_stderr("a schema change or a lock has disturbed the dump\n")
+                .await;
+            return exec.exit(1).await;
+        }
+
         let size = content.len();
         exec.write_stderr(format!(
-            "-- SET GLOBAL gtid_slave_pos='0-100-7';\n.\nkubectl-mariadb: compression zstd\nkubectl-mariadb: sent {size}\n"
+            "kubectl-mariadb: position 0-100-7\n.\nkubectl-mariadb: compression zstd\nkubectl-mariadb: sent {size}\n"
         ))
         .await;
         if outcome == DumpOutcome::Complete {

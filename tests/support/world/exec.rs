@@ -135,7 +135,7 @@ impl SharedWorld {
         }
         if script
             .last()
-            .is_some_and(|line| line.starts_with("sync -f"))
+            .is_some_and(|line| line.starts_with("sync -f") || line == "predict_dump")
         {
             exec.write_stdout("kubectl-mariadb: done\n").await;
             return exec.exit(0).await;
@@ -148,7 +148,7 @@ impl SharedWorld {
         }
         if script
             .last()
-            .is_some_and(|line| line.starts_with("dump ") || line == "copy")
+            .is_some_and(|line| line == "dump" || line == "copy")
         {
             return self.run_dump_script(exec, cluster, script).await;
         }

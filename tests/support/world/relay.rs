@@ -74,7 +74,7 @@ impl SharedWorld {
             return read_chunks(exec).await;
         }
 
-        let listens = |line: &String| line.contains("TCP4-LISTEN:4444,reuseaddr,range=");
+        let listens = |line: &String| line.contains("OPENSSL-LISTEN:4444,pf=ip4,reuseaddr,range=");
         assert!(script.iter().any(listens), "any client could connect");
         loop {
             if !self.lock_quietly().backups.in_flight.is_empty() {

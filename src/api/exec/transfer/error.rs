@@ -41,6 +41,14 @@ pub enum TransferError {
 }
 
 impl TransferError {
+    #[must_use]
+    pub fn reported_cause(&self) -> Option<&str> {
+        match self {
+            Self::ScriptFailed { reported_cause, .. } => reported_cause.as_deref(),
+            _ => None,
+        }
+    }
+
     /// The error for an exec that ended with `message` instead of an exit code.
     pub(crate) fn from_exec_message(message: String, has_not_run: bool) -> Self {
         let why = classify_exec_error(message);

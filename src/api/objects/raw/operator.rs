@@ -228,6 +228,9 @@ impl RawOperatorBackup {
             created_at: metadata.creation_timestamp,
             schedule: string_at(&spec, "/schedule/cron"),
             ignores_global_priv: bool_at(&spec, "/ignoreGlobalPriv"),
+            own_retention: (metadata.labels.get(::model::schedules::SCHEDULE_LABEL))
+                .and_then(|_| string_at(&spec, "/maxRetention")),
+            time_zone: string_at(&spec, "/timeZone"),
             is_suspended: bool_at(&spec, "/schedule/suspend").unwrap_or(false),
             complete_condition: parse_conditions(&status)
                 .into_iter()

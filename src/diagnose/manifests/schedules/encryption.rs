@@ -32,14 +32,13 @@ impl ScheduleEncryption {
         ];
         extend_pod(pod, env, Vec::new(), Vec::new());
         // The pod does not start with the scripts of an earlier release, which would not encrypt.
-        let items = super::refresh::SCRIPTS.map(|(file, _)| json!({"key": file, "path": file}));
         for volume in pod["volumes"]
             .as_array_mut()
             .into_iter()
             .flatten()
             .filter(|it| it["name"] == "backup-script")
         {
-            volume["configMap"]["items"] = json!(items);
+            volume["configMap"]["items"] = super::refresh::script_items();
         }
     }
 

@@ -3,10 +3,12 @@
 use jiff::Timestamp;
 
 use model::cluster::snapshot::Snapshot;
+use model::fact::Fact;
 use model::operator::{BackupKind, MariaDbObject, OperatorBackup};
 use model::schedules::{BackupCronJob, SCHEDULE_LABEL, is_overdue};
 
 use crate::manifests::schedules::OutdatedSchedule;
+use crate::report::command::NextCommand;
 use crate::report::finding::Finding;
 use crate::report::rules::audit::SCHEDULE_FAILS;
 
@@ -148,6 +150,41 @@ pub fn failed_job_finding(job: &BackupCronJob, now: Timestamp) -> Option<Finding
     );
     let finding = Finding::new(&SCHEDULE_FAILS, summary).with_evidence(object, problem);
     Some(finding.suggest_kubectl(&command))
+}
+
+/// The suspended schedules whose backups are missed, as `KIND/NAME`, each with the command that resumes
+/// it. Beside an active schedule, one that `backup schedule` has not made may be only a template.
+#[must_use]
+pub fn suspended_schedules(
+    snapshot: &Snapshot,
+    cron_jobs: &Fact<Vec<BackupCronJob>>,
+) -> Vec<(String, NextCommand)> {
+    let now = snapshot.taken_at;
+    let of_cron_jobs = cron_jobs.known_items().map(|job| {
+        let schedule = BackupSchedule::from_cron_job(job, now);
+        (schedule, job.installed.is_some(), r#"{"suspend":false}"#)
+    });
+    let backups = snapshot.operator().map(|it| it.backups.known_items());
+    let of_operator = backups.into_iter().flatten().map(|backup| {
+        let schedule = BackupSchedule::from_operator_backup(backup, None, now);
+        let change = r#"{"schedule":{"suspend":false}}"#;
+        (schedule, backup.own_retention.is_some(), change)
+    });
+    let (suspended, active): (Vec<_>, Vec<_>) = of_cron_jobs
+        .chain(of_operator)
+        .filter(|(schedule, ..)| schedule.cron.is_some())
+        .partition(|(schedule, ..)| schedule.state == ScheduleState::Suspended);
+
+    let has_backups = active.iter().any(|(schedule, ..)| !schedule.copies_binlogs);
+    suspended
+        .into_iter()
+        .filter(|(_, is_own, _)| *is_own || !has_backups)
+        .map(|(schedule, _, change)| {
+            let object = schedule.object_reference;
+            let patch = format!(r#"patch {object} --type=merge -p {{"spec":{change}}}"#);
+            (object, NextCommand::kubectl(&patch))
+        })
+        .collect()
 }
 
 /// What `status` says about the CronJobs of `backup schedule`.

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 
+use model::backup::recipe::{DUMP_SCRIPT, SQL_FILES};
 use model::backup::settings::SETTINGS_QUERY;
-use model::backup::{DEFINITIONS_SCRIPT, INEXACT_PARTS_SCRIPT};
 use model::cluster::applications::pods::claim_names;
 use model::cluster::journal_summary::journal_name;
 use model::cluster::snapshot::Snapshot;
@@ -22,23 +22,24 @@ use super::login::{job_variable, literal_env_variable};
 use super::plan::{SchedulePlan, is_object_of_schedule, object_metadata, plan_changes};
 use super::pool_room::{POOL_ROOM_VARIABLE, changed_pool_room};
 use super::request::{ScheduleError, ScheduleName};
+use crate::manager::managed_users;
 use crate::manifests::helper::admission::{adapt_job, add_metadata, has_chosen_metadata};
 use crate::manifests::helper::variables::array_items;
 use crate::manifests::helper::{place_with_other_pvc_users, remove_disk_limit};
 use crate::report::finding::Finding;
 use crate::report::rules::audit::SCHEDULE_OUTDATED;
 
-pub(super) const SCRIPTS: [(&str, &str); 6] = [
-    ("encryption.sh", include_str!("encryption.sh")),
+const JOB_FILES: [(&str, &str); 9] = [
     ("backup.sh", include_str!("backup.sh")),
     ("bucket.sh", include_str!("bucket.sh")),
-    ("definitions.sql", DEFINITIONS_SCRIPT),
-    ("inexact.sql", INEXACT_PARTS_SCRIPT),
+    ("create.sh", include_str!("create.sh")),
+    ("dump.sh", DUMP_SCRIPT),
+    ("encryption.sh", include_str!("encryption.sh")),
+    ("logs.sh", include_str!("logs.sh")),
+    ("retention.sh", include_str!("retention.sh")),
+    ("servers.sh", include_str!("servers.sh")),
     ("settings.sql", SETTINGS_QUERY),
 ];
-/// The scripts of 0.2.0 and 0.3.0, and their successor, which also passes over a canary. An upgrade
-/// outdates a schedule anyway, by its image.
-const EQUIVALENT_DIGESTS: [&str; 2] = ["d077840bcfdb8510", "78072ec42427f994"];
 const OPERATIONS_VOLUME: &str = "backup-operations";
 const INCOMPLETE_BACKUP_EXIT_CODE: u8 = 3;
 
@@ -98,10 +99,7 @@ impl OutdatedSchedule {
             .get(POOL_ROOM_VARIABLE)
             .map(String::as_str);
         let parts: Vec<&str> = [
-            (
-                "script",
-                !is_script_current(installed.script_digest.as_deref()),
-            ),
+            ("script", installed.script_digest != Some(script_digest())),
             ("image", installed.image != set.pod_layout.image),
             ("list of servers", has_other_servers),
             (
@@ -189,9 +187,9 @@ pub(super) fn script_config_map(name: &ScheduleName, snapshot: &Snapshot) -> Val
     json!(ConfigMap {
         metadata: object_metadata(name.as_str(), name, &snapshot.target),
         data: Some(
-            SCRIPTS
+            script_files()
                 .map(|(file, text)| (file.into(), text.into()))
-                .into()
+                .collect()
         ),
         ..Default::default()
     })
@@ -224,6 +222,14 @@ pub(super) fn refresh_cron_job(
     }
 
     mount_operations(&mut job["template"]["spec"], snapshot);
+    let volumes = job["template"]["spec"]["volumes"].as_array_mut();
+    for volume in volumes.into_iter().flatten() {
+        if volume["name"] == "backup-script"
+            && let Some(items) = volume.pointer_mut("/configMap/items")
+        {
+            *items = script_items();
+        }
+    }
     for uploader in job
         .pointer_mut("/template/spec/initContainers")
         .and_then(Value::as_array_mut)
@@ -238,6 +244,8 @@ pub(super) fn refresh_cron_job(
 
     let mut renewed = addresses.variables.clone();
     renewed.push(("SESSION_SETUP", SESSION_SETUP_SQL.to_owned()));
+    let managed = managed_users(snapshot, snapshot.ordinal_range().first);
+    renewed.push(("MANAGED_USERS", json!(managed).to_string()));
     renewed.extend(pool_room.map(|it| (POOL_ROOM_VARIABLE, it)));
     let is_kept = |variable: &&Value| {
         let mut replaced = renewed
@@ -277,14 +285,21 @@ fn mount_operations(pod: &mut Value, snapshot: &Snapshot) {
     );
 }
 
-fn script_digest() -> String {
-    let digest = Sha256::digest(SCRIPTS.map(|it| it.1).concat() + SESSION_SETUP_SQL);
-    to_hex(&digest[..8])
+/// The name and the text of each file that a Job mounts.
+pub fn script_files() -> impl Iterator<Item = (&'static str, &'static str)> {
+    JOB_FILES.into_iter().chain(SQL_FILES)
 }
 
-fn is_script_current(digest: Option<&str>) -> bool {
-    let current = script_digest();
-    digest.is_some_and(|digest| digest == current || [digest, &current] == EQUIVALENT_DIGESTS)
+/// The same as the `items` of a ConfigMap volume.
+pub(super) fn script_items() -> Value {
+    script_files()
+        .map(|(file, _)| json!({"key": file, "path": file}))
+        .collect()
+}
+
+fn script_digest() -> String {
+    let texts: String = script_files().map(|(_, text)| text).collect();
+    to_hex(&Sha256::digest(texts + SESSION_SETUP_SQL)[..8])
 }
 
 fn parse_port(variable: Option<&str>) -> u16 {

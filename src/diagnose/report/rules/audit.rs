@@ -248,26 +248,26 @@ would lose everything since then, unless the binary logs have survived.
 `kubectl mariadb backup show NAME` lists the schedules, and the result of their last runs.";
 
     SCHEDULE_FAILS = "MDB612", Warning, "A backup schedule fails",
-    "The last Job of a CronJob of `backup schedule` has failed, or is overdue. What clients have written since its last success may be \
-lost with the cluster.
+    "The last Job of a CronJob of `backup schedule` has failed or is overdue, or a schedule is suspended. What clients have written \
+since its last success may be lost with the cluster.
 
 The log of the Job has the cause, such as a full PVC, or an object store that rejects the keys. The finding ends with the next Job that \
 succeeds; `kubectl create job NAME --from cronjob/CRONJOB` starts one at once.";
 
     SCHEDULE_OUTDATED = "MDB614", Warning, "A backup schedule is outdated",
     "The CronJobs of `backup schedule` keep the script, the image and the list of servers with which they were created. An older script \
-may back up a former primary. With another image or other servers, the Job may fail or miss the primary. Without the labels and \
+rounds `FLOAT` values, and misses schema changes during its dump. With another image or other servers, the Job may fail or miss the primary. Without the labels and \
 annotations that you have chosen for helper pods, a policy may reject it. If it does not know the present memory limit, it may \
 refuse a dump that fits, or fill a buffer pool that is too large and get the server OOMKilled.
 
 `kubectl mariadb backup schedule NAME --refresh` renews all these, and keeps all other settings.";
 
-    SCHEDULE_PARTIAL = "MDB615", Warning, "A backup schedule leaves databases or accounts out",
+    SCHEDULE_PARTIAL = "MDB615", Warning, "A backup schedule leaves something out",
     "The server had no known root password, so the Jobs log in with the account of the application. That account sees neither other \
 databases nor accounts, and no backup has them.
 
 Give root a password (MDB910), and repeat `backup schedule` with its options and `--password-from`.
 
-The dumps that mariadb-operator makes of Galera have no accounts either. A new cluster gets only those with a `User` object. \
-`backup schedule` with `--by cronjob` saves all.";
+The dumps of mariadb-operator round `FLOAT` values, have no position in the binary log, and with Galera no accounts. It deletes them \
+by age, also when the newer ones are of an empty server. `backup schedule` with `--by cronjob` has none of these faults.";
 }

@@ -100,6 +100,8 @@ fn nightly_backup() -> OperatorBackup {
         last_scheduled_at: Some(done),
         last_one_off_success_at: None,
         ignores_global_priv: None,
+        own_retention: None,
+        time_zone: None,
         runs: Fact::Known(vec![BackupRun {
             job: "nightly-1".into(),
             started_at: Some(done),

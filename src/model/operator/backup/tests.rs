@@ -32,6 +32,8 @@ fn nightly_backup(complete: Option<(bool, &str, &str)>, runs: Vec<BackupRun>) ->
         last_scheduled_at: None,
         last_one_off_success_at: None,
         ignores_global_priv: None,
+        own_retention: None,
+        time_zone: None,
         runs: Fact::Known(runs),
     }
 }

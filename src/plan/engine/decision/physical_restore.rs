@@ -6,7 +6,6 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use diagnose::backup::route::MemberTrafficEncryption;
 use model::backup::BackupDescription;
 use model::names::Ordinal;
 
@@ -44,11 +43,6 @@ pub struct RestoreVolumes {
     pub datadir: String,
     #[serde(rename = "data")]
     pub data_pvc_names: BTreeMap<Ordinal, String>,
-    /// Whether the Galera members encrypt the traffic between them, as read from the servers before
-    /// the restore stopped them.
-    #[serde(default)]
-    #[serde(rename = "memberTraffic")]
-    pub member_traffic_encryption: MemberTrafficEncryption,
     /// A digest of the variables in `subPathExpr`, if there are any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sub_path_digest: Option<String>,

@@ -1,8 +1,7 @@
 //! Checks the age of the last backup, and whether its schedules work and are up to date.
 
-use diagnose::backup::undeclared_accounts::schedule_without_accounts;
 use diagnose::manifests::schedules::{
-    OutdatedSchedule, ScheduleError, ScheduleName, failed_job_finding,
+    OutdatedSchedule, ScheduleError, ScheduleName, failed_job_finding, suspended_schedules,
 };
 use diagnose::report::check::{AuditFinding, CheckOutcome};
 use diagnose::report::command::{NextCommand, Verb};
@@ -13,6 +12,7 @@ use diagnose::servers::version::unsupported::ensure_can_run_schedule;
 use jiff::Timestamp;
 use model::cluster::topology::Topology;
 use model::fact::{Fact, Why};
+use model::operator::BackupKind;
 
 use diagnose::manifests::schedules::address::{DEFAULT_SQL_PORT, ServerAddresses};
 use diagnose::report::age::{format_age, seconds_since};
@@ -40,7 +40,12 @@ pub(super) fn check_backups(context: &AuditContext) -> Result<CheckOutcome, Why>
         })
         .collect();
     of_schedules.dedup();
-    of_schedules.extend(check_saved_accounts(context));
+    of_schedules.extend(check_operator_dumps(context));
+    let suspended = suspended_schedules(context.snapshot, &context.facts.backup_cron_jobs);
+    of_schedules.extend(suspended.into_iter().map(|(object, resume)| {
+        let finding = Finding::new(&SCHEDULE_FAILS, format!("{object} is suspended"));
+        AuditFinding::new(finding, "Resume it, or remove the schedule.").with_commands([resume])
+    }));
     of_schedules.extend(
         cron_jobs
             .clone()
@@ -106,26 +111,41 @@ fn check_partial_schedule(context: &AuditContext, job: &BackupCronJob) -> Option
     )
 }
 
-fn check_saved_accounts(context: &AuditContext) -> Option<AuditFinding> {
+/// Finds a schedule of the operator's dumps, unless the plugin's own runs beside it.
+fn check_operator_dumps(context: &AuditContext) -> Option<AuditFinding> {
     let mut cron_jobs = context.facts.backup_cron_jobs.known_items();
-    let has_own_schedule =
-        cron_jobs.any(|it| it.installed.is_some() && !it.is_suspended && !it.copies_binlogs);
-    let object = schedule_without_accounts(context.snapshot).filter(|_| !has_own_schedule)?;
-    let account = match &context.facts.undeclared_account {
-        Fact::Known(account) => account.clone()?,
-        Fact::Unknown(why) => format!("unknown: {why}"),
-    };
+    if cron_jobs.any(|job| job.installed.is_some() && !job.is_suspended && !job.copies_binlogs) {
+        return None;
+    }
+    let backups = context.snapshot.operator()?.backups.known_items();
+    let (backup, cron) = backups
+        .filter(|backup| backup.kind == BackupKind::Logical && !backup.is_suspended)
+        .find_map(|backup| Some((backup, backup.schedule.as_ref()?)))?;
+
+    let (cluster, name) = (context.cluster_name(), &backup.name);
     let finding = Finding::new(
         &rules::SCHEDULE_PARTIAL,
-        format!(
-            "backup/{object} saves no accounts: those created by SQL would be missing after a restore"
-        ),
+        format!("backup/{name} is not exact, and deletes the last good backup after a lost volume"),
     );
-    let fix = "Run `backup schedule` with --by cronjob, or declare each account as a User object.";
-    Some(
-        AuditFinding::new(finding.with_evidence("first such account", account), fix)
-            .with_commands([Verb::ShowBackup.command(context.cluster_name())]),
-    )
+    let claim = (backup.storage_location.as_ref()).filter(|place| place.starts_with("pvc/"));
+    if let (Some(claim), Some(retention)) = (claim, &backup.own_retention) {
+        let keep = retention.trim_end_matches("0m0s");
+        let mut words = vec![
+            "backup", "schedule", cluster, "--name", name, "--by", "cronjob",
+        ];
+        words.extend(["--cron", cron, "--to", claim, "--keep", keep]);
+        if let Some(zone) = &backup.time_zone {
+            words.extend(["--time-zone", zone]);
+        }
+        let command = NextCommand::from_words(words);
+        let fix = "Let a CronJob make these backups.";
+        return Some(AuditFinding::new(finding, fix).with_commands([command]));
+    }
+
+    let beside = storage_class_flag(context).map(|class_flag| {
+        schedule_command(context, &format!("{class_flag} --name {cluster}-nightly"))
+    });
+    Some(AuditFinding::new(finding, "Add a CronJob beside it.").with_commands(beside))
 }
 
 fn check_last_backup(context: &AuditContext) -> Result<CheckOutcome, Why> {
@@ -278,16 +298,14 @@ fn storage_class_flag(context: &AuditContext) -> Option<String> {
 }
 
 /// A nightly schedule, with a PVC for backups that are each a third of the size of the data.
-fn schedule_command(context: &AuditContext, class_flag: &str) -> NextCommand {
+fn schedule_command(context: &AuditContext, more_flags: &str) -> NextCommand {
     let name = context.cluster_name();
     let bytes = context
         .data_bytes()
         .map(|data| data / 3 * (SUGGESTED_BACKUP_COUNT + 1));
     let gibibytes = bytes.map_or(20, |bytes| bytes.div_ceil(1024 * MIB).max(1));
-    // mariadb-operator deletes backups only by age.
-    let unit = context.snapshot.operator().map_or("", |_| "d");
     Verb::Schedule.command(&format!(
         "{name} --cron @daily --to pvc/{name}-backups --size {gibibytes}Gi --keep \
-         {SUGGESTED_BACKUP_COUNT}{unit}{class_flag}"
+         {SUGGESTED_BACKUP_COUNT}{more_flags}"
     ))
 }

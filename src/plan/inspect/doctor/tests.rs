@@ -72,7 +72,6 @@ impl Cluster {
                 .collect(),
             config_sources: Fact::Known(Default::default()),
             hidden_databases: Fact::Known(Vec::new()),
-            undeclared_account: Fact::Known(None),
             missing_backup_keys: Vec::new(),
             helper_rejection: Fact::Known(None),
             next_pod_rejection: Fact::Known(None),

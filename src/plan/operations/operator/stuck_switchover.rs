@@ -45,7 +45,8 @@ use crate::operations::replication::switchover::failover::{
 use crate::operations::replication::switchover::roles::source_in_cluster;
 
 use super::failover::{
-    OPERATOR_FAILOVER_TIMEOUT, moved_again_note, resume_step, wait_for_suspension, wait_until_adopted,
+    OPERATOR_FAILOVER_TIMEOUT, moved_again_note, resume_step, wait_for_suspension,
+    wait_until_adopted,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -332,7 +333,9 @@ impl Procedure for EndStuckSwitchover {
         if is_operator_active(snapshot) {
             // It attaches the servers without a source.
             let moved = moved_again_note(snapshot, self.primary).into_iter();
-            return moved.chain(self.interrupted_operation_note.clone()).collect();
+            return moved
+                .chain(self.interrupted_operation_note.clone())
+                .collect();
         }
         let mut remarks = self.left_behind_notes(snapshot);
         remarks.push(format!(

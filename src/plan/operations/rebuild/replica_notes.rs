@@ -1,6 +1,5 @@
 //! What the user reads before confirming the rebuild of a replica.
 
-use diagnose::backup::route::MemberTrafficEncryption;
 use diagnose::manager;
 use diagnose::replication::binary_log_setup::lacks_binary_log;
 use model::cluster::member_lookup::{member_datadir_state, responding_server};
@@ -23,10 +22,7 @@ pub(crate) fn replica_rebuild_notes(
     let size = needed_bytes.map_or_else(String::new, |bytes| {
         format!(" (at most {} MiB)", bytes >> 20)
     });
-    let source_note = format!(
-        "The data is copied from {source}{size}, which stays in service.{}",
-        MemberTrafficEncryption::from_snapshot(snapshot).copy_warning()
-    );
+    let source_note = format!("The data is copied from {source}{size}, which stays in service.");
     if !rebuild.lost_pvc_uids.is_empty() {
         return vec![Note::detail(source_note)];
     }

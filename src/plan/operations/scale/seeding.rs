@@ -4,7 +4,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use diagnose::backup::route::MemberTrafficEncryption;
 use diagnose::evidence::wait_reason::WaitReason;
 use diagnose::report::advice::SpecChange;
 use diagnose::report::command::Verb;
@@ -366,10 +365,9 @@ fn seeding_notes(
             format!(", up to {} MiB", data_bytes >> 20)
         });
         notes.push(Note::detail(format!(
-            "The data is copied from {}{size}. That server stays in service.{} The password of the \
+            "The data is copied from {}{size}. That server stays in service. The password of the \
              replication account goes through the API server.",
             snapshot.pod_name(donor),
-            MemberTrafficEncryption::from_snapshot(snapshot).copy_warning()
         )));
     }
 

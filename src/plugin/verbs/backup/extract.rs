@@ -11,7 +11,6 @@ use api::permission::MayBeForbidden;
 use api::process::run_async;
 use diagnose::backup::databases::select_databases;
 use diagnose::backup::logs::scope::BackupScope;
-use diagnose::backup::route::MemberTrafficEncryption;
 use diagnose::backup::saved_accounts::AccountScope;
 use execute::backup::logs::TransactionsToReplay;
 use execute::backup::storage::stream::StreamWriter;
@@ -160,7 +159,6 @@ impl DumpExtraction<'_> {
                     api: server.api(),
                     pod: server.pod.clone(),
                     member: None,
-                    member_traffic_encryption: MemberTrafficEncryption::Unknown,
                     method: BackupCreationMethod::Logical,
                     has_binlog: false,
                     contents,

@@ -12,7 +12,6 @@ use api::connection::connect;
 use api::process::{Process, run_async, run_until_interrupted, with_time_limit};
 use api::secret::{read_secret_key, with_password_from_secret};
 use api::writes::{ResourceKind, read_all_objects, read_object};
-use diagnose::backup::undeclared_accounts::operator_omits_accounts;
 use diagnose::manifests::helper::HelperBuilder;
 use diagnose::manifests::schedules::{
     NewPvcSpec, RootAccess, S3BucketAccess, ScheduleEncryption, ScheduleError, ScheduleManifests,
@@ -26,12 +25,9 @@ use execute::backup::storage::encryption::BackupKey;
 use execute::client_site::{ClientTarget, NoClientSite};
 use execute::operation::prepare::read_workload_json;
 use execute::schedules::ScheduleObjects;
-use execute::schedules::account::{
-    create_account, drop_account, read_server_access, read_undeclared_account, renew_login,
-};
+use execute::schedules::account::{create_account, drop_account, read_server_access, renew_login};
 use model::backup::encryption::KeySource;
 use model::cluster::snapshot::Snapshot;
-use model::fact::Fact;
 use model::failure::{Exit, Failure, FailureKind};
 use model::operator::BackupKind;
 use observe::ObserveOptions;
@@ -404,32 +400,13 @@ async fn plan_schedule(
         });
     };
 
-    let unsaved_account = match scheduler {
-        None => {
-            find_account_needing_cron_job(
-                objects.job_client.api,
-                snapshot,
-                &request,
-                &existing,
-                pod_timeout,
-            )
-            .await
-        }
-        Some(_) => Fact::Known(None),
-    };
-    let (scheduler, note) = match unsaved_account {
-        Fact::Known(None) => (scheduler, None),
-        Fact::Known(Some(account)) => (
-            Some(Scheduler::Cronjob),
-            Some(format!(
-                "A CronJob makes the backups, because those of mariadb-operator would lack the account {account}."
-            )),
-        ),
-        Fact::Unknown(why) => (
-            scheduler,
-            Some(format!("Whether there are such accounts is unknown: {why}")),
-        ),
-    };
+    // A schedule keeps its kind. Only the operator makes physical backups.
+    let is_by_operator =
+        request.kind == BackupKind::Physical || existing.iter().any(|it| it["kind"] == "Backup");
+    let scheduler = scheduler.unwrap_or(match objects.operator_group {
+        Some(_) if is_by_operator => Scheduler::Operator,
+        _ => Scheduler::Cronjob,
+    });
     let mut wanted = build_schedule_manifests(
         objects,
         snapshot,
@@ -439,7 +416,6 @@ async fn plan_schedule(
         pod_timeout,
     )
     .await?;
-    wanted.notes.extend(note);
     // An interrupted command may have created it already.
     if uses_secret(&wanted.objects) && !uses_secret(&existing) {
         objects
@@ -491,37 +467,19 @@ async fn plan_schedule(
     })
 }
 
-/// An account that the operator's dumps would lack. A schedule that is a `Backup` already stays one.
-async fn find_account_needing_cron_job(
-    api: &Api,
-    snapshot: &Snapshot,
-    request: &ScheduleRequest,
-    existing: &[Value],
-    pod_timeout: Duration,
-) -> Fact<Option<String>> {
-    if !operator_omits_accounts(snapshot, request.kind, request.name.as_str())
-        || existing.iter().any(|it| it["kind"] == "Backup")
-    {
-        return Fact::Known(None);
-    }
-    read_undeclared_account(api, snapshot, pod_timeout.max(Duration::from_secs(15))).await
-}
-
 async fn build_schedule_manifests(
     objects: &ScheduleObjects<'_>,
     snapshot: &Snapshot,
     request: &ScheduleRequest,
-    scheduler: Option<Scheduler>,
+    scheduler: Scheduler,
     has_own_account: bool,
     pod_timeout: Duration,
 ) -> Result<ScheduleManifests, Failure> {
     let api = objects.job_client.api;
     let target = objects.target;
     match (scheduler, objects.operator_group) {
-        (Some(Scheduler::Operator), None) => {
-            Err(ScheduleError::NoOperator(target.name.clone()).into())
-        }
-        (Some(Scheduler::Operator) | None, Some(group)) => {
+        (Scheduler::Operator, None) => Err(ScheduleError::NoOperator(target.name.clone()).into()),
+        (Scheduler::Operator, Some(group)) => {
             let mariadb = read_object(
                 api,
                 ResourceKind::MariaDbs(group),
@@ -531,7 +489,7 @@ async fn build_schedule_manifests(
             let mariadb = mariadb.await.map_err(JobError::from)?;
             Ok(operator_manifests(request, target, &mariadb)?)
         }
-        (Some(Scheduler::Cronjob), _) | (None, None) => {
+        (Scheduler::Cronjob, _) => {
             let workload_json = read_workload_json(api, target).await?;
             let template = HelperBuilder {
                 set: snapshot.target_workload(),

@@ -28,9 +28,9 @@ fn the_schedule_gets_a_class_that_provides_a_volume() {
 }
 
 #[test]
-fn the_operator_keeps_backups_by_age() {
+fn the_operator_gets_the_same_schedule() {
     let snapshot = operator_managed_galera();
-    assert!(backup_fix(Cluster::new(snapshot)).contains("--keep 7d"));
+    assert!(!backup_fix(Cluster::new(snapshot)).contains("--keep 7d"));
 }
 
 #[test]

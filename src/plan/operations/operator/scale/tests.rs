@@ -52,6 +52,8 @@ fn scale_out_backup_with(reason: &str) -> OperatorBackup {
         last_scheduled_at: None,
         last_one_off_success_at: None,
         ignores_global_priv: None,
+        own_retention: None,
+        time_zone: None,
         runs: Fact::Known(Vec::new()),
     }
 }

@@ -3,7 +3,6 @@
 use uuid::Uuid;
 
 use diagnose::backup::logs::ReplayStartPoint;
-use diagnose::backup::route::MemberTrafficEncryption;
 use diagnose::galera::stop_record::ClusterStopRecord;
 use diagnose::manager;
 use diagnose::report::command::Verb;
@@ -182,7 +181,6 @@ fn collect_restore_target(
             restore_id: snapshot.taken_at.strftime("%Y%m%dt%H%M%S").to_string(),
             datadir,
             data_pvc_names,
-            member_traffic_encryption: MemberTrafficEncryption::from_snapshot(snapshot),
             sub_path_digest: request.sub_path_digest.clone(),
         },
         roles: RolesBeforeRestore {

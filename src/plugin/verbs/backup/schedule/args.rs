@@ -74,7 +74,7 @@ pub struct ScheduleSettings {
     /// How backups are made; physical requires mariadb-operator [default: logical]
     #[arg(long, value_enum)]
     pub method: Option<ScheduledMethod>,
-    /// What makes the backups [default: operator if it manages the cluster, nothing is encrypted and no account would be lost, else cronjob]
+    /// What makes the backups [default: as the schedule does now; for a new one cronjob, or operator with --method physical]
     #[arg(long, value_enum, value_name = "WHAT")]
     pub by: Option<Scheduler>,
     /// Encrypt dumps and binary logs with the key in secret/NAME:KEY [default: as the schedule does now]

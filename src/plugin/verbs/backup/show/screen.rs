@@ -1,11 +1,15 @@
 //! The output of `backup show`.
 
+use std::collections::BTreeMap;
+
 use jiff::Timestamp;
 use serde::Serialize;
 
 use diagnose::backup::logs::RestorableRange;
 use diagnose::backup::operator_restore::RestoreRun;
-use diagnose::manifests::schedules::{BackupSchedule, OutdatedSchedule, ScheduleState};
+use diagnose::manifests::schedules::{
+    BackupSchedule, OutdatedSchedule, ScheduleState, suspended_schedules,
+};
 use model::backup::BackupDescription;
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};
@@ -125,10 +129,12 @@ pub struct ScheduleStatus {
     /// Where the backups are stored, in the form that `backup list` accepts.
     pub storage: Option<String>,
     pub last_success: Option<Timestamp>,
+    /// The time of the oldest backup that its last Job has kept. `null` if no Job has reported it.
+    pub earliest_backup: Option<Timestamp>,
     /// The state of the schedule: `ok`, `pending`, `running`, `suspended`, `failed`, `late` or
     /// `outdated`.
     pub state: &'static str,
-    /// Why the schedule has failed, is late or is outdated.
+    /// Why the schedule has failed, or is late, outdated or missed.
     pub problem: Option<String>,
     /// Whether the schedule copies binary logs instead of making backups.
     #[serde(rename = "copiesLogs")]
@@ -160,6 +166,7 @@ impl From<BackupSchedule> for ScheduleStatus {
             cron,
             storage,
             last_success,
+            earliest_backup: None,
             state,
             problem,
             is_binlog_copy_schedule: copies_binlogs,
@@ -235,6 +242,16 @@ impl BackupSummary {
                 .map(|job| ScheduleStatus::from_cron_job(job, snapshot)),
         );
 
+        let mut schedules: Vec<ScheduleStatus> = schedules.collect();
+        for (object, _) in suspended_schedules(snapshot, cron_jobs) {
+            for schedule in schedules.iter_mut().filter(|it| it.object == object) {
+                schedule.problem = Some(format!(
+                    "it is suspended, and `kubectl mariadb doctor {}` shows how to resume it",
+                    snapshot.target.name
+                ));
+            }
+        }
+
         let binlog_error = snapshot.members.values().find_map(|member| {
             member
                 .server
@@ -267,7 +284,7 @@ impl BackupSummary {
             last_backup: snapshot.last_backup().map(Into::into),
             restore_window,
             restores: Vec::new(),
-            schedules: schedules.collect(),
+            schedules,
             read_errors: unread
                 .into_iter()
                 .filter_map(|(what, why)| Some(format!("{what}: {}", why?)))
@@ -285,6 +302,26 @@ impl BackupSummary {
             Err(why) => self.read_errors.push(format!("Restore objects: {why}")),
         }
         self
+    }
+
+    /// Adds the time of the oldest backup of each CronJob, by its name.
+    #[must_use]
+    pub fn with_earliest_backups(mut self, times: &BTreeMap<String, Timestamp>) -> Self {
+        for schedule in &mut self.schedules {
+            let name = schedule.object.strip_prefix("cronjob/");
+            schedule.earliest_backup = name.and_then(|name| times.get(name).copied());
+        }
+        self
+    }
+
+    /// Says how far the schedules reach back.
+    fn describe_earliest_backup(&self) -> Option<String> {
+        let (time, object) = (self.schedules.iter())
+            .filter_map(|schedule| Some((schedule.earliest_backup?, &schedule.object)))
+            .min()?;
+        Some(format!(
+            "The earliest second that {object} can restore is {time}."
+        ))
     }
 
     /// Returns the time and the source of the newest backup. The source is the backup's location,
@@ -399,6 +436,9 @@ impl CommandOutput for BackupSummary {
 
         if let Some(window) = &self.restore_window {
             out.push_wrapped(Vec::new(), TextStyle::Plain, &window.describe());
+        }
+        if let Some(earliest) = self.describe_earliest_backup() {
+            out.push_wrapped(Vec::new(), TextStyle::Plain, &earliest);
         }
         if !self.cluster_exists {
             return;

@@ -1,0 +1,17 @@
+//! The one recipe of a logical backup. The plugin sends it to a pod, and a schedule's Job mounts it.
+//! `recipe/dump.sh` describes how it is called.
+
+pub const DUMP_SCRIPT: &str = include_str!("recipe/dump.sh");
+
+/// The name and the text of each SQL file that the script runs.
+pub const SQL_FILES: [(&str, &str); 6] = [
+    ("accounts.sql", include_str!("recipe/accounts.sql")),
+    ("corrections.sql", include_str!("recipe/corrections.sql")),
+    ("digest.sql", include_str!("recipe/digest.sql")),
+    ("plan.sql", include_str!("recipe/plan.sql")),
+    ("rows.sql", include_str!("recipe/rows.sql")),
+    ("yield.sql", include_str!("recipe/yield.sql")),
+];
+
+/// How often a dump is begun if schema changes disturb it. `create.sh` of a schedule has the same number.
+pub const MAX_ATTEMPTS: u32 = 4;

@@ -1,0 +1,83 @@
+-- Begins the snapshot, and defines the statements that the steps of plan.sql execute.
+-- The first line has the id of this session, whether it holds each table to the end and, with @has_position, its place in the binary log.
+-- A value is cut into pieces of @piece_size, so that neither side holds more than one copy of it.
+SET SESSION time_zone = '+00:00', net_write_timeout = 86400, lock_wait_timeout = 1, sql_buffer_result = 0, join_cache_level = 0,
+  system_versioning_asof = DEFAULT, @is_locked = TRUE,
+  @piece_size = LEAST(1048576, GREATEST(131072, @@max_allowed_packet DIV 16));
+SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ;
+
+SET @release_locks = "BEGIN NOT ATOMIC
+  IF @lock_holder AND @@wsrep_on THEN
+    -- On Galera, KILL commits. So the watcher ends the holder.
+    IF NOT EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = @lock_holder) THEN
+      SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1094, MESSAGE_TEXT = 'the locks have been lost';
+    END IF;
+    SET @waits = 0;
+    WHILE EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = @lock_holder) DO
+      IF (@waits := @waits + 1) > 200 THEN SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1205, MESSAGE_TEXT = 'the locks were not released'; END IF;
+      EXECUTE IMMEDIATE 'DO /* release */ SLEEP(0.05)';
+    END WHILE;
+  ELSEIF @lock_holder THEN KILL @lock_holder; END IF;
+  SET SESSION lock_wait_timeout = 60, @is_locked = FALSE;
+  ROLLBACK TO SAVEPOINT before_table;
+END";
+
+SET @print_table = "BEGIN NOT ATOMIC
+  DECLARE quoted, source, size, head, last_piece, numbers LONGTEXT CHARACTER SET utf8mb4;
+  DECLARE created, counter DECIMAL(20);
+  -- Beyond max_allowed_packet, a function gives NULL and this warning.
+  DECLARE EXIT HANDLER FOR 1301 SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1301, MESSAGE_TEXT = 'max_allowed_packet is too small for a dump';
+  SET quoted = CONCAT('`', REPLACE(@name, '`', '``'), '`'),
+    source = CONCAT(' FROM `', REPLACE(@db, '`', '``'), '`.', quoted, IF(@reads_history, ' FOR SYSTEM_TIME ALL', ''), ' AS t'),
+    size = CONCAT(12 * @value_count, @sizes),
+    head = CONCAT('SELECT HIGH_PRIORITY SQL_NO_CACHE /* ', HEX(@name), ' */ '),
+    @insert = BINARY CONCAT(';\nINSERT INTO ', quoted, IFNULL(CONCAT(' (', @names, ')'), ''), ' VALUES\n('),
+    @batch = @piece_size, @size = 0, @largest = 0;
+
+  -- From here until the rollback, the definition cannot change.
+  EXECUTE IMMEDIATE CONCAT(head, '1', source, ' LIMIT 0');
+  SELECT UNIX_TIMESTAMP(MAX(CREATE_TIME)), MAX(AUTO_INCREMENT) INTO created, counter
+    FROM information_schema.TABLES WHERE TABLE_SCHEMA = @db AND TABLE_NAME = @name;
+  IF @planned_identity IS NOT NULL THEN EXECUTE IMMEDIATE IF(@is_locked, @read_definition, @read_partitions); END IF;
+  IF NOT (@is_locked OR created <=> @created) OR @identity <> @planned_identity THEN
+    SET @message = LEFT(CONCAT('the table ', @db, '.', @name, ' has changed'), 128);
+    SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1412, MESSAGE_TEXT = @message;
+  END IF;
+
+  SELECT CONCAT(IFNULL(CONCAT('USE `', REPLACE(@use, '`', '``'), '`;\n'), ''),
+    IF(counter > @counter, CONCAT('ALTER TABLE ', quoted, ' AUTO_INCREMENT=', counter, ';\n'), ''),
+    IF(@reads_history, '/*!101100 SET @old_system_versioning_insert_history=@@session.system_versioning_insert_history, @@session.system_versioning_insert_history=1 */;\n', ''),
+    IF(@is_sequence, '', CONCAT('/*!40000 ALTER TABLE ', quoted, ' DISABLE KEYS */')));
+  IF @is_sequence THEN
+    EXECUTE IMMEDIATE CONCAT(head, 'CONCAT(?, next_not_cached_value, '', 0, '', cycle_count, '');'')', source) USING CONCAT('DO SETVAL(', quoted, ', ');
+  ELSE
+    EXECUTE IMMEDIATE CONCAT(head, 'CONCAT(IF((@batch := @batch + @size) <= @piece_size, '',('', IF(@batch := @size, @insert, '''')),',
+      'CONCAT_WS('','',', REPLACE(REPLACE(@literals, '\\0<', ''), '\\0>', ''), @period, '), '')'')', source,
+      ' WHERE (@size := ', size, ') <= @piece_size OR (@largest := GREATEST(@largest, @size)) < 0');
+    IF @largest THEN
+      -- Each of the rows that were too large is joined with the pieces of its columns.
+      SET last_piece = CONCAT('(IFNULL(ELT(c.n + 1, ', @lengths, '), 0) DIV @piece_size)'), numbers = 'SELECT 0 AS n';
+      FOR n IN 1 .. GREATEST(@value_count, @largest DIV @piece_size) DO SET numbers = CONCAT(numbers, ' UNION ALL SELECT ', n); END FOR;
+      EXECUTE IMMEDIATE CONCAT(head, 'CONCAT(IF(c.n + p.n, '','', @insert), IF(p.n = 0 AND ', last_piece, ', ''CONCAT('', ''''),',
+        'ELT(c.n + 1, ', REPLACE(REPLACE(@literals, '\\0<', 'SUBSTRING('), '\\0>', ',p.n*@piece_size+1,@piece_size)'), @period,
+        '), IF(p.n = ', last_piece, ', REPEAT('')'', (p.n > 0) + (c.n + 1 = @value_count)), ''''))',
+        source, ' STRAIGHT_JOIN (', numbers, ') AS c STRAIGHT_JOIN (', numbers, ') AS p
+        WHERE ', size, ' > @piece_size AND c.n < @value_count AND p.n <= ', last_piece);
+    END IF;
+    SELECT CONCAT(';\n/*!40000 ALTER TABLE ', quoted, ' ENABLE KEYS */;',
+      IF(@reads_history, '\n/*!101100 SET system_versioning_insert_history=@old_system_versioning_insert_history */;', ''));
+  END IF;
+  IF NOT @is_locked THEN ROLLBACK TO SAVEPOINT before_table; END IF;
+END";
+
+-- With the binary log on, a rollback to a savepoint releases no table.
+EXECUTE IMMEDIATE "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1227 DO 0; SET SESSION sql_log_bin = 0; END";
+START TRANSACTION WITH CONSISTENT SNAPSHOT;
+SAVEPOINT before_table;
+SELECT CONCAT_WS(' ', CONNECTION_ID(), @@sql_log_bin AND @@log_bin,
+    GROUP_CONCAT(IF(VARIABLE_NAME LIKE '%FILE', HEX(VARIABLE_VALUE), VARIABLE_VALUE) ORDER BY VARIABLE_NAME SEPARATOR ' '))
+  FROM information_schema.SESSION_STATUS WHERE VARIABLE_NAME IN ('BINLOG_SNAPSHOT_FILE', 'BINLOG_SNAPSHOT_POSITION') AND @has_position AND @@log_bin;
+EXECUTE IMMEDIATE @read_digest;
+EXECUTE IMMEDIATE "IF @digest <> @planned_digest THEN
+  SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1412, MESSAGE_TEXT = 'a table, a stored program or an account was created, changed or dropped';
+END IF";
