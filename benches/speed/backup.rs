@@ -193,6 +193,28 @@ pub fn measure_large_tables(report: &mut Report, program: &Program, place: &Plac
     )
 }
 
+/// Exact dumps against `mariadb-dump`, which is not exact.
+pub fn measure_dumps(report: &mut Report, program: &Program, place: &Place) -> Result<()> {
+    let bench = Bench::start(program, place)?;
+    let rows = |megabytes| megabytes * ROWS_PER_MEGABYTE / LARGE_TABLES;
+    let large = setting("SPEED_BACKUP_MB", MEGABYTES)?;
+    for (size, tables, rows, bar) in [
+        ("40 MB".to_owned(), LARGE_TABLES, rows(40), None),
+        (format!("{large} MB"), LARGE_TABLES, rows(large), Some(1.15)),
+        ("2000 tables".to_owned(), 2000, ROWS_PER_SMALL_TABLE, None),
+    ] {
+        bench.create_shop(tables, rows)?;
+        bench.compare(
+            report,
+            &format!("dump of {size}"),
+            "",
+            "plugin backup create db --to out.zst",
+            &[("the pipe", &format!("{DUMP_BY_HAND} >out"), bar)],
+        )?;
+    }
+    Ok(())
+}
+
 /// A small database to a file without compression, where fixed costs count.
 pub fn measure_plain_dump(report: &mut Report, program: &Program, place: &Place) -> Result<()> {
     let bench = Bench::start(program, place)?;

@@ -114,6 +114,10 @@ fn all(words: &[String]) -> Result<()> {
             report.section("Backup and restore of large tables");
             backup::measure_large_tables(&mut report, &program, place)?;
         }
+        if wanted("dumps") {
+            report.section("Logical backups of three sizes");
+            backup::measure_dumps(&mut report, &program, place)?;
+        }
         if wanted("plain") {
             report.section("A small backup to plain SQL");
             backup::measure_plain_dump(&mut report, &program, place)?;

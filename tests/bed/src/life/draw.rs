@@ -435,7 +435,7 @@ impl Author {
         let mut command =
             format!("mariadb backup schedule DB --cron {RARELY} --to pvc/backups --size 1Gi");
         if self.is_operated() && self.rng.bool() {
-            command += " --keep 7d";
+            command += " --by operator --keep 7d";
             if self.installation.is_single() && self.rng.bool() {
                 command += "; mariadb password rotate DB; follow result; \
                     mariadb restore DB --method operator --from backup/db-backup";

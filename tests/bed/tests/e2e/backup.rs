@@ -557,5 +557,5 @@ pub fn without_socat(stage: &TestStage) -> Result<()> {
         oracle::check_final_state(&stage.cluster, &written)?;
     }
 
-    crate::copies::back_up_and_restore(stage, "the image has no socat")
+    crate::copies::back_up_and_restore(stage, Some("the image has no socat"))
 }

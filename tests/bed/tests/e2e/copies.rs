@@ -22,8 +22,8 @@ pub fn run_command_line(stage: &TestStage, command: &str) -> Result<ProcessOutpu
 }
 
 /// Backs up to a PVC and restores that backup physically, to a point in time if the cluster has a
-/// binary log. Checks that both commands report copying through exec, and give `reason` for it.
-pub fn back_up_and_restore(stage: &TestStage, reason: &str) -> Result<()> {
+/// binary log. Checks that both commands copy through exec for `reason`, or else directly.
+pub fn back_up_and_restore(stage: &TestStage, reason: Option<&str>) -> Result<()> {
     let cluster = &stage.cluster;
     create_pvc(stage, "copies")?;
     let (writers, mut expected) = start_writers(stage)?;
@@ -44,7 +44,13 @@ pub fn back_up_and_restore(stage: &TestStage, reason: &str) -> Result<()> {
     let restored = run_command_line(stage, &restore)?;
 
     for ended in [created, restored] {
-        ensure!(ended.stderr.contains(reason), "{}", describe_output(&ended));
+        let is_as_expected = match reason {
+            Some(reason) => ended.stderr.contains(reason),
+            None => !ended
+                .stderr
+                .contains("through the API server and this machine"),
+        };
+        ensure!(is_as_expected, "{}", describe_output(&ended));
     }
     cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     oracle::check_final_state(cluster, &expected)?;
@@ -60,11 +66,11 @@ pub fn port_blocked(stage: &TestStage) -> Result<()> {
     // The rebuilt replica has a new address.
     drop(blocked);
     let _blocked = block()?;
-    back_up_and_restore(stage, "port 4444 is blocked")
+    back_up_and_restore(stage, Some("port 4444 is blocked"))
 }
 
-/// From 11.4 on, replicas use TLS by default.
+/// The pods connect directly, with the TLS of a key that is made for each copy.
 pub fn with_tls(stage: &TestStage) -> Result<()> {
     replica::diverged(stage)?;
-    back_up_and_restore(stage, "the cluster uses TLS")
+    back_up_and_restore(stage, None)
 }

@@ -20,17 +20,15 @@ const CLEANUP: &str = "DROP DATABASE geo; DROP DATABASE outside; DROP DATABASE k
     DROP ROLE surveyor; DROP USER ann, unrelated";
 const CHECKSUM: &str = "CHECKSUM TABLE geo.place";
 
-/// A logical backup names its accounts and its losses. A physical one is restored exactly as SQL.
+/// A logical backup names its accounts. A physical one is restored exactly as SQL.
 pub fn floats_and_accounts(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     cluster.sql(0, SETUP)?;
     let before = cluster.sql(0, CHECKSUM)?;
 
     let logical = run_command_line(stage, "backup create db -D geo --to geo")?;
-    let is_described =
-        ["ann@%, surveyor", "[geo.place]"].map(|text| stdout_contains(&logical, text));
     ensure!(
-        is_described == [true; 2] && !stdout_contains(&logical, "unrelated"),
+        stdout_contains(&logical, "ann@%, surveyor") && !stdout_contains(&logical, "unrelated"),
         "{}",
         describe_output(&logical)
     );

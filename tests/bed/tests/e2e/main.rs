@@ -34,6 +34,7 @@ mod grastate;
 mod groups;
 mod imports;
 mod in_place;
+mod instant;
 mod krew;
 mod load;
 mod logs;

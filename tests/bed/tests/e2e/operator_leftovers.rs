@@ -66,12 +66,11 @@ pub fn one_of_two_clusters_is_kept(stage: &TestStage) -> Result<()> {
 
 pub fn unsaved_accounts_are_found(stage: &TestStage) -> Result<()> {
     let script = r#"set -e
-        schedule() { kubectl mariadb backup schedule db --cron @monthly --to pvc/backups --size 1Gi --keep 7d "$@"; }
-        findings() { kubectl mariadb doctor db | tee /dev/stderr | grep -c 'saves no accounts'; }
-        schedule; [ "$(findings)" = 0 ]
+        findings() { kubectl mariadb doctor db | tee /dev/stderr | grep -c 'is not exact'; }
+        kubectl mariadb backup schedule db --by operator --cron @monthly --to pvc/backups --size 1Gi --keep 7d
         kubectl mariadb sql db --write -e 'CREATE USER clerk'; [ "$(findings)" = 1 ]
         kubectl mariadb backup create db --to backup/db-backup | grep 'has no accounts'
-        schedule --by cronjob; [ "$(findings)" = 0 ]
+        eval "$(kubectl mariadb doctor db | grep -o 'kubectl mariadb backup schedule .*')"; [ "$(findings)" = 0 ]
         kubectl mariadb sql db --write -e 'DROP USER clerk'
         kubectl mariadb restore db --from "$(kubectl mariadb backup list pvc/backups -o name | sed -n 1p)"
         kubectl mariadb sql db -e 'SHOW GRANTS FOR clerk'"#;

@@ -15,6 +15,7 @@ use crate::exactness;
 use crate::formats;
 use crate::grastate;
 use crate::groups::TestGroup;
+use crate::instant;
 use crate::operations;
 use crate::point_in_time;
 use crate::rebuild;
@@ -59,6 +60,26 @@ pub(super) fn slow_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestG
             exactness::unreplicated_rows,
         )],
     ));
+    for version in [MariadbSeries::V10_11, MariadbSeries::V11_8] {
+        let single = || ClusterShape::new(ClusterKind::Single, version);
+        groups.push(group(
+            single(),
+            &[
+                ("instant::yields", KEEPS, instant::yields_to_a_migration),
+                (
+                    "instant::encrypted_save",
+                    KEEPS,
+                    instant::encrypted_save_and_orphans,
+                ),
+                ("instant::drawn_tables", SPOILS, instant::drawn_tables),
+            ],
+        ));
+        let galera = ClusterShape::new(ClusterKind::Galera, version);
+        let views: Body = instant::views_of_an_application;
+        groups.push(group(galera, &[("instant::views", KEEPS, views)]));
+        let beside: Body = instant::beside_writers_and_migrations;
+        groups.push(group(single(), &[("instant::migrations", SPOILS, beside)]));
+    }
     groups.push(group(
         ClusterShape::new(ClusterKind::Single, other),
         &[
