@@ -434,7 +434,8 @@ impl Author {
 
         let mut command =
             format!("mariadb backup schedule DB --cron {RARELY} --to pvc/backups --size 1Gi");
-        if self.is_operated() && self.rng.bool() {
+        // The operator's dumps of Galera lack the accounts.
+        if self.is_operated() && self.installation.topology != Topology::Galera && self.rng.bool() {
             command += " --by operator --keep 7d";
             if self.installation.is_single() && self.rng.bool() {
                 command += "; mariadb password rotate DB; follow result; \
