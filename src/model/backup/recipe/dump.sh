@@ -162,7 +162,7 @@ hold_locks() {
     printf '%s\n' "SET $dump_request;" 'SET SESSION lock_wait_timeout = CAST(POW(10, @attempt - 1) AS UNSIGNED);' \
       "LOCK TABLES $(planned lock | sed '$s/,$//');" "SELECT CONCAT('locked ', CONNECTION_ID());"
     # During one long statement, the server would not notice that the client is gone.
-    while echo 'DO SLEEP(0.2);'; do :; done 2>/dev/null
+    while echo 'SELECT /*!40001 SQL_NO_CACHE */ SLEEP(0.2) INTO @slept;'; do :; done 2>/dev/null
   } | query_as_is
 }
 

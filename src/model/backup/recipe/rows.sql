@@ -1,5 +1,6 @@
 -- Begins the snapshot, and defines the statements that the steps of plan.sql execute.
 -- The first line has the id of this session, whether it holds each table to the end and, with @has_position, its place in the binary log.
+-- Statements that last begin like those of mariadb-dump, by which `status`, `kill` and other programs know a backup.
 -- A value is cut into pieces of @piece_size, so that neither side holds more than one copy of it.
 SET SESSION time_zone = '+00:00', net_write_timeout = 86400, lock_wait_timeout = 1, sql_buffer_result = 0, join_cache_level = 0,
   system_versioning_asof = DEFAULT, @is_locked = TRUE,
@@ -30,7 +31,7 @@ SET @print_table = "BEGIN NOT ATOMIC
   SET quoted = CONCAT('`', REPLACE(@name, '`', '``'), '`'),
     source = CONCAT(' FROM `', REPLACE(@db, '`', '``'), '`.', quoted, IF(@reads_history, ' FOR SYSTEM_TIME ALL', ''), ' AS t'),
     size = CONCAT(12 * @value_count, @sizes),
-    head = CONCAT('SELECT HIGH_PRIORITY SQL_NO_CACHE /* ', HEX(@name), ' */ '),
+    head = CONCAT('SELECT /*!40001 SQL_NO_CACHE */ HIGH_PRIORITY /* ', HEX(@name), ' */ '),
     @insert = BINARY CONCAT(';\nINSERT INTO ', quoted, IFNULL(CONCAT(' (', @names, ')'), ''), ' VALUES\n('),
     @batch = @piece_size, @size = 0, @largest = 0;
 

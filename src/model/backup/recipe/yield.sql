@@ -2,8 +2,8 @@
 DELIMITER //
 BEGIN NOT ATOMIC
   REPEAT
-    DO SLEEP(0.1);
-    SELECT COUNT(*), MAX(REGEXP_SUBSTR(INFO, '(?<=^SELECT HIGH_PRIORITY SQL_NO_CACHE /\\* )[0-9A-F]+')) INTO @is_reading, @name
+    EXECUTE IMMEDIATE 'SELECT /*!40001 SQL_NO_CACHE */ SLEEP(0.1) INTO @slept';
+    SELECT COUNT(*), MAX(REGEXP_SUBSTR(INFO, '(?<=^SELECT .{24} HIGH_PRIORITY /\\* )[0-9A-F]+')) INTO @is_reading, @name
       FROM information_schema.PROCESSLIST WHERE ID = @reader;
     -- On Galera, the reader cannot release the locks itself.
     IF @lock_holder AND EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = @reader AND INFO LIKE 'DO /* release */%') THEN

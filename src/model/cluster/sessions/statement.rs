@@ -2,7 +2,7 @@
 
 use sql::statement::piece::{Quoting, SqlToken, SqlTokenKind, tokenize_sql};
 
-/// How `mariadb-dump` begins the statement with which it reads a table.
+/// How `mariadb-dump`, and the recipe of our dumps, begin the statement with which they read a table.
 const DUMP_STATEMENT_PREFIX: &str = "SELECT /*!40001 SQL_NO_CACHE */";
 
 /// The first words of the statements that require an exclusive lock on a table, and that Galera

@@ -146,13 +146,9 @@ pub fn receiver(stage: &TestStage) -> Result<()> {
         ]);
         let cut = thread::spawn(|| ends(command, 1, "the backup failed"));
         wait_until("the backup is sent", DEFAULT_WAIT_TIMEOUT, || {
-            ensure!(
-                !stage
-                    .faults
-                    .find_processes(&cluster.pod(0)?, "mariadb-dump")?
-                    .is_empty(),
-                "not yet"
-            );
+            let readers =
+                "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE INFO LIKE 'SELECT /*!%'";
+            ensure!(cluster.sql(0, readers)? != "0", "not yet");
             Ok(())
         })?;
         let helper = cluster.pod_named(
