@@ -61,8 +61,21 @@ pub async fn create_account(
 ) -> Result<(), ChangeFailure> {
     let (user, password) = (quote_string(&account.user), quote_string(&account.password));
     let create = format!("CREATE OR REPLACE USER {user}@'%' IDENTIFIED BY {password}");
-    let grant = format!("GRANT {BACKUP_PRIVILEGES} ON *.* TO {user}@'%'");
-    execute(api, snapshot, &[&create, &grant]).await.map(drop)
+    execute(api, snapshot, &[&create]).await?;
+    grant_privileges(api, snapshot, &account.user).await
+}
+
+/// Gives the account of a schedule all that the present recipe needs.
+pub async fn grant_privileges(
+    api: &Api,
+    snapshot: &Snapshot,
+    user: &str,
+) -> Result<(), ChangeFailure> {
+    let grant = format!(
+        "GRANT {BACKUP_PRIVILEGES} ON *.* TO {}@'%'",
+        quote_string(user)
+    );
+    execute(api, snapshot, &[&grant]).await.map(drop)
 }
 
 pub async fn renew_login(

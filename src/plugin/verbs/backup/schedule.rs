@@ -25,7 +25,9 @@ use execute::backup::storage::encryption::BackupKey;
 use execute::client_site::{ClientTarget, NoClientSite};
 use execute::operation::prepare::read_workload_json;
 use execute::schedules::ScheduleObjects;
-use execute::schedules::account::{create_account, drop_account, read_server_access, renew_login};
+use execute::schedules::account::{
+    create_account, drop_account, grant_privileges, read_server_access, renew_login,
+};
 use model::backup::encryption::KeySource;
 use model::cluster::snapshot::Snapshot;
 use model::failure::{Exit, Failure, FailureKind};
@@ -177,6 +179,17 @@ async fn change_schedule(
         let renewed = renew_login(&api, &snapshot, login, renewal).await;
         renewed.map_err(|cause| {
             Failure::from(JobError::from(cause)).with_detail("its login was not renewed")
+        })?;
+    }
+    if plan
+        .refreshed_objects
+        .iter()
+        .any(|it| uses_own_account(it, &name))
+    {
+        let granted = grant_privileges(&api, &snapshot, &name.account_name()).await;
+        granted.map_err(|cause| {
+            Failure::from(JobError::from(cause))
+                .with_detail("the privileges of its account were not renewed")
         })?;
     }
     if let Some(user) = &plan.obsolete_account {
