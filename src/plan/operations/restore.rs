@@ -324,7 +324,13 @@ fn no_space_refusal(snapshot: &Snapshot, shortage: &SpaceShortage) -> Refusal {
 }
 
 /// `saved_data` is the file that gets what is replaced.
-fn logical_restore_wording(outlook: &Outlook<'_>, saved_data: Option<&str>) -> Wording {
+fn logical_restore_wording(
+    outlook: &Outlook<'_>,
+    saved_data: Option<&str>,
+    job: Option<&RestoreJob>,
+) -> Wording {
+    let key = job.and_then(|job| job.key_source.as_ref());
+    let flag = key.map_or_else(String::new, |key| format!(" with --decrypt-with {key}"));
     let data = if outlook.is_aborting {
         "The former tables return."
     } else {
@@ -333,6 +339,7 @@ fn logical_restore_wording(outlook: &Outlook<'_>, saved_data: Option<&str>) -> W
     Wording {
         title: None,
         data: Some(data.to_owned()),
-        way_back: saved_data.map(|file| format!("Restore {file}, which has what was replaced.")),
+        way_back: saved_data
+            .map(|file| format!("Restore {file}{flag}, which has what was replaced.")),
     }
 }

@@ -307,8 +307,11 @@ impl Procedure for StagedRestore {
 
     fn wording(&self, outlook: &Outlook<'_>) -> Wording {
         let saves_tables = outlook.has_step(&StepId::SaveReplacedTables);
-        let mut wording =
-            logical_restore_wording(outlook, saves_tables.then_some(&self.pre_restore_dump_path));
+        let mut wording = logical_restore_wording(
+            outlook,
+            saves_tables.then_some(&self.pre_restore_dump_path),
+            Some(&self.job),
+        );
         if !saves_tables && outlook.has_step(&StepId::StageBackup) {
             wording.way_back = Some("Nothing is replaced: drop what was created.".to_owned());
         }

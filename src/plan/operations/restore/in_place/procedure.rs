@@ -60,7 +60,11 @@ impl Procedure for InPlaceRestore {
     }
 
     fn wording(&self, outlook: &Outlook<'_>) -> Wording {
-        logical_restore_wording(outlook, Some(&self.pre_restore_dump_path))
+        logical_restore_wording(
+            outlook,
+            Some(&self.pre_restore_dump_path),
+            self.job.as_ref(),
+        )
     }
 
     fn leftovers(&self, given_up: &GivenUp<'_>) -> Leftovers {
