@@ -123,7 +123,8 @@ impl Machine {
             child: command.spawn().unwrap(),
         };
         let began = Instant::now();
-        while server.sql("root", SECRET, "DO 1").is_err() {
+        // The temporary server has the same socket.
+        while server.sql("root", SECRET, "SELECT @@skip_networking") != Ok("0".to_owned()) {
             assert!(
                 !visible(SECRET),
                 "the secret is in the arguments of a process"

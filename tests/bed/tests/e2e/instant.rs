@@ -5,6 +5,7 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use bed::testing::cluster::TestCluster;
 use bed::testing::run::wait_until;
 use fastrand::Rng;
 use mysql::prelude::Queryable as _;
@@ -74,12 +75,10 @@ fn draw_table(rng: &mut Rng, number: usize) -> String {
 }
 
 /// The checksum of each table of a database, which covers every stored byte.
-fn read_checksums(stage: &TestStage, database: &str) -> Result<String> {
-    let names = stage
-        .cluster
-        .sql(0, &format!("SHOW TABLES IN {database}"))?;
+fn read_checksums(cluster: &TestCluster, database: &str) -> Result<String> {
+    let names = cluster.sql(0, &format!("SHOW TABLES IN {database}"))?;
     let names = names.replace('\n', ", ");
-    let sums = (stage.cluster).sql(0, &format!("USE {database}; CHECKSUM TABLE {names}"))?;
+    let sums = cluster.sql(0, &format!("USE {database}; CHECKSUM TABLE {names}"))?;
     Ok(sums.replace(&format!("{database}."), ""))
 }
 
@@ -96,9 +95,9 @@ pub fn drawn_tables(stage: &TestStage) -> Result<()> {
              CREATE TABLE cache (v FLOAT) ENGINE=MEMORY; INSERT INTO cache VALUES (1234567)"
         ),
     )?;
-    let drawn = read_checksums(stage, "drawn")?;
+    let drawn = read_checksums(&stage.cluster, "drawn")?;
     let ensure_equal = |source: &str| {
-        let restored = read_checksums(stage, "drawn")?;
+        let restored = read_checksums(&stage.cluster, "drawn")?;
         ensure!(restored == drawn, "from {source}:\n{restored}\n\n{drawn}");
         Ok(())
     };
@@ -139,6 +138,15 @@ pub fn drawn_tables(stage: &TestStage) -> Result<()> {
         )?;
         ensure_equal(source)?;
     }
+
+    let other = TestCluster::create(&stage.cluster.bed, stage.cluster.shape.clone())?;
+    other.finish_startup(2 * DEFAULT_WAIT_TIMEOUT)?;
+    let (from, to) = (&stage.cluster.namespace, &other.namespace);
+    let copy =
+        format!("NAMESPACE={to}; kubectl mariadb copy db db --source-namespace {from} -D drawn");
+    let copied = run_in_shell(stage, &copy, &[0]).and_then(|_| read_checksums(&other, "drawn"));
+    other.delete()?;
+    ensure!(copied? == drawn, "the copy differs");
     Ok(())
 }
 
@@ -167,7 +175,7 @@ fn migrate_during(stage: &TestStage, command: &str, migration: &str) -> Result<S
         let backup = scope.spawn(|| run_command_line(stage, command));
         let migrated = wait_until("the dump waits", DEFAULT_WAIT_TIMEOUT, || {
             let waiting: Option<u8> = gate.query_first(
-                "SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO LIKE 'SELECT HIGH%a_gate%'",
+                "SELECT 1 FROM information_schema.PROCESSLIST WHERE INFO LIKE 'SELECT /*!%a_gate%'",
             )?;
             waiting.map(drop).context("it does not")
         })
@@ -214,7 +222,7 @@ pub fn beside_writers_and_migrations(stage: &TestStage) -> Result<()> {
         backed_up
     })?;
 
-    let written = read_checksums(stage, "live")?;
+    let written = read_checksums(&stage.cluster, "live")?;
     let time = cluster.sql(
         0,
         "SELECT DATE_FORMAT(UTC_TIMESTAMP(), '%Y-%m-%dT%TZ'); DO SLEEP(2)",
@@ -222,7 +230,7 @@ pub fn beside_writers_and_migrations(stage: &TestStage) -> Result<()> {
     for (source, copy) in [("1.sql", "of_file"), ("cronjob/db-backup", "of_job")] {
         let restore = format!("restore db --from {source} -D live --into {copy} --to-time {time}");
         run_command_line(stage, &format!("{restore} --yes"))?;
-        let restored = read_checksums(stage, copy)?;
+        let restored = read_checksums(&stage.cluster, copy)?;
         ensure!(
             restored == written,
             "from {source}:\n{restored}\n\n{written}"
