@@ -121,6 +121,15 @@ const APP_ERRORS: &[AppError] = {
             causes: &[Programs],
         },
         AppError {
+            numbers: &[1419, 1418],
+            message: "You do not have the SUPER privilege and binary logging is enabled",
+            phrases: "log_bin_trust_function_creators|er_binlog_create_routine_need_super",
+            meaning: "With binary logs, only an administrator may create triggers and functions. `config set NAME log_bin_trust_function_creators=ON` \
+allows it again.",
+            page: ("To the second", "../backup.md#to-the-second"),
+            causes: &[],
+        },
+        AppError {
             numbers: &[1153, 2020],
             message: "Got a packet bigger than 'max_allowed_packet'",
             phrases: "max_allowed_packet|maxallowedpacket|packet for query is too large|er_net_packet_too_large",

@@ -83,25 +83,13 @@ pub struct TextColumn {
     /// Such as `varchar(50)`.
     pub data_type: String,
     pub collation: String,
-    /// The rest of its definition. `None` if it is generated, invisible or otherwise special.
-    pub attributes: Option<String>,
 }
 
 impl TextColumn {
-    /// Whether case counts in it, as in a token or in JSON.
+    /// Whether a comparison with another collation of utf8mb4 fails. A binary one wins over any.
     #[must_use]
-    pub fn is_binary(&self) -> bool {
-        self.collation.ends_with("_bin")
-    }
-
-    /// The clause of `ALTER TABLE` that changes nothing else.
-    #[must_use]
-    pub fn modify_clause(&self, data_type: &str, collation: &str) -> Option<String> {
-        Some(format!(
-            "MODIFY {} {data_type} COLLATE {collation}{}",
-            quote_name(&self.name),
-            self.attributes.as_ref()?
-        ))
+    pub fn can_clash(&self) -> bool {
+        self.collation.starts_with("utf8mb4") && !self.collation.ends_with("_bin")
     }
 }
 

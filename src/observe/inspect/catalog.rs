@@ -109,8 +109,7 @@ pub async fn read_error_facts(api: &Api, pod: &PodRef) -> Result<ErrorFacts, Cha
     let catalog = query_catalog(&mut connection).await?;
 
     let query = format!(
-        "SELECT TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME, COLUMN_TYPE, COLLATION_NAME, IF(EXTRA = '', CONCAT(IF(IS_NULLABLE = 'NO', ' NOT NULL', ''), \
-         IFNULL(CONCAT(' DEFAULT ', NULLIF(COLUMN_DEFAULT, 'NULL')), ''), IF(COLUMN_COMMENT = '', '', CONCAT(' COMMENT ', QUOTE(COLUMN_COMMENT)))), NULL) \
+        "SELECT TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME, COLUMN_TYPE, COLLATION_NAME \
          FROM information_schema.COLUMNS WHERE {OF_USERS} AND COLLATION_NAME IS NOT NULL"
     );
     let mut text_columns: BTreeMap<_, Vec<TextColumn>> = BTreeMap::new();
@@ -122,9 +121,8 @@ pub async fn read_error_facts(api: &Api, pod: &PodRef) -> Result<ErrorFacts, Cha
                 Some(name),
                 Some(data_type),
                 Some(collation),
-                attributes,
             ],
-        ) = <[_; 6]>::try_from(row)
+        ) = <[_; 5]>::try_from(row)
         {
             text_columns
                 .entry((database, table))
@@ -133,7 +131,6 @@ pub async fn read_error_facts(api: &Api, pod: &PodRef) -> Result<ErrorFacts, Cha
                     name,
                     data_type,
                     collation,
-                    attributes,
                 });
         }
     }

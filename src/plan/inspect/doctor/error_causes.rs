@@ -19,7 +19,6 @@ use model::fact::{Fact, Why};
 use model::passwords::CheckedCredential;
 use model::passwords::account::LoginOutcome;
 use sql::dump::meaning::Account;
-use sql::quote::quote_qualified_name;
 
 use super::context::AuditContext;
 use super::dropped_clients::{find_large_packets, find_timeouts, lowest_value, raise_packet_limit};
@@ -28,8 +27,7 @@ use super::programs::sql_command;
 use super::{Audit, conflicts, passwords, programs, status_findings};
 
 const MAX_NAMESAKES: usize = 3;
-const MAX_CONVERTED_TABLES: usize = 20;
-const CONVERSION_COST: &str = "That copies each table while its writers wait, and can change which texts are equal. Make a backup first.";
+const MAX_NAMED_COLUMNS: usize = 10;
 
 type Outcome = Result<CheckOutcome, Why>;
 
@@ -236,11 +234,9 @@ impl Inquiry<'_> {
             Some((table, columns.iter().find(|column| column.name == name)?))
         });
         let findings = namesakes.filter_map(|((database, table), column)| {
-            let length: u32 = column.data_type.strip_prefix("varchar(")?.strip_suffix(')')?.parse().ok()?;
-            let clause = column.modify_clause(&format!("varchar({})", (2 * length).max(255)), &column.collation)?;
+            let length = column.data_type.strip_prefix("varchar(")?.strip_suffix(')')?;
             let finding = Finding::new(&CAUSE_OF_ERROR, format!("{database}.{table}.{name} takes only {length} characters"));
-            let widen = self.write_command(&format!("ALTER TABLE {} {clause}", quote_qualified_name(database, table)));
-            Some(AuditFinding::new(finding, "If that is the table, widen the column, best by a migration of the application.").with_commands([widen]))
+            Some(AuditFinding::new(finding, "If that is the table, shorten the value, or widen the column by a migration of the application."))
         });
         Ok(CheckOutcome::from_findings(
             findings.take(MAX_NAMESAKES),
@@ -292,19 +288,14 @@ impl Inquiry<'_> {
             .iter()
             .find(|table| table.name.eq_ignore_ascii_case(name))
         {
-            Some(other) => {
-                let [from, to] =
-                    [&other.name, name].map(|table| quote_qualified_name(database, table));
-                let summary = format!(
+            Some(other) => found_cause(
+                format!(
                     "the table is called {}, and the case of a name counts",
                     other.name
-                );
-                found_cause(
-                    summary,
-                    "Rename it, unless other statements use its present name.",
-                    [self.write_command(&format!("RENAME TABLE {from} TO {to}"))],
-                )
-            }
+                ),
+                "Correct the name in the statement that fails.",
+                [],
+            ),
             None => found_cause(
                 format!(
                     "{database} has {} tables and views, but no {name}",
@@ -489,110 +480,39 @@ impl Inquiry<'_> {
         )]))
     }
 
-    /// Converts the tables that have such a column, or the first of them. `None` if there is none.
-    fn convert_tables(
-        &self,
-        facts: &ErrorFacts,
-        fault: &str,
-        is_wrong: impl Fn(&(String, String), &TextColumn) -> bool,
-    ) -> Option<AuditFinding> {
-        let tables = facts
-            .text_columns
-            .iter()
-            .filter(|(table, columns)| columns.iter().any(|column| is_wrong(table, column)));
-        let statements =
-            tables
-                .clone()
-                .take(MAX_CONVERTED_TABLES)
-                .filter_map(|(table, columns)| {
-                    // Another collation than that of its neighbours would lead to error 1267.
-                    let usual = usual_collation(facts, &table.0)
-                        .map_or("utf8mb4_general_ci", String::as_str);
-                    let mut change = format!("CONVERT TO CHARACTER SET utf8mb4 COLLATE {usual}");
-                    if columns.iter().any(TextColumn::is_binary) {
-                        let modify = |column: &TextColumn| {
-                            column.modify_clause(
-                                &column.data_type,
-                                if column.is_binary() {
-                                    "utf8mb4_bin"
-                                } else {
-                                    usual
-                                },
-                            )
-                        };
-                        change = columns
-                            .iter()
-                            .filter(|column| is_wrong(table, column))
-                            .map(modify)
-                            .collect::<Option<Vec<_>>>()?
-                            .join(", ");
-                    }
-                    Some(format!(
-                        "ALTER TABLE {} {change}",
-                        quote_qualified_name(&table.0, &table.1)
-                    ))
-                });
-        let statements = Vec::from_iter(statements);
-
-        let ((database, table), _) = tables.clone().next()?;
-        let summary = match tables.clone().count() - 1 {
-            0 => format!("columns of {database}.{table} {fault}"),
-            more => format!("columns of {database}.{table} and of {more} more {fault}"),
-        };
-        let rest = if tables.count() > statements.len() {
-            " Then repeat `explain`; change a generated column by hand."
-        } else {
-            ""
-        };
-        let command = (!statements.is_empty()).then(|| self.write_command(&statements.join("; ")));
-        Some(
-            AuditFinding::new(
-                Finding::new(&CAUSE_OF_ERROR, summary),
-                format!("Convert them. {CONVERSION_COST}{rest}"),
-            )
-            .with_commands(command),
-        )
-    }
-
     fn check_character_sets(&self) -> Outcome {
         let named = self.reported.database_and_table();
         // ASCII is a choice, as for a token.
-        let found = self.convert_tables(
-            self.facts.required()?,
-            "are not utf8mb4",
-            |(database, table), column| {
-                named.is_none_or(|named| named == (database, table))
-                    && !["utf8mb4", "ascii"]
-                        .iter()
-                        .any(|set| column.collation.starts_with(set))
-            },
-        );
+        let is_narrow = |database: &str, table: &str, column: &TextColumn| {
+            named.is_none_or(|named| named == (database, table))
+                && !["utf8mb4", "ascii"]
+                    .iter()
+                    .any(|set| column.collation.starts_with(set))
+        };
+        let columns = name_columns(self.facts.required()?, is_narrow).map(|columns| {
+            let finding = Finding::new(&CAUSE_OF_ERROR, "some columns cannot store every character");
+            let fix = "The column of the error needs utf8mb4. Convert it by a migration of the application, after a backup.";
+            AuditFinding::new(finding.with_evidence("columns", columns), fix)
+        });
         Ok(CheckOutcome::from_findings(
-            found,
+            columns,
             "the columns have utf8mb4 or, by choice, ASCII; so set utf8mb4 in the application's connection",
         ))
     }
 
     fn check_collations(&self) -> Outcome {
         let facts = self.facts.required()?;
-        let usual = BTreeMap::from_iter(
-            facts
-                .catalog
-                .databases
-                .keys()
-                .map(|database| (database, usual_collation(facts, database))),
-        );
-        let found = self.convert_tables(
-            facts,
-            "have another collation than most of their database",
-            |(database, _), column| {
-                column.collation.starts_with("utf8mb4")
-                    && !column.is_binary()
-                    && usual.get(database) != Some(&Some(&column.collation))
-            },
-        );
+        let findings = facts.catalog.databases.keys().filter_map(|database| {
+            let usual = usual_collation(facts, database)?;
+            let columns = name_columns(facts, |other, _, column| {
+                other == database && column.can_clash() && column.collation != *usual
+            })?;
+            let summary = format!("some columns of {database} lack its usual collation, {usual}");
+            let fix = "Columns that are compared need one collation. Add COLLATE to the statement that fails, or convert them by a migration of the application.";
+            Some(AuditFinding::new(Finding::new(&CAUSE_OF_ERROR, summary).with_evidence("columns", columns), fix))
+        });
         Ok(CheckOutcome::from_findings(
-            found,
+            findings,
             "the utf8mb4 tables of each database have one collation",
         ))
     }
@@ -653,9 +573,30 @@ fn usual_collation<'a>(facts: &'a ErrorFacts, database: &str) -> Option<&'a Stri
     let mut counts = BTreeMap::new();
     for column in own
         .flat_map(|(_, columns)| columns)
-        .filter(|column| column.collation.starts_with("utf8mb4") && !column.is_binary())
+        .filter(|column| column.can_clash())
     {
         *counts.entry(&column.collation).or_insert(0_usize) += 1;
     }
     Some(counts.into_iter().max_by_key(|(_, count)| *count)?.0)
+}
+
+/// The first columns that `is_wanted` selects by database and table, each with its collation.
+fn name_columns(
+    facts: &ErrorFacts,
+    is_wanted: impl Fn(&str, &str, &TextColumn) -> bool,
+) -> Option<String> {
+    let mut names = Vec::new();
+    for ((database, table), columns) in &facts.text_columns {
+        let wanted = columns
+            .iter()
+            .filter(|column| is_wanted(database, table, column));
+        names
+            .extend(wanted.map(|column| {
+                format!("{database}.{table}.{} ({})", column.name, column.collation)
+            }));
+    }
+    if let more @ 1.. = names.len().saturating_sub(MAX_NAMED_COLUMNS) {
+        names.splice(MAX_NAMED_COLUMNS.., [format!("and {more} more")]);
+    }
+    (!names.is_empty()).then(|| names.join(", "))
 }

@@ -1,12 +1,11 @@
 //! Checks for tables that Galera replicates slowly, or not at all.
 
-use diagnose::report::check::{AuditFinding, CheckOutcome, Snippet};
+use diagnose::report::check::{AuditFinding, CheckOutcome};
 use diagnose::report::command::Verb;
 use diagnose::report::finding::{Finding, Rule};
 use diagnose::report::rules::audit as rules;
 use model::cluster::audit::{UnusualTable, UnusualTables};
 use model::fact::Why;
-use sql::quote::quote_qualified_name;
 
 use super::context::{AuditContext, required};
 
@@ -66,19 +65,14 @@ fn local_tables_finding(context: &AuditContext, tables: &[&UnusualTable]) -> Opt
     )?;
     let verify = Verb::VerifyData.command(context.cluster_name());
 
-    let fix = "Compare the members. Convert each table that is the same on all of them:";
-    Some(
-        AuditFinding::new(finding, fix)
-            .with_snippet(alter_statements(tables, "ENGINE=InnoDB"))
-            .with_commands([verify]),
-    )
+    let fix = "Compare the members. Convert each table that is the same on all of them to InnoDB, by a migration of the application.";
+    Some(AuditFinding::new(finding, fix).with_commands([verify]))
 }
 
 fn keyless_tables_finding(tables: &[&UnusualTable]) -> Option<AuditFinding> {
     let finding = finding_with_tables(&rules::NO_PRIMARY_KEY, "without a primary key", tables)?;
-    let fix = "Add a key of the columns that identify a row:";
-    let statements = alter_statements(tables, "ADD PRIMARY KEY (COLUMNS)");
-    Some(AuditFinding::new(finding, fix).with_snippet(statements))
+    let fix = "Add a key of the columns that identify a row, by a migration of the application.";
+    Some(AuditFinding::new(finding, fix))
 }
 
 fn finding_with_tables(
@@ -100,18 +94,4 @@ fn finding_with_tables(
         names.push(format!("and {} more", tables.len() - MAX_LISTED_TABLES));
     }
     Some(Finding::new(rule, summary).with_evidence("tables", names.join(", ")))
-}
-
-fn alter_statements(tables: &[&UnusualTable], change: &str) -> Snippet {
-    let statement = |table: &&UnusualTable| {
-        let name = quote_qualified_name(&table.database, &table.name);
-        format!("ALTER TABLE {name} {change};")
-    };
-    Snippet::Lines(
-        tables
-            .iter()
-            .take(MAX_LISTED_TABLES)
-            .map(statement)
-            .collect(),
-    )
 }

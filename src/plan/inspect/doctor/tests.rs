@@ -750,13 +750,13 @@ fn a_start_script_that_still_initialises_the_database_is_not_blamed() {
 }
 
 #[test]
-fn names_of_tables_stay_names_in_statements() {
+fn a_table_is_named_and_no_statement_changes_it() {
     let mut cluster = Cluster::galera();
     cluster.add_table("MyISAM", true);
 
-    let fix = cluster.find(&rules::NOT_INNODB).unwrap().fix.unwrap();
-    let statement = "ALTER TABLE `shop`.`it``s` ENGINE=InnoDB;".to_owned();
-    assert_eq!(fix.snippet, Some(Snippet::Lines(vec![statement])));
+    let found = cluster.find(&rules::NOT_INNODB).unwrap();
+    assert!(format!("{:?}", found.finding).contains("shop.it`s (MyISAM)"));
+    assert_eq!(found.fix.unwrap().snippet, None);
 }
 
 #[test]
