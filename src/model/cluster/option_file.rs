@@ -118,6 +118,36 @@ pub fn unquote(value: &str) -> String {
     text
 }
 
+/// Puts `new` in the place of `old`, between `before` and `after`. Every edit of an option file is made
+/// here. The lines that follow keep their group, even if its header is among what is removed.
+#[must_use]
+pub fn replace_text(before: &str, (old, new): (&str, &str), after: &str) -> String {
+    let mut text = format!("{before}{new}");
+    if !old.contains('\n') && !new.contains('\n') {
+        return text + after;
+    }
+    if !text.is_empty() && !text.ends_with('\n') && old.ends_with('\n') && !after.is_empty() {
+        text.push('\n');
+    }
+    let last_group = |text: &str| {
+        let groups = parse_lines(text).filter_map(|line| match line.entry {
+            Entry::Group(name) => Some(name.to_owned()),
+            _ => None,
+        });
+        groups.last()
+    };
+    let has_options = parse_lines(after)
+        .take_while(|line| !matches!(line.entry, Entry::Group(_)))
+        .any(|line| matches!(line.entry, Entry::Option { .. }));
+    if let Some(group) = last_group(&format!("{before}{old}"))
+        && has_options
+        && last_group(&text).as_ref() != Some(&group)
+    {
+        text.extend(["[", &group, "]\n"]);
+    }
+    text + after
+}
+
 /// What follows the option in its line: a comment with the blanks before it, and the line break.
 #[must_use]
 pub fn end_of_line(line: &str) -> &str {

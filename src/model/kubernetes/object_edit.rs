@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::cluster::option_file::replace_text;
 use crate::kubernetes::json::set_at;
 use crate::version::series_from_image_tag;
 
@@ -100,7 +101,7 @@ impl FieldChange {
                 let (before, rest) = field.as_str()?.split_at_checked(*offset)?;
                 let is_done = to.len() > from.len() && rest.starts_with(to);
                 let after = rest.strip_prefix(from).filter(|_| !is_done)?;
-                *field = format!("{before}{to}{after}").into();
+                *field = replace_text(before, (from, to), after).into();
             }
             Self::Item { from, to } => {
                 let list = object.pointer(pointer).and_then(Value::as_array);

@@ -674,7 +674,7 @@ impl Procedure for Upgrade {
             }
             // If the step is interrupted, an abort has to remove them, and a resume to repeat it.
             Action::PreferDonors { donors } if !donors.is_empty() => {
-                self.preferred_donors = donors.iter().copied().take(1).collect();
+                self.preferred_donors = history::possibly_preferred(donors);
             }
             _ => {}
         }

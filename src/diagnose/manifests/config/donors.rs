@@ -15,23 +15,24 @@ use super::declarations::Addition;
 pub const OPERATOR_DONORS_FILE: &str = "/etc/mysql/mariadb.conf.d/2-donors.cnf";
 
 const OPTION: &str = "wsrep_sst_donor";
-const BLOCK_START: &str =
-    "\n# Until `kubectl mariadb upgrade` is finished or undone:\n[mysqld]\nwsrep_sst_donor=";
+const BLOCK_START: &str = "\n# Until `kubectl mariadb upgrade` is finished or undone:\n[mysqld]\n";
 
 /// The lines for these node names. With the last comma, any member may be the donor if none of them
 /// can, so the lines keep no member from joining.
 #[must_use]
 pub fn donor_block(names: &[String]) -> String {
-    format!("{BLOCK_START}{},\n", names.join(","))
+    format!("{BLOCK_START}{OPTION}={},\n", names.join(","))
 }
 
-/// The offset and the text of the lines of [`donor_block`] in a file.
+/// The offset and the text of the lines of [`donor_block`] in a file, as far as they are still there.
 fn find_block(text: &str) -> Option<(usize, &str)> {
     let start = text.find(BLOCK_START)?;
-    let names = text[start + BLOCK_START.len()..]
-        .split_inclusive('\n')
-        .next()?;
-    Some((start, &text[start..start + BLOCK_START.len() + names.len()]))
+    let mut lines = text[start + BLOCK_START.len()..].split_inclusive('\n');
+    let option = lines.next().filter(|line| line.starts_with(OPTION));
+    Some((
+        start,
+        &text[start..start + BLOCK_START.len() + option.map_or(0, str::len)],
+    ))
 }
 
 fn text_edit(config_map: &str, pointer: String, change: FieldChange) -> ObjectEdit {

@@ -1,8 +1,10 @@
 use std::collections::BTreeMap;
 
+use proptest::prelude::*;
+use proptest::sample::select;
 use serde_json::{Value, json};
 
-use model::cluster::option_file::OptionFile;
+use model::cluster::option_file::{Entry, OptionFile, parse_lines};
 use model::cluster::settings::{ConfigSources, ServerSettings, Variable};
 use model::cluster::snapshot::Snapshot;
 use model::fact::Fact;
@@ -345,6 +347,53 @@ fn preferred_donors_are_added_changed_and_removed_without_a_trace() {
         let sources = server.sources.values().next().unwrap();
         let edits = replace_donor_blocks(&sources.config_maps, "");
         assert_eq!(apply_to_options(&mut server, &edits), text);
+    }
+}
+
+/// Each option of a file, with its group.
+fn options_by_group(text: &str) -> Vec<(String, String)> {
+    let mut group = "";
+    let options = parse_lines(text).filter_map(|line| {
+        match line.entry {
+            Entry::Group(name) => group = name,
+            Entry::Option { name, .. } => return Some((group.to_owned(), name.to_owned())),
+            _ => {}
+        }
+        None
+    });
+    options.collect()
+}
+
+proptest! {
+    #[test]
+    fn no_mix_of_edits_moves_a_line_to_another_group(
+        first in select(&[OPTIONS, "", "[galera]\r\nwsrep_on=ON\r\n[client]\r\nport=1\r\n", "[client]\nport=1"][..]),
+        events in prop::collection::vec(0..6, 1..10),
+    ) {
+        const OURS: [&str; 3] = ["max_allowed_packet", "init_connect", "wsrep_sst_donor"];
+        let mut server = server(READ, first, &[]);
+        let mut wanted = BTreeMap::new();
+        for event in events {
+            let (name, is_set) = (OURS[event as usize / 2], event % 2 == 0);
+            let text = match (name, is_set) {
+                ("wsrep_sst_donor", true) => prefer_donor(&mut server, "db-0").unwrap(),
+                ("wsrep_sst_donor", false) => {
+                    let edits = replace_donor_blocks(&server.sources.values().next().unwrap().config_maps, "");
+                    apply_to_options(&mut server, &edits)
+                }
+                _ => {
+                    let wish = if is_set { format!("{name}=32M") } else { name.to_owned() };
+                    let edits = server.plan(&[&wish]).unwrap().edits.into_iter();
+                    apply_to_options(&mut server, &Vec::from_iter(edits.map(|it| it.edit)))
+                }
+            };
+            wanted.insert(name, is_set);
+
+            let (ours, owners): (Vec<_>, Vec<_>) = options_by_group(&text).into_iter().partition(|(_, name)| OURS.contains(&&**name));
+            prop_assert_eq!(owners, options_by_group(first), "{}", text);
+            prop_assert!(ours.iter().all(|(group, name)| group == "mysqld" && wanted[&**name]), "{}", text);
+            prop_assert_eq!(ours.len(), wanted.values().filter(|is_set| **is_set).count(), "{}", text);
+        }
     }
 }
 

@@ -68,7 +68,8 @@ impl Upgrade {
         let donors = replaced.map_or(&paused.preferred_donors, |replaced| {
             &replaced.preferred_donors
         });
-        self.preferred_donors.clone_from(donors);
+        // Only the option files show what is left of them, and the step reads those.
+        self.preferred_donors = possibly_preferred(donors);
 
         let strategy = replaced
             .and_then(|replaced| replaced.original_operator_update_strategy.clone())
@@ -80,6 +81,12 @@ impl Upgrade {
             self.original_operator_update_strategy = strategy;
         }
     }
+}
+
+/// Stands for donors that may be set or not. A preference has at least two, so this equals neither a
+/// wanted one nor none, and a step follows in any case.
+pub(super) fn possibly_preferred(donors: &BTreeSet<Ordinal>) -> BTreeSet<Ordinal> {
+    donors.iter().copied().take(1).collect()
 }
 
 /// The first of `changes`, which are the latest first, each with whether it was completed. If it has

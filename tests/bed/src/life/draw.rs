@@ -188,6 +188,7 @@ fn draw_background(rng: &mut Rng) -> Result<String> {
     ];
     let state = pick(rng, &states);
     let end = pick(rng, &[(1, "finish"), (1, "undo")]);
+    line += pick(rng, &[(1, ""), (2, " --client-group")]);
     Ok(format!("{line} --background {state} --end {end}"))
 }
 
@@ -300,6 +301,11 @@ impl Author {
                 "lose-root-password; mariadb password reset DB; follow status",
             ),
             (1, "mariadb config set DB innodb_ft_min_token_size=2"),
+            (6, "mariadb config set DB thread_cache_size=77"),
+            (
+                2,
+                "mariadb config set DB table_open_cache=777 net_retry_count=7; mariadb config unset DB net_retry_count",
+            ),
             (only_if(is_galera, 1), "mariadb stop DB; follow status"),
         ];
         let events = pick(&mut self.rng, &episodes);

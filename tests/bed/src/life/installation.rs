@@ -43,6 +43,9 @@ pub struct Installation {
     /// Lines of my.cnf.
     #[arg(long = "set")]
     pub settings: Vec<String>,
+    /// Whether my.cnf ends with a group for clients.
+    #[arg(long)]
+    pub client_group: bool,
     /// Whether the application reads only `DATABASE_URL`.
     #[arg(long)]
     pub url: bool,
@@ -326,7 +329,12 @@ impl Installation {
     }
 
     fn customize(&self, object: &mut Value, passwords: &ClusterPasswords) {
-        append_settings(object, &self.settings.join("\n"));
+        let last_group = if self.client_group {
+            "\n[client]\nconnect-timeout=20"
+        } else {
+            ""
+        };
+        append_settings(object, &(self.settings.join("\n") + last_group));
         if name_of(object) == PASSWORD_SECRET {
             if self.url {
                 object["stringData"]["url"] = json!(self.database_url(&passwords.writer));
