@@ -19,44 +19,82 @@ pub fn is_program(statement: &DumpStatement) -> bool {
 }
 
 /// The names that a program or a view uses as those of tables.
+#[derive(Debug, Default)]
+pub struct UsedTables {
+    /// Those of its own database.
+    pub own: BTreeSet<String>,
+    /// Those of other databases, and the names of these databases.
+    pub foreign: BTreeSet<String>,
+    /// Those that it creates itself, also for the length of one query.
+    pub created: BTreeSet<String>,
+}
+
 #[must_use]
-pub fn find_used_tables(statement: &DumpStatement) -> BTreeSet<String> {
+pub fn find_used_tables(statement: &DumpStatement) -> UsedTables {
+    let mut used = UsedTables::default();
     let StatementMeaning::Create(creation) = &statement.meaning else {
-        return BTreeSet::new();
+        return used;
     };
-    let mut names = BTreeSet::from_iter(
+    used.own.extend(
         creation
             .trigger_table
             .iter()
             .map(|table| table.name.clone()),
     );
     let tokens = Vec::from_iter(statement.tokens());
+    // For each open parenthesis, whether it has a query. `FROM` is also a word of functions.
+    let mut has_query = vec![true];
     for (index, window) in tokens.windows(2).enumerate() {
-        let [before, keyword] = window else { continue };
-        let names_table = keyword.is_one_of(&["FROM", "JOIN", "TRUNCATE", "TABLE"])
+        let ([before, keyword], rest) = (&[window[0], window[1]], &tokens[index + 2..]);
+        if keyword.is_keyword_or_symbol("(") {
+            has_query.push(
+                rest.first()
+                    .is_some_and(|first| first.is_one_of(&["SELECT", "WITH"])),
+            );
+        } else if keyword.is_keyword_or_symbol(")") {
+            has_query.pop();
+        }
+        if before.is_identifier()
+            && keyword.is_keyword_or_symbol("AS")
+            && rest.first().is_some_and(|it| it.is_keyword_or_symbol("("))
+        {
+            used.created.insert(before.unquoted());
+        }
+        let names_table = keyword.is_one_of(&["JOIN", "TRUNCATE", "TABLE"])
+            || keyword.is_keyword_or_symbol("FROM") && has_query.last() != Some(&false)
             || keyword.is_keyword_or_symbol("UPDATE") && !before.is_one_of(&["KEY", "FOR"])
             || keyword.is_keyword_or_symbol("INTO")
                 && before.is_one_of(&["INSERT", "REPLACE", "IGNORE"]);
+        let creates = keyword.is_keyword_or_symbol("TABLE")
+            && before.is_one_of(&["CREATE", "REPLACE", "TEMPORARY"]);
         // A server writes the joins of a view in parentheses.
-        let rest = &tokens[index + 2..];
-        let name = match &rest[rest
+        let skipped = rest
             .iter()
-            .take_while(|token| token.is_keyword_or_symbol("("))
-            .count()..]
-        {
-            [_, dot, table, ..] if dot.is_keyword_or_symbol(".") => table,
+            .take_while(|token| token.is_one_of(&["(", "IF", "NOT", "EXISTS"]));
+        let name = match &rest[skipped.count()..] {
+            [first, ..] if !names_table || !first.is_identifier() => continue,
+            [database, dot, table, ..] if dot.is_keyword_or_symbol(".") => {
+                if database.unquoted() != statement.database_of(&creation.name) {
+                    used.foreign.extend([database.unquoted(), table.unquoted()]);
+                    continue;
+                }
+                table
+            }
             [name, ..] => name,
             [] => break,
         };
-        if names_table && name.is_identifier() {
-            names.insert(name.unquoted());
+        if creates {
+            &mut used.created
+        } else {
+            &mut used.own
         }
+        .insert(name.unquoted());
     }
-    names
+    used
 }
 
-/// Gives each word with a wrong spelling the right one. That also keeps an alias in step with its
-/// uses, and means nothing for a column or a variable, whose case never counts.
+/// In a definition that uses a table with a wrong spelling, gives each such word the right one. That also
+/// keeps an alias in step with its uses, and means nothing for a column or a variable, whose case never counts.
 pub(super) fn respell_tables(
     statement: &DumpStatement,
     spellings: &BTreeMap<String, String>,
@@ -65,8 +103,10 @@ pub(super) fn respell_tables(
         StatementMeaning::Create(creation) if creation.kind != ObjectKind::Table => creation,
         _ => return Vec::new(),
     };
+    let used = find_used_tables(statement);
+    let is_wrong = |name: &String| used.own.contains(name) && !used.foreign.contains(name);
     let respell = |token: Token<'_>| {
-        let right = spellings.get(&token.unquoted())?;
+        let right = spellings.get(&Some(token.unquoted()).filter(is_wrong)?)?;
         let is_quoted = token.kind == SqlTokenKind::QuotedName;
         Some((
             token.span(),
@@ -196,19 +236,64 @@ pub fn find_table_collation(statement: &DumpStatement) -> TableCollation {
     found
 }
 
+const TEXT_TYPES: [&str; 9] = [
+    "CHAR",
+    "VARCHAR",
+    "NCHAR",
+    "NVARCHAR",
+    "TINYTEXT",
+    "TEXT",
+    "MEDIUMTEXT",
+    "LONGTEXT",
+    "ENUM",
+];
+
+/// Whether a program has a text parameter or variable in a condition, or returns a text whose
+/// collation it leaves to the server. No other program can fail by the default collation.
+#[must_use]
+pub fn may_depend_on_default_collation(statement: &DumpStatement) -> bool {
+    let tokens = Vec::from_iter(statement.tokens().filter(|_| is_program(statement)));
+    let mut variables = BTreeSet::new();
+    for (index, _) in tokens
+        .iter()
+        .enumerate()
+        .filter(|(_, token)| token.is_one_of(&TEXT_TYPES))
+    {
+        let mut rest = tokens[index..]
+            .iter()
+            .skip_while(|token| !token.is_one_of(&["COLLATE", "BEGIN", "RETURN", ";"]));
+        if index > 0
+            && tokens[index - 1].is_keyword_or_symbol("RETURNS")
+            && !rest
+                .next()
+                .is_some_and(|it| it.is_keyword_or_symbol("COLLATE"))
+        {
+            return true;
+        }
+        // Several variables may share a type.
+        for pair in tokens[..index].rchunks_exact(2) {
+            variables.insert(pair[1].unquoted().to_lowercase());
+            if !pair[0].is_keyword_or_symbol(",") {
+                break;
+            }
+        }
+    }
+    tokens
+        .split(|token| token.is_one_of(&[";", "THEN"]))
+        .any(|part| {
+            let mut condition = part.iter().skip_while(|token| {
+                !token.is_one_of(&["WHERE", "JOIN", "HAVING", "IF", "ELSEIF", "CASE", "WHEN"])
+            });
+            condition.any(|token| {
+                token.is_identifier() && variables.contains(&token.unquoted().to_lowercase())
+            })
+        })
+}
+
 /// Whether the body of a program compares a column with one of `parameters`, or with a text
 /// variable that has the collation of its database.
 #[must_use]
 pub fn compares_text_variable(body: &str, parameters: &[&str]) -> bool {
-    const TEXT_TYPES: [&str; 7] = [
-        "CHAR",
-        "VARCHAR",
-        "TINYTEXT",
-        "TEXT",
-        "MEDIUMTEXT",
-        "LONGTEXT",
-        "ENUM",
-    ];
     let tokens = Vec::from_iter(super::tokens::Tokens::new(
         body.as_bytes(),
         crate::statement::Quoting::default(),
@@ -270,12 +355,9 @@ mod tests {
         let trigger = parse(
             "CREATE TRIGGER Logs AFTER UPDATE ON `parcels` FOR EACH ROW INSERT INTO Logs SELECT Logs.a, 'Logs' FROM shop.Old ON DUPLICATE KEY UPDATE b = 1",
         );
-        let used = find_used_tables(&trigger);
+        let used = find_used_tables(&trigger).own;
         assert!(
-            ["parcels", "Logs", "Old"]
-                .iter()
-                .all(|name| used.contains(*name))
-                && !used.contains("b"),
+            ["parcels", "Logs"].iter().all(|name| used.contains(*name)) && !used.contains("b"),
             "{used:?}"
         );
 
@@ -292,12 +374,63 @@ mod tests {
         let view = parse(
             "CREATE VIEW v AS select `I`.`id` AS `invoice` from ((`invoice` `I` join `b` on(1)))",
         );
-        assert!(find_used_tables(&view).contains("invoice"));
+        assert!(find_used_tables(&view).own.contains("invoice"));
         let spellings = [("invoice".to_owned(), "Invoice".to_owned())].into();
         assert_eq!(
             edited(&view, respell_tables(&view, &spellings)),
             "CREATE VIEW v AS select `I`.`id` AS `invoice` from ((`Invoice` `I` join `b` on(1)))"
         );
+    }
+
+    #[test]
+    fn a_name_that_resolves_as_written_is_not_respelt() {
+        let spellings = [("Users".to_owned(), "users".to_owned())].into();
+        for body in [
+            "REPLACE INTO users SELECT Users.id FROM legacy.Users",
+            "SELECT EXTRACT(YEAR FROM Users) AS Users FROM t",
+        ] {
+            let routine = parse(&format!("CREATE PROCEDURE p() {body}"));
+            assert_eq!(respell_tables(&routine, &spellings), [], "{body}");
+        }
+        for body in [
+            "CREATE TEMPORARY TABLE IF NOT EXISTS Users (id INT)",
+            "WITH Users AS (SELECT 1) SELECT * FROM Users",
+        ] {
+            let routine = parse(&format!("CREATE PROCEDURE p() {body}"));
+            assert!(
+                find_used_tables(&routine).created.contains("Users"),
+                "{body}"
+            );
+        }
+    }
+
+    #[test]
+    fn only_a_text_in_a_condition_depends_on_the_default_collation() {
+        for (program, expected) in [
+            (
+                "PROCEDURE p(IN a VARCHAR(9)) SELECT 1 FROM t WHERE name LIKE CONCAT(a, '%')",
+                true,
+            ),
+            (
+                "PROCEDURE p(n INT, a TEXT) SELECT 1 FROM t JOIN u ON u.name = a",
+                true,
+            ),
+            ("FUNCTION f() RETURNS TEXT CHARSET utf8mb4 RETURN 'a'", true),
+            (
+                "FUNCTION f() RETURNS TEXT CHARSET utf8mb4 COLLATE utf8mb4_bin RETURN 'a'",
+                false,
+            ),
+            (
+                "PROCEDURE p(n INT, a TEXT) UPDATE t SET name = a WHERE id = n",
+                false,
+            ),
+        ] {
+            assert_eq!(
+                may_depend_on_default_collation(&parse(&format!("CREATE {program}"))),
+                expected,
+                "{program}"
+            );
+        }
     }
 
     #[test]

@@ -45,9 +45,6 @@ pub struct Substitutions {
     /// For a database of the dump, what `utf8mb4` has meant on the server that was dumped.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub utf8mb4_collations: BTreeMap<String, String>,
-    /// What it means for the clients of the cluster, if any database has had another meaning.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub client_collation: Option<String>,
     /// For a database of the dump, the names of tables that its programs spell in another case,
     /// each with the right spelling.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -92,14 +89,6 @@ impl Substitutions {
             edits.push((span.clone(), clause));
         }
         for (name, token) in find_collations(statement) {
-            // The texts that a view computes must be comparable with those that its clients send.
-            if let (StatementMeaning::Set(_), Some(of_clients)) =
-                (&statement.meaning, &self.client_collation)
-                && is_default_of_some_server(&name)
-            {
-                edits.push((token.span(), of_clients.clone()));
-                continue;
-            }
             let Some(other) = self.collations.get(&name) else {
                 continue;
             };

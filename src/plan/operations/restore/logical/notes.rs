@@ -284,8 +284,8 @@ impl RestoreInputs {
         notes.extend(substitutions.database_collations.iter().map(|(database, collation)| {
             format!("{collation}, the collation of its tables, becomes the default of {database}: its routines and triggers require that.")
         }));
-        notes.extend(substitutions.client_collation.as_ref().map(|collation| {
-            format!("Texts in views and programs get this server's collation, {collation}.")
+        notes.extend(substitutions.utf8mb4_collations.iter().map(|(database, collation)| {
+            format!("In the programs of {database}, utf8mb4 keeps the collation of its tables, {collation}.")
         }));
         let spellings = substitutions.table_spellings.values().flatten();
         notes.extend(format_sentence_with_list(

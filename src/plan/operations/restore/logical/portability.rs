@@ -7,7 +7,7 @@ use sql::dump::inventory::ObjectKey;
 use sql::dump::meaning::{ObjectKind, StatementMeaning};
 use sql::dump::portability::{
     TableCollation, find_table_collation, find_used_tables, is_program, keep_utf8mb3_collation,
-    relax_grouping, rename_numbered_keys,
+    may_depend_on_default_collation, relax_grouping, rename_numbered_keys,
 };
 use sql::dump::substitutions::{Substitutions, find_collations, is_default_of_some_server};
 
@@ -24,6 +24,17 @@ pub struct DefaultCollations {
 
 fn character_set_of(collation: &str) -> &str {
     collation.split('_').next().unwrap_or_default()
+}
+
+/// Whether another collation for text variables can help these definitions, and harm none. The
+/// collations of other databases are unknown.
+fn can_change_variables<'a>(
+    mut definitions: impl Iterator<Item = &'a DumpStatement> + Clone,
+) -> bool {
+    definitions.clone().any(may_depend_on_default_collation)
+        && definitions.all(|statement| {
+            !is_program(statement) || find_used_tables(statement).foreign.is_empty()
+        })
 }
 
 impl RestoreInputs {
@@ -68,9 +79,13 @@ impl RestoreInputs {
                 .iter()
                 .map(|(statement, _)| statement)
         };
-        substitutions.relaxes_grouping =
-            statements().any(|statement| relax_grouping(statement).is_some());
+        substitutions.relaxes_grouping = statements()
+            .any(|statement| relax_grouping(statement).is_some())
+            && statements().any(|statement| {
+                is_program(statement) && statement.tokens().skip_past(&["GROUP"]).is_some()
+            });
         substitutions.keeps_utf8mb3_collation = series >= Some((11, 5))
+            && can_change_variables(statements())
             && statements().any(|statement| !keep_utf8mb3_collation(statement).is_empty())
             && statements()
                 .flat_map(find_collations)
@@ -90,7 +105,9 @@ impl RestoreInputs {
                     .table_spellings
                     .insert(database.name_in_dump.clone(), spellings);
             }
-            if substitutions.default_collation().is_none() {
+            if substitutions.default_collation().is_none()
+                && can_change_variables(definitions.iter().copied())
+            {
                 self.add_collations(substitutions, defaults, database, definitions);
             }
         }
@@ -130,14 +147,16 @@ impl RestoreInputs {
             let right = known.first().filter(|right| ***right != used)?;
             Some((used, (*right).clone()))
         };
-        programs
-            .flat_map(|statement| find_used_tables(statement))
-            .filter_map(correct)
-            .collect()
+        let (mut used, mut created) = (BTreeSet::new(), BTreeSet::new());
+        for tables in programs.map(|statement| find_used_tables(statement)) {
+            used.extend(&tables.own - &tables.foreign);
+            created.extend(tables.created);
+        }
+        (&used - &created).into_iter().filter_map(correct).collect()
     }
 
     /// A text variable has the collation of its database, or the server's default for its character
-    /// set. If no table has that one, a comparison with a column would fail with error 1267.
+    /// set. If nothing in the dump has that one, a comparison with a column would fail with error 1267.
     fn add_collations(
         &self,
         substitutions: &mut Substitutions,
@@ -150,14 +169,13 @@ impl RestoreInputs {
             .by_database
             .get(&database.name_on_cluster)
             .unwrap_or(&defaults.of_server);
-        let (mut table_counts, mut has_programs, mut has_own_default) =
-            (BTreeMap::new(), false, false);
+        let (mut table_counts, mut has_own_default) = (BTreeMap::new(), false);
         for statement in definitions {
             match &statement.meaning {
-                StatementMeaning::Create(creation) if creation.kind != ObjectKind::Table => {
-                    has_programs |= is_program(statement);
-                }
-                StatementMeaning::Create(creation) if !dumped.has_view(&creation.name.name) => {
+                StatementMeaning::Create(creation)
+                    if creation.kind == ObjectKind::Table
+                        && !dumped.has_view(&creation.name.name) =>
+                {
                     let collation = match find_table_collation(statement) {
                         TableCollation::Named(name) => {
                             substitutions.collations.get(&name).cloned().unwrap_or(name)
@@ -184,22 +202,37 @@ impl RestoreInputs {
             return;
         }
 
-        let has_views = dumped
-            .objects
-            .keys()
-            .any(|key| key.kind == ObjectKind::View);
-        if (has_programs || has_views)
-            && is_default_of_some_server(usual)
-            && !table_counts.contains_key(&defaults.of_utf8mb4)
-        {
+        // A table that a program fills with computed texts has the collation of the connection.
+        let has_own_tables = definitions.iter().any(|statement| {
+            is_program(statement) && !find_used_tables(statement).created.is_empty()
+        });
+        let settings = self
+            .inventory
+            .non_row_statements
+            .iter()
+            .map(|(statement, _)| statement);
+        let settings = settings.filter(|statement| {
+            has_own_tables && matches!(statement.meaning, StatementMeaning::Set(_))
+        });
+        let named = definitions
+            .iter()
+            .copied()
+            .chain(settings)
+            .flat_map(find_collations);
+        let in_use = BTreeSet::from_iter(
+            named
+                .map(|(name, _)| name)
+                .chain(table_counts.keys().cloned()),
+        );
+
+        if is_default_of_some_server(usual) && !in_use.contains(&defaults.of_utf8mb4) {
             substitutions
                 .utf8mb4_collations
                 .insert(database.name_in_dump.clone(), usual.clone());
-            substitutions.client_collation = Some(defaults.of_utf8mb4.clone());
         }
         let clashes =
             character_set_of(usual) == character_set_of(of_database) || !database.exists_on_cluster;
-        if has_programs && clashes && !has_own_default && !table_counts.contains_key(of_database) {
+        if clashes && !has_own_default && !in_use.contains(of_database) {
             substitutions
                 .database_collations
                 .insert(database.name_on_cluster.clone(), usual.clone());
