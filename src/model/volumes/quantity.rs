@@ -1,4 +1,4 @@
-//! Sizes as Kubernetes writes them: `10Gi`, `1.5G`, `1e9`.
+//! Amounts as Kubernetes writes them: `10Gi`, `1.5G`, `1e9`, `250m`. They are read only here, and exactly.
 
 use std::fmt;
 use std::str::FromStr;
@@ -27,23 +27,9 @@ impl From<Quantity> for String {
     }
 }
 
-/// The size suffixes and their factors. Kubernetes also has fractions of a byte (`m`, `u`, `n`),
-/// which are not volume sizes.
-const BYTES_PER_UNIT: [(&str, u128); 13] = [
-    ("", 1),
-    ("k", 1000),
-    ("M", 1000_u128.pow(2)),
-    ("G", 1000_u128.pow(3)),
-    ("T", 1000_u128.pow(4)),
-    ("P", 1000_u128.pow(5)),
-    ("E", 1000_u128.pow(6)),
-    ("Ki", 1 << 10),
-    ("Mi", 1 << 20),
-    ("Gi", 1 << 30),
-    ("Ti", 1 << 40),
-    ("Pi", 1 << 50),
-    ("Ei", 1 << 60),
-];
+/// The suffixes for powers of 10, from -9 in steps of 3.
+const DECIMAL_SUFFIXES: [&str; 10] = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"];
+const BINARY_SUFFIXES: [&str; 6] = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
 
 /// The largest value that Kubernetes stores.
 const MAX_BYTES: u128 = i64::MAX as u128;
@@ -61,7 +47,9 @@ impl FromStr for Quantity {
     type Err = InvalidQuantity;
 
     fn from_str(text: &str) -> Result<Self, InvalidQuantity> {
-        let bytes = parse_bytes(text).ok_or_else(|| InvalidQuantity::Malformed(text.to_owned()))?;
+        // `100m` is a tenth of a byte, and meant as `100M`.
+        let bytes = parse_scaled(text, 0).filter(|_| !text.ends_with(['n', 'u', 'm']));
+        let bytes = bytes.ok_or_else(|| InvalidQuantity::Malformed(text.to_owned()))?;
         if bytes == 0 || bytes > MAX_BYTES {
             return Err(InvalidQuantity::OutOfRange(text.to_owned()));
         }
@@ -73,42 +61,38 @@ impl FromStr for Quantity {
     }
 }
 
-/// Parses an amount as the API server prints it, such as `250m` of a CPU, into thousandths.
+/// An amount in thousandths, such as 250 for `250m` or `0.25` of a CPU.
 #[must_use]
 pub fn parse_thousandths(text: &str) -> Option<u128> {
-    text.strip_suffix('m')
-        .map_or_else(|| parse_bytes(text)?.checked_mul(1000), parse_bytes)
+    parse_scaled(text, 3)
 }
 
-/// Parses a quantity into bytes. Fractions of a byte are rounded up, as Kubernetes does.
-fn parse_bytes(text: &str) -> Option<u128> {
-    let number_end = text
-        .find(|c: char| !c.is_ascii_digit() && c != '.')
-        .unwrap_or(text.len());
-    let (number, unit) = text.split_at(number_end);
+/// The amount times 10 to the power of `scale`, rounded up as Kubernetes does.
+fn parse_scaled(text: &str, scale: i32) -> Option<u128> {
+    let number_end = text.find(|c: char| !c.is_ascii_digit() && c != '.');
+    let (number, suffix) = text.split_at(number_end.unwrap_or(text.len()));
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let all_digits = format!("{whole}{fraction}");
-    // No size has more than 30 digits, and more would not fit.
-    if all_digits.is_empty() || fraction.contains('.') || all_digits.len() > 30 {
-        return None;
-    }
+    let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
 
-    let factor = match unit
-        .strip_prefix(['e', 'E'])
-        .filter(|power| power.starts_with(|c: char| c.is_ascii_digit()))
-    {
-        Some(power) => 10_u128.checked_pow(power.parse().ok()?)?,
-        None => BYTES_PER_UNIT.iter().find(|(name, _)| *name == unit)?.1,
+    let position = |suffixes: &[&str]| suffixes.iter().position(|it| *it == suffix);
+    let (factor, power) = match (position(&BINARY_SUFFIXES), position(&DECIMAL_SUFFIXES)) {
+        (Some(index), _) => (1024 << (10 * index), 0),
+        (_, Some(index)) => (1, 3 * index as i32 - 9),
+        _ => (
+            1,
+            suffix.strip_prefix(['e', 'E'])?.parse::<i8>().ok()?.into(),
+        ),
     };
-    let scale = 10_u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
-
-    Some(
-        all_digits
-            .parse::<u128>()
-            .ok()?
-            .checked_mul(factor)?
-            .div_ceil(scale),
-    )
+    let power = power + scale - i32::from(u8::try_from(fraction.len()).ok()?);
+    let (amount, ten) = (
+        digits.checked_mul(factor)?,
+        10_u128.checked_pow(power.unsigned_abs())?,
+    );
+    if power < 0 {
+        Some(amount.div_ceil(ten))
+    } else {
+        amount.checked_mul(ten)
+    }
 }
 
 impl fmt::Display for Quantity {

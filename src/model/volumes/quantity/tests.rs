@@ -26,6 +26,21 @@ fn sizes_are_read_as_kubernetes_reads_them() {
 }
 
 #[test]
+fn a_fraction_of_a_core_stays_one() {
+    for (text, wanted) in [
+        ("0.5", 500),
+        ("1.5", 1500),
+        (".25", 250),
+        ("250m", 250),
+        ("2", 2000),
+        ("5e-1", 500),
+        ("100500u", 101),
+    ] {
+        assert_eq!(parse_thousandths(text), Some(wanted), "{text}");
+    }
+}
+
+#[test]
 fn an_invalid_size_is_an_error() {
     for text in [
         "", "Gi", "1X", "-1Gi", "+1", "1 Gi", "1gi", "1GB", "100m", "0", "0Gi", "1.2.3", ".", "1e",

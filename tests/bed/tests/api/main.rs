@@ -13,6 +13,7 @@ use anyhow::{Context, Result, ensure};
 use bed::Bed;
 use bed::command::{run_checked, run_with_input};
 use libtest_mimic::{Arguments, Trial};
+use model::volumes::quantity::parse_thousandths;
 use serde_json::json;
 
 type Test = fn(&Bed) -> Result<()>;
@@ -33,6 +34,7 @@ fn main() -> ExitCode {
             "pods_need_no_service_account",
             pods_need_no_service_account as Test,
         ),
+        ("quantities_are_read_alike", quantities_are_read_alike),
         ("the_audit_log_tells_requests", the_audit_log_tells_requests),
         (
             "plugin_is_installed_by_krew_and_completed_by_kubectl",
@@ -75,6 +77,38 @@ fn pods_need_no_service_account(bed: &Bed) -> Result<()> {
         &pod.to_string(),
     )?;
     run_checked(&mut bed.kubectl(&["delete", "--wait=false", &name])).map(drop)
+}
+
+/// The API server accepts no request above its limit. So two amounts that can be each other's are equal.
+fn quantities_are_read_alike(bed: &Bed) -> Result<()> {
+    let mut containers = Vec::new();
+    for number in [
+        "0.5",
+        "1.5",
+        ".25",
+        "3",
+        "7.",
+        "0.0001",
+        "1234.56789",
+        "007",
+    ] {
+        for suffix in [
+            "", "n", "u", "m", "k", "M", "G", "Ki", "Mi", "Gi", "Ti", "e3", "E+2", "e-2",
+        ] {
+            let text = format!("{number}{suffix}");
+            let ours = format!("{}m", parse_thousandths(&text).context(text.clone())?);
+            for (request, limit) in [(&text, &ours), (&ours, &text)] {
+                let resources = json!({"requests": {"cpu": request}, "limits": {"cpu": limit}});
+                containers.push(json!({"name": format!("c{}", containers.len()), "image": "none", "resources": resources}));
+            }
+        }
+    }
+    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "amounts", "namespace": "default"}, "spec": {"containers": containers}});
+    run_with_input(
+        &mut bed.kubectl(&["create", "--filename=-", "--dry-run=server"]),
+        &pod.to_string(),
+    )
+    .map(drop)
 }
 
 /// Tests of the plugin search the audit log for secrets: it must hold every request, with its
