@@ -2,4 +2,5 @@
 
 pub mod config;
 pub mod helper;
+pub mod limits;
 pub mod schedules;

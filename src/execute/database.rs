@@ -6,19 +6,20 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 
-use api::exec::in_pod::{build_sql_script, run_script_for_text};
 use api::sql::connection::SqlConnection;
 use api::writes::{ChangeFailure, ResourceKind, apply_merge_patch, create_object, read_object};
 use api::{Api, PodRef};
+use model::client_access::service_address::{LoginResult, ServiceAddress};
 use model::cluster::snapshot::Snapshot;
 use model::passwords::SecretText;
 use model::passwords::discovery::further_accounts_name;
-use plan::operations::database::{NewDatabase, ServiceAddress};
+use observe::passwords::service_login::{LoginPassword, ServiceLogin, try_service_login};
+use plan::operations::database::NewDatabase;
 use sql::quote::quote_string;
 
+use crate::passwords::accounts::VALIDATES_PASSWORDS;
 use crate::passwords::random_password::generate_password;
 
-const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 /// Another member may need a moment to apply the account.
 const LOGIN_ATTEMPTS: u32 = 4;
 
@@ -114,9 +115,15 @@ impl DatabaseCreator<'_> {
                     .unwrap_or_default(),
             )
         };
-        query("SET SESSION sql_mode = 'NO_AUTO_CREATE_USER'").await?;
+        query("SET SESSION sql_mode = 'NO_AUTO_CREATE_USER', sql_log_off = 1, slow_query_log = 0")
+            .await?;
         let is_utf8mb4 = query("SELECT @@character_set_server").await? == "utf8mb4";
-        for statement in self.new.statements(password, is_utf8mb4) {
+        let needs_stand_in = query(&format!("SELECT {VALIDATES_PASSWORDS}")).await? == "1";
+        let stand_in = generate_password().filter(|_| needs_stand_in);
+        for statement in self
+            .new
+            .statements(password, stand_in.as_deref(), is_utf8mb4)
+        {
             query(statement.reveal()).await?;
         }
         let name = quote_string(&self.new.database);
@@ -147,30 +154,21 @@ impl DatabaseCreator<'_> {
     /// # Errors
     /// With the reason of the last attempt.
     pub async fn log_in(&self, password: &SecretText) -> Result<(), String> {
-        let port = self.address.port.to_string();
-        let variables = [
-            ("host", self.address.host.as_str()),
-            ("port", &port),
-            ("new_user", &self.new.account.user),
-            ("new_password", password.reveal()),
-            ("database", &self.new.database),
-        ];
-        let script = build_sql_script(
-            self.api,
-            self.primary,
-            &variables,
-            &[include_str!("database.sh")],
-            "log_in_through_service",
-        );
+        let login = ServiceLogin {
+            user: &self.new.account.user,
+            password: LoginPassword::Text(password),
+            database: &self.new.database,
+            address: self.address,
+        };
         let mut attempt = 1;
         loop {
-            let output = run_script_for_text(self.api, self.primary, &script, LOGIN_TIMEOUT).await;
-            let output =
-                output.map_err(|error| error.into_change_failure("the login").to_string())?;
-            match output.lines().next().unwrap_or_default() {
-                "ok" => return Ok(()),
-                error if attempt == LOGIN_ATTEMPTS => return Err(error.to_owned()),
-                _ => tokio::time::sleep(Duration::from_secs(1)).await,
+            match try_service_login(self.api, self.primary, &login)
+                .await
+                .map_err(|why| why.to_string())?
+            {
+                LoginResult::Works { .. } => return Ok(()),
+                LoginResult::Fails(error) if attempt == LOGIN_ATTEMPTS => return Err(error),
+                LoginResult::Fails(_) => tokio::time::sleep(Duration::from_secs(1)).await,
             }
             attempt += 1;
         }

@@ -22,6 +22,7 @@ pub mod passwords;
 pub mod pvc;
 mod relay;
 mod replication;
+pub mod resize;
 pub mod restore;
 pub mod schedules;
 pub mod sessions;

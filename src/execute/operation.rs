@@ -1,6 +1,7 @@
 //! The loop that runs every operation: check the cluster, decide, record the next step in the
 //! journal (compare-and-swap), carry it out, and check again.
 
+pub mod application;
 mod ending;
 pub mod gitops;
 pub mod journal;
@@ -37,6 +38,7 @@ use model::names::{Ordinal, Target};
 use observe::ObserveOptions;
 use plan::engine::decision::action::RequiredSnapshots;
 use plan::engine::decision::{Decision, Plan};
+use plan::lifecycle::application::ApplicationVerdict;
 use plan::lifecycle::events::{OperationEnd, OperationEvent, StopPoint};
 use plan::lifecycle::journal::Operation;
 use plan::lifecycle::pacing::check_interval_after;
@@ -309,8 +311,24 @@ impl OperationRunner<'_> {
                 if !self.is_confirmed(state, &snapshot, done).await {
                     return Ok(());
                 }
+                let mut remarks = Vec::new();
+                if operation.checks_application() {
+                    let checking = Box::pin(self.check_application(&operation, &snapshot));
+                    let verdict = self.run_with_heartbeat(handle, checking).await?;
+                    let current = handle.journal.current_operation.as_mut();
+                    if current.is_some_and(|current| current.heed_application(&verdict)) {
+                        state.reset_conclusion();
+                        return handle
+                            .write(|_| {})
+                            .await
+                            .map_err(journal_error_to_operation_end);
+                    }
+                    if let ApplicationVerdict::Unknown(remark) = verdict {
+                        remarks.push(remark);
+                    }
+                }
                 Err(self
-                    .finish_operation(handle, operation.is_aborting, snapshot)
+                    .finish_operation(handle, operation.is_aborting, snapshot, remarks)
                     .await)
             }
             Ok(Decision::Refuse(refusal))

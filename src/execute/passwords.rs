@@ -1,6 +1,6 @@
 //! Changes passwords on running servers and in Secrets.
 
-mod accounts;
+pub(crate) mod accounts;
 pub mod client_account;
 mod operator_users;
 pub(crate) mod random_password;

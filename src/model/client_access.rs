@@ -2,6 +2,7 @@
 
 pub mod accounts;
 pub mod logged;
+pub mod service_address;
 pub mod settings;
 pub mod survey;
 #[cfg(test)]

@@ -8,6 +8,7 @@ pub mod object_edit;
 pub mod ordinal_range;
 pub mod other_controllers;
 mod pod;
+pub mod pod_amounts;
 mod pod_fault;
 mod pod_layout;
 pub mod revision;

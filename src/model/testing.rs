@@ -478,7 +478,7 @@ pub fn writable_server(ordinal: u32) -> Server {
     Server {
         queried_at: noon(),
         version: "10.11.19-MariaDB-deb12-log".parse().unwrap(),
-        has_denied_access: false,
+        has_failed_clients: false,
         port: Some(3306),
         has_network_account: Some(true),
         uptime: Duration::from_secs(86_400),

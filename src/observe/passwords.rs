@@ -2,6 +2,7 @@
 
 mod schedules;
 mod server;
+pub mod service_login;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -28,7 +29,8 @@ use model::passwords::{
 };
 
 pub use self::schedules::check_stored_logins;
-use self::server::{LoginPassword, LoginShell, ServerLogins};
+use self::server::{LoginShell, ServerLogins};
+use self::service_login::LoginPassword;
 use crate::options::unknown_on_timeout;
 
 /// Checks every credential on every member. `limit` applies to each request and exec.
@@ -75,6 +77,52 @@ pub async fn check_pod_credentials(
     Box::pin(reader.check()).await
 }
 
+/// The credentials of applications that the cluster declares, without any login. If its objects
+/// name none, no Secret is read.
+pub async fn read_application_credentials(
+    api: &Api,
+    snapshot: &Snapshot,
+    limit: Duration,
+) -> Vec<Credential> {
+    let mut reader = Box::pin(CredentialReader::read_definitions(api, snapshot, limit)).await;
+    if reader.definitions.may_name_application() {
+        Box::pin(reader.resolve()).await;
+    }
+    Box::pin(reader.add_further_accounts()).await;
+    reader.credentials.retain(|it| it.role.is_of_application());
+    reader.credentials
+}
+
+/// Those of `credentials` whose password `member` accepts. No account is blocked by this check.
+pub async fn keep_accepted(
+    api: &Api,
+    snapshot: &Snapshot,
+    member: Ordinal,
+    credentials: Vec<Credential>,
+    limit: Duration,
+) -> Vec<Credential> {
+    let Ok(server) = ServerLogins::read(api, snapshot, member, None, limit).await else {
+        return Vec::new();
+    };
+    let mut accepted = Vec::new();
+    for credential in credentials {
+        let (Fact::Known(user), Ok(password)) = (
+            &credential.user,
+            LoginPassword::of(&credential, snapshot, member),
+        ) else {
+            continue;
+        };
+        let outcome = match &credential.hash {
+            Fact::Known(hash) => server.check(user, hash, Ok(password)).await,
+            Fact::Unknown(_) => server.check_by_login(user, Ok(password)).await,
+        };
+        if outcome == Ok(LoginOutcome::Accepted) {
+            accepted.push(credential);
+        }
+    }
+    accepted
+}
+
 /// Checks any user and password on one member, without the risk of blocking the account.
 pub async fn check_login(
     api: &Api,
@@ -96,7 +144,7 @@ pub async fn check_login(
     let outcome = match password {
         Fact::Known(text) => {
             server
-                .check(user, &text.native_hash(), LoginPassword::Declared(password))
+                .check(user, &text.native_hash(), Ok(LoginPassword::Text(text)))
                 .await
         }
         Fact::Unknown(why) => Err(why.clone()),
@@ -204,6 +252,12 @@ struct CredentialReader<'a> {
 impl<'a> CredentialReader<'a> {
     /// Reads what the API server knows.
     async fn read(api: &'a Api, snapshot: &'a Snapshot, limit: Duration) -> Self {
+        let mut reader = Self::read_definitions(api, snapshot, limit).await;
+        reader.resolve().await;
+        reader
+    }
+
+    async fn read_definitions(api: &'a Api, snapshot: &'a Snapshot, limit: Duration) -> Self {
         let mut reader = Self {
             api,
             snapshot,
@@ -233,7 +287,6 @@ impl<'a> CredentialReader<'a> {
             reader.definitions.mariadb_spec =
                 reader.read_spec(kind, "mariadbs", &operator.name).await;
         }
-        reader.resolve().await;
         reader
     }
 
@@ -469,15 +522,16 @@ impl<'a> CredentialReader<'a> {
             (_, Some(refusal)) => Ok(refusal),
             (Fact::Known(hash), None) => {
                 server
-                    .check(user, hash, LoginPassword::Declared(&credential.password))
+                    .check(
+                        user,
+                        hash,
+                        credential.password.as_result().map(LoginPassword::Text),
+                    )
                     .await
             }
         };
-        let unavailable = Fact::Unknown(Why::Failed("no administrator can log in".to_owned()));
-        let password = key.map_or(
-            LoginPassword::Declared(&unavailable),
-            LoginPassword::InContainer,
-        );
+        let unavailable = Why::Failed("no administrator can log in".to_owned());
+        let password = key.map(LoginPassword::InContainer).ok_or(&unavailable);
         let running = match (running_hash, refusal) {
             (Err(why), _) => Err(why),
             (_, Some(refusal)) => Ok(refusal),

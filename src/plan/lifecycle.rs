@@ -1,6 +1,7 @@
 //! The life of any operation: its start, its journal, the pace of its steps, resume and abort.
 
 pub(crate) mod abort;
+pub mod application;
 pub mod briefing;
 mod closing;
 pub(crate) mod decide;

@@ -3,6 +3,7 @@
 pub mod binlog;
 pub mod config;
 pub mod database;
+pub mod edit_rollout;
 pub mod galera;
 pub(crate) mod hold;
 pub(crate) mod operator;
@@ -11,6 +12,7 @@ pub mod pvc;
 pub mod rebuild;
 pub mod repair;
 pub mod replication;
+pub mod resize;
 pub mod restore;
 pub mod rolling;
 pub mod scale;

@@ -7,6 +7,7 @@ use model::client_access::ClientFacts;
 use model::client_access::ClientKind;
 use model::client_access::settings::SettingField;
 use model::client_access::survey::{ConnectionError, SuspectClient};
+use model::cluster::dropped_clients::EndedSession;
 use model::cluster::sessions::clients::ip_of_host;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Fact;
@@ -111,7 +112,25 @@ pub(crate) fn application_findings(snapshot: &Snapshot) -> Vec<Finding> {
         }
     }
     findings.extend(of_logins);
+    if findings.iter().all(|it| it.rule != &CLIENT_FAILS) {
+        findings.extend(check_ended_sessions(snapshot));
+    }
     findings
+}
+
+fn check_ended_sessions(snapshot: &Snapshot) -> Option<Finding> {
+    let (member, EndedSession { user, reason }) = snapshot.clients.ended_session.as_ref()?;
+    let (pod, name) = (snapshot.pod_name(*member), &snapshot.target.name);
+    let command = if reason.starts_with("init_connect") {
+        Verb::SetConfig.command(&format!("{name} init_connect="))
+    } else {
+        Verb::ShowConfig.command(name)
+    };
+    let finding = Finding::new(
+        &CLIENT_FAILS,
+        format!("{pod} ends each session of {user}: {reason}"),
+    );
+    Some(finding.with_command(command).with_pods([pod]))
 }
 
 /// The first fault with its fix, unless that is to repair the cluster itself.

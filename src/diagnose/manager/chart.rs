@@ -150,6 +150,10 @@ impl InstalledChart {
     /// The name of the value that sets a field of the StatefulSet.
     #[must_use]
     pub fn value_name(self, role: &FieldRole) -> Option<String> {
+        let in_section = |name: &str| {
+            self.section()
+                .map_or_else(|| name.to_owned(), |section| format!("{section}.{name}"))
+        };
         let name = match (role, self.kind) {
             (FieldRole::Image, Bitnami | BitnamiGalera) if self.has_value("image.digest") => {
                 "image"
@@ -160,18 +164,11 @@ impl InstalledChart {
             (FieldRole::Replicas, Bitnami) => "secondary.replicaCount",
             (FieldRole::Replicas, BitnamiGalera) => "replicaCount",
             (FieldRole::Replicas, CloudPiratesGalera) => "galera.replicaCount",
-            (FieldRole::Size(_), Bitnami) => {
-                return Some(format!("{}.persistence.size", self.section()?));
-            }
             (FieldRole::Size(_), Groundhog2k) => "storage.requestedSize",
             (FieldRole::DataMount { .. }, Groundhog2k) => CLAIM_NAME_VALUE,
-            (FieldRole::Size(_), _) => "persistence.size",
-            (FieldRole::DataMount { .. }, _) => {
-                return Some(self.section().map_or_else(
-                    || "persistence".to_owned(),
-                    |it| format!("{it}.persistence"),
-                ));
-            }
+            (FieldRole::Size(_), _) => return Some(in_section("persistence.size")),
+            (FieldRole::DataMount { .. }, _) => return Some(in_section("persistence")),
+            (FieldRole::Resources, _) => return Some(in_section("resources")),
             _ => return None,
         };
         Some(name.to_owned())

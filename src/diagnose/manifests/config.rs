@@ -5,7 +5,6 @@ pub mod change;
 mod declarations;
 pub mod donors;
 mod edits;
-pub mod limits;
 mod mounts;
 pub mod report;
 #[cfg(test)]

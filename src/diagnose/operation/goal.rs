@@ -374,6 +374,16 @@ impl Goal {
         self.replaces_databases() || self.kind().replaces_data_directories
     }
 
+    /// Whether an application that works before it has to work afterwards, with the same login. The others
+    /// begin or end in an outage, or change only PVCs or what the operator may do.
+    #[must_use]
+    pub const fn must_keep_application_working(self) -> bool {
+        matches!(
+            self.effect(),
+            StopsOrStartsPods | MovesPrimary | ReplacesDatabases
+        ) && !self.kind().is_urgent
+    }
+
     /// Whether it stops or starts all workloads of the cluster, unless that is a Galera cluster.
     #[must_use]
     pub const fn stops_or_starts_all(self) -> bool {

@@ -423,6 +423,7 @@ impl OperationRunner<'_> {
         handle: &mut JournalHandle<'_>,
         was_aborted: bool,
         mut snapshot: Snapshot,
+        mut remarks: Vec<String>,
     ) -> OperationEnd {
         if handle
             .journal
@@ -477,11 +478,8 @@ impl OperationRunner<'_> {
         } else {
             Outcome::Done
         };
-        let remarks = handle
-            .journal
-            .current_operation
-            .as_ref()
-            .map_or_else(Vec::new, |operation| operation.final_remarks(&snapshot));
+        let current = handle.journal.current_operation.iter();
+        remarks.extend(current.flat_map(|operation| operation.final_remarks(&snapshot)));
         let (who, now) = (handle.holder().user_at_host.clone(), handle.now());
         let ending = handle.write(|journal| {
             journal.record_completion(&snapshot);

@@ -21,6 +21,10 @@ use plan::engine::decision::passwords::AccountChange;
 use plan::operations::passwords::statements::WantedLogin;
 use sql::quote::quote_string;
 
+/// SQL that is true if the server rejects a password that is given as a hash.
+pub(crate) const VALIDATES_PASSWORDS: &str = "@@strict_password_validation AND EXISTS (SELECT 1 FROM information_schema.PLUGINS \
+    WHERE PLUGIN_TYPE = 'PASSWORD VALIDATION' AND PLUGIN_STATUS = 'ACTIVE')";
+
 pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(20);
 const ER_PARSE_ERROR: u32 = 1064;
 
@@ -208,8 +212,9 @@ impl<'a> DeclaredPasswords<'a> {
             .execute("SET SESSION sql_log_off = 1, slow_query_log = 0, lock_wait_timeout = 10")
             .await?;
         let settings = connection
-            .execute("SELECT @@global.wsrep_on + 0, @@strict_password_validation AND EXISTS (SELECT 1 FROM information_schema.PLUGINS \
-             WHERE PLUGIN_TYPE = 'PASSWORD VALIDATION' AND PLUGIN_STATUS = 'ACTIVE')")
+            .execute(&format!(
+                "SELECT @@global.wsrep_on + 0, {VALIDATES_PASSWORDS}"
+            ))
             .await?
             .concat();
         let [has_galera, needs_clear_text] = [0, 1].map(|index| {

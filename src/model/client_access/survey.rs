@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::accounts::ServerAccess;
 use super::logged::LoggedRejection;
 use super::{ClientFacts, NamespaceObjects};
+use crate::cluster::dropped_clients::EndedSession;
 use crate::fact::Why;
 use crate::names::Ordinal;
 use crate::passwords::CheckedCredentials;
@@ -21,6 +22,8 @@ pub struct ClientSurvey {
     pub has_untroubled_client: bool,
     /// The recent denials of other hosts.
     pub denials: Vec<(Ordinal, DeniedLogin)>,
+    /// The last of the sessions that a server ends one after the other.
+    pub ended_session: Option<(Ordinal, EndedSession)>,
     /// Read only if there are denials, or if a server has no account for other hosts.
     pub credentials: CheckedCredentials,
     /// What could not be read, by subject.

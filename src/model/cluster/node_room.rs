@@ -5,6 +5,7 @@ use serde_json::Value;
 use crate::cluster::transfer::ByteSize;
 use crate::containers::usage::Millicores;
 use crate::kubernetes::json::items;
+use crate::kubernetes::pod_amounts::charged_amount;
 use crate::volumes::quantity::parse_thousandths;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -20,7 +21,10 @@ impl Resources {
         let text = quantity
             .as_str()
             .map_or_else(|| quantity.to_string(), str::to_owned);
-        let thousandths = parse_thousandths(&text).unwrap_or(0);
+        Self::from_thousandths(key, parse_thousandths(&text).unwrap_or(0))
+    }
+
+    fn from_thousandths(key: &str, thousandths: u128) -> u64 {
         u64::try_from(if key == "memory" {
             thousandths / 1000
         } else {
@@ -87,6 +91,8 @@ pub struct NodeRoom {
     pub name: String,
     /// Whether it is neither cordoned nor tainted.
     pub is_open: bool,
+    /// Most volumes cannot leave theirs.
+    pub zone: Option<String>,
     pub allocatable: Resources,
     pub requested: Resources,
 }
@@ -97,14 +103,22 @@ impl NodeRoom {
     pub fn new(node: &Value, pods: &[Value]) -> Self {
         let name = &node["metadata"]["name"];
         let own = pods.iter().filter(|pod| pod["spec"]["nodeName"] == *name);
-        let requests = own
-            .flat_map(|pod| items(&pod["spec"]["containers"]))
-            .map(|container| Resources::requested_by(&container["resources"]));
+        let requests = own.map(|pod| {
+            Resources::of_each(|key| {
+                Resources::from_thousandths(
+                    key,
+                    charged_amount(&pod["spec"], key, &[]).unwrap_or(0),
+                )
+            })
+        });
         Self {
             name: name.as_str().unwrap_or_default().to_owned(),
             is_open: items(&node["spec"]["taints"])
                 .iter()
                 .all(|taint| taint["effect"] == "PreferNoSchedule"),
+            zone: node["metadata"]["labels"]["topology.kubernetes.io/zone"]
+                .as_str()
+                .map(str::to_owned),
             allocatable: Resources::of_each(|key| {
                 Resources::amount_of(key, &node["status"]["allocatable"][key])
             }),

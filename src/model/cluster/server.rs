@@ -25,9 +25,9 @@ pub struct Server {
     pub queried_at: Timestamp,
     pub version: Version,
     pub uptime: Duration,
-    /// Whether a denial is known to have happened since the start.
+    /// Whether a denial, or an aborted connection, is known to have happened since the start.
     #[serde(skip)]
-    pub has_denied_access: bool,
+    pub has_failed_clients: bool,
     /// `None` if it listens on no port.
     #[serde(skip)]
     pub port: Option<u16>,

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::option_file::OptionFile;
+use crate::kubernetes::json::items;
 
 /// Two names of one setting. The first is an option in every version.
 const OPTION_ALIASES: [(&str, &str); 7] = [
@@ -99,6 +100,18 @@ pub struct ConfigSources {
     pub mariadb: Option<Value>,
     /// The ConfigMaps in the volumes of the pods, by name.
     pub config_maps: BTreeMap<String, Value>,
+}
+
+impl ConfigSources {
+    /// The JSON pointer to a container in `workload`.
+    #[must_use]
+    pub fn container_pointer(&self, name: &str) -> String {
+        let containers = items(&self.workload["spec"]["template"]["spec"]["containers"]);
+        let index = containers
+            .iter()
+            .position(|container| container["name"] == name);
+        format!("/spec/template/spec/containers/{}", index.unwrap_or(0))
+    }
 }
 
 impl std::fmt::Debug for ConfigSources {

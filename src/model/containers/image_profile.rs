@@ -62,6 +62,11 @@ pub enum CredentialRole {
 
 impl CredentialRole {
     #[must_use]
+    pub const fn is_of_application(self) -> bool {
+        matches!(self, Self::Application | Self::FurtherApplication)
+    }
+
+    #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
             Self::Root => "root",

@@ -44,6 +44,18 @@ pub struct CredentialDefinitions {
     pub running: BTreeMap<(Ordinal, String), Fact<RunningSettings>>,
 }
 
+impl CredentialDefinitions {
+    /// False if no Secret is needed to see that the templates name no account of an application.
+    #[must_use]
+    pub fn may_name_application(&self) -> bool {
+        let variables = all_login_variables().filter(|it| it.role == CredentialRole::Application);
+        let words = Vec::from_iter(variables.flat_map(|it| it.users).chain(&["envFrom"]));
+        let mut specs = self.pod_specs.values().map(Value::to_string);
+        self.mariadb_spec["username"].is_string()
+            || specs.any(|spec| words.iter().any(|word| spec.contains(**word)))
+    }
+}
+
 /// Lists each pair of user and password once. It is complete if `data` wants no further object.
 pub fn find_credentials<'a>(
     workloads: impl Iterator<Item = &'a Workload>,

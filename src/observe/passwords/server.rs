@@ -17,6 +17,7 @@ use model::passwords::{PasswordHash, SecretText};
 use sql::quote::parse_hex;
 use sql::quote::shell_quote;
 
+use super::service_login::LoginPassword;
 use crate::reading_script::read_with_script;
 
 /// The default of `max_password_errors`, with which no account is ever blocked.
@@ -29,16 +30,8 @@ pub(super) struct LoginShell<'a> {
     pub limit: Duration,
 }
 
-/// The password for a real login.
-#[derive(Clone, Copy)]
-pub(super) enum LoginPassword<'a> {
-    Declared(&'a Fact<SecretText>),
-    /// The name of a variable, or the path of a file, of the server's container.
-    InContainer(&'a str),
-}
-
 /// Quotes a shell word so that none of its lines can end the script.
-fn quote_lines(text: &str) -> String {
+pub(super) fn quote_lines(text: &str) -> String {
     shell_quote(text).replace('\n', "\n''")
 }
 
@@ -153,7 +146,7 @@ impl<'a> ServerLogins<'a> {
         &self,
         user: &str,
         hash: &PasswordHash,
-        password: LoginPassword<'_>,
+        password: Result<LoginPassword<'_>, &Why>,
     ) -> Result<LoginOutcome, Why> {
         if let Fact::Known(accounts) = self.accounts_of(user) {
             if let Some(outcome) = predict_login(&accounts, hash) {
@@ -174,6 +167,14 @@ impl<'a> ServerLogins<'a> {
                 return Err(Why::Failed(reason.to_owned()));
             }
         }
+        self.check_by_login(user, password).await
+    }
+
+    pub async fn check_by_login(
+        &self,
+        user: &str,
+        password: Result<LoginPassword<'_>, &Why>,
+    ) -> Result<LoginOutcome, Why> {
         if self.table.can_block_accounts {
             let reason =
                 "only a login can tell, which could block the account (max_password_errors)";
@@ -183,14 +184,12 @@ impl<'a> ServerLogins<'a> {
         self.log_in(user, password).await
     }
 
-    async fn log_in(&self, user: &str, password: LoginPassword<'_>) -> Result<LoginOutcome, Why> {
-        let set_value = match password {
-            LoginPassword::Declared(Fact::Known(text)) => {
-                format!("value={}", quote_lines(text.reveal()))
-            }
-            LoginPassword::Declared(Fact::Unknown(why)) => return Err(why.clone()),
-            LoginPassword::InContainer(key) => format!("read_value {}", quote_lines(key)),
-        };
+    async fn log_in(
+        &self,
+        user: &str,
+        password: Result<LoginPassword<'_>, &Why>,
+    ) -> Result<LoginOutcome, Why> {
+        let set_value = password.map_err(Why::clone)?.assignment();
         let commands = format!("{set_value}\ntry_login {}", quote_lines(user));
         let output = self.shell.run(&commands).await?;
         if output.starts_with("accepted\n") {

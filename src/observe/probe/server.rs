@@ -72,6 +72,7 @@ const VARIABLE_NAMES: &[&str] = &[
 ];
 
 const STATUS_NAMES: &[&str] = &[
+    "aborted_clients",
     "access_denied_errors",
     "slaves_connected",
     "threads_connected",
@@ -146,9 +147,13 @@ pub(crate) fn parse_server(
     Ok(Server {
         queried_at: requested_at,
         version: variables.parse("version")?,
-        has_denied_access: status
-            .required_number("access_denied_errors")
-            .is_ok_and(|count: u64| count > 0),
+        has_failed_clients: ["aborted_clients", "access_denied_errors"]
+            .iter()
+            .any(|name| {
+                status
+                    .required_number(name)
+                    .is_ok_and(|count: u64| count > 0)
+            }),
         port: variables.required_number("port").ok().filter(|it| *it > 0),
         has_network_account: access_value("remote").map(|it| it == "1"),
         uptime: Duration::from_secs(status.required_number("uptime")?),

@@ -81,6 +81,11 @@ pub trait Procedure {
         false
     }
 
+    /// Begins to revert the completed change, because of `cause`. Returns false if it cannot.
+    fn take_back(&mut self, _cause: &str) -> bool {
+        false
+    }
+
     /// What to tell the user if the operation waits for them after this action.
     fn pause_after(&self, _action: &Action) -> Option<OperationSummary> {
         None

@@ -77,7 +77,7 @@ impl Operation {
         if self.memo.held_rollout.is_some() || !self.confirmed_plan.series_changes.is_empty() {
             summary = with_state_of_rollout(snapshot, summary);
         }
-        summary
+        self.with_application_fault(&snapshot.target.name, summary)
     }
 
     /// Whether `refusal` ends the operation, instead of leaving it to be resumed or aborted. A broken

@@ -25,7 +25,7 @@ use crate::engine::checks::preflight::{self, PreflightRequest};
 use crate::engine::decision::action::Action;
 use crate::engine::decision::begin_decision::BeginDecision;
 use crate::engine::decision::memo::Memo;
-use crate::operations::config::begin::ConfigRequest;
+use crate::operations::config::ConfigRequest;
 use crate::operations::galera::{chosen_bootstrap_node, recover, start, stop};
 use crate::operations::operator::failover::begin_failover_around_operator;
 use crate::operations::operator::scale::begin_operator_scale;
@@ -39,6 +39,7 @@ use crate::operations::repair::begin::RepairRequest;
 use crate::operations::repair::running::TableRepairRequest;
 use crate::operations::replication::switchover;
 use crate::operations::replication::switchover::{SwitchoverRequest, failover};
+use crate::operations::resize::ResizeRequest;
 use crate::operations::restore::physical::{PhysicalRestore, PhysicalRestoreRequest};
 use crate::operations::rolling::restart;
 use crate::operations::stop_start::start::{StartServers, other_size_refusal};
@@ -75,6 +76,7 @@ pub enum Intent {
     RepairTables(TableRepairRequest),
     ChangePasswords(Box<PasswordRequest>),
     Configure(Box<ConfigRequest>),
+    Resize(Box<ResizeRequest>),
 }
 
 impl Intent {
@@ -103,9 +105,16 @@ impl Intent {
                 Goal::ResetPassword
             }
             Self::ChangePasswords(_) => Goal::RotatePassword,
-            Self::Configure(request) if request.change.resize.is_some() => Goal::Resize,
+            Self::Resize(_) => Goal::Resize,
             Self::Configure(_) => Goal::Configure,
         }
+    }
+
+    /// With `--routing external`, the Service is meant to stay with the old primary.
+    #[must_use]
+    pub const fn must_keep_application_working(&self) -> bool {
+        self.goal().must_keep_application_working()
+            && !matches!(self, Self::Switchover(request) if request.has_external_routing)
     }
 
     /// The pod that the command targets, if it targets a single one.
@@ -167,6 +176,7 @@ impl Intent {
             Self::RepairStart(request) => request.flags.clone(),
             Self::RepairTables(request) => request.flags.clone(),
             Self::Configure(request) => return request.command_line(set_name),
+            Self::Resize(request) => return request.command_line(set_name),
         };
 
         format!("{} {subject}{flags}", self.goal().command_name())
@@ -294,7 +304,8 @@ impl Intent {
         };
         let keeps_pods = match self {
             Self::RepairTables(_) => true,
-            Self::Configure(request) => !request.restarts_pods(snapshot),
+            Self::Configure(request) => !request.edits().restarts_pods(snapshot),
+            Self::Resize(request) => !request.edits(snapshot).restarts_pods(snapshot),
             Self::ChangePasswords(request) => request.keeps_pods(),
             _ => false,
         };
@@ -404,6 +415,9 @@ impl Intent {
             Self::Configure(request) => request
                 .begin(snapshot)?
                 .map(|change| Task::Configure(Box::new(change))),
+            Self::Resize(request) => request
+                .begin(snapshot)?
+                .map(|change| Task::Resize(Box::new(change))),
             Self::LogicalRestore(request) => {
                 restore::begin_logical_restore(request, snapshot).map(Task::from)
             }

@@ -69,6 +69,8 @@ pub fn from_stored_form(mut operation: Value) -> Value {
             restore.insert(BOOTSTRAP_PROGRESS_KEY.to_owned(), memo);
             json!({PHYSICAL_RESTORE_KEY: restore})
         }
+        // Release 0.4.0 has stored new limits as a change of settings.
+        (Some((_, state)), "resize") => json!({"resize": state}),
         (Some((kind, state)), _) => json!({kind: state}),
         (None, "bootstrap") => json!({"recover": memo}),
         (None, goal) if FLATTENED_TASK_KEYS.contains(&goal) => json!({goal: memo}),

@@ -14,6 +14,7 @@ use crate::engine::decision::Decision;
 use crate::engine::decision::memo::Memo;
 use crate::engine::procedure::Procedure;
 use crate::operations::config::SettingsChange;
+use crate::operations::edit_rollout::EditRollout;
 use crate::operations::galera::progress::BootstrapProgress;
 use crate::operations::galera::recover::RecoverProcedure;
 use crate::operations::galera::start::StartProcedure;
@@ -32,6 +33,7 @@ use crate::operations::rebuild::replica::ReplicaRebuild;
 use crate::operations::repair::StartRepair;
 use crate::operations::repair::running::TableRepair;
 use crate::operations::replication::switchover::Switchover;
+use crate::operations::resize::LimitsChange;
 use crate::operations::restore::LogicalRestore;
 use crate::operations::restore::in_place::InPlaceRestore;
 use crate::operations::restore::physical::PhysicalRestore;
@@ -114,7 +116,8 @@ define_tasks! {
     RepairStart(Box<StartRepair>) = "repairStart",
     RepairTables(Box<TableRepair>) = "repairTables",
     ChangePasswords(Box<PasswordChange>) = "changePasswords",
-    Configure(Box<SettingsChange>) = "configure",
+    Configure(Box<EditRollout<SettingsChange>>) = "configure",
+    Resize(Box<EditRollout<LimitsChange>>) = "resize",
 }
 
 /// Reaches a procedure whether or not it is boxed.

@@ -1,475 +1,263 @@
-//! `config set`, `config unset` and new limits of `scale`: changes the running servers, then the objects, and restarts the
-//! pods if that is needed. A change that a server rejects, or does not start with, is reverted.
-
-pub mod begin;
-mod result;
+//! `config set` and `config unset`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
-use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
-use diagnose::evidence::start_fault::{StartFault, logged_failure};
-use diagnose::evidence::wait_reason::WaitReason;
-use diagnose::galera::stop_record::ClusterStopRecord;
+use diagnose::manager::chart::{KnownRelease, place_options};
 use diagnose::manager::mariadb_object;
-use diagnose::manifests::config::limits::Resize;
+use diagnose::manifests::config::change::ConfigChange;
 use diagnose::manifests::config::values::Assignment;
-use diagnose::report::age::seconds_since;
-use model::cluster::member_lookup::{member_pod, responding_server};
+use diagnose::report::command::NextCommand;
+use diagnose::report::finding::note_with_lines;
+use model::cluster::settings::{ConfigSources, VariableValue};
 use model::cluster::snapshot::Snapshot;
-use model::containers::start_failure::LoggedFailureCause;
 use model::fact::Why;
-use model::kubernetes::disruption::DisruptionBudget;
 use model::names::Ordinal;
+use sql::quote::shell_join;
 
-use crate::engine::checks::gates::wait_for_controller;
-use crate::engine::decision::action::{Action, PrimaryMove};
-use crate::engine::decision::action_results::ActionResults;
-use crate::engine::decision::memo::Memo;
-use crate::engine::decision::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
-use crate::engine::decision::{Decision, Note, StartedStep, Step};
-use crate::engine::procedure::{
-    GivenUp, Leftovers, NewSettings, OperationSummary, Outlook, PreflightQuery, Procedure, Traits,
-    Wording,
-};
-use crate::operations::rolling::restart::{OldPod, RestartProcedure};
+use crate::engine::decision::action::Action;
+use crate::engine::decision::begin_decision::BeginDecision;
+use crate::engine::decision::{Note, Step};
+use crate::engine::procedure::{NewSettings, OperationSummary};
+use crate::operations::edit_rollout::begin::{Edits, ServerSteps, step};
+use crate::operations::edit_rollout::{EditRollout, Purpose};
 
-/// A Galera member may need a second attempt.
-const MAX_FAILED_STARTS: u32 = 2;
-/// An autoscaler may add a node within this time.
-const SCHEDULER_PATIENCE_SECONDS: i64 = 120;
-/// How long a revert waits for mariadb-operator, which may not have seen the change at all.
-const OPERATOR_PATIENCE: Duration = Duration::from_secs(30);
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-enum Stage {
-    Edit,
-    /// The objects were edited at this time, and their controllers have yet to react.
-    AwaitTemplate(Timestamp),
-    Restart,
-    Finish,
+#[derive(Clone, Debug)]
+pub struct ConfigRequest {
+    pub change: ConfigChange,
+    /// By the name of the workload.
+    pub sources: BTreeMap<String, ConfigSources>,
 }
 
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Revert {
-    /// `None` for an abort.
-    cause: Option<String>,
-}
-
-/// The state of the operation, as the journal stores it. A revert runs through the same stages.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SettingsChange {
-    pub assignments: Vec<Assignment>,
+    assignments: Vec<Assignment>,
     /// The assignments as arguments of the server.
-    pub options: Vec<String>,
+    options: Vec<String>,
     /// Whether the start is rehearsed even if no pod restarts.
-    pub needs_rehearsal: bool,
-    stage: Stage,
-    /// What is left to do before the restart.
-    first_steps: Vec<Step>,
-    restart: Option<RestartProcedure>,
-    last_steps: Vec<Step>,
-    holds: Vec<Step>,
-    releases: Vec<Step>,
-    /// The first steps that have begun.
-    started: Vec<Step>,
-    /// The names of the workloads whose pod template changes.
-    changed_templates: BTreeSet<String>,
-    needs_start: bool,
-    /// The revision of the pod template: before the edits, and from the restart on after them.
-    revision: String,
-    revert: Option<Revert>,
-    /// The values that were read back, and are not the expected ones.
-    faults: Vec<String>,
-    notes: Vec<Note>,
+    needs_rehearsal: bool,
     /// The variables whose old value open connections keep.
     session_names: String,
     /// The edited places, each with the lines that it has got.
     places: Vec<(String, Vec<String>)>,
-    /// For a change of limits, which has no assignments.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub resize: Option<Resize>,
 }
 
-/// Why a member's new pod is not going to start.
-fn failed_start(snapshot: &Snapshot, member: Ordinal) -> Option<String> {
-    let pod = member_pod(snapshot, member).filter(|pod| !pod.is_ready)?;
-    let cause = logged_failure(snapshot, member).and_then(|failure| failure.cause);
-    let is_final = cause.is_some_and(LoggedFailureCause::is_permanent)
-        || (pod.unscheduled_reason.is_some()
-            && seconds_since(snapshot.taken_at, pod.created_at) > SCHEDULER_PATIENCE_SECONDS)
-        || pod
-            .all_containers()
-            .any(|container| container.restart_count >= MAX_FAILED_STARTS);
-    let fault = StartFault::find(snapshot, member).filter(|_| is_final)?;
-    Some(format!("{} did not start: {}", pod.name, fault.explain()))
+/// `config set` or `config unset` for these assignments, which are all of one kind.
+#[must_use]
+pub fn config_command<'a>(
+    cluster: &str,
+    assignments: impl IntoIterator<Item = &'a Assignment>,
+) -> NextCommand {
+    let mut assignments = assignments.into_iter().peekable();
+    let verb = if assignments
+        .peek()
+        .is_some_and(|first| first.value.is_none())
+    {
+        "unset"
+    } else {
+        "set"
+    };
+    let words = ["config", verb, cluster].map(str::to_owned).into_iter();
+    NextCommand::from_words(words.chain(assignments.map(ToString::to_string)))
 }
 
-impl SettingsChange {
-    fn begin_revert(&mut self, cause: Option<String>) {
-        if self.revert.is_some() {
-            return;
-        }
-        let undo = |started: &Step| {
-            let text = format!("undo: {}", started.description.full);
-            Some(begin::step(text, started.undo_action.clone()?))
-        };
-        let (sets, others): (Vec<&Step>, Vec<&Step>) = (self.started.iter())
-            .partition(|step| matches!(step.action, Action::SetVariables { .. }));
-        let edits = others
-            .iter()
-            .filter(|step| self.holds.iter().all(|hold| hold.id != step.id));
-        let edits = Vec::from_iter(edits.copied().filter_map(undo));
+fn list(names: &BTreeSet<String>) -> String {
+    Vec::from_iter(names.iter().map(String::as_str)).join(", ")
+}
 
-        self.last_steps = sets.into_iter().filter_map(undo).collect();
-        if others.is_empty() {
-            self.restart = None;
-        } else {
-            self.last_steps.extend(self.releases.iter().cloned());
-        }
-        self.first_steps.clear();
-        if edits.is_empty() {
-            self.changed_templates.clear();
-        } else {
-            // The holds may have been released already.
-            self.first_steps
-                .extend(self.holds.iter().cloned().chain(edits));
-        }
-        self.stage = Stage::Edit;
-        self.revert = Some(Revert { cause });
+impl ConfigRequest {
+    #[must_use]
+    pub fn command_line(&self, cluster: &str) -> String {
+        shell_join(&config_command(cluster, &self.change.assignments).words())
     }
 
-    fn has_template_arrived(&self, snapshot: &Snapshot, edited_at: Timestamp) -> bool {
-        let awaits_operator = mariadb_object(snapshot).is_some()
-            && !self.changed_templates.is_empty()
-            && snapshot.target_workload().update_revision == self.revision;
-        let has_waited =
-            seconds_since(snapshot.taken_at, edited_at) >= OPERATOR_PATIENCE.as_secs() as i64;
-        wait_for_controller(snapshot).is_none()
-            && (!awaits_operator || (self.revert.is_some() && has_waited))
+    pub(crate) fn edits(&self) -> Edits<'_> {
+        Edits {
+            edits: Vec::from_iter(self.change.edits.iter().map(|it| (it.member, &it.edit))),
+            sources: &self.sources,
+            needs_start: self.change.needs_start(),
+        }
     }
 
-    /// For a revert: the pods that may have started with the change.
-    fn pods_to_restart_again(
+    fn notes(&self, snapshot: &Snapshot) -> Vec<Note> {
+        let (change, name) = (&self.change, &snapshot.target.name);
+        let mut notes = Vec::from_iter(change.warnings.iter().map(Note::warning));
+        notes.push(if !change.static_names.is_empty() {
+            Note::warning(format!("Only a restart changes {}.", list(&change.static_names)))
+        } else if !self.edits().restarts_pods(snapshot) {
+            Note::clients("They keep working: no server restarts.")
+        } else if mariadb_object(snapshot).is_some() {
+            Note::warning("mariadb-operator restarts the pods after any change of its option file. This command does that in its place.")
+        } else {
+            Note::warning("The change can last only in the arguments, so the pods restart.")
+        });
+
+        let (sets, unsets): (Vec<_>, Vec<_>) =
+            change.undo.iter().partition(|undo| undo.value.is_some());
+        let commands = [sets, unsets].into_iter().filter(|undo| !undo.is_empty());
+        let commands = commands.map(|undo| {
+            format!(
+                "`kubectl mariadb {}`",
+                shell_join(&config_command(name, undo).words())
+            )
+        });
+        let commands = Vec::from_iter(commands).join(" and ");
+        notes.extend((!commands.is_empty()).then(|| Note::undo(commands)));
+        notes
+    }
+
+    pub(crate) fn begin(
         &self,
         snapshot: &Snapshot,
-        restart: &RestartProcedure,
-    ) -> BTreeMap<Ordinal, OldPod> {
-        let uids = restart.old_pod_uids.iter().filter_map(|(member, old_pod)| {
-            let set = snapshot.workload_of(*member);
-            let Some(pod) =
-                member_pod(snapshot, *member).filter(|pod| pod.deletion_timestamp.is_none())
-            else {
-                return Some((*member, OldPod::Gone));
-            };
-            let is_replaced = !old_pod.is(pod);
-            let needs_restart = if self.changed_templates.contains(&set.name) {
-                pod.revision.as_ref() != Some(&set.update_revision)
-            } else {
-                (is_replaced && self.needs_start) || failed_start(snapshot, *member).is_some()
-            };
-            if needs_restart {
-                Some((*member, OldPod::Uid(pod.uid.clone())))
-            } else {
-                is_replaced.then_some((*member, OldPod::Gone))
-            }
-        });
-        uids.collect()
-    }
-
-    /// The restart as it stands. A revert first replaces a pod that does not run, which the others
-    /// would wait for.
-    fn current_restart(&self, snapshot: &Snapshot) -> Option<RestartProcedure> {
-        let mut restart = self
-            .restart
-            .clone()
-            .filter(|_| self.stage != Stage::Finish)?;
-        let broken = restart
-            .old_pod_uids
-            .clone()
-            .into_iter()
-            .find(|(member, old_pod)| {
-                member_pod(snapshot, *member).is_some_and(|pod| old_pod.is(pod))
-                    && responding_server(snapshot, *member).is_none()
-            });
-        if let (Some((member, old_pod)), Some(_)) = (broken, &self.revert) {
-            restart.requested_pod = Some(member);
-            restart.old_pod_uids = [(member, old_pod)].into();
-        }
-        Some(restart)
-    }
-
-    fn decide_restart(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
-        let Some(restart) = self.current_restart(snapshot) else {
-            return Ok(Decision::Done);
-        };
-        let mut memo = memo.clone();
-        match self.stage {
-            Stage::Edit if self.revert.is_some() => Ok(Decision::Done),
-            Stage::Edit => {
-                memo.update_revision
-                    .clone_from(&snapshot.target_workload().update_revision);
-                let mut forecast = restart.decide(snapshot, &memo)?;
-                // The edit of a Deployment's template replaces its pod.
-                if let (Decision::Proceed(plan), false) =
-                    (&mut forecast, self.changed_templates.is_empty())
-                {
-                    plan.steps.retain(|step| step.action != Action::RecreatePod);
+    ) -> Result<BeginDecision<EditRollout<SettingsChange>>, Why> {
+        let (change, edits) = (&self.change, self.edits());
+        let set_step =
+            |(ordinal, (new, old)): (&Ordinal, &(Vec<VariableValue>, Vec<VariableValue>))| {
+                let action = |values: &Vec<VariableValue>| Action::SetVariables {
+                    ordinal: *ordinal,
+                    values: values.clone(),
+                };
+                Step {
+                    undo_action: Some(action(old)),
+                    ..step(
+                        format!("run SET GLOBAL on {}", snapshot.pod_name(*ordinal)),
+                        action(new),
+                    )
                 }
-                Ok(forecast)
-            }
-            Stage::AwaitTemplate(_) => Ok(wait_for_controller(snapshot).unwrap_or_else(|| {
-                wait_decision(
-                    "mariadb-operator has not changed the StatefulSet yet",
-                    CONVERGENCE_TIMEOUT,
-                )
-            })),
-            Stage::Restart | Stage::Finish if restart.old_pod_uids.is_empty() => {
-                Ok(restart.plan_abort(snapshot, &memo, &[]))
-            }
-            Stage::Restart | Stage::Finish => {
-                memo.update_revision.clone_from(&self.revision);
-                restart.decide(snapshot, &memo)
-            }
-        }
-    }
-
-    fn running_restart(&self, snapshot: &Snapshot) -> Option<RestartProcedure> {
-        self.current_restart(snapshot)
-            .filter(|_| self.stage == Stage::Restart)
+            };
+        let check = Action::CheckVariables {
+            values: change.expected.clone(),
+        };
+        let steps = ServerSteps {
+            changes: change.live.iter().map(set_step).collect(),
+            checks: vec![step("read the values back".to_owned(), check)],
+        };
+        let settings = SettingsChange {
+            assignments: change.assignments.clone(),
+            options: change.arguments(),
+            needs_rehearsal: change.needs_rehearsal,
+            session_names: if edits.restarts_pods(snapshot) {
+                String::new()
+            } else {
+                list(&change.session_names)
+            },
+            places: Vec::from_iter(
+                change
+                    .edits
+                    .iter()
+                    .map(|edit| (edit.place.clone(), edit.lines.clone())),
+            ),
+        };
+        edits.begin(snapshot, settings, steps, self.notes(snapshot))
     }
 }
 
-impl Procedure for SettingsChange {
-    fn decide(&self, snapshot: &Snapshot, memo: &Memo) -> Result<Decision, Why> {
-        // A server that is down gets the old values when it starts.
-        let is_possible = |step: &&Step| match step.action {
-            Action::SetVariables { ordinal, .. } => !matches!(
-                snapshot
-                    .members
-                    .get(&ordinal)
-                    .map(|member| member.server.as_result()),
-                None | Some(Err(Why::NotRunning(_)))
-            ),
-            _ => true,
-        };
-        let mut plan = match self.decide_restart(snapshot, memo)? {
-            Decision::Proceed(plan) => plan,
-            Decision::Done => crate::engine::decision::Plan::default(),
-            other => return Ok(other),
-        };
-        plan.steps.splice(..0, self.first_steps.iter().cloned());
-        if self.revert.is_some() {
-            plan.notes.clear();
-        } else if self.started.is_empty() {
-            plan.notes.extend(self.notes.iter().cloned());
-        }
-        plan.steps
-            .extend(self.last_steps.iter().filter(is_possible).cloned());
-        for step in &mut plan.steps {
-            step.skips_confirmation |= self.revert.is_some();
-        }
-        Ok(if plan.steps.is_empty() {
-            Decision::Done
+impl Purpose for SettingsChange {
+    fn title(&self, cluster: &str) -> String {
+        let verb = if self.options.is_empty() {
+            "Unset"
         } else {
-            Decision::Proceed(plan)
+            "Set"
+        };
+        format!("{verb} {} on {cluster}", self.list_assignments())
+    }
+
+    fn command(&self, cluster: &str) -> NextCommand {
+        config_command(cluster, &self.assignments)
+    }
+
+    fn summary(&self, snapshot: &Snapshot) -> OperationSummary {
+        let verb = if self.options.is_empty() {
+            "no longer sets"
+        } else {
+            "runs with"
+        };
+        OperationSummary::new(format!(
+            "{} {verb} {}, also after a restart.",
+            snapshot.target.name,
+            self.list_assignments()
+        ))
+    }
+
+    fn new_settings(&self) -> Option<NewSettings<'_>> {
+        Some(NewSettings {
+            assignments: &self.assignments,
+            options: &self.options,
+            needs_rehearsal: self.needs_rehearsal,
         })
     }
 
-    fn traits(&self) -> Traits<'_> {
-        Traits {
-            tolerates_network_partition: self.restart.is_none() || self.stage == Stage::Finish,
-            interrupts_writes: self
-                .restart
-                .as_ref()
-                .is_some_and(|restart| restart.traits().interrupts_writes),
-            measures_pod_termination: self.restart.is_some() && self.revert.is_none(),
-            new_settings: Some(NewSettings {
-                assignments: &self.assignments,
-                options: &self.options,
-                needs_rehearsal: self.needs_rehearsal,
-            }),
-            ..Traits::default()
-        }
-    }
-
-    fn wording(&self, outlook: &Outlook<'_>) -> Wording {
-        Wording {
-            title: Some(self.title(&outlook.snapshot.target.name)),
-            ..Wording::default()
-        }
-    }
-
-    fn leftovers(&self, given_up: &GivenUp<'_>) -> Leftovers {
-        Leftovers::with_commands(self.manual_commands(given_up.snapshot))
-    }
-
-    fn plan_abort(&self, snapshot: &Snapshot, memo: &Memo, started: &[StartedStep]) -> Decision {
-        if let Some(restart) = &self.restart
-            && let Some(decision) = restart.abort_primary_move(snapshot, started)
-        {
-            return decision;
-        }
-        let mut reverting = self.clone();
-        reverting.begin_revert(None);
-        (reverting.decide(snapshot, memo))
-            .unwrap_or_else(|why| wait_decision(why.to_string(), CONVERGENCE_TIMEOUT))
-    }
-
-    fn completion_summary(
-        &self,
-        snapshot: &Snapshot,
-        _: Option<&ClusterStopRecord>,
-    ) -> OperationSummary {
-        self.summarize(snapshot)
-    }
-
-    fn has_missed_goal(&self, snapshot: &Snapshot) -> bool {
-        self.revert.is_some()
-            || !self.faults.is_empty()
-            || self.pod_with_other_limits(snapshot).is_some()
-    }
-
-    fn final_remarks(&self, snapshot: &Snapshot) -> Vec<String> {
-        let mut remarks = Vec::from_iter(
-            self.restart
-                .iter()
-                .flat_map(|restart| restart.final_remarks(snapshot)),
-        );
-        if self.revert.is_none() && !self.session_names.is_empty() {
-            remarks.push(format!(
+    fn remark(&self) -> Option<String> {
+        (!self.session_names.is_empty()).then(|| {
+            format!(
                 "Open connections keep the old {} until they reconnect.",
                 self.session_names
-            ));
-        }
-        remarks
+            )
+        })
+    }
+}
+
+impl SettingsChange {
+    fn list_assignments(&self) -> String {
+        Vec::from_iter(self.assignments.iter().map(ToString::to_string)).join(", ")
     }
 
-    fn record_abort(&mut self) {
-        self.begin_revert(None);
-    }
-
-    fn record_observations(&mut self, snapshot: &Snapshot) {
-        let revision = &snapshot.target_workload().update_revision;
-        if self.stage == Stage::Edit && self.first_steps.is_empty() {
-            self.stage = Stage::AwaitTemplate(snapshot.taken_at);
+    /// What the user's manifest or Helm values need, so that their next use keeps the change.
+    #[must_use]
+    pub fn manifest_notes(&self, snapshot: &Snapshot, release: Option<&str>) -> Vec<String> {
+        if self.places.is_empty() {
+            return Vec::new();
         }
-        if let Stage::AwaitTemplate(edited_at) = self.stage
-            && (self.restart.is_none() || self.has_template_arrived(snapshot, edited_at))
-        {
-            (self.stage, self.revision) = (Stage::Restart, revision.clone());
-            if let (Some(restart), Some(_)) = (&self.restart, &self.revert) {
-                let old_pod_uids = self.pods_to_restart_again(snapshot, restart);
-                self.restart = Some(RestartProcedure {
-                    old_pod_uids,
-                    ..restart.clone()
-                });
+        let before = if release.is_some() {
+            "Before the next `helm upgrade`"
+        } else {
+            "Before the next `kubectl apply`"
+        };
+        let source = release.map_or_else(
+            || "your manifest".to_owned(),
+            |release| format!("the values of release {release}"),
+        );
+        if self.options.is_empty() {
+            return vec![format!(
+                "{before}, remove {} from {source}.",
+                self.list_assignments()
+            )];
+        }
+        if let Some(known) = KnownRelease::new(release, &snapshot.target_workload().pod_layout) {
+            let mut lines = self.places.iter().flat_map(|(_, lines)| lines);
+            if let Some(list) = known.chart.arguments_value()
+                && lines.all(|line| line.starts_with("--"))
+            {
+                let items = Vec::from_iter(
+                    self.options
+                        .iter()
+                        .map(|option| format!("- {}", json!(option))),
+                );
+                return vec![note_with_lines(
+                    &format!("{before}, add to the list {list} in {source}:"),
+                    &items,
+                )];
             }
-        }
-
-        let Some(restart) = &mut self.restart else {
-            return;
-        };
-        restart.record_observations(snapshot);
-        let failure = restart.old_pod_uids.iter().find_map(|(member, old_pod)| {
-            member_pod(snapshot, *member).filter(|pod| !old_pod.is(pod))?;
-            failed_start(snapshot, *member)
-        });
-        // A revert needs the operator, which is suspended while the primary moves.
-        if self.stage == Stage::Restart && failure.is_some() && restart.primary_move.is_none() {
-            self.begin_revert(failure);
-        }
-    }
-
-    fn primary_move(&self) -> Option<&PrimaryMove> {
-        self.restart.as_ref()?.primary_move()
-    }
-
-    fn record_step_start(&mut self, step: &Step, at: Timestamp) {
-        if let Some(restart) = &mut self.restart {
-            restart.record_step_start(step, at);
-        }
-        let is_in = |steps: &[Step]| steps.iter().any(|other| other.id == step.id);
-        if self.revert.is_none() && is_in(&self.first_steps) && !is_in(&self.started) {
-            self.started.push(step.clone());
-        }
-        if self.stage == Stage::Restart && is_in(&self.last_steps) {
-            self.stage = Stage::Finish;
-        }
-    }
-
-    fn record_result(&mut self, action: &Action, results: &ActionResults, is_aborting: bool) {
-        let steps = if self.stage == Stage::Edit {
-            &mut self.first_steps
-        } else {
-            &mut self.last_steps
-        };
-        steps.retain(|step| step.action != *action);
-        if let Some(restart) = &mut self.restart {
-            restart.record_result(action, results, is_aborting);
-        }
-        let mut faults = results.unconfirmed_members.values().cloned();
-        if self.revert.is_none()
-            && matches!(action, Action::SetVariables { .. })
-            && faults.len() > 0
-        {
-            self.begin_revert(faults.next());
-        } else {
-            self.faults.extend(faults);
-        }
-    }
-
-    fn verify_stable_between_snapshots(
-        &self,
-        first: &Snapshot,
-        second: &Snapshot,
-        is_aborting: bool,
-    ) -> Result<(), WaitReason> {
-        match self
-            .running_restart(second)
-            .filter(|restart| restart.requested_pod.is_none() && !restart.old_pod_uids.is_empty())
-        {
-            Some(restart) => restart.verify_stable_between_snapshots(first, second, is_aborting),
-            None => Ok(()),
-        }
-    }
-
-    fn revert_after_timeout(&self, _: &Snapshot, _: &Memo, _: &[StartedStep]) -> Option<Step> {
-        None
-    }
-
-    fn steps_to_restore_writes(&self, snapshot: &Snapshot, started: &[StartedStep]) -> Vec<Step> {
-        Vec::from_iter(
-            self.restart
+            let options = self
+                .options
                 .iter()
-                .flat_map(|restart| restart.steps_to_restore_writes(snapshot, started)),
-        )
-    }
-
-    fn blocked_writes_warning(
-        &self,
-        snapshot: &Snapshot,
-        started: &[StartedStep],
-    ) -> Option<String> {
-        self.restart
-            .as_ref()?
-            .blocked_writes_warning(snapshot, started)
-    }
-
-    fn preflight_queries(&self, snapshot: &Snapshot) -> Vec<PreflightQuery> {
-        Vec::from_iter(
-            self.restart
-                .iter()
-                .flat_map(|restart| restart.preflight_queries(snapshot)),
-        )
-    }
-
-    fn adapt_to_budgets(&mut self, snapshot: &Snapshot, budgets: &[DisruptionBudget]) -> bool {
-        (self.restart.as_mut()).is_some_and(|restart| restart.adapt_to_budgets(snapshot, budgets))
+                .map(|option| option[2..].to_owned())
+                .collect();
+            let (place, lines) = place_options(snapshot, Some(&known), options);
+            return vec![note_with_lines(
+                &format!("{before}, add to {place}:"),
+                &lines,
+            )];
+        }
+        let note = |(place, lines): &(String, Vec<String>)| {
+            note_with_lines(
+                &format!("{before}, change {source} so that {place} has:"),
+                lines,
+            )
+        };
+        self.places.iter().map(note).collect()
     }
 }

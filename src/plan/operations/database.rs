@@ -2,12 +2,9 @@
 
 use serde_json::{Value, json};
 
+use model::client_access::service_address::ServiceAddress;
 use model::cluster::catalog::{Catalog, database_pattern, grant_statement};
-use model::cluster::snapshot::Snapshot;
-use model::cluster::topology::Topology;
-use model::cluster::writer_service::writer_services;
 use model::failure::Failure;
-use model::kubernetes::json::items;
 use model::passwords::SecretText;
 use sql::dump::inventory::is_user_database;
 use sql::dump::meaning::Account;
@@ -24,13 +21,6 @@ pub struct NewDatabase {
     pub account: Account,
     /// Also the name of the objects of mariadb-operator.
     pub secret: String,
-}
-
-/// Where applications reach the server that takes writes.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ServiceAddress {
-    pub host: String,
-    pub port: u64,
 }
 
 impl NewDatabase {
@@ -158,8 +148,31 @@ impl NewDatabase {
     }
 
     /// They can be repeated. `is_utf8mb4` tells whether that is the server's default already.
+    ///
+    /// The binary log gets only the hash of the password. A server that validates passwords takes no
+    /// hash, so it needs a `stand_in` until `SET PASSWORD`, which it logs with the hash.
     #[must_use]
-    pub fn statements(&self, password: &SecretText, is_utf8mb4: bool) -> [SecretText; 3] {
+    pub fn statements(
+        &self,
+        password: &SecretText,
+        stand_in: Option<&str>,
+        is_utf8mb4: bool,
+    ) -> [SecretText; 3] {
+        let account = format!("{}@`%`", quote_name(&self.account.user));
+        let create_user = match stand_in {
+            None => format!(
+                "CREATE USER IF NOT EXISTS {account} IDENTIFIED BY PASSWORD {}",
+                quote_string(password.native_hash().reveal())
+            ),
+            Some(stand_in) => format!(
+                "IF NOT EXISTS (SELECT 1 FROM mysql.global_priv WHERE User = {} AND Host = '%') THEN CREATE USER {account} IDENTIFIED BY {}; \
+                 BEGIN DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN DROP USER {account}; RESIGNAL; END; \
+                 SET PASSWORD FOR {account} = PASSWORD({}); END; END IF",
+                quote_string(&self.account.user),
+                quote_string(stand_in),
+                quote_string(password.reveal())
+            ),
+        };
         let character_set = if is_utf8mb4 {
             ""
         } else {
@@ -170,11 +183,7 @@ impl NewDatabase {
                 "CREATE DATABASE IF NOT EXISTS {}{character_set}",
                 quote_name(&self.database)
             ),
-            format!(
-                "CREATE USER IF NOT EXISTS {}@`%` IDENTIFIED BY {}",
-                quote_name(&self.account.user),
-                quote_string(password.reveal())
-            ),
+            create_user,
             grant_statement("ALL", &self.database, &self.account),
         ]
         .map(SecretText::new)
@@ -206,74 +215,6 @@ impl NewDatabase {
     }
 }
 
-/// Of `services`, the best that leads to `pod` on `port`. Beside replicas, it must lead there alone.
-#[must_use]
-pub fn find_service_address(
-    snapshot: &Snapshot,
-    pod: &Value,
-    port: u64,
-    services: &[Value],
-) -> Option<ServiceAddress> {
-    let has_replicas = matches!(
-        Topology::from_snapshot(snapshot),
-        Topology::Replication { .. }
-    );
-    let writers = writer_services(snapshot);
-    let mut ports = items(&pod["spec"]["containers"])
-        .iter()
-        .flat_map(|container| items(&container["ports"]));
-    let port_name = ports
-        .find(|named| named["containerPort"] == port)
-        .and_then(|named| named.get("name"));
-
-    let addresses = snapshot
-        .objects
-        .services
-        .known_items()
-        .filter_map(|service| {
-            let selects_pod = service
-                .selector
-                .iter()
-                .all(|(key, value)| pod["metadata"]["labels"][key] == *value);
-            let is_writer = writers.iter().any(|writer| writer.name == service.name);
-            if service.selector.is_empty()
-                || !selects_pod
-                || (has_replicas && !is_writer && !service.is_headless)
-            {
-                return None;
-            }
-            let object = services
-                .iter()
-                .find(|object| object["metadata"]["name"] == service.name)?;
-            let mut host = format!("{}.{}.svc", service.name, snapshot.target.namespace);
-            let port = if service.is_headless {
-                if has_replicas {
-                    (pod["spec"]["subdomain"] == service.name).then_some(())?;
-                    host = format!("{}.{host}", pod["metadata"]["name"].as_str()?);
-                }
-                port
-            } else {
-                let mut ports = items(&object["spec"]["ports"]).iter();
-                ports.find(|it| {
-                        it["targetPort"] == port || Some(&it["targetPort"]) == port_name
-                    })?["port"]
-                        .as_u64()?
-            };
-            Some((
-                (
-                    !is_writer,
-                    service.is_headless,
-                    service.is_for_readers(),
-                    service.name.len(),
-                ),
-                ServiceAddress { host, port },
-            ))
-        });
-    addresses
-        .min_by_key(|(rank, _)| *rank)
-        .map(|(_, address)| address)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -282,7 +223,7 @@ mod tests {
     fn names_stay_text_and_the_grant_covers_one_database() {
         let new = NewDatabase::new("db", "My_50%`'shop", None, None).unwrap();
         assert_eq!(new.secret, "db-my-50-shop");
-        let [.., grant] = new.statements(&SecretText::new("x"), true);
+        let [.., grant] = new.statements(&SecretText::new("x"), None, true);
         assert_eq!(
             grant.reveal(),
             r"GRANT ALL ON `My\_50\%``'shop`.* TO `My_50%``'shop`@`%`"

@@ -12,12 +12,11 @@ use api::process::{run_async, run_until_interrupted};
 use api::{Api, PodRef};
 use diagnose::evidence::exit::ensure_exec_is_permitted;
 use diagnose::manifests::config::ClusterConfig;
-use diagnose::manifests::config::change::ConfigChange;
 use diagnose::manifests::config::values::Assignment;
 use diagnose::manifests::config::wishes::OptionsAnswer;
 use diagnose::servers::server_choice::ensure_has_members;
 use execute::operation::prepare::missing_information_failure;
-use model::cluster::settings::{ConfigSources, ServerSettings, normalize_name};
+use model::cluster::settings::{ServerSettings, normalize_name};
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};
 use model::failure::{Exit, Failure, FailureKind};
@@ -27,7 +26,7 @@ use observe::config::read_config_sources;
 use observe::next_start::{read_server_settings, try_options};
 use observe::{ObserveOptions, observe_cluster, observe_named_cluster};
 use plan::lifecycle::intent::Intent;
-use plan::operations::config::begin::ConfigRequest;
+use plan::operations::config::ConfigRequest;
 
 use self::args::{ConfigArgs, ConfigChangeFlags, ConfigVerb};
 use self::screen::ConfigReport;
@@ -35,7 +34,6 @@ use crate::common::cluster::connect_and_select;
 use crate::common::context::CommandContext;
 use crate::common::operation::context::run_with_context;
 use crate::common::operation::new_operation::begin_operation;
-use crate::flags::write::ClusterChangeArgs;
 use crate::output::progress::with_spinner;
 
 /// The settings take two execs, and `--pod-timeout` is meant for one small query.
@@ -204,39 +202,16 @@ fn change(
 ) -> Result<Exit, Failure> {
     let mut write = flags.write;
     write.skips_rehearsal = flags.skip_rehearsal;
-    let args = ClusterChangeArgs {
-        target,
-        gitops_paused: flags.gitops_paused,
-        write,
-    };
-    let limit = context.global.pod_timeout;
-    run_config_change(&args, context, async |api, snapshot, config, _| {
-        if wishes.is_empty() {
-            return Err(Failure::usage("no setting was given")
-                .with_hint("add KEY=VALUE, such as max_connections=500"));
-        }
-        let answer = ask_server(api, snapshot, &config.options_to_try(wishes), limit).await?;
-        config.plan_change(wishes, &answer)
-    })
-}
-
-/// Reads the configuration of all members, and runs the change that `plan` makes of it.
-pub(super) fn run_config_change(
-    args: &ClusterChangeArgs,
-    context: &mut CommandContext,
-    plan: impl AsyncFn(
-        &Api,
-        &Snapshot,
-        &ClusterConfig<'_>,
-        &BTreeMap<String, ConfigSources>,
-    ) -> Result<ConfigChange, Failure>,
-) -> Result<Exit, Failure> {
     run_with_context(
-        (args.target.as_ref(), args.write),
+        (target.as_ref(), write),
         context,
         async |context, api, target| {
             let planning = async {
                 let snapshot = observe_cluster(api, target, context.observe_options).await?;
+                if wishes.is_empty() {
+                    return Err(Failure::usage("no setting was given")
+                        .with_hint("add KEY=VALUE, such as max_connections=500"));
+                }
                 ensure_has_members(&snapshot)?;
                 ensure_exec_is_permitted(&snapshot)?;
                 let limit = context.observe_options.pod_timeout;
@@ -259,7 +234,9 @@ pub(super) fn run_config_change(
                 let sources =
                     sources.map_err(|failure| missing_information_failure(failure.into()))?;
                 let config = ClusterConfig::new(&snapshot, &settings, Some(&sources));
-                let change = plan(api, &snapshot, &config, &sources).await?;
+                let answer =
+                    ask_server(api, &snapshot, &config.options_to_try(wishes), limit).await?;
+                let change = config.plan_change(wishes, &answer)?;
                 Ok(Intent::Configure(Box::new(ConfigRequest {
                     change,
                     sources,
@@ -271,7 +248,7 @@ pub(super) fn run_config_change(
                 Box::pin(planning),
             );
             let intent = run_until_interrupted(context.process.signals, planning).await?;
-            begin_operation(context, api, target, &intent, args.gitops_paused).await
+            begin_operation(context, api, target, &intent, flags.gitops_paused).await
         },
     )
 }

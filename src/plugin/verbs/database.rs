@@ -7,12 +7,13 @@ use std::time::Duration;
 
 use api::process::{run_async, with_time_limit};
 use api::sql::connection::SqlConnection;
-use api::writes::{ChangeFailure, ResourceKind, read_all_objects, read_object};
+use api::writes::{ChangeFailure, ResourceKind};
 use api::{Api, PodRef};
 use diagnose::operation::lock::{Conflict, ensure_unlocked};
 use diagnose::servers::server_choice::{ServerSelector, SqlEffect, choose_server};
 use execute::database::{DatabaseCreator, password_in};
 use execute::operation::prepare::missing_information_failure;
+use model::client_access::service_address::ServiceAddress;
 use model::cluster::catalog::Catalog;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Fact;
@@ -23,8 +24,9 @@ use model::passwords::SecretText;
 use model::passwords::account::LoginOutcome;
 use observe::inspect::catalog::query_catalog;
 use observe::passwords::check_login;
+use observe::passwords::service_login::read_service_address;
 use observe::{ObserveOptions, observe_named_cluster, observe_with_journal};
-use plan::operations::database::{NewDatabase, ServiceAddress, find_service_address};
+use plan::operations::database::NewDatabase;
 
 use self::args::{DatabaseArgs, DatabaseCreateArgs, DatabaseVerb};
 use self::screen::{CreatedDatabase, DatabaseList};
@@ -35,6 +37,7 @@ use crate::flags::write::DryRun;
 use crate::output::progress::with_spinner;
 use crate::output::prompt::Prompter;
 
+const ER_NOT_VALID_PASSWORD: u32 = 1819;
 const REPEAT_HINT: &str = "repeat the command to complete it";
 
 pub fn run_database(args: &DatabaseArgs, context: &mut CommandContext) -> Result<Exit, Failure> {
@@ -48,19 +51,11 @@ fn read_failure(failure: ChangeFailure) -> Failure {
     missing_information_failure(failure.into())
 }
 
-/// With the port on which the server listens.
-async fn read_catalog(api: &Api, pod: &PodRef) -> Result<(Catalog, Option<u64>), ChangeFailure> {
+async fn read_catalog(api: &Api, pod: &PodRef) -> Result<Catalog, ChangeFailure> {
     let mut connection = SqlConnection::open_read_only(api, pod).await?;
     let catalog = query_catalog(&mut connection).await?;
-    let port = connection
-        .execute("SELECT @@port")
-        .await?
-        .into_iter()
-        .flatten()
-        .flatten()
-        .next();
     connection.close();
-    Ok((catalog, port.and_then(|port| port.parse().ok())))
+    Ok(catalog)
 }
 
 fn list_databases(
@@ -78,7 +73,7 @@ fn list_databases(
             let options = ObserveOptions::new(global.pod_timeout, process.clock);
             let snapshot = Box::pin(observe_named_cluster(&api, &name, options)).await?;
             let server = choose_server(&snapshot, &ServerSelector::Primary, SqlEffect::ReadsOnly)?;
-            let (catalog, _) = read_catalog(&api, &PodRef::for_member(&snapshot, server.ordinal))
+            let catalog = read_catalog(&api, &PodRef::for_member(&snapshot, server.ordinal))
                 .await
                 .map_err(read_failure)?;
             Ok(DatabaseList::new(&snapshot.target, &catalog))
@@ -104,24 +99,16 @@ fn writable_member(snapshot: &Snapshot) -> Result<Ordinal, Failure> {
 async fn read_address(
     api: &Api,
     snapshot: &Snapshot,
-    pod: &PodRef,
-    port: Option<u64>,
+    member: Ordinal,
 ) -> Result<ServiceAddress, Failure> {
-    let (object, services) = tokio::try_join!(
-        read_object(api, ResourceKind::Pods, &pod.namespace, &pod.name),
-        read_all_objects(api, ResourceKind::Services, &pod.namespace)
-    )
-    .map_err(read_failure)?;
-    port.and_then(|port| find_service_address(snapshot, &object, port, &services))
-        .ok_or_else(|| {
-            Failure::refused(format!(
-                "no Service leads applications to {}; nothing was changed",
-                pod.name
-            ))
-            .with_hint(
-                "create a Service that selects this pod and no replica, and repeat the command",
-            )
-        })
+    let address = read_service_address(api, snapshot, member).await;
+    address.map_err(read_failure)?.ok_or_else(|| {
+        Failure::refused(format!(
+            "no Service leads applications to {}; nothing was changed",
+            snapshot.pod_name(member)
+        ))
+        .with_hint("create a Service that selects this pod and no replica, and repeat the command")
+    })
 }
 
 /// The password of an earlier run, if there was one.
@@ -211,7 +198,7 @@ fn describe_plan(creator: &DatabaseCreator<'_>, has_secret: bool) -> CreatedData
     ];
     let notes = [
         (creator.snapshot.operator().is_some() && !has_objects).then(|| "mariadb-operator gets no objects for it, because it cannot handle quotes in a name.".to_owned()),
-        host.starts_with(&format!("{}.", creator.primary.name)).then(|| "No Service follows the primary, so change the host in the Secret after a switchover.".to_owned()),
+        creator.address.is_of_pod().then(|| "No Service follows the primary, so change the host in the Secret after a switchover.".to_owned()),
     ];
     CreatedDatabase {
         namespace: creator.primary.namespace.clone(),
@@ -270,8 +257,8 @@ fn create_database(
         let snapshot = Box::pin(observe_with_journal(&api, &target, options)).await?;
         let member = writable_member(&snapshot)?;
         let primary = PodRef::for_member(&snapshot, member);
-        let (catalog, port) = read_catalog(&api, &primary).await.map_err(read_failure)?;
-        let address = read_address(&api, &snapshot, &primary, port).await?;
+        let catalog = read_catalog(&api, &primary).await.map_err(read_failure)?;
+        let address = read_address(&api, &snapshot, member).await?;
         let creator = DatabaseCreator {
             api: &api,
             snapshot: &snapshot,
@@ -298,7 +285,7 @@ fn create_database(
                         .with_hint("run the command again"),
                 );
             }
-            let (catalog, _) = read_catalog(&api, &primary).await.map_err(read_failure)?;
+            let catalog = read_catalog(&api, &primary).await.map_err(read_failure)?;
             known = Box::pin(check_names(&creator, member, &catalog, global.pod_timeout)).await?;
         }
 
@@ -315,7 +302,22 @@ fn create_database(
             } else {
                 FailureKind::Other
             };
-            Failure::new(kind, format!("{database} is not complete: {failure}"))
+            let advice = match failure {
+                ChangeFailure::SqlError {
+                    code: ER_NOT_VALID_PASSWORD,
+                    ..
+                } => {
+                    format!(
+                        "; put a password that the server accepts into the Secret {}",
+                        new.secret
+                    )
+                }
+                _ => String::new(),
+            };
+            Failure::new(
+                kind,
+                format!("{database} is not complete: {failure}{advice}"),
+            )
         })?;
         (report.dry_run, report.login_error) = (false, creator.log_in(&password).await.err());
         Ok(report)

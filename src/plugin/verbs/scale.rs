@@ -1,11 +1,10 @@
 //! The `scale` command.
 
-use api::objects::list_node_room;
 use clap::{ArgGroup, Args};
-use diagnose::manifests::config::limits::Limits;
-use execute::helper::pod_admission::find_obstacle_to_next_pod;
-use observe::unknown_on_timeout;
 
+use api::process::run_until_interrupted;
+use diagnose::manifests::limits::Limits;
+use execute::resize::prepare_resize;
 use model::failure::{Exit, Failure};
 use model::volumes::quantity::{Quantity, parse_thousandths};
 use plan::lifecycle::intent::Intent;
@@ -14,12 +13,11 @@ use plan::operations::scale::ExistingVolumePolicy;
 
 use crate::common::context::CommandContext;
 use crate::common::operation::begin::begin_cluster_operation;
+use crate::common::operation::context::run_with_context;
+use crate::common::operation::new_operation::begin_operation;
 use crate::flags::manual::{ManualPage, WRITE_COMMAND_EXITS};
 use crate::flags::write::{ClusterChangeArgs, parse_accepted_loss};
-use crate::verbs::config::run_config_change;
-
-/// The pods of all namespaces are a long list.
-const NODE_TIMEOUT_FACTOR: u32 = 10;
+use crate::output::progress::with_spinner;
 
 /// Change the number of members, or their memory and CPU
 ///
@@ -94,35 +92,23 @@ fn resize(
     args: &ClusterChangeArgs,
     context: &mut CommandContext,
 ) -> Result<Exit, Failure> {
-    let limit = context.global.pod_timeout * NODE_TIMEOUT_FACTOR;
-    run_config_change(args, context, async |api, snapshot, config, sources| {
-        let nodes = unknown_on_timeout(limit, async { list_node_room(api).await.into() }).await;
-        let change = config.plan_resize(limits, &nodes)?;
-
-        // A quota or a policy would keep the new pod from being created.
-        for edit in &change.edits {
-            let set = snapshot.workload_of(edit.member);
-            let mut template = sources[&set.name].workload["spec"]["template"].clone();
-            let containers = template["spec"]["containers"]
-                .as_array_mut()
-                .into_iter()
-                .flatten();
-            for container in
-                containers.filter(|container| container["name"] == set.pod_layout.server_container)
-            {
-                container["resources"] = limits.applied_to(&container["resources"]);
-            }
-            if let Ok(Some(why)) =
-                find_obstacle_to_next_pod(api, snapshot, edit.member, &template, None).await
-            {
-                return Err(Failure::refused(format!(
-                    "a pod with these limits would not be created: {why}"
-                ))
-                .with_hint("choose other limits, or change that rule"));
-            }
-        }
-        Ok(change)
-    })
+    run_with_context(
+        (args.target.as_ref(), args.write),
+        context,
+        async |context, api, target| {
+            let preparing = Box::pin(prepare_resize(api, target, limits, context.observe_options));
+            let preparing = with_spinner(context.process.terminal, "looking for room", preparing);
+            let request = run_until_interrupted(context.process.signals, preparing).await?;
+            begin_operation(
+                context,
+                api,
+                target,
+                &Intent::Resize(Box::new(request)),
+                args.gitops_paused,
+            )
+            .await
+        },
+    )
 }
 
 pub fn run_scale(args: &ScaleArgs, context: &mut CommandContext) -> Result<Exit, Failure> {

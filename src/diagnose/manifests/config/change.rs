@@ -13,13 +13,13 @@ use super::ClusterConfig;
 use super::declarations::MemberConfig;
 pub use super::edits::SettingsEdit;
 use super::edits::{EditCollector, as_argument};
-use super::limits::Resize;
 use super::values::{
     Assignment, BUFFER_POOL, expand_number, has_value, is_free_text, is_number, is_repeatable,
     shorten_size,
 };
 use super::wishes::OptionsAnswer;
 use crate::manifests::helper::memory::BASE_MEMORY_BYTES;
+use crate::manifests::limits::memory_needed;
 use crate::servers::limited_account::limited_account;
 use crate::servers::next_start::{noticeable_effect, parse_number};
 
@@ -87,12 +87,6 @@ const RISKS: [(&str, &str, &str); 9] = [
     ),
 ];
 
-/// The memory that a server uses at least once its buffer pool is full.
-#[must_use]
-pub const fn memory_needed(pool: u64) -> u64 {
-    pool + pool / 10 + BASE_MEMORY_BYTES
-}
-
 #[derive(Clone, Debug, Default)]
 pub struct ConfigChange {
     /// With the names and values as options take them.
@@ -109,8 +103,6 @@ pub struct ConfigChange {
     pub needs_rehearsal: bool,
     pub warnings: Vec<String>,
     pub undo: BTreeSet<Assignment>,
-    /// For a change of limits, which has no assignments.
-    pub resize: Option<Resize>,
 }
 
 impl ConfigChange {
@@ -190,6 +182,9 @@ impl ClusterConfig<'_> {
             let message = "the server would start with query_cache_type=ON, because query_cache_size is set and is not 0";
             return Err(Failure::refused(message).with_hint("add query_cache_size=0"));
         }
+        change
+            .warnings
+            .extend(self.warn_of_triggers(&change.assignments));
         change.edits = edits.into_edits();
         change.warnings.extend(self.warn_of_reloader(&change));
         Ok(change)
@@ -377,6 +372,31 @@ impl ClusterConfig<'_> {
             .map(|(.., risk)| *risk)
             .or_else(|| noticeable_effect(name).filter(|_| name != "max_allowed_packet"))?;
         Some(format!("{name}: {effect}."))
+    }
+
+    fn warn_of_triggers(&self, assignments: &[Assignment]) -> Option<String> {
+        const TRUST: &str = "log_bin_trust_function_creators";
+        let wish = |name| {
+            assignments
+                .iter()
+                .find(|assignment| assignment.name == name)
+        };
+        let is_off = |config: &MemberConfig<'_>, name| {
+            config
+                .variable(name)
+                .is_some_and(|(_, variable)| variable.value == "OFF")
+        };
+        wish("log_bin")?
+            .value
+            .as_ref()
+            .filter(|value| *value != "OFF")?;
+        let takes_triggers_away = self
+            .members
+            .values()
+            .any(|config| is_off(config, "log_bin") && is_off(config, TRUST));
+        (takes_triggers_away && wish(TRUST).is_none()).then(|| {
+            format!("With binary logs, applications cannot create triggers or functions (error 1419). To keep that, add {TRUST}=ON.")
+        })
     }
 
     fn warn_of_reloader(&self, change: &ConfigChange) -> Option<String> {

@@ -131,13 +131,15 @@ impl<'a> PodObjects<'a> {
                 (name, EditedObject::MariaDb, object, "/spec".to_owned())
             }
             None => {
-                let workload = &self.sources.workload;
-                let index = array_items(&workload["spec"]["template"]["spec"]["containers"])
-                    .position(|container| {
-                        container["name"] == *self.set.pod_layout.server_container
-                    });
-                let container = format!("/spec/template/spec/containers/{}", index.unwrap_or(0));
-                (self.set.path(), EditedObject::Workload, workload, container)
+                let container = self
+                    .sources
+                    .container_pointer(&self.set.pod_layout.server_container);
+                (
+                    self.set.path(),
+                    EditedObject::Workload,
+                    &self.sources.workload,
+                    container,
+                )
             }
         };
         let pointer = container + pointer;

@@ -383,7 +383,7 @@ impl ScheduleError {
             Self::CannotCopyBinlogs(
                 BinlogCopyObstacle::Disabled | BinlogCopyObstacle::NoLogSlaveUpdates,
             ) => {
-                "run `kubectl mariadb config set NAME log_bin=ON log_slave_updates=ON`, or leave out --logs-cron"
+                "run `kubectl mariadb config set NAME log_bin=ON log_slave_updates=ON log_bin_trust_function_creators=ON`, or leave out --logs-cron"
             }
             Self::CannotCopyBinlogs(_) => "change that setting, or leave out --logs-cron",
             Self::MissingPvc(_) => "add a size to create it, such as --size 20Gi",

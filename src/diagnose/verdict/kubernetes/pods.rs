@@ -1,7 +1,8 @@
 //! Pods and their containers: why a server does not run.
 
 use crate::evidence::start_fault::{StartFault, outdated_system_tables, system_tables_version};
-use crate::manifests::config::limits::Limits;
+use crate::manifests::limits::Limits;
+use crate::replication::errant::find_replication_primary;
 use crate::report::command::Verb;
 use crate::volumes::pod_loss::commands_to_save_files;
 use jiff::Timestamp;
@@ -541,13 +542,14 @@ pub(super) fn check_downgrade(
         .unwrap_or_else(|| "IMAGE".to_owned());
     let skips_lts = !Version::lts_series_between(server, &data).is_empty();
     let flag = if skips_lts { " --allow-lts-skip" } else { "" };
-    // Galera lets a member that is held back take its SST from a canary.
+    // A copy from such a member upgrades nothing, and so comes first.
     let has_older_data = |other: Ordinal| {
         responding_server(snapshot, other).is_some()
             && snapshot.volume_series(other).proven == Some(server.series_numbers())
     };
     let is_held = (snapshot.held_rollout(snapshot.workload_of(ordinal))).is_some();
-    let cure = if is_held && snapshot.desired_ordinals().any(has_older_data) {
+    let is_primary = find_replication_primary(snapshot) == Some(ordinal);
+    let cure = if !is_primary && snapshot.desired_ordinals().any(has_older_data) {
         format!("rebuild {}", pod.name)
     } else if is_held {
         format!("upgrade {}", snapshot.target.name)

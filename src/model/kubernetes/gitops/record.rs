@@ -144,6 +144,8 @@ pub enum FieldRole {
     OperatorSuspension,
     /// Another field that a manifest may omit.
     Setting,
+    /// All requests and limits of a container.
+    Resources,
     /// With the description of a repair. The value may contain a password.
     Repair(String),
     /// One of the fields that put the data on the PVC of a move.

@@ -16,9 +16,11 @@ use api::objects::NamespaceScope;
 use diagnose::client_access::health::{Destination, destination_of};
 use model::client_access::ClientFacts;
 use model::client_access::ClientName;
+use model::client_access::service_address::LoginResult;
 use model::client_access::settings::DEFAULT_PORT;
 use model::client_access::settings::SettingField;
 use model::client_access::survey::{ClientSurvey, SuspectClient, TroubleSigns};
+use model::cluster::dropped_clients::EndedSession;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Fact;
 use model::fact::Why;
@@ -37,7 +39,8 @@ use crate::Fleet;
 use crate::ObserveOptions;
 use crate::objects::failure_logs::read_log_with_timeout;
 use crate::passwords::check_credentials;
-use crate::passwords::check_login;
+use crate::passwords::service_login::{read_service_address, try_declared_login};
+use crate::passwords::{check_login, keep_accepted, read_application_credentials};
 
 /// How far back the logs of the servers are read. A crash-looping client tries this rarely.
 const RECENT: Duration = Duration::from_secs(330);
@@ -119,7 +122,10 @@ pub fn may_keep_clients_out(snapshot: &Snapshot) -> bool {
         .flat_map(|it| it.is_ready_by_pod.keys())
         .any(|it| snapshot.ordinal_of_pod(it).is_none());
     snapshot.servers_by_member().any(|(_, it)| {
-        !has_way_in || has_stranger || it.has_denied_access || it.has_network_account == Some(false)
+        !has_way_in
+            || has_stranger
+            || it.has_failed_clients
+            || it.has_network_account == Some(false)
     })
 }
 
@@ -229,6 +235,7 @@ impl Surveyor<'_> {
             .or_else(|| self.candidates().find_map(|it| it.why_log_unread.clone()));
         survey.unread.extend(unread.map(|why| ("log", why)));
         survey.denials = remote_denials(&logs);
+        survey.ended_session = Box::pin(self.find_ended_session(&logs)).await;
 
         let mut suspects = self.find_turned_away(&logs).await;
         for candidate in self.candidates() {
@@ -289,7 +296,7 @@ impl Surveyor<'_> {
         let servers = self
             .snapshot
             .servers_by_member()
-            .filter(|(_, it)| has_candidates || it.has_denied_access);
+            .filter(|(_, it)| has_candidates || it.has_failed_clients);
         let reads = servers.map(async |(member, _)| {
             let pod = PodRef::for_member(self.snapshot, member);
             (
@@ -299,6 +306,60 @@ impl Surveyor<'_> {
             )
         });
         join_all(reads).await.into_iter().collect()
+    }
+
+    /// A line of the log needs a second witness: a login with that account or, if its password is
+    /// unknown, further lines since the settings were last changed.
+    async fn find_ended_session(
+        &self,
+        logs: &BTreeMap<Ordinal, Fact<String>>,
+    ) -> Option<(Ordinal, EndedSession)> {
+        let Self {
+            api,
+            snapshot,
+            limit,
+            ..
+        } = *self;
+        let (member, ended) = logs.iter().find_map(|(member, log)| {
+            Some((
+                *member,
+                log.known()?.lines().rev().find_map(EndedSession::parse)?,
+            ))
+        })?;
+
+        let mut declared = read_application_credentials(api, snapshot, limit).await;
+        declared.retain(|it| it.user.known() == Some(&ended.user));
+        if let Some(credential) = keep_accepted(api, snapshot, member, declared, limit)
+            .await
+            .first()
+            && let Ok(Some(address)) = read_service_address(api, snapshot, member).await
+        {
+            match try_declared_login(api, (snapshot, member), credential, &address).await {
+                Ok(LoginResult::Works { .. }) => return None,
+                Ok(LoginResult::Fails(error)) if !error.starts_with("ERROR 2002") => {
+                    return Some((member, ended));
+                }
+                _ => {}
+            }
+        }
+        let changed_at = snapshot
+            .objects
+            .journal_summary
+            .known()
+            .and_then(|it| it.settings_changed_at);
+        let logs = self
+            .read_server_logs(
+                changed_at
+                    .unwrap_or_default()
+                    .max(snapshot.taken_at - PRESENT),
+            )
+            .await;
+        let lines = logs.get(&member)?.known()?.lines();
+        let count = lines
+            .filter_map(EndedSession::parse)
+            .filter(|it| *it == ended)
+            .count();
+        (count >= MIN_REPEATED_DENIALS).then_some((member, ended))
     }
 
     async fn find_turned_away(

@@ -9,6 +9,7 @@ use super::action_results::ActionResults;
 use serde::{Deserialize, Serialize};
 
 use diagnose::backup::data_location::DataLocation;
+use model::client_access::service_address::WorkingLogin;
 use model::cluster::revisions::VolumeSeries;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
@@ -106,6 +107,12 @@ pub struct Memo {
     /// The Galera members that this operation may have desynced.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub desynced_members: BTreeSet<Ordinal>,
+    /// The logins of applications that have worked before the first step.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub working_logins: Vec<WorkingLogin>,
+    /// How one of them has failed after the last step, if the change stays.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub application_fault: Option<String>,
 }
 
 /// Who pauses Argo CD or Flux if the operation requires it.
@@ -190,6 +197,8 @@ impl Memo {
             volume_series: BTreeMap::new(),
             converted_members: BTreeSet::new(),
             desynced_members: BTreeSet::new(),
+            working_logins: Vec::new(),
+            application_fault: None,
         }
     }
 

@@ -293,6 +293,8 @@ impl FieldCollector<'_> {
                 FieldRole::Setting
             } else if path.ends_with("/image") {
                 FieldRole::Image
+            } else if path.ends_with("/resources") {
+                FieldRole::Resources
             } else {
                 FieldRole::Repair(edit.description.clone())
             };
@@ -319,7 +321,13 @@ impl FieldCollector<'_> {
 
 impl WrittenField {
     /// The name of the value with which a known chart sets it.
-    pub(super) fn chart_value(&self, snapshot: &Snapshot) -> Option<String> {
+    pub(super) fn chart_value(&self, snapshot: &Snapshot, live: &Value) -> Option<String> {
+        let chart = live["metadata"]["labels"]["helm.sh/chart"].as_str();
+        if self.role == FieldRole::Resources
+            && chart.is_some_and(|chart| chart.starts_with("mariadb-cluster-"))
+        {
+            return Some("mariadb.resources".to_owned());
+        }
         let workload = snapshot
             .workloads()
             .find(|it| it.object_name == self.object.name)?;
@@ -349,7 +357,7 @@ impl WrittenField {
             object: self.object.clone(),
             pointer: resolve_names(&self.path, live)?,
             role: self.role.clone(),
-            chart_value: self.chart_value(snapshot),
+            chart_value: self.chart_value(snapshot, live),
             before: Value::Null,
             may_be_committed: false,
             was_out_of_sync: false,
@@ -393,7 +401,7 @@ pub(super) fn resolve_names(path: &str, object: &Value) -> Option<String> {
 fn may_come_from_repository(field: &TrackedField, live: &Value, record: &GitOpsRecord) -> bool {
     let metadata = &live["metadata"];
     let is_optional = match field.role {
-        FieldRole::Repair(_) | FieldRole::DataMount { .. } => return true,
+        FieldRole::Repair(_) | FieldRole::Resources | FieldRole::DataMount { .. } => return true,
         _ if field.value_in(live).is_null() => return false,
         FieldRole::Image | FieldRole::Selector => return true,
         FieldRole::Replicas => false,

@@ -31,7 +31,7 @@ impl CompletedChanges<'_> {
             FieldRole::Replicas => self.goal.kind().changes_member_count,
             FieldRole::Selector => !self.has_moved_services_back(),
             FieldRole::Size(_) => !self.is_from_claim_template(field),
-            FieldRole::Repair(_) | FieldRole::DataMount { .. } => {
+            FieldRole::Repair(_) | FieldRole::Resources | FieldRole::DataMount { .. } => {
                 self.value_before_repair(field).is_some()
             }
             FieldRole::Partition => self.changes_held_rollout(),
@@ -139,7 +139,7 @@ impl CompletedChanges<'_> {
         let release = live["metadata"]["annotations"]["meta.helm.sh/release-name"].as_str();
         let values = release.and_then(|_| {
             chart_lines(
-                &field.chart_value(self.snapshot)?,
+                &field.chart_value(self.snapshot, live)?,
                 &before,
                 &field.role.chart_setting(&value),
             )

@@ -1,6 +1,6 @@
 //! Checks whether the servers have the CPU and the buffer pool that their load requires.
 
-use diagnose::manifests::config::limits::{Limits, POOL_STEP, pool_for_limit};
+use diagnose::manifests::limits::{Limits, POOL_STEP, pool_for_limit};
 use diagnose::report::check::CheckOutcome;
 use diagnose::report::command::NextCommand;
 use diagnose::report::finding::Finding;

@@ -4,8 +4,7 @@ use serde_json::{Value, json};
 
 use diagnose::manager::chart::KnownChart;
 use diagnose::manager::mariadb_object;
-use diagnose::manifests::config::change::memory_needed;
-use diagnose::manifests::config::limits::{Limits, limit_for_pool};
+use diagnose::manifests::limits::{Limits, limit_for_pool, memory_needed};
 use diagnose::report::check::{AuditFinding, CheckOutcome};
 use diagnose::report::command::Verb;
 use diagnose::report::finding::Finding;

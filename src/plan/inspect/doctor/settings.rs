@@ -18,7 +18,7 @@ use model::names::Ordinal;
 
 use super::context::AuditContext;
 use super::fix::fix_by_options;
-use crate::operations::config::begin::config_command;
+use crate::operations::config::config_command;
 
 const SUGGESTED_BINLOG_DAYS: u64 = 7;
 

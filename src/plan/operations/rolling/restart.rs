@@ -632,7 +632,7 @@ fn pods_to_restart(snapshot: &Snapshot, restart: &RestartProcedure) -> Vec<Ordin
     pending_pods
 }
 
-fn restart_pod_step(
+pub(crate) fn restart_pod_step(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     restart: &RestartProcedure,

@@ -19,10 +19,15 @@ pub(super) async fn manifest_remarks(
     if operation.is_aborting || operation.memo.gitops.is_some() {
         return Vec::new();
     }
-    if let Task::Configure(change) = &operation.task
-        && (change.resize.is_none() || change.is_reverted())
-    {
-        return change.manifest_notes(snapshot, operation.memo.helm_release.as_deref());
+    match &operation.task {
+        Task::Configure(change) if change.is_reverted() => return Vec::new(),
+        Task::Resize(change) if change.is_reverted() => return Vec::new(),
+        Task::Configure(change) => {
+            return change
+                .purpose
+                .manifest_notes(snapshot, operation.memo.helm_release.as_deref());
+        }
+        _ => {}
     }
     let changes = CompletedChanges {
         goal: operation.goal,

@@ -9,6 +9,7 @@ use api::Api;
 use api::process::run_until_interrupted;
 use api::writes::ChangeFailure;
 use diagnose::operation::goal::Goal;
+use execute::operation::application::find_working_logins;
 use execute::operation::journal::JournalHandle;
 use execute::operation::peer_sets::{ReplaceableOperation, refuse_if_peer_is_locked};
 use execute::operation::prepare::{
@@ -95,7 +96,7 @@ pub async fn begin_operation(
         mut prepared,
         ..
     } = validated;
-    Box::pin(prepare_servers(context, api, &mut prepared))
+    Box::pin(prepare_servers(context, api, intent, &mut prepared))
         .await
         .map_err(add_nothing_changed_note)?;
 
@@ -295,11 +296,17 @@ async fn present_plan(
 async fn prepare_servers(
     context: &mut OperationContext<'_>,
     api: &Api,
+    intent: &Intent,
     prepared: &mut PreparedOperation,
 ) -> Result<(), Failure> {
     Box::pin(prepare_shutdown(context, api, prepared)).await?;
     let recording = async {
         record_absent_users(api, &prepared.snapshot, &mut prepared.task).await;
+        if intent.must_keep_application_working() {
+            let limit = context.observe_options.pod_timeout;
+            prepared.memo.working_logins =
+                Box::pin(find_working_logins(api, &prepared.snapshot, limit)).await;
+        }
         Ok(())
     };
     run_until_interrupted(context.process.signals, Box::pin(recording)).await

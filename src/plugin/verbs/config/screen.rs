@@ -11,7 +11,7 @@ use model::cluster::snapshot::Snapshot;
 use model::fact::Fact;
 use model::failure::Exit;
 use model::names::Ordinal;
-use plan::operations::config::begin::config_command;
+use plan::operations::config::config_command;
 use sql::quote::shell_join;
 
 use crate::output::CommandOutput;

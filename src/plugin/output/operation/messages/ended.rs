@@ -65,7 +65,7 @@ impl OperationMessages<'_> {
                 } else {
                     image_change_notes(&operation.memo.original_images_by_pod, &snapshot)
                 };
-                let outcome = if operation.task.has_missed_goal(&snapshot) {
+                let outcome = if operation.has_missed_goal(&snapshot) {
                     ("failed", Exit::Failed)
                 } else {
                     ("done", Exit::Ok)

@@ -1,0 +1,115 @@
+//! What it means for an operation whether the application still works after it (safety N4).
+
+use std::time::Duration;
+
+use diagnose::report::command::Verb;
+use model::client_access::service_address::{LoginResult, WorkingLogin};
+use model::cluster::snapshot::Snapshot;
+use model::fact::Why;
+
+use super::journal::Operation;
+use crate::engine::decision::action::Action;
+use crate::engine::procedure::OperationSummary;
+
+/// The limit of an account, which the application's own connections may have reached.
+const ACCOUNT_LIMIT_ERROR: &str = "ERROR 1226 ";
+
+/// From the best to the worst.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ApplicationVerdict {
+    Works,
+    /// With a sentence for the user.
+    Unknown(String),
+    /// With what fails, and the error.
+    Fails(String),
+}
+
+#[must_use]
+pub fn judge_login(before: &WorkingLogin, after: &Result<LoginResult, Why>) -> ApplicationVerdict {
+    let (user, service) = (
+        &before.user,
+        before.address.host.split('.').next().unwrap_or_default(),
+    );
+    let unknown = |why: &dyn std::fmt::Display| {
+        ApplicationVerdict::Unknown(format!(
+            "Whether {user} can still log in is unknown: {why}."
+        ))
+    };
+    match after {
+        Ok(LoginResult::Works { can_write: false }) if before.can_write => {
+            ApplicationVerdict::Fails(format!(
+                "{user} could no longer write through Service {service}"
+            ))
+        }
+        Ok(LoginResult::Works { .. }) => ApplicationVerdict::Works,
+        Ok(LoginResult::Fails(error)) if error.starts_with(ACCOUNT_LIMIT_ERROR) => unknown(error),
+        Ok(LoginResult::Fails(error)) => ApplicationVerdict::Fails(format!(
+            "{user} could no longer work through Service {service} ({error})"
+        )),
+        Err(why) => unknown(why),
+    }
+}
+
+impl Operation {
+    /// Whether the logins that have worked before are tried again at its end.
+    #[must_use]
+    pub fn checks_application(&self) -> bool {
+        !self.memo.working_logins.is_empty() && !self.is_aborting
+    }
+
+    /// How long a login may fail. A Service needs a while to follow new pods or a new primary.
+    #[must_use]
+    pub fn patience_with_application(&self, snapshot: &Snapshot, settle: Duration) -> Duration {
+        let has_moved_clients = self.started_steps.iter().any(|step| {
+            matches!(
+                step.action,
+                Action::RepointServices { .. } | Action::RequestOperatorSwitchover { .. }
+            ) || !step.action.effects(snapshot).is_empty()
+        });
+        if has_moved_clients {
+            4 * settle
+        } else {
+            settle / 4
+        }
+    }
+
+    /// Takes the change back if the application fails with it. Returns whether steps follow.
+    pub fn heed_application(&mut self, verdict: &ApplicationVerdict) -> bool {
+        let ApplicationVerdict::Fails(fault) = verdict else {
+            return false;
+        };
+        let is_taken_back = self.task.take_back(fault);
+        if !is_taken_back {
+            self.memo.application_fault = Some(fault.clone());
+        }
+        is_taken_back
+    }
+
+    /// Whether it has ended in order, but without success. Its summary then says why.
+    #[must_use]
+    pub fn has_missed_goal(&self, snapshot: &Snapshot) -> bool {
+        self.memo.application_fault.is_some() || self.task.has_missed_goal(snapshot)
+    }
+
+    /// Puts the failure of the application before `summary`.
+    pub(super) fn with_application_fault(
+        &self,
+        cluster: &str,
+        summary: OperationSummary,
+    ) -> OperationSummary {
+        let Some(fault) = &self.memo.application_fault else {
+            return summary;
+        };
+        let command = self.goal.command_name();
+        let failed = OperationSummary::new(format!(
+            "The application fails: after the {command}, {fault}. {}",
+            summary.message
+        ));
+        let failed = failed.suggest(Verb::Status, cluster);
+        if self.task.traits().has_undo {
+            failed.suggest(Verb::Upgrade, &format!("{cluster} --undo"))
+        } else {
+            failed
+        }
+    }
+}
