@@ -13,13 +13,13 @@ use crate::documents::page::run_in_shell;
 use crate::stage::{DEFAULT_WAIT_TIMEOUT, ExpectedStatus, TestStage};
 use crate::upgrade::run_under_load_on;
 
-fn read_json(stage: &TestStage, words: &str) -> Result<Value> {
+pub fn read_json(stage: &TestStage, words: &str) -> Result<Value> {
     let output = run_in_shell(stage, &format!("kubectl mariadb {words} -o json"), &[0])?;
     Ok(serde_json::from_str(&output.stdout)?)
 }
 
 /// Runs statements with nothing but the Secret `secret`. The inner error is the client's text.
-fn run_as_application(
+pub fn run_as_application(
     stage: &TestStage,
     secret: &str,
     statements: &str,
@@ -71,8 +71,11 @@ pub fn database_and_limits(stage: &TestStage) -> Result<()> {
             run("password rotate db --finish", 0)?;
             run("scale db --memory 9000Gi", 5)?;
             run("scale db --memory 20Mi", 5)?;
-            let result = run("scale db --memory 1536Mi --cpu 2", 0)?.stdout;
-            ensure!(result.contains("memory: 1536Mi"), "{result}");
+            let result = run("scale db --memory 1536Mi --cpu 1.5", 0)?.stdout;
+            ensure!(
+                result.contains("memory: 1536Mi") && result.contains("cpu: 1500m"),
+                "{result}"
+            );
             Ok(())
         },
     )?;
@@ -98,7 +101,8 @@ pub fn database_and_limits(stage: &TestStage) -> Result<()> {
     oracle::check_final_state(cluster, &written.acknowledged)
 }
 
-/// Each error's text leads to commands after which the statement works.
+/// Each error's text leads to commands after which the statement works, or to the name of what a migration
+/// has to change.
 pub fn errors_are_cured(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     run_in_shell(
@@ -115,17 +119,38 @@ pub fn errors_are_cured(stage: &TestStage) -> Result<()> {
     )?;
     ensure!(findings(&audit(stage)?, "MDB576").is_empty());
 
+    let explain = |error: &str| {
+        read_json(
+            stage,
+            &format!("explain '{}' db", error.replace('\'', r"'\''")),
+        )
+    };
+    for (statement, named) in [
+        ("INSERT old VALUES ('😀')", "app.old.t (utf8mb3"),
+        (
+            "INSERT tags (short) VALUES ('abc')",
+            "app.tags.short takes only 2",
+        ),
+        (
+            "SELECT 1 FROM a JOIN c USING (t)",
+            "app.c.t (utf8mb4_general_ci)",
+        ),
+        ("SELECT * FROM mixed", "is called Mixed"),
+    ] {
+        let error = run_as_application(stage, "db-app", statement)?.err();
+        let causes = explain(&error.context(statement)?)?.to_string();
+        ensure!(
+            causes.contains(named) && !causes.contains(" TABLE "),
+            "{causes}"
+        );
+    }
+
     for statement in [
         &format!("DO '{}'", "x".repeat(3 << 20)),
         "DO 1;\nsystem sleep 5\nDO 2",
-        "INSERT old VALUES ('😀')",
-        "INSERT tags VALUES ('😀', 'AbC', '')",
-        "INSERT tags (short) VALUES ('abc')",
-        "SELECT 1 FROM a JOIN c USING (t)",
         "ALTER TABLE a ADD n INT",
         "USE other",
-        "SELECT * FROM mixed",
-        "INSERT mixed VALUES ()",
+        "INSERT Mixed VALUES ()",
         "SET time_zone = 'Europe/Berlin'",
     ] {
         let shown = String::from_iter(statement.chars().take(40));
@@ -137,18 +162,13 @@ pub fn errors_are_cured(stage: &TestStage) -> Result<()> {
         if statement.len() > 1 << 20 {
             ensure!(findings(&audit(stage)?, "MDB576").len() == 1);
         }
-        let causes = read_json(
-            stage,
-            &format!("explain '{}' db", error.replace('\'', r"'\''")),
-        )?;
+        let causes = explain(&error)?;
         let commands = strings(&causes["findings"][0]["next"]);
         ensure!(!commands.is_empty(), "{error}: {causes}");
         run_in_shell(stage, &commands.join(" && "), &[0])?;
         let again = run_as_application(stage, "db-app", statement)?;
         ensure!(again.is_ok(), "{shown} after {commands:?}: {again:?}");
     }
-    let kept = "SELECT GROUP_CONCAT(t ORDER BY t), SUM(token = 'abc') FROM tags";
-    ensure!(run_as_application(stage, "db-app", kept)? == Ok("it's,😀\t0".to_owned()));
     ensure!(
         ["MDB576", "MDB577"]
             .iter()

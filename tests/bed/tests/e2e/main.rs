@@ -4,6 +4,7 @@
 //! filters, and `--full`, `--all`, `--fresh`, `--within` and `--clusters` of `cargo bed test`.
 
 mod apart;
+mod application;
 mod backup;
 mod backup_faults;
 mod backup_off_site;

@@ -6,7 +6,7 @@ use bed::testing::shape::MariadbSeries::{V10_11, V11_8};
 
 use super::{KEEPS, SPOILS, group};
 use crate::groups::TestGroup;
-use crate::{config, everyday, imports, load, port_forward};
+use crate::{application, config, everyday, imports, load, port_forward};
 
 pub(super) fn full_groups() -> Vec<TestGroup> {
     vec![
@@ -59,12 +59,32 @@ pub(super) fn full_groups() -> Vec<TestGroup> {
                     KEEPS,
                     everyday::database_and_limits,
                 ),
+                (
+                    "application::restore",
+                    KEEPS,
+                    application::restore_works_like_the_client,
+                ),
                 ("everyday::slow_log", SPOILS, everyday::slow_log),
             ],
         ),
         group(
             ClusterShape::new(Single, V10_11),
-            &[("everyday::errors", SPOILS, everyday::errors_are_cured)],
+            &[
+                (
+                    "application::abort",
+                    KEEPS,
+                    application::abort_of_new_limits,
+                ),
+                ("everyday::errors", SPOILS, everyday::errors_are_cured),
+            ],
+        ),
+        group(
+            ClusterShape::deployment(V10_11),
+            &[(
+                "application::last_word",
+                SPOILS,
+                application::has_the_last_word,
+            )],
         ),
     ]
 }
@@ -91,6 +111,47 @@ pub(super) fn slow_groups() -> Vec<TestGroup> {
         )
     };
     let mut groups = Vec::from(shapes.map(trials));
+    groups.extend([
+        group(
+            ClusterShape::deployment(V10_11),
+            &[
+                (
+                    "application::restore",
+                    KEEPS,
+                    application::restore_works_like_the_client,
+                ),
+                (
+                    "application::binary_logs",
+                    SPOILS,
+                    application::with_binary_logs,
+                ),
+            ],
+        ),
+        group(
+            ClusterShape::new(Replication, V11_8),
+            &[(
+                "application::last_word::replication",
+                SPOILS,
+                application::has_the_last_word,
+            )],
+        ),
+        group(
+            ClusterShape::new(Replication, V10_11),
+            &[(
+                "application::canary_replica",
+                SPOILS,
+                application::canary_is_rebuilt_first,
+            )],
+        ),
+        group(
+            ClusterShape::new(Galera, V10_11),
+            &[(
+                "application::groups",
+                SPOILS,
+                application::lines_keep_their_groups,
+            )],
+        ),
+    ]);
     groups.push(group(
         ClusterShape::deployment(V11_8),
         &[(
