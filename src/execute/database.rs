@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use api::sql::connection::SqlConnection;
 use api::writes::{ChangeFailure, ResourceKind, apply_merge_patch, create_object, read_object};
 use api::{Api, PodRef};
-use model::client_access::service_address::{LoginResult, ServiceAddress};
+use model::cluster::service_address::{LoginResult, ServiceAddress};
 use model::cluster::snapshot::Snapshot;
 use model::passwords::SecretText;
 use model::passwords::discovery::further_accounts_name;

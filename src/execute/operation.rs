@@ -311,24 +311,17 @@ impl OperationRunner<'_> {
                 if !self.is_confirmed(state, &snapshot, done).await {
                     return Ok(());
                 }
-                let mut remarks = Vec::new();
+                let mut verdict = Some(ApplicationVerdict::Works);
                 if operation.checks_application() {
-                    let checking = Box::pin(self.check_application(&operation, &snapshot));
-                    let verdict = self.run_with_heartbeat(handle, checking).await?;
-                    let current = handle.journal.current_operation.as_mut();
-                    if current.is_some_and(|current| current.heed_application(&verdict)) {
-                        state.reset_conclusion();
-                        return handle
-                            .write(|_| {})
-                            .await
-                            .map_err(journal_error_to_operation_end);
-                    }
-                    if let ApplicationVerdict::Unknown(remark) = verdict {
-                        remarks.push(remark);
-                    }
+                    verdict =
+                        Box::pin(self.heed_application(handle, &operation, &snapshot)).await?;
                 }
+                let Some(verdict) = verdict else {
+                    state.reset_conclusion();
+                    return Ok(());
+                };
                 Err(self
-                    .finish_operation(handle, operation.is_aborting, snapshot, remarks)
+                    .finish_operation(handle, operation.is_aborting, snapshot, verdict)
                     .await)
             }
             Ok(Decision::Refuse(refusal))
@@ -457,6 +450,15 @@ impl OperationRunner<'_> {
                     report_progress,
                 )
                 .await;
+        }
+
+        if operation.checks_application_before(snapshot, plan)
+            && Box::pin(self.heed_application(handle, operation, snapshot))
+                .await?
+                .is_none()
+        {
+            state.reset_conclusion();
+            return Ok(());
         }
 
         let parallel_count = plan

@@ -1,8 +1,8 @@
 //! What decides whether one application can connect: its settings, its route, and its account.
 
 pub mod accounts;
+pub mod ended_session;
 pub mod logged;
-pub mod service_address;
 pub mod settings;
 pub mod survey;
 #[cfg(test)]

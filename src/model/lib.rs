@@ -17,6 +17,7 @@ pub mod galera;
 pub mod kubernetes;
 pub mod names;
 pub mod operator;
+pub mod option_file;
 pub mod passwords;
 pub mod replication;
 pub mod schedules;

@@ -8,12 +8,12 @@ use api::sql::connection::SqlConnection;
 use api::writes::{ChangeFailure, ResourceKind, read_object};
 use api::{Api, PodRef};
 use model::cluster::folders::find_mount;
-use model::cluster::option_file::{Entry, OptionFile, parse_lines};
 use model::cluster::settings::{ServerSettings, Variable, is_server_group, split_option};
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};
 use model::kubernetes::PodLayout;
 use model::names::Ordinal;
+use model::option_file::{Entry, OptionFile, parse_lines};
 
 use crate::reading_script::read_with_script;
 

@@ -436,7 +436,15 @@ async fn the_upgrade_after_a_held_canary_takes_its_donors_back() {
     assert!(plan.contains("remove wsrep_sst_donor"), "{plan}");
 
     // A `kubectl apply` may have removed them, which no journal shows.
-    let again = ["upgrade", "db", "--partition=2", "--dry-run", "-owide"];
+    let again = [
+        "upgrade",
+        "db",
+        "--image=mariadb:11.8.10",
+        "--partition=2",
+        "--allow-lts-skip",
+        "--dry-run",
+        "-owide",
+    ];
     let plan = played(&server, &again, 0).await.stdout;
     assert!(plan.contains("as donors"), "{plan}");
 }

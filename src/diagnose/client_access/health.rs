@@ -5,9 +5,9 @@
 
 use model::client_access::ClientFacts;
 use model::client_access::ClientKind;
+use model::client_access::ended_session::EndedSession;
 use model::client_access::settings::SettingField;
 use model::client_access::survey::{ConnectionError, SuspectClient};
-use model::cluster::dropped_clients::EndedSession;
 use model::cluster::sessions::clients::ip_of_host;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Fact;

@@ -381,6 +381,15 @@ impl ResizePlan {
             return Ok(());
         };
         own.requested = own.requested.minus(old);
+        let size = own.allocatable.memory_bytes;
+        if self.resize.limits.memory_bytes > Some(size)
+            && snapshot.desired_ordinals().next() == Some(member)
+        {
+            self.warnings.push(format!(
+                "This limit exceeds the memory of the node, {}, so it protects nothing.",
+                ByteSize(size)
+            ));
+        }
         let (free, zone) = (own.allocatable.minus(own.requested), own.zone.clone());
         let mut candidates = nodes
             .iter_mut()

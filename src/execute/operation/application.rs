@@ -7,7 +7,7 @@ use futures::future::join_all;
 
 use api::Api;
 use diagnose::servers::server_choice::{ServerSelector, SqlEffect, choose_server};
-use model::client_access::service_address::{LoginResult, ServiceAddress, WorkingLogin};
+use model::cluster::service_address::{LoginResult, ServiceAddress, WorkingLogin};
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 use model::names::Ordinal;
@@ -15,9 +15,12 @@ use model::passwords::Credential;
 use observe::passwords::service_login::{read_service_address, try_declared_login};
 use observe::passwords::{keep_accepted, read_application_credentials};
 use plan::lifecycle::application::{ApplicationVerdict, judge_login};
+use plan::lifecycle::events::OperationEnd;
 use plan::lifecycle::journal::Operation;
 
 use super::OperationRunner;
+use super::journal::JournalHandle;
+use super::steps::journal_error_to_operation_end;
 
 /// The member in whose pod the client runs.
 fn choose_member(snapshot: &Snapshot) -> Result<Ordinal, Why> {
@@ -78,8 +81,32 @@ pub async fn find_working_logins(
 }
 
 impl OperationRunner<'_> {
+    /// Checks the application, and begins to take the change back if it fails. `None` if steps follow for that.
+    pub(super) async fn heed_application(
+        &self,
+        handle: &mut JournalHandle<'_>,
+        operation: &Operation,
+        snapshot: &Snapshot,
+    ) -> Result<Option<ApplicationVerdict>, OperationEnd> {
+        let checking = Box::pin(self.check_application(operation, snapshot));
+        let verdict = self.run_with_heartbeat(handle, checking).await?;
+        let mut task = operation.task.clone();
+        if !matches!(&verdict, ApplicationVerdict::Fails(fault) if task.take_back(fault)) {
+            return Ok(Some(verdict));
+        }
+        let write = handle.write(|journal| {
+            if let Some(current) = &mut journal.current_operation {
+                current.task.clone_from(&task);
+            }
+        });
+        write
+            .await
+            .map(|()| None)
+            .map_err(journal_error_to_operation_end)
+    }
+
     /// Tries the logins that have worked before `operation`, until all work or its patience ends.
-    pub(super) async fn check_application(
+    async fn check_application(
         &self,
         operation: &Operation,
         snapshot: &Snapshot,

@@ -14,6 +14,7 @@ use model::failure::{Failure, FailureKind};
 use plan::engine::decision::action::{Action, RequiredSnapshots};
 use plan::engine::decision::action_results::ActionResults;
 use plan::engine::decision::{Plan, Step};
+use plan::lifecycle::application::ApplicationVerdict;
 use plan::lifecycle::events::{JournalWriteError, OperationEnd, OperationEvent, StopPoint};
 use plan::lifecycle::journal::{Journal, Outcome};
 
@@ -423,8 +424,16 @@ impl OperationRunner<'_> {
         handle: &mut JournalHandle<'_>,
         was_aborted: bool,
         mut snapshot: Snapshot,
-        mut remarks: Vec<String>,
+        application: ApplicationVerdict,
     ) -> OperationEnd {
+        let mut remarks = Vec::new();
+        match (application, &mut handle.journal.current_operation) {
+            (ApplicationVerdict::Fails(fault), Some(operation)) => {
+                operation.memo.application_fault = Some(fault)
+            }
+            (ApplicationVerdict::Unknown(remark), _) => remarks.push(remark),
+            _ => {}
+        }
         if handle
             .journal
             .current_operation

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::accounts::ServerAccess;
 use super::logged::LoggedRejection;
 use super::{ClientFacts, NamespaceObjects};
-use crate::cluster::dropped_clients::EndedSession;
+use crate::client_access::ended_session::EndedSession;
 use crate::fact::Why;
 use crate::names::Ordinal;
 use crate::passwords::CheckedCredentials;

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::option_file::OptionFile;
 use crate::kubernetes::json::items;
+use crate::option_file::OptionFile;
 
 /// Two names of one setting. The first is an option in every version.
 const OPTION_ALIASES: [(&str, &str); 7] = [

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::cluster::option_file::replace_text;
 use crate::kubernetes::json::set_at;
+use crate::option_file::replace_text;
 use crate::version::series_from_image_tag;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

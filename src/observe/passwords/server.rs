@@ -170,7 +170,7 @@ impl<'a> ServerLogins<'a> {
         self.check_by_login(user, password).await
     }
 
-    pub async fn check_by_login(
+    pub(crate) async fn check_by_login(
         &self,
         user: &str,
         password: Result<LoginPassword<'_>, &Why>,

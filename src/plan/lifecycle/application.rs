@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use diagnose::report::command::Verb;
-use model::client_access::service_address::{LoginResult, WorkingLogin};
+use model::cluster::service_address::{LoginResult, WorkingLogin};
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 
 use super::journal::Operation;
+use crate::engine::decision::Plan;
 use crate::engine::decision::action::Action;
 use crate::engine::procedure::OperationSummary;
 
@@ -57,6 +58,23 @@ impl Operation {
         !self.memo.working_logins.is_empty() && !self.is_aborting
     }
 
+    /// Whether they are also tried before `plan`: the running servers have just got new values, and pods
+    /// are about to restart for a change that may not stay.
+    #[must_use]
+    pub fn checks_application_before(&self, snapshot: &Snapshot, plan: &Plan) -> bool {
+        let sets_values = |action: &Action| matches!(action, Action::SetVariables { .. });
+        self.checks_application()
+            && self
+                .started_steps
+                .last()
+                .is_some_and(|step| sets_values(&step.action))
+            && plan.steps.iter().all(|step| !sets_values(&step.action))
+            && plan
+                .steps
+                .iter()
+                .any(|step| !step.action.effects(snapshot).is_empty())
+    }
+
     /// How long a login may fail. A Service needs a while to follow new pods or a new primary.
     #[must_use]
     pub fn patience_with_application(&self, snapshot: &Snapshot, settle: Duration) -> Duration {
@@ -71,18 +89,6 @@ impl Operation {
         } else {
             settle / 4
         }
-    }
-
-    /// Takes the change back if the application fails with it. Returns whether steps follow.
-    pub fn heed_application(&mut self, verdict: &ApplicationVerdict) -> bool {
-        let ApplicationVerdict::Fails(fault) = verdict else {
-            return false;
-        };
-        let is_taken_back = self.task.take_back(fault);
-        if !is_taken_back {
-            self.memo.application_fault = Some(fault.clone());
-        }
-        is_taken_back
     }
 
     /// Whether it has ended in order, but without success. Its summary then says why.

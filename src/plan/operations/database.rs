@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use model::client_access::service_address::ServiceAddress;
 use model::cluster::catalog::{Catalog, database_pattern, grant_statement};
+use model::cluster::service_address::ServiceAddress;
 use model::failure::Failure;
 use model::passwords::SecretText;
 use sql::dump::inventory::is_user_database;

@@ -1,8 +1,8 @@
 //! Where the arguments of a server come from, and where further ones can go. A text of the pod
 //! template or of a start script is known to reach the server only if it is on its command line.
 
-use model::cluster::option_file::{is_plain_value, join_arguments};
 use model::cluster::settings::split_option;
+use model::option_file::{is_plain_value, join_arguments};
 
 use super::declarations::{Addition, MemberConfig, Spot};
 use super::mounts::{Place, PodObjects};

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use model::cluster::option_file::{Entry, parse_lines};
 use model::cluster::settings::{ConfigSources, ServerSettings, Variable};
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
+use model::option_file::{Entry, parse_lines};
 
 use super::mounts::{Place, PodObjects, file_name};
 use super::values::{line_key, setting_key};

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use model::cluster::option_file::is_plain_value;
 use model::kubernetes::object_edit::{EditedObject, FieldChange, ObjectEdit};
+use model::option_file::is_plain_value;
 
 use super::ClusterConfig;
 use super::declarations::Addition;

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use model::cluster::option_file::{end_of_line, format_option, is_plain_value};
 use model::failure::Failure;
 use model::kubernetes::object_edit::{FieldChange, ObjectEdit};
 use model::names::Ordinal;
+use model::option_file::{end_of_line, format_option, is_plain_value};
 
 use super::declarations::{Addition, IMAGE, MemberConfig, Spot};
 use super::mounts::Place;

@@ -6,10 +6,10 @@ use std::path::Path;
 use serde_json::Value;
 
 use model::cluster::audit::container_named;
-use model::cluster::option_file::OptionFile;
 use model::cluster::settings::ConfigSources;
 use model::kubernetes::object_edit::EditedObject;
 use model::kubernetes::{Workload, WorkloadKind};
+use model::option_file::OptionFile;
 
 use crate::manifests::helper::rehearsal::{MountedKey, mounted_keys};
 use crate::manifests::helper::variables::array_items;

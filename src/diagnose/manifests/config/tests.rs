@@ -4,7 +4,6 @@ use proptest::prelude::*;
 use proptest::sample::select;
 use serde_json::{Value, json};
 
-use model::cluster::option_file::{Entry, OptionFile, parse_lines};
 use model::cluster::settings::{ConfigSources, ServerSettings, Variable};
 use model::cluster::snapshot::Snapshot;
 use model::fact::Fact;
@@ -12,6 +11,7 @@ use model::failure::{Failure, FailureKind};
 use model::kubernetes::ServerArguments;
 use model::kubernetes::object_edit::{EditedObject, ObjectEdit};
 use model::names::Ordinal;
+use model::option_file::{Entry, OptionFile, parse_lines};
 use model::testing::single_server_snapshot;
 
 use super::ClusterConfig;

@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use model::cluster::option_file::unquote;
 use model::cluster::settings::{
     SWITCH_PREFIXES, ServerSettings, Variable, canonical_name, split_option,
 };
 use model::containers::redaction::{is_secret_name, may_contain_secret};
 use model::failure::Failure;
+use model::option_file::unquote;
 
 use crate::servers::next_start::{is_same_value, parse_number};
 

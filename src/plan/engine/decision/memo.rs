@@ -9,8 +9,8 @@ use super::action_results::ActionResults;
 use serde::{Deserialize, Serialize};
 
 use diagnose::backup::data_location::DataLocation;
-use model::client_access::service_address::WorkingLogin;
 use model::cluster::revisions::VolumeSeries;
+use model::cluster::service_address::WorkingLogin;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 use model::galera::recovered::RecoveredPosition;

@@ -105,7 +105,7 @@ impl Edits<'_> {
             .collect()
     }
 
-    pub fn restarts_pods(&self, snapshot: &Snapshot) -> bool {
+    pub(crate) fn restarts_pods(&self, snapshot: &Snapshot) -> bool {
         self.needs_start || !self.template_edits(snapshot).is_empty()
     }
 

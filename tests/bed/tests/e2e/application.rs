@@ -87,6 +87,7 @@ pub fn has_the_last_word(stage: &TestStage) -> Result<()> {
 /// The manual's command for binary logs keeps migrations working, and no password gets into these logs.
 pub fn with_binary_logs(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
+    run(stage, "config unset db log_bin", 0)?;
     let plan = run(stage, "config set db log_bin=ON --dry-run", 0)?;
     ensure!(
         plan.contains("log_bin_trust_function_creators=ON"),
@@ -255,7 +256,7 @@ const PROGRAMS: [(&str, &str); 8] = [
         "CALL find('2024-01')",
     ),
     (
-        "FUNCTION label(n INT) RETURNS TEXT RETURN CONCAT('2024-0', n)",
+        "FUNCTION label(n INT) RETURNS TEXT DETERMINISTIC RETURN CONCAT('2024-0', n)",
         "SELECT id FROM orders WHERE month = label(1)",
     ),
     (

@@ -69,7 +69,8 @@ pub fn database_and_limits(stage: &TestStage) -> Result<()> {
 
             run("password rotate db --account my_wiki", 0)?;
             run("password rotate db --finish", 0)?;
-            run("scale db --memory 9000Gi", 5)?;
+            let plan = run("scale db --memory 9000Gi --cpu 900 --dry-run", 0)?.stdout;
+            ensure!(plan.contains("exceeds the memory"), "{plan}");
             run("scale db --memory 20Mi", 5)?;
             let result = run("scale db --memory 1536Mi --cpu 1.5", 0)?.stdout;
             ensure!(

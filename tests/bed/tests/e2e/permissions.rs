@@ -113,6 +113,7 @@ fn of_row(row: &str) -> Result<Option<Try>> {
         // `backup::there_and_back`, `backup::to_a_second`, `restore::snapshot`.
         | "scale NAME --replicas N (a new replica)"
         | "switchover NAME"
+        | "switchover NAME (of mariadb-operator)"
         | "restart NAME (replication of mariadb-operator)"
         | "failover NAME (the primary hangs)"
         | "rebuild POD (a replica)"

@@ -121,9 +121,11 @@ pub fn unquote(value: &str) -> String {
 /// Puts `new` in the place of `old`, between `before` and `after`. Every edit of an option file is made
 /// here. The lines that follow keep their group, even if its header is among what is removed.
 #[must_use]
-pub fn replace_text(before: &str, (old, new): (&str, &str), after: &str) -> String {
+pub(crate) fn replace_text(before: &str, (old, new): (&str, &str), after: &str) -> String {
     let mut text = format!("{before}{new}");
-    if !old.contains('\n') && !new.contains('\n') {
+    let is_within_line = !old.contains('\n') && !new.contains('\n');
+    let is_about_header = old.starts_with('[') && old.lines().count() == 1;
+    if is_within_line || is_about_header {
         return text + after;
     }
     if !text.is_empty() && !text.ends_with('\n') && old.ends_with('\n') && !after.is_empty() {
