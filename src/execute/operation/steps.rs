@@ -429,7 +429,7 @@ impl OperationRunner<'_> {
         let mut remarks = Vec::new();
         match (application, &mut handle.journal.current_operation) {
             (ApplicationVerdict::Fails(fault), Some(operation)) => {
-                operation.memo.application_fault = Some(fault)
+                operation.memo.application_fault = Some(fault);
             }
             (ApplicationVerdict::Unknown(remark), _) => remarks.push(remark),
             _ => {}
