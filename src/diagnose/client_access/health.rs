@@ -507,12 +507,25 @@ impl<'a> ClientDiagnosis<'a> {
             ),
             _ => return None,
         };
-        let remedy = gap
-            .filter(|(check, _)| *check == ClientCheck::Service)
-            .and_then(|_| self.replace_unknown_service());
+        let remedy = match gap {
+            Some((ClientCheck::Service, _)) => self.replace_unknown_service(),
+            Some((ClientCheck::Tls, _)) => self.allow_plain_connections(),
+            _ => None,
+        };
         let remedy =
             remedy.unwrap_or_else(|| Remedy::new(description, [NextCommand::kubectl(&logs)]));
         Some(remedy.for_fault(Finding::new(&CLIENT_FAILS, summary)))
+    }
+
+    fn allow_plain_connections(&self) -> Option<Remedy> {
+        let mut servers = self.snapshot.servers_by_member();
+        let setting = format!("{} require_secure_transport=OFF", self.snapshot.target.name);
+        servers.any(|(_, it)| it.client_access.require_secure_transport).then(|| {
+            Remedy::new(
+                "Turn TLS on in the application. Until then, the server can accept connections without it.",
+                [Verb::SetConfig.command(&setting)],
+            )
+        })
     }
 
     /// For the name of a Service that the client cannot resolve.

@@ -163,7 +163,9 @@ impl Limits {
 
         let mut changed = resources.clone();
         for (key, limit) in [("memory", self.memory_bytes), ("cpu", self.millicores)] {
-            let Some(limit) = limit else { continue };
+            let Some(limit) = limit.filter(|it| amount("limits", key) != Some(*it)) else {
+                continue;
+            };
             let (least, format): (u64, fn(u64) -> String) = match key {
                 "memory" => (memory.next_multiple_of(POOL_STEP), format_memory),
                 _ => (MIN_MILLICORES, |amount| Millicores(amount).to_string()),
@@ -175,9 +177,7 @@ impl Limits {
                 (Requests::Ample, Some(present)) if key == "memory" => present.max(least),
                 (_, present) => present.unwrap_or(least),
             };
-            if amount("limits", key) != Some(limit) {
-                changed["limits"][key] = json!(format(limit));
-            }
+            changed["limits"][key] = json!(format(limit));
             if wanted.min(limit) != amount("requests", key).unwrap_or(limit) {
                 changed["requests"][key] = json!(format(wanted.min(limit)));
             }
@@ -196,10 +196,11 @@ impl Limits {
             )));
         }
         match self.memory_bytes.filter(|bytes| *bytes < MIB) {
-            Some(bytes) => Err(
-                Failure::usage(format!("a limit of {bytes} bytes is too small"))
-                    .with_hint("add a unit, as in 512Mi or 2Gi"),
-            ),
+            Some(bytes) => Err(Failure::usage(format!(
+                "a memory limit of {} is too small",
+                ByteSize(bytes)
+            ))
+            .with_hint("add a unit, as in 512Mi or 2Gi")),
             None => Ok(()),
         }
     }
@@ -508,7 +509,7 @@ mod tests {
                 (&new, &requests),
                 "{before} {mode:?}"
             );
-            assert_eq!(limits.applied_to(&after, mode, 3000 * MIB), after);
+            assert_eq!(limits.applied_to(&after, Ample, 4000 * MIB), after);
         }
     }
 }

@@ -88,7 +88,7 @@ impl ConfigRequest {
         notes.push(if !change.static_names.is_empty() {
             Note::warning(format!("Only a restart changes {}.", list(&change.static_names)))
         } else if !self.edits().restarts_pods(snapshot) {
-            Note::clients("They keep working: no server restarts.")
+            Note::clients("Their connections stay open: no server restarts.")
         } else if mariadb_object(snapshot).is_some() {
             Note::warning("mariadb-operator restarts the pods after any change of its option file. This command does that in its place.")
         } else {

@@ -26,7 +26,7 @@ use crate::output::progress::with_spinner;
 /// and has caught up. To scale to 0, use `stop`.
 ///
 /// --memory and --cpu change the limits of the server's container, and restart one pod at a time.
-/// If a pod does not start with them, the change is reverted.
+/// The memory request grows to what the buffer pool needs. If a pod does not start with them, the change is reverted.
 #[derive(Args, Clone, Debug)]
 #[command(group(ArgGroup::new("goal").required(true).multiple(true).args(["replicas", "memory", "cpu"])))]
 #[command(group(ArgGroup::new("limits").multiple(true).args(["memory", "cpu"]).conflicts_with_all(["replicas", "current_replicas", "prune_pvcs", "reuse_pvcs"])))]

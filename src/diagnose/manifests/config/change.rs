@@ -268,6 +268,12 @@ impl ClusterConfig<'_> {
             ))
             .with_hint("restrict clients with a NetworkPolicy"));
         }
+        if name == "autocommit" && value == Some("OFF") {
+            return Err(Failure::refused(
+                "without autocommit, a client that sends no COMMIT loses its writes, and gets no error",
+            )
+            .with_hint("turn it off in the connection of the application that needs that"));
+        }
         if Topology::from_snapshot(snapshot) == Topology::Galera
             && let Some(needed) = required(&GALERA_VALUES)
         {
@@ -486,6 +492,10 @@ impl ConfigChange {
             let value = match own {
                 // The server may not run with it.
                 Some(own) if !variable.is_set_by_sql && (is_number || name == "log_bin") => {
+                    Some(own.value.clone())
+                }
+                // Otherwise the configured text would be gone without a trace.
+                Some(own) if variable.is_set_by_sql && is_free_text(variable) => {
                     Some(own.value.clone())
                 }
                 // An earlier `unset`, or a revert, also counts as SET GLOBAL.

@@ -406,7 +406,11 @@ pub(super) fn check_volume_attachment(
     };
 
     let is_volume_failure = |event: &Event| {
-        ["FailedAttachVolume", "FailedMount", "FailedMapVolume"].contains(&event.reason.as_str())
+        // The first attempt for a Secret or a token fails if the kubelet has not read it yet.
+        let is_passing = event.count < 2 && event.message.contains("failed to sync");
+        !is_passing
+            && ["FailedAttachVolume", "FailedMount", "FailedMapVolume"]
+                .contains(&event.reason.as_str())
     };
     let event = newest_event(context, &format!("Pod/{}", pod.name), is_volume_failure)
         .filter(|_| is_waiting && pod.deletion_timestamp.is_none())?;

@@ -69,6 +69,9 @@ pub fn has_the_last_word(stage: &TestStage) -> Result<()> {
     stage.expect_status(&ExpectedStatus::default())?;
     oracle::check_final_state(cluster, &written.acknowledged)?;
 
+    // The login would work, and each write would be lost.
+    run(stage, "config set db autocommit=0", 5)?;
+
     // A restart cannot be taken back.
     write_options(cluster, &format!("{options}\n[mysqld]\n{FAILING_START}\n"))?;
     let said = run(stage, "restart db", 1)?;
