@@ -129,7 +129,8 @@ fn check_ended_sessions(snapshot: &Snapshot) -> Option<Finding> {
     let finding = Finding::new(
         &CLIENT_FAILS,
         format!("{pod} ends each session of {user}: {reason}"),
-    );
+    )
+    .with_evidence("fix", "The setting concerns all accounts. If only this one lacks a privilege for it, grant that instead.");
     Some(finding.with_command(command).with_pods([pod]))
 }
 

@@ -12,6 +12,7 @@ use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 use model::names::Ordinal;
 use model::passwords::Credential;
+use observe::inspect::client_access::probe_tests::find_newly_failing_probe;
 use observe::passwords::service_login::{read_service_address, try_declared_login};
 use observe::passwords::{keep_accepted, read_application_credentials};
 use plan::lifecycle::application::{ApplicationVerdict, judge_login};
@@ -133,7 +134,12 @@ impl OperationRunner<'_> {
                     )
                 })
             });
-            let worst = join_all(verdicts).await.into_iter().max();
+            let mut worst = join_all(verdicts).await.into_iter().max();
+            if operation.has_set_variables() && !matches!(worst, Some(ApplicationVerdict::Fails(_)))
+            {
+                let probe = Box::pin(find_newly_failing_probe(self.api, snapshot, limit)).await;
+                worst = probe.map(ApplicationVerdict::Fails).or(worst);
+            }
             match worst.unwrap_or(ApplicationVerdict::Works) {
                 ApplicationVerdict::Fails(_)
                     if began.elapsed() < patience && self.interrupt_count.get() == 0 => {}

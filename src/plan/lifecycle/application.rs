@@ -12,8 +12,13 @@ use crate::engine::decision::Plan;
 use crate::engine::decision::action::Action;
 use crate::engine::procedure::OperationSummary;
 
-/// The limit of an account, which the application's own connections may have reached.
-const ACCOUNT_LIMIT_ERROR: &str = "ERROR 1226 ";
+/// Whether an error may have nothing to do with the operation. The application's own connections may have
+/// reached a limit, and a NetworkPolicy may drop those that come from a server's pod.
+fn is_inconclusive(error: &str) -> bool {
+    let limits = ["ERROR 1040 ", "ERROR 1203 ", "ERROR 1226 "];
+    limits.iter().any(|it| error.starts_with(it))
+        || error.starts_with("ERROR 2002 ") && error.ends_with("(110)")
+}
 
 /// From the best to the worst.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,7 +48,7 @@ pub fn judge_login(before: &WorkingLogin, after: &Result<LoginResult, Why>) -> A
             ))
         }
         Ok(LoginResult::Works { .. }) => ApplicationVerdict::Works,
-        Ok(LoginResult::Fails(error)) if error.starts_with(ACCOUNT_LIMIT_ERROR) => unknown(error),
+        Ok(LoginResult::Fails(error)) if is_inconclusive(error) => unknown(error),
         Ok(LoginResult::Fails(error)) => ApplicationVerdict::Fails(format!(
             "{user} could no longer work through Service {service} ({error})"
         )),
@@ -55,7 +60,13 @@ impl Operation {
     /// Whether the logins that have worked before are tried again at its end.
     #[must_use]
     pub fn checks_application(&self) -> bool {
-        !self.memo.working_logins.is_empty() && !self.is_aborting
+        (!self.memo.working_logins.is_empty() || self.has_set_variables()) && !self.is_aborting
+    }
+
+    /// Then the probes are tried, too. The kubelet would notice their failure only after the end.
+    #[must_use]
+    pub fn has_set_variables(&self) -> bool {
+        (self.started_steps.iter()).any(|step| matches!(step.action, Action::SetVariables { .. }))
     }
 
     /// Whether they are also tried before `plan`: the running servers have just got new values, and pods
@@ -116,6 +127,35 @@ impl Operation {
             failed.suggest(Verb::Upgrade, &format!("{cluster} --undo"))
         } else {
             failed
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_limit_or_a_dropped_packet_proves_nothing() {
+        for (error, expected) in [
+            (
+                "ERROR 1203 (42000): User shop already has more than 'max_user_connections' active connections",
+                true,
+            ),
+            (
+                "ERROR 2002 (HY000): Can't connect to server on 'db' (110)",
+                true,
+            ),
+            (
+                "ERROR 2002 (HY000): Can't connect to server on 'db' (115)",
+                false,
+            ),
+            (
+                "ERROR 1045 (28000): Access denied for user 'shop'@'10.0.0.7'",
+                false,
+            ),
+        ] {
+            assert_eq!(is_inconclusive(error), expected, "{error}");
         }
     }
 }

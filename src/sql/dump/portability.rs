@@ -11,6 +11,22 @@ use crate::quote::quote_name;
 use crate::statement::piece::SqlTokenKind;
 
 const MAX_NAME_LENGTH: usize = 64;
+const AFTER_TABLE_LIST: [&str; 14] = [
+    ";",
+    "WHERE",
+    "GROUP",
+    "ORDER",
+    "HAVING",
+    "LIMIT",
+    "WINDOW",
+    "SET",
+    "INTO",
+    "FOR",
+    "SELECT",
+    "UPDATE",
+    "RETURNING",
+    "PROCEDURE",
+];
 
 /// Whether it creates a routine, a trigger or an event, whose text a server keeps as it was typed.
 #[must_use]
@@ -25,6 +41,7 @@ pub struct UsedTables {
     pub own: BTreeSet<String>,
     /// Those of other databases, and the names of these databases.
     pub foreign: BTreeSet<String>,
+    pub other_databases: BTreeSet<String>,
     /// Those that it creates itself, also for the length of one query.
     pub created: BTreeSet<String>,
 }
@@ -44,6 +61,8 @@ pub fn find_used_tables(statement: &DumpStatement) -> UsedTables {
     let tokens = Vec::from_iter(statement.tokens());
     // For each open parenthesis, whether it has a query. `FROM` is also a word of functions.
     let mut has_query = vec![true];
+    // The depths at which a comma is followed by a further table.
+    let mut table_lists = BTreeSet::new();
     for (index, window) in tokens.windows(2).enumerate() {
         let ([before, keyword], rest) = (&[window[0], window[1]], &tokens[index + 2..]);
         if keyword.is_keyword_or_symbol("(") {
@@ -52,6 +71,7 @@ pub fn find_used_tables(statement: &DumpStatement) -> UsedTables {
                     .is_some_and(|first| first.is_one_of(&["SELECT", "WITH"])),
             );
         } else if keyword.is_keyword_or_symbol(")") {
+            table_lists.remove(&has_query.len());
             has_query.pop();
         }
         if before.is_identifier()
@@ -65,6 +85,13 @@ pub fn find_used_tables(statement: &DumpStatement) -> UsedTables {
             || keyword.is_keyword_or_symbol("UPDATE") && !before.is_one_of(&["KEY", "FOR"])
             || keyword.is_keyword_or_symbol("INTO")
                 && before.is_one_of(&["INSERT", "REPLACE", "IGNORE"]);
+        if names_table && keyword.is_one_of(&["FROM", "UPDATE"]) {
+            table_lists.insert(has_query.len());
+        } else if keyword.is_one_of(&AFTER_TABLE_LIST) {
+            table_lists.remove(&has_query.len());
+        }
+        let names_table = names_table
+            || keyword.is_keyword_or_symbol(",") && table_lists.contains(&has_query.len());
         let creates = keyword.is_keyword_or_symbol("TABLE")
             && before.is_one_of(&["CREATE", "REPLACE", "TEMPORARY"]);
         // A server writes the joins of a view in parentheses.
@@ -75,6 +102,7 @@ pub fn find_used_tables(statement: &DumpStatement) -> UsedTables {
             [first, ..] if !names_table || !first.is_identifier() => continue,
             [database, dot, table, ..] if dot.is_keyword_or_symbol(".") => {
                 if database.unquoted() != statement.database_of(&creation.name) {
+                    used.other_databases.insert(database.unquoted());
                     used.foreign.extend([database.unquoted(), table.unquoted()]);
                     continue;
                 }
@@ -248,8 +276,14 @@ const TEXT_TYPES: [&str; 9] = [
     "ENUM",
 ];
 
-/// Whether a program has a text parameter or variable in a condition, or returns a text whose
-/// collation it leaves to the server. No other program can fail by the default collation.
+/// Whether a program declares any text, whose collation may be that of its database.
+#[must_use]
+pub fn declares_text(statement: &DumpStatement) -> bool {
+    is_program(statement) && statement.tokens().any(|it| it.is_one_of(&TEXT_TYPES))
+}
+
+/// Whether a program compares a text parameter or variable, or returns a text whose collation it
+/// leaves to the server.
 #[must_use]
 pub fn may_depend_on_default_collation(statement: &DumpStatement) -> bool {
     let tokens = Vec::from_iter(statement.tokens().filter(|_| is_program(statement)));
@@ -284,9 +318,17 @@ pub fn may_depend_on_default_collation(statement: &DumpStatement) -> bool {
             let mut condition = part.iter().skip_while(|token| {
                 !token.is_one_of(&["WHERE", "JOIN", "HAVING", "IF", "ELSEIF", "CASE", "WHEN"])
             });
-            condition.any(|token| {
+            let is_variable = |token: &Token<'_>| {
                 token.is_identifier() && variables.contains(&token.unquoted().to_lowercase())
-            })
+            };
+            let query = part
+                .iter()
+                .position(|it| it.is_keyword_or_symbol("SELECT"))
+                .map_or(&[][..], |start| &part[start..]);
+            condition.any(is_variable)
+                || query.windows(3).any(|it| {
+                    it[1].is_one_of(&["=", "LIKE"]) && (is_variable(&it[0]) || is_variable(&it[2]))
+                })
         })
 }
 

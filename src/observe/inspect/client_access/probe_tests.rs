@@ -29,27 +29,53 @@ const CALL: &str =
 
 pub async fn add_probe_tests(api: &Api, snapshot: &mut Snapshot, limit: Duration) {
     let tests = snapshot.servers_by_member().map(async |(member, _)| {
-        let test = Box::pin(test_probe(api, snapshot, member, limit));
+        let status =
+            database_container(snapshot, &snapshot.members[&member]).filter(|it| !it.is_ready)?;
+        let kind = match status.has_started {
+            Some(false) => ProbeKind::Startup,
+            _ => ProbeKind::Readiness,
+        };
+        let test = Box::pin(test_probe(api, snapshot, (member, kind), limit));
         Some((member, tokio::time::timeout(limit, test).await.ok()??))
     });
     snapshot.probe_tests = join_all(tests).await.into_iter().flatten().collect();
 }
 
-/// `None` if no probe fails, or if it cannot be run safely.
+/// Describes a probe that fails now, although its pod still counts as Ready.
+pub async fn find_newly_failing_probe(
+    api: &Api,
+    snapshot: &Snapshot,
+    limit: Duration,
+) -> Option<String> {
+    let members = snapshot.servers_by_member().map(|(member, _)| member);
+    let ready = members.filter(|it| member_pod(snapshot, *it).is_some_and(|pod| pod.is_ready));
+    let probes = ready.flat_map(|member| {
+        [
+            (member, ProbeKind::Readiness),
+            (member, ProbeKind::Liveness),
+        ]
+    });
+    let tests = probes.map(async |(member, kind)| {
+        let test = Box::pin(test_probe(api, snapshot, (member, kind), limit));
+        let failure = tokio::time::timeout(limit, test).await.ok()??.failure?;
+        Some(format!(
+            "the {} probe of {} failed ({failure})",
+            kind.name(),
+            snapshot.pod_name(member)
+        ))
+    });
+    join_all(tests).await.into_iter().flatten().next()
+}
+
+/// `None` if there is no such probe, or if it cannot be run safely.
 async fn test_probe(
     api: &Api,
     snapshot: &Snapshot,
-    member: Ordinal,
+    (member, kind): (Ordinal, ProbeKind),
     limit: Duration,
 ) -> Option<ProbeTest> {
     member_pod(snapshot, member).filter(|it| it.deletion_timestamp.is_none())?;
     snapshot.layout_of(member).probes().next()?;
-    let status =
-        database_container(snapshot, &snapshot.members[&member]).filter(|it| !it.is_ready)?;
-    let kind = match status.has_started {
-        Some(false) => ProbeKind::Startup,
-        _ => ProbeKind::Readiness,
-    };
     let pod = PodRef::for_member(snapshot, member);
     let object = read_object(api, ResourceKind::Pods, &pod.namespace, &pod.name)
         .await
@@ -61,6 +87,8 @@ async fn test_probe(
         .iter()
         .find_map(|it| probe[it]["port"].as_u64())
     {
+        // A sidecar may answer on that port.
+        member_pod(snapshot, member).filter(|it| !it.is_ready)?;
         let ports = snapshot.listening_ports(member)?;
         let failure = Some(format!("nothing listens on its port {port}"));
         return ports

@@ -87,6 +87,19 @@ pub fn has_the_last_word(stage: &TestStage) -> Result<()> {
     stage.expect_status(&ExpectedStatus::default()).map(drop)
 }
 
+/// The probes of the official image log in with an account of their own.
+pub fn probes_have_a_word(stage: &TestStage) -> Result<()> {
+    let options = read_options(&stage.cluster)?;
+    let said = run(
+        stage,
+        &format!("config set db '{FAILING_START}' --skip-rehearsal"),
+        1,
+    )?;
+    ensure!(said.contains("the readiness probe of db-0"), "{said}");
+    ensure!(read_options(&stage.cluster)? == options);
+    run(stage, "config set db 'init_connect=DO 1'", 0).map(drop)
+}
+
 /// The manual's command for binary logs keeps migrations working, and no password gets into these logs.
 pub fn with_binary_logs(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
@@ -284,7 +297,7 @@ const PROGRAMS: [(&str, &str); 8] = [
         "CALL import_users()",
     ),
     (
-        "PROCEDURE find_old(wanted VARCHAR(9)) SELECT id FROM legacy.Users WHERE name = wanted",
+        "PROCEDURE find_old(wanted VARCHAR(9)) SELECT u.id FROM orders, legacy.Users u WHERE name = wanted",
         "CALL find_old('ann')",
     ),
 ];

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use sql::dump::DumpStatement;
-use sql::dump::inventory::ObjectKey;
+use sql::dump::inventory::{ObjectKey, is_user_database};
 use sql::dump::meaning::{ObjectKind, StatementMeaning};
 use sql::dump::portability::{
-    TableCollation, find_table_collation, find_used_tables, is_program, keep_utf8mb3_collation,
-    may_depend_on_default_collation, relax_grouping, rename_numbered_keys,
+    TableCollation, declares_text, find_table_collation, find_used_tables, is_program,
+    keep_utf8mb3_collation, may_depend_on_default_collation, relax_grouping, rename_numbered_keys,
 };
 use sql::dump::substitutions::{Substitutions, find_collations, is_default_of_some_server};
 
@@ -26,18 +26,38 @@ fn character_set_of(collation: &str) -> &str {
     collation.split('_').next().unwrap_or_default()
 }
 
-/// Whether another collation for text variables can help these definitions, and harm none. The
-/// collations of other databases are unknown.
-fn can_change_variables<'a>(
-    mut definitions: impl Iterator<Item = &'a DumpStatement> + Clone,
-) -> bool {
-    definitions.clone().any(may_depend_on_default_collation)
-        && definitions.all(|statement| {
-            !is_program(statement) || find_used_tables(statement).foreign.is_empty()
-        })
-}
-
 impl RestoreInputs {
+    /// Whether another collation for text variables can help these definitions, and harm none. The
+    /// collations of tables outside the dump are unknown; the server's own suit any.
+    fn can_change_variables(
+        &self,
+        database: &RestoredDatabase,
+        definitions: &[&DumpStatement],
+    ) -> bool {
+        let dumped = self.inventory.databases.get(&database.name_in_dump);
+        let live = self
+            .pre_restore_state
+            .databases
+            .get(&database.name_on_cluster);
+        let is_only_live = |name: &String| {
+            live.is_some_and(|it| it.keys().any(|key| key.name == *name))
+                && dumped.is_none_or(|it| it.objects.keys().all(|key| key.name != *name))
+        };
+        let uses_other_table = |statement: &&DumpStatement| {
+            let used = find_used_tables(statement);
+            (used.other_databases.iter())
+                .any(|it| *it != database.name_on_cluster && is_user_database(&it.to_lowercase()))
+                || used.own.iter().chain(&used.foreign).any(is_only_live)
+        };
+        definitions
+            .iter()
+            .any(|it| may_depend_on_default_collation(it))
+            && !definitions
+                .iter()
+                .filter(|it| declares_text(it))
+                .any(uses_other_table)
+    }
+
     /// The definitions of the dump, by the name of their database there.
     fn definitions_by_database(&self) -> BTreeMap<&str, Vec<&DumpStatement>> {
         let mut by_database: BTreeMap<&str, Vec<&DumpStatement>> = BTreeMap::new();
@@ -84,13 +104,21 @@ impl RestoreInputs {
             && statements().any(|statement| {
                 is_program(statement) && statement.tokens().skip_past(&["GROUP"]).is_some()
             });
+        let by_database = self.definitions_by_database();
+        let allows_change = |database: &RestoredDatabase| {
+            let definitions = by_database
+                .get(database.name_in_dump.as_str())
+                .map_or(&[][..], Vec::as_slice);
+            self.can_change_variables(database, definitions)
+                || !definitions.iter().any(|it| declares_text(it))
+        };
         substitutions.keeps_utf8mb3_collation = series >= Some((11, 5))
-            && can_change_variables(statements())
+            && statements().any(may_depend_on_default_collation)
+            && self.scope.databases.iter().all(allows_change)
             && statements().any(|statement| !keep_utf8mb3_collation(statement).is_empty())
             && statements()
                 .flat_map(find_collations)
                 .all(|(name, _)| !name.starts_with("utf8mb3_uca1400"));
-        let by_database = self.definitions_by_database();
         for database in &self.scope.databases {
             let Some(definitions) = by_database.get(database.name_in_dump.as_str()) else {
                 continue;
@@ -106,7 +134,7 @@ impl RestoreInputs {
                     .insert(database.name_in_dump.clone(), spellings);
             }
             if substitutions.default_collation().is_none()
-                && can_change_variables(definitions.iter().copied())
+                && self.can_change_variables(database, definitions)
             {
                 self.add_collations(substitutions, defaults, database, definitions);
             }

@@ -3,6 +3,7 @@
 use bed::testing::shape::ClusterKind::{Galera, Replication, Single};
 use bed::testing::shape::ClusterShape;
 use bed::testing::shape::MariadbSeries::{V10_11, V11_8};
+use bed::testing::shape::habit::Habit;
 
 use super::{KEEPS, SPOILS, group};
 use crate::groups::TestGroup;
@@ -84,6 +85,14 @@ pub(super) fn full_groups() -> Vec<TestGroup> {
                 "application::last_word",
                 SPOILS,
                 application::has_the_last_word,
+            )],
+        ),
+        group(
+            ClusterShape::habit(Habit::PasswordFile, V11_8),
+            &[(
+                "application::probes",
+                SPOILS,
+                application::probes_have_a_word,
             )],
         ),
     ]
