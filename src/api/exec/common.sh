@@ -27,6 +27,9 @@ rest() {
 }
 # Some images have only zstd, which also handles this format.
 command -v gzip >/dev/null 2>&1 || gzip() { zstd -q --format=gzip "$@"; }
+# After log_in. The other programs reject lines of [client] that the client accepts, such as connect-timeout; ignore-table changes a dump.
+# shellcheck disable=SC2030,SC2034
+leave_out_option_files() { may_have_password_file || ! (plain=--no-defaults; ask 'DO 0' 2>/dev/null) || plain=--no-defaults; }
 # Finds a program by one of its names.
 find_tool() {
   for tool; do command -v "$tool" >/dev/null 2>&1 && return; done

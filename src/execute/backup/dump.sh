@@ -6,8 +6,7 @@ find_dumper() {
   find_socket
   find_client && log_in
   find_tool mariadb-dump mysqldump
-  # A line such as ignore-table in an option file would change the dump.
-  may_have_password_file || ! (plain=--no-defaults; ask 'DO 0' 2>/dev/null) || plain=--no-defaults
+  leave_out_option_files
   server_host=${tcp:+${remote_host:-127.0.0.1}}
   : "${server_host:=localhost}"
 }

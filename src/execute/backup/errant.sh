@@ -61,6 +61,7 @@ print_ranges() {
 # Only the server has the keys of encrypted logs.
 read_logs() {
   if [ "$is_encrypted" = 1 ]; then
+    leave_out_option_files
     TZ=UTC $as "$tool" $plain --user="$user" ${socket:+--socket="$socket"} $tcp $tls --read-from-remote-server "$@" </dev/null
   else
     TZ=UTC "$tool" --no-defaults "$@"

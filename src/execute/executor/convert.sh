@@ -7,6 +7,7 @@ convert() {
   find_socket
   find_client && log_in
   find_tool mariadb-upgrade mysql_upgrade
+  leave_out_option_files
   schemas=$(ask 'SELECT SCHEMA_NAME FROM information_schema.SCHEMATA') || fail "the databases cannot be listed"
   pause_events
   # With --force, because the file that records an upgrade stays when an SST brings older tables.
@@ -46,5 +47,5 @@ check_databases() {
 }
 
 run_tool() {
-  $as "$tool" --user="$user" ${socket:+--socket="$socket"} $tcp "$@" >&2 </dev/null
+  $as "$tool" $plain --user="$user" ${socket:+--socket="$socket"} $tcp "$@" >&2 </dev/null
 }

@@ -43,6 +43,7 @@ print_log() {
 send_decrypted_log() {
   enter_log_folder
   find_tool mariadb-binlog mysqlbinlog
+  leave_out_option_files
   send print_decrypted_log
 }
 

@@ -72,7 +72,10 @@ pub fn has_the_last_word(stage: &TestStage) -> Result<()> {
     // The login would work, and each write would be lost.
     run(stage, "config set db autocommit=0", 5)?;
 
-    // A restart cannot be taken back.
+    // A restart cannot be taken back. With replicas, it would wait for them, whose sessions end, too.
+    if cluster.shape.members > 1 {
+        return Ok(());
+    }
     write_options(cluster, &format!("{options}\n[mysqld]\n{FAILING_START}\n"))?;
     let said = run(stage, "restart db", 1)?;
     ensure!(said.contains("The application fails"), "{said}");
@@ -176,7 +179,7 @@ const CANARY: &str = "upgrade db --image bed.local/mariadb:11.8 --partition 2 --
 pub fn lines_keep_their_groups(stage: &TestStage) -> Result<()> {
     const NAMES: [&str; 3] = ["max_connections", "net_write_timeout", "thread_cache_size"];
     let cluster = &stage.cluster;
-    let first = read_options(cluster)? + "\n[client]\ndefault-character-set=utf8mb4\n";
+    let first = read_options(cluster)? + "\n[client]\ndefault-character-set=utf8mb4\nconnect-timeout=20\n";
     write_options(cluster, &first)?;
     let read_group = |group: &str| {
         let script = format!(
