@@ -12,8 +12,8 @@ pub mod switch;
 mod tests;
 mod variables;
 
-use model::client_access::ClientFacts;
 use model::client_access::settings::ClientSettings;
+use model::client_access::{ClientCrash, ClientFacts};
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 
@@ -21,6 +21,7 @@ use crate::report::check::{AuditFinding, Check, CheckOutcome, Fix};
 use crate::report::command::NextCommand;
 use crate::report::finding::Evidence;
 use crate::report::finding::Finding;
+use crate::report::rules::on_request::CLIENT_CRASHES;
 
 use self::login::LoginAttempt;
 
@@ -110,7 +111,52 @@ pub fn check_client(snapshot: &Snapshot, facts: &ClientFacts) -> Vec<Check> {
 /// Like [`check_client`], for a client of which the user says that it is meant for this cluster.
 #[must_use]
 pub fn check_named_client(snapshot: &Snapshot, facts: &ClientFacts) -> Vec<Check> {
-    check_on_route(snapshot, facts, route::find_route_of_named_client)
+    let mut checks = check_on_route(snapshot, facts, route::find_route_of_named_client);
+    // What the logs show overrules what the checks predict.
+    let observed = health::observed_fault(snapshot, &facts.name)
+        .filter(|_| checks.iter().all(|it| it.findings().is_empty()));
+    if let Some(finding) = observed.or_else(|| hand_over(facts, &checks)) {
+        checks.retain(|it| ClientCheck::of(it) != Some(ClientCheck::Pods));
+        checks.push(Check {
+            name: ClientCheck::Pods.name(),
+            result: Ok(CheckOutcome::Found(vec![finding.into()])),
+        });
+    }
+    checks
+}
+
+/// The finding about a client that crashes, unless a check has found a fault.
+fn hand_over(facts: &ClientFacts, checks: &[Check]) -> Option<Finding> {
+    let crash = facts
+        .crash
+        .as_ref()
+        .filter(|_| checks.iter().all(|it| it.findings().is_empty()))?;
+    let ClientCrash {
+        pod,
+        container,
+        end,
+        last_error,
+    } = crash;
+    let summary = format!(
+        "{} crashes with {end}, and no check of its connection finds a cause",
+        facts.name
+    );
+    let mut finding = Finding::new(&CLIENT_CRASHES, summary).with_evidence(
+        "its last error",
+        last_error.as_deref().unwrap_or("none could be read"),
+    );
+    for (title, is_done) in [("ruled out", true), ("not checked", false)] {
+        let names = checks.iter().filter(|it| {
+            it.result.is_ok() == is_done && ClientCheck::of(it) != Some(ClientCheck::Pods)
+        });
+        let names = Vec::from_iter(names.map(|it| it.name));
+        if !names.is_empty() {
+            finding = finding.with_evidence(title, names.join(", "));
+        }
+    }
+    let mut logs = format!("logs {pod} -c {container} --tail=50");
+    logs.extend(facts.name.namespace.iter().map(|it| format!(" -n {it}")));
+    Some(finding.suggest_kubectl(&logs))
 }
 
 fn check_on_route(

@@ -11,12 +11,14 @@ mod cure;
 mod focus;
 mod galera;
 mod kubernetes;
+mod layers;
 mod managers;
 mod missing_statefulset;
 mod moved;
 pub mod replaced_volumes;
 mod replication;
 mod retention;
+mod second_datadir;
 mod services;
 mod start;
 mod storage;
@@ -34,6 +36,7 @@ use model::kubernetes::Pod;
 
 use crate::manifests::schedules::schedule_findings;
 
+use crate::client_access::health::crashing_clients;
 use crate::evidence::exit::ServerAvailability;
 use crate::report::command::NextCommand;
 use crate::report::finding::{Finding, Rule, Severity};
@@ -92,6 +95,7 @@ pub fn compute_verdict(snapshot: &Snapshot) -> Verdict {
     verdict_with(snapshot, |context, findings| {
         let mut found = blocked_writes::blocked_write_findings(context, findings);
         found.extend(clients::way_in_findings(context, findings));
+        found.extend(crashing_clients(context.snapshot));
         found.extend(moved::check_running_source(context.snapshot));
         found.extend(services::check_absent_writer(context));
         found
@@ -105,6 +109,17 @@ pub fn compute_verdict_ignoring_sessions(snapshot: &Snapshot) -> Verdict {
     verdict_with(snapshot, |_, _| Vec::new())
 }
 
+/// The init container that fails in each pod, which no recovery of mariadb-operator gets past.
+#[must_use]
+pub fn find_obstacle_to_all_pods(snapshot: &Snapshot) -> Option<Finding> {
+    let mut findings = compute_verdict_ignoring_sessions(snapshot)
+        .findings
+        .into_iter();
+    findings
+        .next()
+        .filter(|it| it.rule == &rules::kubernetes::INIT_FAILING)
+}
+
 fn verdict_with(
     snapshot: &Snapshot,
     client_findings: fn(&VerdictContext, &[Finding]) -> Vec<Finding>,
@@ -116,6 +131,7 @@ fn verdict_with(
     findings.extend(clients::client_findings(&context));
     findings.extend(services::service_findings(&context));
     findings.extend(storage::storage_findings(&context));
+    findings.extend(second_datadir::check_older_datadir(snapshot));
     findings.extend(volume_usage::volume_usage_findings(&context));
     let sets = snapshot.workloads();
     findings.extend(sets.filter_map(|set| retention::check_claim_retention(&context, set)));
@@ -125,7 +141,8 @@ fn verdict_with(
     replication::probe_kills::attribute_restarts_to_replication(&context, &mut findings);
     findings.extend(managers::check_misleading_ready(&context, &findings));
     let of_clients = client_findings(&context, &findings);
-    let are_clients_affected = !of_clients.is_empty();
+    let are_clients_affected =
+        (of_clients.iter()).any(|it| it.rule != &rules::on_request::CLIENT_CRASHES);
     findings.extend(of_clients);
 
     let mut findings = start::add_start_failure_causes(&context, findings);
@@ -136,7 +153,12 @@ fn verdict_with(
         let rank = |Finding { rule, .. }: &Finding| {
             let is_expected = HELD_CANARY_RULES.contains(rule)
                 || (is_suspended && SUSPENDED_OPERATOR_RULES.contains(rule));
-            (Reverse(rule_weight(rule)), is_expected, rule.code)
+            (
+                Reverse(rule_weight(rule)),
+                is_expected,
+                layers::Layer::of(rule),
+                rule.code,
+            )
         };
         (rank(a), &a.pods).cmp(&(rank(b), &b.pods))
     });
@@ -205,6 +227,7 @@ fn merge_alike_findings(findings: Vec<Finding>) -> Vec<Finding> {
         rules::replication::ERRANT.code,
         rules::storage::CLAIM_DELETED.code,
         rules::kubernetes::SERVICE_TO_BAD_POD.code,
+        rules::on_request::CLIENT_CRASHES.code,
     ];
     // Each object that is not a pod has its own finding.
     let stays_separate = |code: &str| separate_codes.contains(&code) || code.starts_with("MDB6");
@@ -283,6 +306,7 @@ const CRITICAL_RULES: &[&Rule] = &[
     &rules::storage::CLAIM_DELETED,
     &rules::storage::CLAIMS_GO_WITH_SET,
     &rules::storage::MOVED_AWAY,
+    &rules::storage::OLDER_DATADIR,
     &rules::managers::MAINTENANCE_BLOCKS_CLIENTS,
 ];
 

@@ -158,6 +158,17 @@ pub struct ClientFacts {
     pub tried_password: Option<TriedPassword>,
     /// The `User` objects of mariadb-operator in the cluster's namespace, if they can be read.
     pub operator_users: Fact<Vec<Value>>,
+    pub crash: Option<ClientCrash>,
+}
+
+/// A container of a client that has failed, and is not Ready again.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClientCrash {
+    pub pod: String,
+    pub container: String,
+    /// Such as `exit code 137 (OOMKilled)`.
+    pub end: String,
+    pub last_error: Option<String>,
 }
 
 /// Whether a `LabelSelector` of Kubernetes selects these labels.

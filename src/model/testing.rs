@@ -584,6 +584,7 @@ pub fn running_server_disk(galera: Option<&GaleraState>) -> DataDirState {
         datadir: "/var/lib/mysql".to_owned(),
         has_mysql_schema: true,
         is_half_restored: false,
+        older_datadir: None,
         is_empty: false,
         grastate: grastate.map_or(StateFile::Absent, StateFile::Parsed),
         gvwstate: gvwstate.map_or(StateFile::Absent, StateFile::Parsed),

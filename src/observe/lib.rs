@@ -22,6 +22,7 @@ pub mod watch;
 pub mod cluster;
 mod options;
 mod reading_script;
+mod referenced_data;
 
 use futures::future::LocalBoxFuture;
 use futures::future::{join, join3, join5};

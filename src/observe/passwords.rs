@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use serde_json::Value;
 
-use api::writes::{ChangeFailure, ResourceKind, read_object};
+use api::writes::ResourceKind;
 use api::{Api, PodRef};
 use model::cluster::snapshot::Snapshot;
 use model::containers::image_profile::{
@@ -22,7 +22,7 @@ use model::kubernetes::json::items;
 use model::names::Ordinal;
 use model::passwords::account::{AuthMethod, LoginOutcome, socket_account};
 use model::passwords::discovery::{CredentialDefinitions, find_credentials, further_accounts_name};
-use model::passwords::environment::{ContainerEnvironment, DataKind, ReferencedData};
+use model::passwords::environment::{ContainerEnvironment, ReferencedData};
 use model::passwords::{
     CheckedCredential, CheckedCredentials, Credential, CredentialRole, CredentialUse, LoginCheck,
     MemberLogin, PasswordHash, SecretText,
@@ -31,7 +31,7 @@ use model::passwords::{
 pub use self::schedules::check_stored_logins;
 use self::server::{LoginShell, ServerLogins};
 use self::service_login::LoginPassword;
-use crate::options::unknown_on_timeout;
+use crate::referenced_data::{read_or_null, resolve_with_data};
 
 /// Checks every credential on every member. `limit` applies to each request and exec.
 ///
@@ -188,50 +188,6 @@ pub async fn read_server_environment<T>(
         })
     })
     .await
-}
-
-/// Repeats `resolve` until `data` has all the Secrets and ConfigMaps that it looks up.
-pub(crate) async fn resolve_with_data<T>(
-    api: &Api,
-    namespace: &str,
-    data: &mut ReferencedData,
-    limit: Duration,
-    resolve: impl Fn(&mut ReferencedData) -> T,
-) -> T {
-    loop {
-        let resolved = resolve(data);
-        if data.wanted.is_empty() {
-            return resolved;
-        }
-        let reads = std::mem::take(&mut data.wanted)
-            .into_iter()
-            .map(|object| async move {
-                let kind = match object.kind {
-                    DataKind::Secret => ResourceKind::Secrets,
-                    DataKind::ConfigMap => ResourceKind::ConfigMaps,
-                };
-                let content = read_or_null(api, kind, namespace, &object.name, limit).await;
-                (object, content)
-            });
-        data.objects.extend(join_all(reads).await);
-    }
-}
-
-async fn read_or_null(
-    api: &Api,
-    kind: ResourceKind,
-    namespace: &str,
-    name: &str,
-    limit: Duration,
-) -> Fact<Value> {
-    let read = async {
-        match read_object(api, kind, namespace, name).await {
-            Err(ChangeFailure::NotFound) => Fact::Known(Value::Null),
-            Err(ChangeFailure::OutcomeUnknown(message)) => Fact::Unknown(Why::Failed(message)),
-            other => other.map_err(Why::from).into(),
-        }
-    };
-    Box::pin(unknown_on_timeout(limit, read)).await
 }
 
 /// The key of a password in the settings of a running container.

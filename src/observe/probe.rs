@@ -29,7 +29,7 @@ use model::replication::gtid::GtidState;
 use model::version::Version;
 use model::version::unsupported::UnsupportedServer;
 use model::volumes::disk::{
-    DataDirState, DiskSpace, ServerProcess, SstProcess, StateFile, TransferSide,
+    DataDirState, DiskSpace, OlderDataDir, ServerProcess, SstProcess, StateFile, TransferSide,
 };
 use model::volumes::file_system::{FileSystemUsage, STAT_FORMAT};
 
@@ -390,6 +390,16 @@ fn line_ranges(output: &[u8]) -> impl Iterator<Item = (usize, usize)> + '_ {
     ends.map(move |end| (std::mem::replace(&mut start, end + 1), end))
 }
 
+fn parse_older_datadir(sections: &ProbeSections<'_>) -> Option<OlderDataDir> {
+    let arguments = sections.arguments("older-datadir");
+    let (state, seconds) = arguments.split_once(' ')?;
+    Some(OlderDataDir {
+        path: sections.nonempty_lines("older-datadir").pop()?,
+        replaced_at: Timestamp::from_second(seconds.parse().ok()?).ok()?,
+        has_new_tables: state == "used",
+    })
+}
+
 fn parse_disk(sections: &ProbeSections<'_>, requested_at: Timestamp) -> Result<DataDirState, Why> {
     let datadir_lines = sections.nonempty_lines("datadir");
     let [datadir, condition] = datadir_lines.as_slice() else {
@@ -428,6 +438,7 @@ fn parse_disk(sections: &ProbeSections<'_>, requested_at: Timestamp) -> Result<D
         datadir: datadir.clone(),
         has_mysql_schema: condition == "initialised",
         is_empty: condition == "empty",
+        older_datadir: parse_older_datadir(sections),
         is_half_restored: sections.arguments("restore") == "incomplete",
         grastate: parse_state_file(sections, "grastate.dat", datadir, Grastate::parse)?,
         gvwstate: parse_state_file(sections, "gvwstate.dat", datadir, Gvwstate::parse)?,

@@ -4,10 +4,10 @@
 //! an account that shows that the client is meant for this cluster.
 
 use model::client_access::ClientFacts;
-use model::client_access::ClientKind;
 use model::client_access::ended_session::EndedSession;
 use model::client_access::settings::SettingField;
 use model::client_access::survey::{ConnectionError, SuspectClient};
+use model::client_access::{ClientKind, ClientName};
 use model::cluster::sessions::clients::ip_of_host;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Fact;
@@ -21,7 +21,7 @@ use super::denial::explain_denial;
 use super::login::{LoginAttempt, accepts_running_values, explain_rejection};
 use super::route::find_route;
 use super::services::ClusterServices;
-use super::{ClientCheck, ClientContext, Remedy, check_client};
+use super::{ClientCheck, ClientContext, Remedy, check_client, hand_over};
 use crate::passwords::reset_command;
 use crate::report::check::{AuditFinding, Check, CheckOutcome};
 use crate::report::command::NextCommand;
@@ -116,6 +116,25 @@ pub(crate) fn application_findings(snapshot: &Snapshot) -> Vec<Finding> {
         findings.extend(check_ended_sessions(snapshot));
     }
     findings
+}
+
+/// What `status` reports about one client.
+pub(super) fn observed_fault(snapshot: &Snapshot, name: &ClientName) -> Option<Finding> {
+    let client = snapshot
+        .clients
+        .suspects
+        .iter()
+        .find(|it| it.facts.name == *name)?;
+    ClientDiagnosis::new(snapshot, client).finding()
+}
+
+/// The clients of this cluster that crash without a fault of their connection.
+pub(crate) fn crashing_clients(snapshot: &Snapshot) -> impl Iterator<Item = Finding> {
+    snapshot.clients.suspects.iter().filter_map(|client| {
+        let diagnosis = ClientDiagnosis::new(snapshot, client);
+        hand_over(&client.facts, &diagnosis.checks)
+            .filter(|_| diagnosis.arrives_here() && diagnosis.finding().is_none())
+    })
 }
 
 fn check_ended_sessions(snapshot: &Snapshot) -> Option<Finding> {

@@ -126,6 +126,7 @@ fn observe(change: impl Fn(&mut ClientScene)) -> (Snapshot, ClientFacts) {
         tried_password: None,
         users_of_password: Vec::new(),
         operator_users: Fact::Known(Vec::new()),
+        crash: None,
     };
     (snapshot, facts)
 }

@@ -311,6 +311,14 @@ fn is_killed_before_start(pod: &Pod, events: &[Event]) -> bool {
 fn is_unready_and_outdated(snapshot: &Snapshot, ordinal: Ordinal, pod: &Pod) -> bool {
     let set = snapshot.workload_of(ordinal);
     let is_given_up = pod.revision.as_ref() != Some(&set.current_revision);
+    // A probe may end the server before it has run for long. It then exits with 0.
+    let is_ended_by_probe = snapshot.server_container_of(ordinal).is_some_and(|it| {
+        it.restart_count > 1
+            && it
+                .last_termination
+                .as_ref()
+                .is_some_and(|end| end.exit_code == 0)
+    });
     let is_serving = responding_server(snapshot, ordinal).is_some_and(|server| {
         server.uptime.as_secs() > SETUP_SECONDS.unsigned_abs()
             && server
@@ -323,7 +331,7 @@ fn is_unready_and_outdated(snapshot: &Snapshot, ordinal: Ordinal, pod: &Pod) -> 
         .keys()
         .any(|member| member_pod(snapshot, *member).is_some_and(|pod| pod.is_ready));
     !pod.is_ready
-        && is_serving
+        && (is_serving || is_given_up && is_ended_by_probe)
         && has_outdated_pod(snapshot, ordinal)
         && (is_given_up || !has_ready_pod)
 }

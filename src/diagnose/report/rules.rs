@@ -25,7 +25,7 @@ pub mod galera;
 pub mod kubernetes;
 pub mod logins;
 pub mod managers;
-pub(crate) mod on_request;
+pub mod on_request;
 pub mod operations;
 pub mod primary;
 pub mod replication;

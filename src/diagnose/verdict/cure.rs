@@ -37,7 +37,6 @@ pub(super) fn add_next_commands(context: &VerdictContext, findings: &mut Vec<Fin
         finding.next_commands.splice(position..position, repairs);
     }
 
-    put_failed_start_before_missing_pods(context, findings);
     let with_own_commands = findings.clone();
     for finding in findings
         .iter_mut()
@@ -51,21 +50,9 @@ pub(super) fn add_next_commands(context: &VerdictContext, findings: &mut Vec<Fin
         finding.next_commands.push(explain);
     }
 
+    super::layers::lead_with_lowest_cause(context, findings);
     super::kubernetes::denied_probes::lead_with_probe_fault(context, findings);
     operation::put_operation_command_first(context, findings);
-}
-
-/// With `OrderedReady`, later pods are missing because an earlier one does not start.
-fn put_failed_start_before_missing_pods(context: &VerdictContext, findings: &mut [Finding]) {
-    let is_symptom = |it: &Finding| it.rule == &kubernetes::POD_MISSING && !has_plugin_command(it);
-    let is_cause = |it: &Finding| it.rule.severity == Severity::Error && it.start_error.is_some();
-    if let Some(symptom) = findings.iter().position(is_symptom)
-        && context.responding_servers().next().is_none()
-        && let Some(cause) = findings.iter().position(is_cause)
-        && symptom < cause
-    {
-        findings[symptom..=cause].rotate_right(1);
-    }
 }
 
 fn repair_commands(context: &VerdictContext, finding: &Finding) -> Vec<NextCommand> {

@@ -6,9 +6,10 @@ use std::cmp::Reverse;
 use crate::report::arrows::chain_length;
 use crate::report::command::NextCommand;
 use crate::report::finding::{Finding, Rule, Severity};
-use crate::report::rules::{backup, galera, kubernetes, managers, storage, unreadable};
+use crate::report::rules::{backup, galera, kubernetes, managers, on_request, storage, unreadable};
 
 use super::cure::may_borrow_commands;
+use super::layers::follows_its_cause;
 use super::{ClusterState, FindingWeight, Verdict, rule_weight};
 
 /// The rules whose findings follow from any other problem of the same pods.
@@ -40,6 +41,7 @@ const RULES_WITH_COMMAND_SEQUENCE: &[&Rule] = &[
     &galera::STOPPED_MEMBER_AHEAD,
     &storage::MOVE_UNDONE,
     &storage::MOVED_AWAY,
+    &storage::OLDER_DATADIR,
     &storage::CLAIMS_GO_WITH_SET,
     &managers::CERTIFICATE_REJECTED,
     &managers::CERTIFICATE_EXPIRED,
@@ -79,11 +81,13 @@ impl Verdict {
         };
         let is_problem = |finding: &Finding| {
             finding.rule.severity >= least_severity
+                || finding.rule == &on_request::CLIENT_CRASHES
                 || (self.state == ClusterState::Unknown && finding.rule == &unreadable::NOT_ASKED)
         };
         let mut problems: Vec<usize> = (0..findings.len())
             .filter(|index| is_problem(&findings[*index]))
             .filter(|index| !is_symptom(&findings[*index], findings))
+            .filter(|index| !follows_its_cause(&findings[*index], findings))
             .collect();
         problems.sort_by_key(|index| {
             let rule = findings[*index].rule;

@@ -1,8 +1,10 @@
 //! Why a container does not start: the error in its log becomes the cause in the finding about it.
 
-use model::cluster::failing_container::FailingContainer;
+use model::cluster::failing_container::{FailingContainer, NamedVariable};
 use model::containers::start_failure::{Cure, LoggedFailureCause, Recurrence, StartFailure};
 use model::kubernetes::{Container, ContainerState};
+use model::names::secret_key::SecretKey;
+use model::passwords::ValueOrigin;
 
 use crate::report::age::format_seconds;
 use crate::report::command::{NextCommand, Verb};
@@ -215,6 +217,39 @@ fn set_cause(
         rule: entry.and_then(|entry| find_rule(entry.code)),
         log_line: line.clone(),
     });
+    if let Some(variable) = &start.named_variable {
+        add_origin(finding, subject, variable);
+    }
+}
+
+/// Says where the variable of an error comes from. An empty one is the cause.
+fn add_origin(finding: &mut Finding, subject: &str, variable: &NamedVariable) {
+    let NamedVariable {
+        name,
+        origin,
+        is_empty,
+    } = variable;
+    let place = match origin {
+        ValueOrigin::Secret(SecretKey { name, key }) => format!("key {key} of Secret {name}"),
+        other => other.to_string(),
+    };
+    if !is_empty {
+        let source = format!("{name} comes from");
+        finding.evidence.push(Evidence {
+            source,
+            value: place,
+        });
+        return;
+    }
+
+    finding.summary = format!("{subject}: {name} is empty, in {place}");
+    if let ValueOrigin::Secret(SecretKey { name, .. }) = origin {
+        finding
+            .summary
+            .push_str(". Give it a value there, in base64; the next start reads it");
+        let edit = NextCommand::kubectl(&format!("edit secret {name}"));
+        finding.next_commands.insert(0, edit);
+    }
 }
 
 /// The finding for a Job of mariadb-operator that fails.

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use super::settings::SettingField::{self, Database, Host, User};
+use crate::containers::start_failure::redact_log_line;
 
 /// What precedes a quoted value in the errors of MariaDB's servers and C libraries.
 const QUOTED: [(SettingField, &str); 6] = [
@@ -69,6 +70,23 @@ fn fields_of_line(line: &str) -> impl Iterator<Item = (SettingField, &str)> {
             && value.len() <= MAX_VALUE_BYTES
             && value.chars().all(|it| is_plain(*field, it))
     })
+}
+
+/// The last line that speaks of an error, or else the last one, without secrets. The frames of a
+/// stack trace are indented, or numbered.
+#[must_use]
+pub fn last_error(log: &str) -> Option<String> {
+    const WORDS: [&str; 5] = ["error", "exception", "fatal", "panic", "failed"];
+    let mut lines = log
+        .lines()
+        .rev()
+        .filter(|it| !it.is_empty() && !it.starts_with([' ', '\t', '#', '+']));
+    let is_error = |line: &&str| {
+        WORDS
+            .iter()
+            .any(|it| line.to_ascii_lowercase().contains(it))
+    };
+    (lines.clone().find(is_error).or_else(|| lines.next())).map(redact_log_line)
 }
 
 /// A limit of an account: its name in errors and statements, and its field in `mysql.global_priv`.
@@ -163,6 +181,16 @@ mod tests {
                 "{line}"
             );
         }
+    }
+
+    #[test]
+    fn the_last_error_is_no_frame_and_has_no_password() {
+        let log = "starting\nError: cannot open mysql://shop:hunter2@db/shop\n    at onError (app.js:3)\nbye\n";
+        assert_eq!(
+            last_error(log).unwrap(),
+            "Error: cannot open mysql://***@db/shop"
+        );
+        assert_eq!(last_error("bye\n").unwrap(), "bye");
     }
 
     #[test]

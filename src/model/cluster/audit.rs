@@ -26,6 +26,8 @@ pub struct AuditFacts {
     /// `LimitRange` does not show in the template.
     pub memory_limits: Fact<BTreeMap<Ordinal, u64>>,
     pub credentials: CheckedCredentials,
+    /// Those that log in without a password or a certificate, as `user@host`.
+    pub open_accounts: Fact<Vec<String>>,
     /// Of each server that responds.
     pub load: BTreeMap<Ordinal, Fact<ServerLoad>>,
     /// Of each server that responds.

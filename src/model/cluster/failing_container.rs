@@ -2,6 +2,7 @@
 
 use crate::containers::start_failure::StartFailure;
 use crate::fact::Fact;
+use crate::passwords::ValueOrigin;
 use crate::replication::logged_error::LoggedReplicationError;
 
 /// A container that should be running but is not, or whose last start failed.
@@ -18,4 +19,26 @@ pub struct FailingContainer {
     pub failure: Fact<Option<StartFailure>>,
     /// The error at which replication had stopped when the server was shut down.
     pub replication_error: Option<LoggedReplicationError>,
+    /// The first variable of the container that its error names.
+    pub named_variable: Option<NamedVariable>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NamedVariable {
+    pub name: String,
+    pub origin: ValueOrigin,
+    /// False if the value cannot be read.
+    pub is_empty: bool,
+}
+
+impl NamedVariable {
+    /// The words of a line that are spelled like the name of a variable.
+    pub fn names_in(line: &str) -> impl Iterator<Item = &str> {
+        let words = line.split(|it: char| !it.is_ascii_alphanumeric() && it != '_');
+        words.filter(|word| {
+            word.starts_with(|it: char| it.is_ascii_uppercase())
+                && word.contains('_')
+                && !word.contains(|it: char| it.is_ascii_lowercase())
+        })
+    }
 }

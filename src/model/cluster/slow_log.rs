@@ -84,6 +84,15 @@ impl SlowLogSummary {
         pod.clone_into(&mut self.pod);
     }
 
+    /// In a container's output, any other message may follow a statement.
+    pub fn add_output_line(&mut self, line: &str) {
+        let is_statement = self.entry.started_at.is_some();
+        self.add_line(line);
+        if is_statement && line.ends_with(';') {
+            self.end_entry();
+        }
+    }
+
     pub fn add_line(&mut self, line: &str) {
         // The server writes a line of this kind at each start, and when it opens the file.
         let is_file_header = line.ends_with(" started with:") && line.contains(", Version: ");

@@ -10,6 +10,7 @@ mod known;
 mod objects;
 mod settings;
 mod text;
+mod values;
 
 use std::sync::LazyLock;
 
@@ -18,6 +19,7 @@ use regex::Regex;
 pub use self::known::{KnownSecrets, is_secret_name};
 pub use self::objects::{redact_document, redact_object, referenced_secrets};
 pub use self::text::TextRedactor;
+pub(crate) use self::values::mask_secret_values;
 
 /// Whether a text has a word after which a secret may follow.
 #[must_use]
@@ -54,7 +56,7 @@ fn compile(pattern: &str) -> Regex {
 
 /// The offset in a line from which on it may contain a secret.
 #[must_use]
-pub(crate) fn find_secret_start(line: &str) -> Option<usize> {
+fn find_secret_start(line: &str) -> Option<usize> {
     let is_harmless = |start: usize| {
         let begins_with = |phrase: &&str| {
             let text = line.get(start..start + phrase.len());

@@ -7,7 +7,7 @@ pub use causes::{Cure, FileRepair, LoggedFailureCause, Recurrence};
 
 use sql::statement::values::error_without_values;
 
-use crate::containers::redaction::find_secret_start;
+use crate::containers::redaction::mask_secret_values;
 use crate::fact::Fact;
 
 /// Why a start failed.
@@ -213,11 +213,23 @@ fn first_error<'a>(lines: &[&'a str]) -> Option<&'a str> {
 }
 
 /// The maximum number of characters that are shown of a log line.
-const MAX_QUOTED_CHARS: usize = 300;
+const MAX_QUOTED_CHARS: usize = 400;
+
+/// Programs in Go and Node.js often log one JSON object for each line.
+fn message_of_json(line: &str) -> Option<String> {
+    let object: serde_json::Value = serde_json::from_str(line).ok()?;
+    let parts = Vec::from_iter(
+        ["msg", "message", "error"]
+            .iter()
+            .filter_map(|it| object.get(it)?.as_str()),
+    );
+    (!parts.is_empty()).then(|| parts.join(": ").replace(char::is_control, " "))
+}
 
 /// The message of a line, without time, level and secrets.
 #[must_use]
 pub fn redact_log_line(line: &str) -> String {
+    let line = &message_of_json(line).unwrap_or_else(|| line.to_owned());
     let message = ["[ERROR] ", "[Warning] ", "ERROR ==> "]
         .iter()
         .find_map(|level| Some(line.split_once(level)?.1))
@@ -245,13 +257,10 @@ pub fn redact_log_line(line: &str) -> String {
     let without_values = quotes_data.then(|| error_without_values(message));
     let message = without_values.as_deref().unwrap_or(message);
 
-    let (shown, suffix) = match find_secret_start(message) {
-        Some(end) if end < message.len() => (&message[..end], " (the rest is not shown)"),
-        _ => (message, ""),
-    };
+    let shown = mask_secret_values(message);
     match shown.char_indices().nth(MAX_QUOTED_CHARS) {
         Some((end, _)) => format!("{} …", &shown[..end]),
-        None => format!("{shown}{suffix}"),
+        None => shown,
     }
 }
 

@@ -35,6 +35,8 @@ pub struct DataDirState {
     /// Whether a physical restore has begun to replace the files, and has not finished.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_half_restored: bool,
+    #[serde(skip)]
+    pub older_datadir: Option<OlderDataDir>,
     pub grastate: StateFile<Grastate>,
     pub gvwstate: StateFile<Gvwstate>,
     /// Read only without `gvwstate.dat`, that is after a graceful shutdown.
@@ -137,6 +139,16 @@ pub struct DataDirState {
     /// Read together with all sessions, if the container shows its cgroup.
     #[serde(skip)]
     pub usage: Option<ContainerUsage>,
+}
+
+/// A data directory with tables that the server does not use, beside its own, newer one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OlderDataDir {
+    pub path: String,
+    /// When the server's own was created.
+    pub replaced_at: Timestamp,
+    /// Whether the server's own has tables of applications, too.
+    pub has_new_tables: bool,
 }
 
 impl DataDirState {

@@ -53,6 +53,11 @@ const UNUSUAL_TABLES_QUERY: &str = "SELECT TABLE_SCHEMA, TABLE_NAME, MAX(ENGINE)
     GROUP BY BINARY TABLE_SCHEMA, BINARY TABLE_NAME \
     HAVING MAX(ENGINE) IS NOT NULL AND (MAX(ENGINE) <> 'InnoDB' OR MAX(has_key) = 0)";
 
+const OPEN_ACCOUNTS_QUERY: &str = "SELECT CONCAT(QUOTE(User), '@', QUOTE(Host)) FROM mysql.global_priv \
+    WHERE IFNULL(JSON_VALUE(Priv, '$.plugin'), '') IN ('', 'mysql_native_password') \
+    AND IFNULL(JSON_VALUE(Priv, '$.authentication_string'), '') = '' AND IFNULL(JSON_VALUE(Priv, '$.ssl_type'), '0') IN ('0', '1') \
+    AND IFNULL(JSON_VALUE(Priv, '$.account_locked'), '0') IN ('0', 'false') AND Host <> ''";
+
 /// Of each server. A TCP probe alone writes 43,000 a day.
 const MAX_LOG_LINES: u32 = 10_000;
 
@@ -92,6 +97,7 @@ pub async fn read_audit_facts(
         credentials,
         config_sources,
         programs,
+        open_accounts,
     ) = tokio::join!(
         Box::pin(read_unusual_tables(api, snapshot, limit)),
         join_all(variables),
@@ -109,12 +115,14 @@ pub async fn read_audit_facts(
         Box::pin(check_stored_logins(api, snapshot, limit)),
         Box::pin(read_within(limit, read_config_sources(api, snapshot))),
         Box::pin(read_programs(api, snapshot, limit)),
+        Box::pin(read_within(limit, query_open_accounts(api, snapshot))),
     );
     let (variables, settings) = variables.into_iter().unzip();
     let dropped = read_dropped_clients(api, snapshot, &variables, limit);
     AuditFacts {
         dropped_clients: Box::pin(unknown_on_timeout(limit, dropped)).await,
         credentials,
+        open_accounts,
         load: Box::pin(read_load(api, snapshot, limit)).await,
         programs,
         definitions,
@@ -235,6 +243,16 @@ async fn query_variables(
         Some((name?, value.unwrap_or_default()))
     });
     Ok(GlobalVariables(variables.collect()))
+}
+
+async fn query_open_accounts(api: &Api, snapshot: &Snapshot) -> Result<Vec<String>, ChangeFailure> {
+    let (member, _) = (snapshot.servers_by_member().next())
+        .ok_or_else(|| ChangeFailure::NotRun("no server responds".to_owned()))?;
+    let mut connection =
+        SqlConnection::open_read_only(api, &PodRef::for_member(snapshot, member)).await?;
+    let rows = connection.execute(OPEN_ACCOUNTS_QUERY).await?;
+    connection.close();
+    Ok(rows.into_iter().flatten().flatten().collect())
 }
 
 /// The server would otherwise continue a query after this command has given up.

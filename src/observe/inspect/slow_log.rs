@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use jiff::Timestamp;
 use tokio::time::timeout;
 
-use api::exec::line_stream::LineStream;
+use api::exec::line_stream::{LineStream, LogRange};
 use api::exec::script::{append_minified, shell_assignments};
 use api::sql::connection::SqlConnection;
 use api::{Api, PodRef};
@@ -45,11 +46,6 @@ pub async fn read_slow_log(
             "the server does not report its slow log".to_owned(),
         ));
     };
-    if file.starts_with("/dev/") || file.starts_with("/proc/") {
-        return Err(Why::Failed(format!(
-            "its slow log is {file}, and no file; `logs` shows the container's output"
-        )));
-    }
 
     let mut script = shell_assignments(&[
         ("file", &file),
@@ -67,7 +63,10 @@ pub async fn read_slow_log(
         for line in lines.unwrap_or_default() {
             match line.strip_prefix(&mark) {
                 None => summary.add_line(&line),
-                Some("") => {
+                Some(end @ ("" | "output")) => {
+                    if end == "output" {
+                        read_container_output(api, pod, since, limit, summary).await?;
+                    }
                     let threshold_seconds = threshold
                         .parse()
                         .map_err(|_| Why::Failed(format!("long_query_time is {threshold}")))?;
@@ -81,4 +80,31 @@ pub async fn read_slow_log(
             }
         }
     }
+}
+
+async fn read_container_output(
+    api: &Api,
+    pod: &PodRef,
+    since: i64,
+    limit: Duration,
+    summary: &mut SlowLogSummary,
+) -> Result<(), Why> {
+    let range = LogRange {
+        since: Timestamp::from_second(since).ok(),
+        ..LogRange::default()
+    };
+    let opening = timeout(
+        limit,
+        LineStream::open_container_log(api, pod, false, range),
+    );
+    let mut log = opening.await.map_err(|_| Why::TimedOut(limit))??;
+    while let Some(lines) = timeout(limit, log.next_lines())
+        .await
+        .map_err(|_| Why::TimedOut(limit))??
+    {
+        for line in lines {
+            summary.add_output_line(line.split_once(' ').map_or("", |(_time, text)| text));
+        }
+    }
+    Ok(())
 }

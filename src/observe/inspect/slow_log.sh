@@ -5,6 +5,8 @@
 print_slow_logs() {
   case $file in /*) ;; *) file=${datadir%/}/$file ;; esac
   failed='' seen=''
+  # Some images link the file to the container's output.
+  [ ! -e "$file" ] || [ -f "$file" ] || failed=output
   for f in "$file" "$file"[.-]* "${datadir%/}"/*-slow.log*; do
     case "$seen" in *"<$f>"*) continue ;; esac
     seen="$seen<$f>"

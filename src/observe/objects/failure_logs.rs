@@ -8,9 +8,11 @@ use jiff::Timestamp;
 use tokio::sync::Semaphore;
 
 use api::exec::pod_log::{LogPart, read_log_tail};
+use api::writes::ResourceKind;
 use api::{Api, PodRef};
 use diagnose::evidence::exit::{ServerAvailability, server_availability};
-use model::cluster::failing_container::FailingContainer;
+use model::cluster::applications::pods::containers_of;
+use model::cluster::failing_container::{FailingContainer, NamedVariable};
 use model::cluster::galera::GaleraComponents;
 use model::cluster::pending_start::{LastLogLine, PendingStart};
 use model::cluster::snapshot::Snapshot;
@@ -23,10 +25,12 @@ use model::galera::recovered::{LastStartOutcome, parse_last_start};
 use model::kubernetes::{Container, ContainerState, ContainerTermination, Pod};
 use model::names::Ordinal;
 use model::passwords::denied_login::DeniedLogin;
+use model::passwords::environment::{ContainerEnvironment, ReferencedData};
 use model::replication::logged_error::parse_replication_error;
 use model::volumes::disk::ServerProcess;
 
 use crate::options::unknown_on_timeout;
+use crate::referenced_data::{read_or_null, resolve_with_data};
 
 /// How many lines of a log are read. A failed start logs a few hundred at most.
 const LOG_LINES: i64 = 500;
@@ -255,8 +259,44 @@ pub(crate) async fn add_failure_reasons(
         starts.retain(|it| it.pod != start.pod);
         starts.push(start);
     }
+    let namespace = &snapshot.target.namespace;
+    join_all(starts.iter_mut().map(async |start| {
+        start.named_variable = Box::pin(trace_variable(api, namespace, start, limit)).await;
+    }))
+    .await;
     snapshot.failing_containers = starts;
     snapshot.pending_starts = read_pending_starts(api, snapshot, limit, permits).await;
+}
+
+/// Reads the pod and its Secrets only if the error has a word that may be a variable.
+async fn trace_variable(
+    api: &Api,
+    namespace: &str,
+    start: &FailingContainer,
+    limit: Duration,
+) -> Option<NamedVariable> {
+    let line = &start.failure.known()?.as_ref()?.log_line;
+    NamedVariable::names_in(line).next()?;
+    let pod = read_or_null(api, ResourceKind::Pods, namespace, &start.pod, limit).await;
+    let pod_spec = &pod.known()?["spec"];
+    let container = containers_of(pod_spec).find(|it| it["name"] == start.container)?;
+    let find = |data: &mut ReferencedData| {
+        let mut environment = ContainerEnvironment {
+            pod_spec,
+            container,
+            data,
+            running: None,
+        };
+        NamedVariable::names_in(line).find_map(|name| {
+            let value = environment.variable(name)?;
+            Some(NamedVariable {
+                name: name.to_owned(),
+                is_empty: value.known_text() == Some(""),
+                origin: value.origin,
+            })
+        })
+    };
+    resolve_with_data(api, namespace, &mut ReferencedData::default(), limit, find).await
 }
 
 async fn read_pending_starts(
@@ -340,6 +380,7 @@ fn parse_failing_container(snapshot: &Snapshot, run_log: &FailedRunLog) -> Faili
         pod: snapshot.pod_name(run_log.ordinal),
         container: run_log.container.clone(),
         job: None,
+        named_variable: None,
         denied_login: run_log
             .log
             .known()

@@ -78,6 +78,7 @@ pub(crate) async fn find_failing_jobs(
                 };
                 let log = read_log_with_timeout(api, &pod_ref, run.log_part, limit, None).await;
                 FailingContainer {
+                    named_variable: None,
                     denied_login: None,
                     replication_error: None,
                     pod: pod.name.clone(),

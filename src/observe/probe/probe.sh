@@ -166,6 +166,26 @@ MOUNTS
   done
 }
 
+has_tables() { # has_tables DATADIR
+  for f in "$1"/*/*.frm; do
+    case ${f#"$1"/} in mysql/* | sys/* | performance_schema/*) ;; *) [ ! -e "$f" ] || return 0 ;; esac
+  done
+  return 1
+}
+
+# Images keep their files at the root of a volume, or in one of these folders. After a change of the image, the new one finds nothing.
+look_for_older_datadir() {
+  own=$datadir/mysql/db.opt
+  for d in "$datadir/data" "$datadir/storage" "$datadir/mysql" "${datadir%/*}" "${datadir%/*}/data"; do
+    [ "$d/mysql/db.opt" -ot "$own" ] && [ -e "$d/mysql/db.opt" ] && [ -e "$d/ibdata1" ] && has_tables "$d" || continue
+    state=empty
+    ! has_tables "$datadir" || state=used
+    section older-datadir "$state" "$(date -r "$own" +%s)"
+    echo "$d"
+    return
+  done
+}
+
 look_at_files() {
   section datadir
   echo "$datadir"
@@ -174,6 +194,7 @@ look_at_files() {
   elif [ -d "$datadir/mysql" ]; then echo initialised
   elif [ -n "$nothing" ]; then echo empty
   else echo bare; fi
+  look_for_older_datadir
   section markers
   for f in sst_in_progress .sst; do [ -e "$datadir/$f" ] && echo "$f"; done
   [ ! -d "$datadir/ibtmp1" ] || section restore incomplete

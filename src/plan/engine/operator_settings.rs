@@ -28,6 +28,7 @@ use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::kubernetes::{PROBE_DENIED, SCALED_TO_ZERO};
 use diagnose::report::rules::operations as rules;
+use diagnose::verdict::find_obstacle_to_all_pods;
 use model::cluster::member_lookup::member_datadir_state;
 use model::cluster::snapshot::Snapshot;
 use model::galera::bootstrap_switch::OPERATOR_BOOTSTRAP_FILE;
@@ -220,6 +221,12 @@ pub(crate) fn begin_operator_recovery(
                 refusal
                     .suggest(Verb::Suspend, name)
                     .suggest(Verb::Recover, name),
+            ));
+        }
+        if let Some(cause) = find_obstacle_to_all_pods(snapshot) {
+            let summary = format!("no recovery can start a pod of {name}: {}", cause.summary);
+            return Some(BeginDecision::Refuse(
+                Refusal::new(cause.rule, summary).suggest(Verb::Status, name),
             ));
         }
         if are_probes_denied(snapshot) {

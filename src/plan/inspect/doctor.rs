@@ -113,6 +113,7 @@ pub fn audit_cluster(snapshot: &Snapshot, facts: &AuditFacts) -> Audit {
             strategy::check_strategy,
         ),
         ("passwords", true, passwords::check_passwords),
+        ("accounts", true, passwords::check_open_accounts),
         ("helpers", true, pods::check_helpers),
         ("memory", true, pods::check_memory),
         ("cpu", true, load::check_cpu),

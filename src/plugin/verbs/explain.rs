@@ -16,14 +16,13 @@ use crate::common::context::CommandContext;
 
 pub fn run_explain(args: &ExplainArgs, context: &mut CommandContext) -> Result<Exit, Failure> {
     if let Some((text, target)) = args.code.as_ref().zip(args.target.as_ref()) {
-        let Some(reported) = ReportedError::parse(text) else {
-            explain_code(text)?;
+        if explain_own_code(text).is_some() {
             return Err(Failure::usage(format!(
                 "{text} is no error of an application, so it takes no cluster"
             ))
             .with_hint("leave out the name"));
-        };
-        return causes::explain_on_cluster(&reported, target, context);
+        }
+        return causes::explain_on_cluster(&ReportedError::parse(text), target, context);
     }
     Ok(match &args.code {
         None => context.printer.print_result(&list_explanations()),
@@ -44,27 +43,29 @@ pub fn list_explanations() -> ExplanationList {
     }
 }
 
-/// Explains an exit code, or the code of a finding in upper or lower case. For an unknown code, the
-/// failure suggests similar ones.
-pub fn explain_code(code: &str) -> Result<Explanation, Failure> {
-    if let Some(exit) = Exit::ALL
-        .into_iter()
+/// An exit code, or the code of a finding in upper or lower case.
+fn explain_own_code(code: &str) -> Option<Explanation> {
+    let mut exits = Exit::ALL.into_iter();
+    (exits
         .find(|exit| exit.code().to_string() == code)
-    {
-        return Ok(Explanation::from(exit));
-    }
-    if let Some(rule) = rules::find_rule(code) {
-        return Ok(Explanation::from(rule));
-    }
+        .map(Explanation::from))
+    .or_else(|| rules::find_rule(code).map(Explanation::from))
+}
 
-    if let Some(reported) = ReportedError::parse(code) {
-        return Ok(Explanation::from(reported.error));
+/// Explains a code or an error. For an unknown code, the failure suggests similar ones.
+pub fn explain_code(code: &str) -> Result<Explanation, Failure> {
+    if let Some(explanation) = explain_own_code(code) {
+        return Ok(explanation);
+    }
+    let reported = ReportedError::parse(code);
+    if reported.is_recognized() {
+        return Ok(Explanation::from(&reported));
     }
 
     let similar = similar_codes(code);
     let all = "all codes: kubectl mariadb explain";
     let hint = if similar.is_empty() {
-        all.to_owned()
+        format!("add the name of a cluster, to check its server, clients and Jobs; {all}")
     } else {
         format!("codes like it: {}; {all}", similar.join(", "))
     };

@@ -45,8 +45,11 @@ impl SharedWorld {
 impl LogFiles {
     fn output_of(&self, script: &[String], ordinal: u32) -> String {
         let mark = script_variable(script, "mark");
-        let is_print =
-            |line: &&String| line.starts_with("print_files ") || line.starts_with("follow_files ");
+        let is_print = |line: &&String| {
+            ["print_files ", "print_slow_logs ", "follow_files "]
+                .iter()
+                .any(|it| line.starts_with(it))
+        };
         let Some(command) = script.iter().find(is_print) else {
             return format!("host=db-{ordinal}\nzone=+0000\n{}\n{mark}\n", self.options);
         };

@@ -186,7 +186,14 @@ Raise the time-out, or let the application renew its connections sooner. Open co
     CAUSE_OF_ERROR = "MDB578", Info, "A cause of the application's error",
     "`explain ERROR NAME` has found one of the usual causes of this error on the cluster. The cluster itself may be healthy.
 
-Read the fix before you run its command: some change tables or privileges.";
+Read the fix before you run its command: some change settings or privileges.";
+
+    OPEN_ACCOUNTS = "MDB579", Warning, "An account has no password",
+    "Whoever reaches the server from a matching host can log in with this account. For the host `%`, that is every pod that no NetworkPolicy \
+keeps out. For `localhost`, it is whoever may run a command in the pod, or forward its port.
+
+Give the password to the account's clients first, and then to the server: `ALTER USER 'NAME'@'HOST' IDENTIFIED BY '…'`. For root, also \
+replace a variable such as `MARIADB_ALLOW_EMPTY_ROOT_PASSWORD` with the password.";
 
     SCHEDULER_OFF = "MDB574", Warning, "Enabled events do not run",
     "The database has enabled events, but `event_scheduler` is off, which is the default. A dump does not contain that setting.

@@ -33,8 +33,8 @@ The others become its read-only replicas. If one has transactions of its own, sa
     "The servers use neither replication nor Galera. Each has its own data, and a Service may send \
 clients to any of them. Usually a single server was scaled up.
 
-Stop the clients, and compare the servers with `kubectl mariadb verify-data NAME`: each may have \
-acknowledged rows. Dump what you need. Then scale down to one server, keeping the PVCs, and load \
+Stop the clients, and compare the servers with `kubectl mariadb sql NAME --on all`: each may have \
+acknowledged rows. Save each with `kubectl mariadb backup create NAME --from POD`. Then scale down to one server, keeping the PVCs, and load \
 the missing rows there.";
 
     IO_STOPPED = "MDB311", Error, "A replica no longer receives: its IO thread is stopped by an error",
@@ -102,7 +102,7 @@ difference.";
 server started with `skip_slave_start`. The replica serves old rows.
 
 Unless maintenance or a backup is in progress, run the printed command, usually `START SLAVE` on \
-this replica.";
+this replica. On a Galera member whose source is its own cluster, the channel is left over: remove it with `RESET SLAVE ALL`.";
 
     CONNECTING = "MDB320", Error, "A replica cannot reach its source",
     "The IO thread keeps trying to connect to its source, which is running. Meanwhile the replica \

@@ -69,6 +69,16 @@ Back up what clients have written since, mount the PVC again, and correct the ma
 are then only in that backup: load it with `restore --into`, and copy them over. If you have \
 gone back on purpose, delete the PVC, or its annotation `kubectl-mariadb/moved-from`.";
 
+    OLDER_DATADIR = "MDB425", Error, "The volume has an older data directory, which the server does not use",
+    "Images keep their files in different places: the official one at the root of its volume, Bitnami's in the folder `data`. After a change \
+of the chart or the image, the server has found nothing at its place, and has begun a new database. The earlier files are unharmed. This is \
+reported while the new database has no tables, and otherwise for a week.
+
+To go back, mount the older folder as the data directory, with `subPath`; for a single server, `status` prints the patch. Make the same \
+change in your chart or manifest. The server then has the earlier passwords. The image must not be of an older release series than the files.
+
+To keep the new database, rename or delete the older folder.";
+
     VOLUME_REPLACED = "MDB423", Error, "A PVC was created again, and its earlier volume is not used",
     "The PVC was deleted, for example by `helm uninstall`, and its volume was retained. Kubernetes \
 does not give that volume to the next PVC, so the server starts empty. This is reported for 30 days, \

@@ -81,6 +81,8 @@ pub(super) fn suggest_repair(
         && !matches!(fault, StartFault::Hidden if context.is_galera());
     let has_new_template = set.current_revision != set.update_revision;
     let is_single = snapshot.desired_member_count() == 1;
+    let lacks_value = (snapshot.failing_containers.iter())
+        .any(|it| it.named_variable.as_ref().is_some_and(|it| it.is_empty));
     let can_help = match &fault {
         _ if is_outdated => true,
         StartFault::ImageUnavailable(_) | StartFault::OutOfMemory | StartFault::ProgramMissing => {
@@ -94,6 +96,7 @@ pub(super) fn suggest_repair(
         | StartFault::Idle(_)
         | StartFault::UnreadyAndOutdated => true,
         StartFault::KilledWhileStarting | StartFault::TooLittleCpu(_) => is_single,
+        StartFault::Logged(_) if lacks_value => false,
         StartFault::Logged(failure) => failure.cure().map_or(is_single, |it| it != Cure::Manual),
         StartFault::Hidden => set.pod_layout.profile.hidden_error_advice.is_some(),
     };

@@ -111,8 +111,22 @@ pub(super) fn replication_repair_commands(
     let name = &context.snapshot.target.name;
     if finding.rule == &rule::INDEPENDENT {
         let mut commands = rebuild_commands(&context.pod_names(detached_replica(context)));
-        commands.push(Verb::VerifyData.command(name));
+        let tables = "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) AS name, TABLE_ROWS, UPDATE_TIME FROM information_schema.TABLES \
+            WHERE TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') ORDER BY 1";
+        commands.push(Verb::Sql.with_arguments([name, "--on", "all", "-e", tables]));
+        let save =
+            |pod| Verb::CreateBackup.command(&format!("{name} --from {pod} --to {pod}.sql.zst"));
+        commands.extend(finding.pods.iter().map(save));
         return commands;
+    }
+    if finding.rule == &rule::STOPPED && context.is_galera() {
+        let remove =
+            |member| NextCommand::sql_write(name, &context.pod_name(member), "RESET SLAVE ALL");
+        let members = affected_ordinals(context, finding);
+        return members
+            .filter(|it| follows_own_cluster(context, *it))
+            .map(remove)
+            .collect();
     }
     let Some(primary) = intact_running_primary(context) else {
         return Vec::new();
@@ -173,6 +187,14 @@ pub(super) fn replication_repair_commands(
         rule::SERVICE_ELSEWHERE => commands_to_fix_service_selector(context, primary),
         _ => Vec::new(),
     }
+}
+
+/// A Galera member gets the rows of its own cluster anyway, so such a channel is left over.
+fn follows_own_cluster(context: &VerdictContext, member: Ordinal) -> bool {
+    responding_server(context.snapshot, member).is_some_and(|server| {
+        server.galera.is_some()
+            && matches!(&server.channels[..], [only] if only.name.is_empty() && context.snapshot.ordinal_for_host(&only.source_host).is_some())
+    })
 }
 
 /// A read-only server beside the primary, in a cluster in which no server has a source any more.

@@ -47,6 +47,7 @@ fn replica_in_back_off(log: &[&str], exit_code: i32) -> Snapshot {
     });
     crash_loop(&mut snapshot, 2, "Completed", exit_code);
     snapshot.failing_containers.push(FailingContainer {
+        named_variable: None,
         pod: "db-2".to_owned(),
         container: "mariadb".to_owned(),
         job: None,

@@ -606,6 +606,28 @@ fn set_init_container(snapshot: &mut Snapshot, state: ContainerState) {
     pod_of(snapshot, 2).init_containers = vec![container];
 }
 
+#[test]
+fn no_recovery_is_offered_while_no_pod_can_start() {
+    let mut snapshot = healthy_galera();
+    set_init_container(
+        &mut snapshot,
+        ContainerState::Terminated(container_end("Error", 1, 5)),
+    );
+    for member in 0..2 {
+        stop_container(&mut snapshot, member, waiting_state("PodInitializing"));
+        pod_of(&mut snapshot, member).init_containers =
+            pod_of(&mut snapshot, 2).init_containers.clone();
+    }
+    let verdict = crate::compute_verdict(&snapshot);
+    assert_eq!(verdict.state, crate::ClusterState::Critical);
+    assert_eq!(verdict.findings[0].rule, &rule::INIT_FAILING);
+    let mut commands = verdict.findings.iter().flat_map(|it| &it.next_commands);
+    assert!(
+        commands.all(crate::report::command::NextCommand::only_shows),
+        "{verdict:#?}"
+    );
+}
+
 fn fail_pod(snapshot: &mut Snapshot, phase: &str) {
     stop_container(
         snapshot,

@@ -94,6 +94,7 @@ fn add_failed_start(snapshot: &mut Snapshot, ordinal: u32, cause: Option<LoggedF
         .clone();
     let pod = snapshot.pod_name(Ordinal::new(ordinal));
     snapshot.failing_containers.push(FailingContainer {
+        named_variable: None,
         denied_login: None,
         pod,
         container,

@@ -89,6 +89,12 @@ pub(super) fn storage_cases() -> Vec<RuleCase> {
             near_miss: |snapshot| claims_of(snapshot)[0].moved_from = Some("db:".to_owned()),
         },
         RuleCase {
+            rule: &rule::OLDER_DATADIR,
+            base,
+            trigger: |snapshot| add_older_datadir(snapshot, false),
+            near_miss: |snapshot| add_older_datadir(snapshot, true),
+        },
+        RuleCase {
             rule: &rule::VOLUME_REPLACED,
             base,
             trigger: |snapshot| replace_volumes(snapshot, 3, true),
@@ -518,4 +524,15 @@ fn the_source_of_a_move_is_never_told_to_start() {
         last_command(&snapshot),
         "operation show new -n shop -o wide"
     );
+}
+
+fn add_older_datadir(snapshot: &mut Snapshot, has_new_tables: bool) {
+    let Fact::Known(disk) = &mut snapshot.members.values_mut().next().unwrap().data_dir else {
+        panic!("no data directory");
+    };
+    disk.older_datadir = Some(model::volumes::disk::OlderDataDir {
+        path: "/var/lib/mysql/data".to_owned(),
+        replaced_at: jiff::Timestamp::UNIX_EPOCH,
+        has_new_tables,
+    });
 }

@@ -140,7 +140,7 @@ const RECORDED_LOGS: &[(LoggedFailureCause, &str, &str)] = &[
          ERROR 1064 (42000) at line 1: You have an error in your SQL syntax; check the manual that corresponds to your MariaDB \
          server version for the right syntax to use near 'NONSENSE 'hunter2'' at line 1\n",
         "ERROR 1064 (42000) at line 1: You have an error in your SQL syntax; check the manual that corresponds to your MariaDB \
-         server version for the right syntax to use near ' (the rest is not shown)",
+         server version for the right syntax to use near '***",
     ),
 ];
 
@@ -227,17 +227,45 @@ fn what_may_be_a_secret_is_not_quoted() {
         "unknown variable 'wsrep_sst_auth=root:hunter2'",
         "ALTER USER root IDENTIFIED BY hunter2",
         "VAULT_TOKEN=hunter2 is refused",
+        "unknown variable 'wsrep_sst_auth=root:two words hunter2'",
+        "the password 'a hunter2' is refused",
+        "wrong password hunter2, try again",
+        "SET PASSWORD = PASSWORD('a hunter2')",
+        r#"bad config {"user": "shop", "password": "a hunter2"}"#,
+        "array('password' => 'a hunter2')",
+        "Authorization: Bearer hunter2",
+        "GET https://bucket/key?X-Amz-Signature=hunter2 failed",
+        "open shop:hunter2@tcp(db:3306)/shop",
     ] {
         let shown = redact_log_line(line);
         assert!(
-            !shown.contains("hunter2") && shown.ends_with("(the rest is not shown)"),
+            !shown.contains("hunter2") && shown.contains("***"),
             "{shown}"
         );
     }
 
-    let harmless = "Access denied for user 'sst'@'localhost' (using password: YES)";
-    assert_eq!(redact_log_line(harmless), harmless);
-    assert!(redact_log_line(&"é".repeat(1000)).chars().count() < 310);
+    for harmless in [
+        "Access denied for user 'sst'@'localhost' (using password: YES)",
+        "The MARIADB_PASSWORD environment variable is empty or not set.",
+        "line 3: MARIADB_PASSWORD: unbound variable",
+        "missing required value: MARIADB_ROOT_PASSWORD",
+        "couldn't find key root-password in Secret shop/db",
+        r#"secret "db" not found"#,
+    ] {
+        assert_eq!(redact_log_line(harmless), harmless);
+    }
+    assert_eq!(
+        redact_log_line(
+            r#"{"level":"error","msg":"No start","error":"missing: ROOT_PASSWORD","stacktrace":"a\nb"}"#
+        ),
+        "No start: missing: ROOT_PASSWORD"
+    );
+    assert_eq!(redact_log_line("PASSWORD: onlyletters"), "PASSWORD: ***");
+    assert_eq!(
+        redact_log_line("TOKEN=a1 is refused"),
+        "TOKEN=*** is refused"
+    );
+    assert!(redact_log_line(&"é".repeat(1000)).chars().count() < 410);
 }
 
 #[test]

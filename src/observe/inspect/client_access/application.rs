@@ -28,9 +28,9 @@ use model::kubernetes::json::items;
 use model::passwords::SecretText;
 use model::passwords::environment::{ContainerEnvironment, ReferencedData};
 
-use crate::passwords::resolve_with_data;
+use crate::referenced_data::resolve_with_data;
 
-use super::candidates::{is_failing, read_present_logs};
+use super::candidates::{is_failing, read_crash, read_present_logs};
 use super::server_access::add_server_facts;
 
 /// How many pods of a client are read. The oldest are the most likely to be outdated.
@@ -91,6 +91,7 @@ pub async fn observe_client(
             .complete_from_log(&mut settings, pod, snapshot.taken_at)
             .await;
     }
+    let crash = Box::pin(read_crash(api, &pods, snapshot.taken_at, limit)).await;
     let settings = settings.ok_or_else(|| {
         let unread = data
             .objects
@@ -127,6 +128,7 @@ pub async fn observe_client(
         tried_password: None,
         users_of_password: Vec::new(),
         operator_users: Fact::Unknown(Why::NotRequested),
+        crash,
     };
     Ok(add_server_facts(api, snapshot, facts, limit).await)
 }

@@ -13,15 +13,15 @@ use api::Api;
 use api::PodRef;
 use api::exec::pod_log::LogPart;
 use api::exec::pod_log::read_log_tail;
-use model::client_access::ClientName;
 use model::client_access::NamespaceObjects;
-use model::client_access::logged::{LoggedRejection, logged_fields};
+use model::client_access::logged::{LoggedRejection, last_error, logged_fields};
 use model::client_access::settings::ClientSettings;
 use model::client_access::settings::DEFAULT_PORT;
 use model::client_access::settings::RunningValues;
 use model::client_access::settings::SettingField;
 use model::client_access::settings::find_connections;
 use model::client_access::survey::{ConnectionError, TroubleSigns};
+use model::client_access::{ClientCrash, ClientName};
 use model::cluster::applications::pods::{
     container_statuses, containers_of, is_live, is_own_helper, is_ready, name_of, parse_time,
     workload_of_pod,
@@ -36,7 +36,7 @@ use model::passwords::environment::ReferencedData;
 use super::application::read_routes;
 use crate::ObserveOptions;
 use crate::options::unknown_on_timeout;
-use crate::passwords::resolve_with_data;
+use crate::referenced_data::resolve_with_data;
 
 /// How many workloads are looked at. Those with failing pods come first, then those with variables.
 const MAX_CANDIDATES: usize = 30;
@@ -148,6 +148,36 @@ pub(super) fn is_failing(pod: &Value, now: Timestamp) -> bool {
             has_just_crashed(it, now)
                 || it["state"]["waiting"]["reason"] == "CreateContainerConfigError"
         })
+}
+
+/// A container that is Ready again counts only if it has crashed more than once.
+pub(super) async fn read_crash(
+    api: &Api,
+    pods: &[&Value],
+    now: Timestamp,
+    limit: Duration,
+) -> Option<ClientCrash> {
+    let crashes = |status: &&Value| {
+        has_just_crashed(status, now)
+            && (status["ready"] != true || status["restartCount"].as_u64() > Some(1))
+            && status["state"]["terminated"]["exitCode"] != 0
+    };
+    let (pod, status) = pods
+        .iter()
+        .find_map(|pod| Some((pod, container_statuses(pod).find(crashes)?)))?;
+    let container = status["name"].as_str()?;
+    let end = &status["lastState"]["terminated"];
+    let logs = read_present_logs(api, pod, &[container], now, limit).await;
+    Some(ClientCrash {
+        pod: name_of(pod).to_owned(),
+        container: container.to_owned(),
+        end: format!(
+            "exit code {} ({})",
+            end["exitCode"],
+            end["reason"].as_str().unwrap_or("Error")
+        ),
+        last_error: logs.values().find_map(|log| last_error(log.known()?)),
+    })
 }
 
 async fn read_candidate(

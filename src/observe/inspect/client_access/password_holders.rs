@@ -35,7 +35,7 @@ use super::application::oldest_pods_of;
 use super::application::{ClientReader, list_in, read_failure, read_workload};
 use super::clients::locate_hosts;
 use super::server_access::query_connected_hosts;
-use crate::passwords::resolve_with_data;
+use crate::referenced_data::resolve_with_data;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
 

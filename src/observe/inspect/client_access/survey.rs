@@ -440,6 +440,7 @@ impl Surveyor<'_> {
             tried_password: None,
             users_of_password: Vec::new(),
             operator_users: Fact::Unknown(Why::NotRequested),
+            crash: None,
         };
         destination_of(self.snapshot, &facts)
     }

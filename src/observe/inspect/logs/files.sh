@@ -25,13 +25,19 @@ ask_for_slow_log() {
   find_client && find_socket && log_in && as="$limit $as" && ask "SELECT CONCAT('--slow-query-log-file=', @@slow_query_log_file)"
 }
 
+# The default name has the host name, so each pod of a Deployment leaves a file of its own.
+print_slow_logs() { # print_slow_logs LINES PATH
+  case $2 in *-slow.log) print_files "$1" "${2%/*}"/*-slow.log ;; *) print_files "$@" ;; esac
+}
+
 # Only regular files count: some images link the error log to the container's output.
 print_files() { # print_files LINES PATH…
   lines=$1 state=absent modified=''
   shift
   for f; do
     [ -f "$f" ] || continue
-    state=present modified=$(date -r "$f" +%s)
+    state=present changed=$(date -r "$f" +%s)
+    [ "$changed" -lt "${modified:-0}" ] || modified=$changed
     [ -r "$f" ] || { state=unreadable; break; }
   done
   echo "$mark $state $modified"

@@ -139,7 +139,7 @@ impl LogReader {
         if open_shell.is_none() {
             append_minified(&mut script, FILE_FUNCTIONS);
         }
-        script.push_str(&print_command(&paths, order.range));
+        script.push_str(&print_command(&paths, order));
 
         let opening = async {
             let mut shell = match open_shell {
@@ -166,7 +166,7 @@ impl LogReader {
                 self.forward_lines(shell, lines, Some(file), order).await
             }
             Some("absent") if order.source.kind == LogKind::Slow => Err(Why::NotRunning(format!(
-                "there is no file {paths}; see slow_query_log and log_output"
+                "there is no file {paths}; see slow_query_log and log_output. A link to the container's output is shown without --slow"
             ))),
             Some("absent") => Ok(()),
             _ => Err(Why::Failed(format!("{paths} is not readable"))),
@@ -274,11 +274,12 @@ async fn report_failure(order: &ReadOrder, result: Result<(), Why>) {
     }
 }
 
-fn print_command(paths: &[String], range: LogRange) -> String {
-    let function = if range.should_follow {
-        "follow_files"
-    } else {
-        "print_files"
+fn print_command(paths: &[String], order: &ReadOrder) -> String {
+    let range = order.range;
+    let function = match order.source.kind {
+        _ if range.should_follow => "follow_files",
+        LogKind::Slow => "print_slow_logs",
+        _ => "print_files",
     };
     let lines = range.tail.map_or("+1".to_owned(), |tail| tail.to_string());
     let paths: Vec<String> = paths.iter().map(|path| shell_quote(path)).collect();

@@ -7,8 +7,11 @@ use diagnose::report::age::format_age;
 use diagnose::report::app_errors::{Cause, ReportedError};
 use diagnose::report::check::{AuditFinding, Check, CheckOutcome};
 use diagnose::report::command::{NextCommand, Verb};
-use diagnose::report::finding::Finding;
-use diagnose::report::rules::audit::{CAUSE_OF_ERROR, DEFINER_MISSING, MIXED_COLLATIONS};
+use diagnose::report::finding::{Finding, Rule};
+use diagnose::report::rules::audit::{
+    CAUSE_OF_ERROR, DEFINER_MISSING, MIXED_COLLATIONS, SCHEDULE_FAILS,
+};
+use diagnose::report::rules::on_request::CLIENT_CRASHES;
 use diagnose::verdict::compute_verdict;
 use model::cluster::audit::AuditFacts;
 use model::cluster::catalog::{ErrorFacts, TextColumn, find_account, grant_statement};
@@ -143,6 +146,15 @@ impl Inquiry<'_> {
             Cause::Collations => ("tables", self.check_collations()),
             Cause::TimeZones => ("zones", self.check_time_zones()),
             Cause::Replica => ("replica", self.check_replica()),
+            Cause::Setting(name, value) => ("setting", self.check_setting(name, value)),
+            Cause::Clients => (
+                "clients",
+                self.check_finding(&CLIENT_CRASHES, "no client is known to crash"),
+            ),
+            Cause::Jobs => (
+                "jobs",
+                self.check_finding(&SCHEDULE_FAILS, "no backup Job is known to fail"),
+            ),
         })
     }
 
@@ -157,6 +169,34 @@ impl Inquiry<'_> {
     fn counter(&self, name: &str) -> Result<u64, Why> {
         let value = self.facts.required()?.counters.number(name);
         value.ok_or_else(|| Why::Failed(format!("the server does not report {name}")))
+    }
+
+    fn check_finding(&self, rule: &Rule, if_absent: &str) -> Outcome {
+        let findings = self
+            .context
+            .verdict
+            .findings
+            .iter()
+            .filter(|it| it.rule == rule);
+        Ok(CheckOutcome::from_findings(
+            findings.cloned().map(Into::into),
+            if_absent,
+        ))
+    }
+
+    fn check_setting(&self, name: &str, harmless: &str) -> Outcome {
+        let variables = self.context.variables()?;
+        let mut values = variables.iter().filter_map(|(_, it)| it.text(name));
+        let Some(value) = values.find(|it| *it != harmless) else {
+            return ruled_out(format!("no server has {name} other than {harmless}"));
+        };
+        Ok(CheckOutcome::Found(vec![fix_by_options(
+            &self.context,
+            self.context.snapshot.target_workload(),
+            Finding::new(&CAUSE_OF_ERROR, format!("{name} is {value}")),
+            "Unless the application can change, change the server, for all its clients",
+            vec![format!("{name}={harmless}")],
+        )]))
     }
 
     fn check_programs(&self) -> Outcome {
@@ -180,6 +220,9 @@ impl Inquiry<'_> {
     }
 
     fn check_account(&self) -> Outcome {
+        if let Some(host) = self.reported.rejected_host() {
+            return self.check_host(host);
+        }
         let (user, host) = self
             .reported
             .user_and_host()
@@ -197,6 +240,24 @@ impl Inquiry<'_> {
             self.context.cluster_name()
         );
         found_cause(summary, fix, [self.command(Verb::ListDatabases, "")])
+    }
+
+    fn check_host(&self, host: &str) -> Outcome {
+        let accounts = self.facts.required()?.catalog.accounts.required()?;
+        match accounts
+            .keys()
+            .find_map(|it| find_account(accounts.keys(), &it.user, host))
+        {
+            Some(account) => ruled_out(format!("{account} may log in from {host} now")),
+            None => found_cause(
+                format!("no account may log in from {host}"),
+                format!(
+                    "Create that of the application with `kubectl mariadb password set {} --client KIND/NAME`.",
+                    self.context.cluster_name()
+                ),
+                [self.command(Verb::ListDatabases, "")],
+            ),
+        }
     }
 
     fn blame_password(&self, account: &Account) -> CheckOutcome {

@@ -1,7 +1,9 @@
-//! The findings of `password check`.
+//! The findings of `password check`, and the accounts that have no password.
 
 use diagnose::passwords::{login_findings, unchecked_logins};
-use diagnose::report::check::CheckOutcome;
+use diagnose::report::check::{AuditFinding, CheckOutcome};
+use diagnose::report::finding::Finding;
+use diagnose::report::rules::audit::OPEN_ACCOUNTS;
 use model::fact::Why;
 
 use super::context::AuditContext;
@@ -24,5 +26,19 @@ pub(super) fn check_passwords(context: &AuditContext) -> Result<CheckOutcome, Wh
     Ok(CheckOutcome::from_findings(
         findings.into_iter().map(Into::into),
         note,
+    ))
+}
+
+pub(super) fn check_open_accounts(context: &AuditContext) -> Result<CheckOutcome, Why> {
+    context.variables()?;
+    let accounts = context.facts.open_accounts.required()?;
+    let finding = (!accounts.is_empty()).then(|| {
+        let finding = Finding::new(&OPEN_ACCOUNTS, "some accounts log in without a password").with_evidence("accounts", accounts.join(", "));
+        let fix = "Give each a password with ALTER USER, after its clients and probes have it. Drop those that nothing uses.";
+        AuditFinding::new(finding, fix)
+    });
+    Ok(CheckOutcome::from_findings(
+        finding,
+        "none is open without a password",
     ))
 }

@@ -90,6 +90,7 @@ impl Cluster {
             provisioning_classes: Fact::Unknown(Why::NotRequested),
             backup_cron_jobs: Fact::Known(vec![nightly_backup(1)]),
             variables: ordinals().map(|it| (it, variables.clone())).collect(),
+            open_accounts: Fact::Known(Vec::new()),
             unusual_tables: Fact::Known(UnusualTables {
                 member: Ordinal::new(0),
                 tables: Vec::new(),

@@ -42,10 +42,10 @@ pub struct AuditReport {
     #[serde(skip)]
     #[cfg_attr(test, schemars(skip))]
     exit: Exit,
-    /// The number and the meaning of the error whose causes the checks are.
+    /// The label and the meaning of the error whose causes the checks are.
     #[serde(skip)]
     #[cfg_attr(test, schemars(skip))]
-    error: Option<(u32, &'static str)>,
+    error: Option<(String, &'static str)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -159,7 +159,7 @@ impl AuditReport {
     #[must_use]
     pub fn about_error(self, reported: &ReportedError) -> Self {
         Self {
-            error: Some((reported.number(), reported.error.meaning)),
+            error: Some((reported.label(), reported.error.meaning)),
             ..self
         }
     }
@@ -186,13 +186,13 @@ impl AuditReport {
 
     /// Such as `1 error, 2 warnings; 9 of 13 checks passed, 1 skipped`.
     fn headline(&self) -> String {
-        if let Some((number, _)) = self.error {
+        if let Some((label, _)) = &self.error {
             let found = match self.findings.len() {
                 0 => "no cause".to_owned(),
                 1 => "one possible cause".to_owned(),
                 count => format!("{count} possible causes"),
             };
-            return format!("found {found} of error {number}");
+            return format!("found {found} of {label}");
         }
         let counts = [Severity::Error, Severity::Warning, Severity::Info].map(|severity| {
             match (self.count_findings(severity), severity.name()) {
@@ -250,7 +250,7 @@ impl CommandOutput for AuditReport {
     fn render(&self, _wide: bool, out: &mut StyledText) {
         let title = format!("{}/{}: {}", self.namespace, self.name, self.headline());
         out.push_wrapped(Vec::new(), TextStyle::Heading, &title);
-        if let Some((_, meaning)) = self.error {
+        if let Some((_, meaning)) = &self.error {
             out.push_wrapped(Vec::new(), TextStyle::Plain, meaning);
         }
 

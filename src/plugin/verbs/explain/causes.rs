@@ -38,7 +38,7 @@ pub(super) fn explain_on_cluster(
         printer,
     } = context;
     if reported.error.causes.is_empty() {
-        return Ok(printer.print_result(&Explanation::from(reported.error)));
+        return Ok(printer.print_result(&Explanation::from(reported)));
     }
     let work = async {
         let api = connect_with_password(global, process, false).await?;

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use diagnose::report::app_errors::AppError;
+use diagnose::report::app_errors::ReportedError;
 use diagnose::report::finding::{Rule, Severity};
 use model::failure::Exit;
 
@@ -34,17 +34,17 @@ impl From<&Rule> for Explanation {
     }
 }
 
-impl From<&AppError> for Explanation {
-    fn from(error: &AppError) -> Self {
-        let code = error.numbers[0].to_string();
+impl From<&ReportedError> for Explanation {
+    fn from(reported: &ReportedError) -> Self {
+        let error = reported.error;
         let check = if error.causes.is_empty() {
             ""
         } else {
             "\nAdd the name of a cluster to check the usual causes there."
         };
         Self {
-            title: format!("error {code}: {}", error.message),
-            code,
+            title: format!("{}: {}", reported.label(), error.message),
+            code: (reported.numbers.first().map(u32::to_string)).unwrap_or_default(),
             severity: None,
             explanation: format!("{}{check}", error.meaning),
         }

@@ -17,7 +17,9 @@ fn an_unknown_code_names_those_like_it() {
     assert!(failure.hint.unwrap().starts_with("codes like it: MDB201, "));
     assert_eq!(
         explain_code("nonsense").unwrap_err().hint.as_deref(),
-        Some("all codes: kubectl mariadb explain")
+        Some(
+            "add the name of a cluster, to check its server, clients and Jobs; all codes: kubectl mariadb explain"
+        )
     );
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use api::objects::NamespaceScope;
 use api::process::{Process, run_async, with_time_limit};
 use api::{Api, PodRef};
 use diagnose::client_access::check_named_client;
@@ -22,6 +23,7 @@ use model::kubernetes::target_name::TargetName;
 use observe::ObserveOptions;
 use observe::inspect::client_access::application::observe_client;
 use observe::inspect::client_access::password_holders::find_password_holders;
+use observe::inspect::client_access::survey::add_surveys;
 use plan::inspect::doctor::Audit;
 
 use super::args::PasswordSetArgs;
@@ -51,7 +53,19 @@ pub fn run_client_check(
         printer,
     } = context;
     let work = async {
-        let (api, snapshot) = observe_target(global, target, false, process).await?;
+        let (api, mut snapshot) = observe_target(global, target, false, process).await?;
+        let (namespace, options) = (
+            snapshot.target.namespace.clone(),
+            ObserveOptions::new(global.pod_timeout, process.clock),
+        );
+        let clusters = std::slice::from_mut(&mut snapshot);
+        Box::pin(add_surveys(
+            &api,
+            NamespaceScope::Namespace(&namespace),
+            clusters,
+            options,
+        ))
+        .await;
         let facts = Box::pin(observe_client(&api, &snapshot, client, global.pod_timeout)).await?;
         Ok(build_report(global, &snapshot, &facts))
     };

@@ -179,7 +179,8 @@ const CANARY: &str = "upgrade db --image bed.local/mariadb:11.8 --partition 2 --
 pub fn lines_keep_their_groups(stage: &TestStage) -> Result<()> {
     const NAMES: [&str; 3] = ["max_connections", "net_write_timeout", "thread_cache_size"];
     let cluster = &stage.cluster;
-    let first = read_options(cluster)? + "\n[client]\ndefault-character-set=utf8mb4\nconnect-timeout=20\n";
+    let first =
+        read_options(cluster)? + "\n[client]\ndefault-character-set=utf8mb4\nconnect-timeout=20\n";
     write_options(cluster, &first)?;
     let read_group = |group: &str| {
         let script = format!(

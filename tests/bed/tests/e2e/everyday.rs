@@ -195,6 +195,11 @@ pub fn slow_log(stage: &TestStage) -> Result<()> {
     cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     cluster.sql(0, "USE slow; update t set n = 2 where sleep(1.3)")?;
 
+    let shown = run_in_shell(stage, "kubectl mariadb logs db --slow --since 1h", &[0])?.stdout;
+    ensure!(
+        shown.contains("SLEEP(1.2)") && shown.contains("sleep(1.3)"),
+        "{shown}"
+    );
     let report = read_json(stage, "top db --since 1h")?;
     let worst = &report["statements"][0];
     ensure!(

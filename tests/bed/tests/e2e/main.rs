@@ -28,6 +28,7 @@ mod everyday;
 mod exactness;
 mod examples;
 mod failover;
+mod first_lines;
 mod folders;
 mod formats;
 mod gitops;

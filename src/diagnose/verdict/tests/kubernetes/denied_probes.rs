@@ -30,6 +30,7 @@ fn the_log_shows_the_denial_of_a_crash_looping_server_without_events() {
             handler: ProbeHandler::Exec(format!("mysqladmin {command} -p$MYSQL_ROOT_PASSWORD")),
         });
         snapshot.failing_containers.push(FailingContainer {
+            named_variable: None,
             pod: "db-0".to_owned(),
             container: "mariadb".to_owned(),
             job: None,

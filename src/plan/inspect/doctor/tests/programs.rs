@@ -44,6 +44,12 @@ impl Cluster {
 pub(super) fn cases() -> Vec<Case> {
     vec![
         (
+            &rules::OPEN_ACCOUNTS,
+            Cluster::galera,
+            |cluster| cluster.facts.open_accounts = Fact::Known(vec!["'open'@'%'".to_owned()]),
+            |_| {},
+        ),
+        (
             &rules::DEFINER_MISSING,
             Cluster::galera,
             |cluster| {

@@ -2,12 +2,12 @@
 
 use bed::testing::shape::ClusterKind::{Galera, Replication, Single};
 use bed::testing::shape::ClusterShape;
+use bed::testing::shape::Habit;
 use bed::testing::shape::MariadbSeries::{V10_11, V11_8};
-use bed::testing::shape::habit::Habit;
 
 use super::{KEEPS, SPOILS, group};
 use crate::groups::TestGroup;
-use crate::{application, config, everyday, imports, load, port_forward};
+use crate::{application, config, everyday, first_lines, imports, load, port_forward};
 
 pub(super) fn full_groups() -> Vec<TestGroup> {
     vec![
@@ -86,6 +86,31 @@ pub(super) fn full_groups() -> Vec<TestGroup> {
                 SPOILS,
                 application::has_the_last_word,
             )],
+        ),
+        group(
+            ClusterShape::new(Single, V11_8),
+            &[
+                (
+                    "first_lines::crashing_client",
+                    KEEPS,
+                    first_lines::crashing_client_is_handed_over,
+                ),
+                (
+                    "first_lines::open_account",
+                    KEEPS,
+                    first_lines::open_account_is_named,
+                ),
+                (
+                    "first_lines::empty_variable",
+                    KEEPS,
+                    first_lines::empty_variable_is_traced,
+                ),
+                (
+                    "first_lines::older_datadir",
+                    SPOILS,
+                    first_lines::older_datadir_comes_back,
+                ),
+            ],
         ),
         group(
             ClusterShape::habit(Habit::PasswordFile, V11_8),

@@ -1,0 +1,140 @@
+//! The default screen of `status` begins with the cause, and its command helps.
+
+use anyhow::{Context, Result, ensure};
+use bed::testing::run::wait_until;
+use serde_json::{Value, json};
+
+use crate::documents::page::run_in_shell;
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, ExpectedStatus, TestStage};
+
+/// Waits until the screen has all `words`, whatever its line breaks.
+fn await_screen(stage: &TestStage, command: &str, exit: i32, words: &[&str]) -> Result<()> {
+    wait_until(command, DEFAULT_WAIT_TIMEOUT, || {
+        let screen = run_in_shell(stage, &format!("kubectl mariadb {command}"), &[exit])?.stdout;
+        let text = Vec::from_iter(screen.split_whitespace()).join(" ");
+        ensure!(words.iter().all(|it| text.contains(it)), "{screen}");
+        Ok(())
+    })
+    .map(drop)
+}
+
+/// Gives the server an init container that runs `script` on its volume.
+fn add_init_container(stage: &TestStage, script: &str, env: &Value) -> Result<()> {
+    let cluster = &stage.cluster;
+    let set = cluster.get_object("statefulset/db")?;
+    let server = &set["spec"]["template"]["spec"]["containers"][0];
+    let init = json!({
+        "name": "prepare", "image": server["image"], "command": ["bash", "-ec", script], "env": env,
+        "volumeMounts": [{"name": set["spec"]["volumeClaimTemplates"][0]["metadata"]["name"], "mountPath": "/volume"}],
+    });
+    let patch = json!({"spec": {"template": {"spec": {"initContainers": [init]}}}});
+    cluster
+        .kubectl(&["patch", "statefulset/db", "-p", &patch.to_string()])
+        .map(drop)
+}
+
+pub fn empty_variable_is_traced(stage: &TestStage) -> Result<()> {
+    run_in_shell(
+        stage,
+        "kubectl create secret generic extra --from-literal=app=",
+        &[0],
+    )?;
+    add_init_container(
+        stage,
+        r#"[ -n "$APP_PASSWORD" ] || { echo 'ERROR ==> The APP_PASSWORD environment variable is empty or not set.'; exit 1; }"#,
+        &json!([{"name": "APP_PASSWORD", "valueFrom": {"secretKeyRef": {"name": "extra", "key": "app"}}}]),
+    )?;
+    let words = [
+        "Critical: db-0 does not start because its init container prepare fails: APP_PASSWORD is empty, in key app of Secret extra",
+        "is empty or not set.",
+        "→ kubectl edit secret extra",
+    ];
+    await_screen(stage, "status db", 3, &words)?;
+    run_in_shell(
+        stage,
+        r#"kubectl patch secret extra -p '{"stringData":{"app":"x"}}'"#,
+        &[0],
+    )?;
+    stage
+        .cluster
+        .wait_healthy(2 * DEFAULT_WAIT_TIMEOUT)
+        .map(drop)
+}
+
+/// The init container stands for an earlier image, which has kept its files in `data`.
+pub fn older_datadir_comes_back(stage: &TestStage) -> Result<()> {
+    let cluster = &stage.cluster;
+    cluster.sql(
+        0,
+        "CREATE DATABASE earlier; CREATE TABLE earlier.t (n INT) SELECT 7 n",
+    )?;
+    let script = "cd /volume; [ -d data ] || { shopt -s dotglob; set -- *; mkdir data; chown --reference=mysql data; mv \"$@\" data; }";
+    add_init_container(stage, script, &json!([]))?;
+    await_screen(
+        stage,
+        "status db",
+        3,
+        &["Critical: the data is missing", "/var/lib/mysql/data"],
+    )?;
+    wait_until("the new database runs", DEFAULT_WAIT_TIMEOUT, || {
+        cluster.check_health()
+    })?;
+
+    let status = run_in_shell(stage, "kubectl mariadb status db -o json", &[3])?.stdout;
+    let status: Value = serde_json::from_str(&status)?;
+    let next = crate::doctor::strings(&status["findings"][0]["next"]);
+    run_in_shell(stage, &next.join(" && "), &[0])?;
+    wait_until("the rows are back", DEFAULT_WAIT_TIMEOUT, || {
+        ensure!(cluster.sql(0, "SELECT n FROM earlier.t")? == "7");
+        Ok(())
+    })?;
+    cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
+    stage.expect_status(&ExpectedStatus::default()).map(drop)
+}
+
+pub fn crashing_client_is_handed_over(stage: &TestStage) -> Result<()> {
+    let cluster = &stage.cluster;
+    run_in_shell(stage, "kubectl mariadb database create db web", &[0])?;
+    let set = cluster.get_object("statefulset/db")?;
+    let image = set
+        .pointer("/spec/template/spec/containers/0/image")
+        .context("no image")?;
+    let env = ["host", "user", "password", "database"].map(|key| {
+        json!({"name": format!("DB_{}", key.to_uppercase()), "valueFrom": {"secretKeyRef": {"name": "db-web", "key": key}}})
+    });
+    let script = "echo 'Error: APP_KEY is missing, see redis://web:hunter2@cache'; echo '    at start (app.js:3)'; exit 1";
+    let labels = json!({"client": "web"});
+    cluster.apply(&[json!({
+        "apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": "web"},
+        "spec": {"selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels},
+            "spec": {"containers": [{"name": "web", "image": image, "command": ["sh", "-c", script], "env": env}]}}},
+    })])?;
+
+    let words = [
+        "deploy/web crashes",
+        "Error: APP_KEY is missing, see redis://***@cache",
+        "ruled out: settings",
+    ];
+    for (command, exit) in [
+        ("status db", 0),
+        ("password check db --client deploy/web", 3),
+        ("explain 'Whoops, it broke' db", 0),
+    ] {
+        await_screen(stage, command, exit, &words)?;
+    }
+    cluster.kubectl(&["delete", "deploy/web"]).map(drop)
+}
+
+pub fn open_account_is_named(stage: &TestStage) -> Result<()> {
+    stage.cluster.sql(0, "CREATE USER open, locked ACCOUNT LOCK; ALTER USER open ACCOUNT UNLOCK; CREATE ROLE readers")?;
+    await_screen(
+        stage,
+        "doctor db --fail-on warning",
+        3,
+        &["without a password - accounts: 'open'@'%' fix:"],
+    )?;
+    stage
+        .cluster
+        .sql(0, "DROP USER open, locked; DROP ROLE readers")
+        .map(drop)
+}
