@@ -142,7 +142,7 @@ fn hand_over(facts: &ClientFacts, checks: &[Check]) -> Option<Finding> {
         facts.name
     );
     let mut finding = Finding::new(&CLIENT_CRASHES, summary).with_evidence(
-        "its last error",
+        format!("last error of its container {container}"),
         last_error.as_deref().unwrap_or("none could be read"),
     );
     for (title, is_done) in [("ruled out", true), ("not checked", false)] {

@@ -396,6 +396,7 @@ fn parse_older_datadir(sections: &ProbeSections<'_>) -> Option<OlderDataDir> {
     Some(OlderDataDir {
         path: sections.nonempty_lines("older-datadir").pop()?,
         replaced_at: Timestamp::from_second(seconds.parse().ok()?).ok()?,
+        version: parse_definitions_version(&sections.nonempty_lines("older-definitions")),
         has_new_tables: state == "used",
     })
 }

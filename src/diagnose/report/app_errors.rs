@@ -24,8 +24,8 @@ const NAMED_ERRORS: [(&AppError, &str); 2] = [
 /// The places where drivers put the number. Any other may be a line, a port or a year.
 static DRIVER_NUMBER: LazyLock<Regex> = LazyLock::new(|| {
     let pattern = concat!(
-        r"(?i)^\s*(\d{4})(?:\s*$|:? )|\b(?:error|errno|code|no|number)['\x22]?[ :=#]+(\d{4})\b(?:[^-/.]|\.\s|\.?$)",
-        r"|\[(\d{4})\]|\((\d{4}),|/(\d{4})\)|\b(\d{4}) \([0-9A-Z]{5}\)|SQLSTATE\[\w{5}\]: [^:]+: (\d{4}) ",
+        r"(?i)^\s*(\d{4})(?:\s*$|:? )|\b(?:error|errno|error code|no|number)['\x22]?[ :=#]+(\d{4})\b(?:[^-/.]|\.\s|\.?$)",
+        r"|(?:^|\W)\[(\d{4})\]|\((\d{4}),|/(\d{4})\)|\b(\d{4}) \([0-9A-Z]{5}\)|SQLSTATE\[\w{5}\]: [^:]+: (\d{4}) ",
     );
     Regex::new(pattern).expect("the pattern is constant, and tested")
 });

@@ -4,10 +4,12 @@ use std::path::Path;
 
 use serde_json::json;
 
-use model::cluster::member_lookup::member_datadir_state;
+use model::cluster::member_lookup::{member_datadir_state, responding_server};
 use model::cluster::snapshot::Snapshot;
 use model::kubernetes::WorkloadKind;
 use model::names::Ordinal;
+use model::version::{Version, image_with_version};
+use model::volumes::disk::OlderDataDir;
 
 use super::replaced_volumes::stop_writes_command;
 use crate::report::advice::SpecChange;
@@ -20,36 +22,66 @@ use crate::report::rules::storage::OLDER_DATADIR;
 const ACCEPTED_AFTER_SECS: i64 = 7 * 86_400;
 
 pub(super) fn check_older_datadir(snapshot: &Snapshot) -> Option<Finding> {
-    snapshot.desired_ordinals().find_map(|member| {
-        let disk = member_datadir_state(snapshot, member)?;
-        let older = (disk.older_datadir.as_ref())
-            .filter(|it| !it.has_new_tables || seconds_since(snapshot.taken_at, it.replaced_at) < ACCEPTED_AFTER_SECS)?;
-        let (pod, name) = (snapshot.pod_name(member), &snapshot.target.name);
-        let summary = format!(
-            "the data is missing: {pod} began a new database {} ago, and does not use the earlier one in {}",
-            format_age(snapshot.taken_at, older.replaced_at),
-            older.path
-        );
-        let mut finding = Finding::new(&OLDER_DATADIR, summary).with_pods([pod]);
-        let Some(patch) = mount_command(snapshot, member, &disk.datadir, &older.path) else {
-            return Some(finding);
-        };
-        if older.has_new_tables {
-            finding = finding.with_evidence("tables created since", "they stay on the volume, and in the backup");
-            finding.next_commands.extend(stop_writes_command(snapshot, member));
-            finding = finding.suggest(Verb::CreateBackup, name);
-        }
-        Some(finding.with_command(patch))
-    })
+    snapshot
+        .desired_ordinals()
+        .find_map(|member| check_member(snapshot, member))
 }
 
-/// Shows `older` at the place of `datadir`, and so changes no file. With several servers, the
-/// replaced ones would get the new data back from the others.
+fn check_member(snapshot: &Snapshot, member: Ordinal) -> Option<Finding> {
+    let disk = member_datadir_state(snapshot, member)?;
+    let older = disk.older_datadir.as_ref()?;
+    if older.has_new_tables
+        && seconds_since(snapshot.taken_at, older.replaced_at) > ACCEPTED_AFTER_SECS
+    {
+        return None;
+    }
+    let (pod, name) = (snapshot.pod_name(member), &snapshot.target.name);
+    let summary = format!(
+        "the data {} missing: {pod} began a new database {} ago, and does not use the earlier one in {}",
+        if older.has_new_tables { "may be" } else { "is" },
+        format_age(snapshot.taken_at, older.replaced_at),
+        older.path
+    );
+    let series = (older.version.as_ref()).map_or_else(|| "unknown".to_owned(), Version::series);
+    let mut finding = Finding::new(&OLDER_DATADIR, summary)
+        .with_pods([&pod])
+        .with_evidence("release series of the earlier files", series);
+    let container = &snapshot.layout_of(member).server_container;
+    let mark = format!("exec {pod} -c {container} -- touch");
+    finding.alternatives.push(NextCommand::Kubectl(
+        mark.split(' ')
+            .map(str::to_owned)
+            .chain([format!("{}/not-needed", older.path)])
+            .collect(),
+    ));
+
+    if let Some(patch) = mount_command(snapshot, member, &disk.datadir, older) {
+        finding = finding.with_evidence(
+            "choose",
+            "go back to the earlier one, or mark it as not needed (touch)",
+        );
+        if older.has_new_tables {
+            finding = finding.with_evidence(
+                "tables created since",
+                "they stay on the volume, and in the backup",
+            );
+            finding
+                .next_commands
+                .extend(stop_writes_command(snapshot, member));
+            finding = finding.suggest(Verb::CreateBackup, name);
+        }
+        finding.next_commands.push(patch);
+    }
+    Some(finding)
+}
+
+/// Shows `older` at the place of `datadir`, to a server of its own release series. With several
+/// servers, the replaced ones would get the new data back from the others.
 fn mount_command(
     snapshot: &Snapshot,
     member: Ordinal,
     datadir: &str,
-    older: &str,
+    older: &OlderDataDir,
 ) -> Option<NextCommand> {
     let set = snapshot.workload_of(member);
     if snapshot.desired_member_count() > 1
@@ -68,7 +100,7 @@ fn mount_command(
         .get(container)?
         .iter();
     let (mount, folder) = (mounts
-        .filter_map(|it| Some((it, Path::new(older).strip_prefix(&it.path).ok()?))))
+        .filter_map(|it| Some((it, Path::new(&older.path).strip_prefix(&it.path).ok()?))))
     .max_by_key(|(mount, _)| mount.path.len())?;
     let sub_path = Path::new(mount.sub_path.as_deref().unwrap_or_default()).join(folder);
     let sub_path = sub_path
@@ -82,6 +114,11 @@ fn mount_command(
         datadir
     };
     let mount = json!({"mountPath": path, "name": mount.volume, "subPath": sub_path});
-    let spec = json!({"template": {"spec": {"containers": [{"name": container, "volumeMounts": [mount]}]}}});
+    let mut server = json!({"name": container, "volumeMounts": [mount]});
+    let series = older.version.as_ref()?.series();
+    if responding_server(snapshot, member)?.version.series() != series {
+        server["image"] = json!(image_with_version(&set.pod_layout.image, &series)?);
+    }
+    let spec = json!({"template": {"spec": {"containers": [server]}}});
     Some(SpecChange::MergeByKeys(spec).of(set.path()))
 }

@@ -222,18 +222,18 @@ fn set_cause(
     }
 }
 
-/// Says where the variable of an error comes from. An empty one is the cause.
+/// Says where the variable of an error comes from. One that lacks its value is the cause.
 fn add_origin(finding: &mut Finding, subject: &str, variable: &NamedVariable) {
     let NamedVariable {
         name,
         origin,
-        is_empty,
+        lacks_value,
     } = variable;
     let place = match origin {
         ValueOrigin::Secret(SecretKey { name, key }) => format!("key {key} of Secret {name}"),
         other => other.to_string(),
     };
-    if !is_empty {
+    if !lacks_value {
         let source = format!("{name} comes from");
         finding.evidence.push(Evidence {
             source,

@@ -75,7 +75,7 @@ fn fields_of_line(line: &str) -> impl Iterator<Item = (SettingField, &str)> {
 /// The last line that speaks of an error, or else the last one, without secrets. The frames of a
 /// stack trace are indented, or numbered.
 #[must_use]
-pub fn last_error(log: &str) -> Option<String> {
+pub fn last_error(log: &str, password: Option<&str>) -> Option<String> {
     const WORDS: [&str; 5] = ["error", "exception", "fatal", "panic", "failed"];
     let mut lines = log
         .lines()
@@ -86,7 +86,13 @@ pub fn last_error(log: &str) -> Option<String> {
             .iter()
             .any(|it| line.to_ascii_lowercase().contains(it))
     };
-    (lines.clone().find(is_error).or_else(|| lines.next())).map(redact_log_line)
+    (lines.clone().find(is_error).or_else(|| lines.next())).map(|line| {
+        // The password may be a word that marks other secrets, so it goes last.
+        let line = redact_log_line(line);
+        password
+            .filter(|it| !it.is_empty())
+            .map_or_else(|| line.clone(), |it| line.replace(it, "***"))
+    })
 }
 
 /// A limit of an account: its name in errors and statements, and its field in `mysql.global_priv`.
@@ -187,10 +193,13 @@ mod tests {
     fn the_last_error_is_no_frame_and_has_no_password() {
         let log = "starting\nError: cannot open mysql://shop:hunter2@db/shop\n    at onError (app.js:3)\nbye\n";
         assert_eq!(
-            last_error(log).unwrap(),
-            "Error: cannot open mysql://***@db/shop"
+            last_error(log, None).unwrap(),
+            "Error: cannot open mysql://***"
         );
-        assert_eq!(last_error("bye\n").unwrap(), "bye");
+        assert_eq!(
+            last_error("bye hunter2\n", Some("hunter2")).unwrap(),
+            "bye ***"
+        );
     }
 
     #[test]

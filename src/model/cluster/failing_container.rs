@@ -27,11 +27,22 @@ pub struct FailingContainer {
 pub struct NamedVariable {
     pub name: String,
     pub origin: ValueOrigin,
-    /// False if the value cannot be read.
-    pub is_empty: bool,
+    /// Whether it is known to be empty, and the error demands it. A script may only mention one.
+    pub lacks_value: bool,
 }
 
 impl NamedVariable {
+    #[must_use]
+    pub fn is_demanded_by(line: &str) -> bool {
+        let line = line.to_ascii_lowercase();
+        [
+            "is empty", "required", "must ", "unbound", "missing", "need",
+        ]
+        .iter()
+        .any(|it| line.contains(it))
+            && !line.contains("skip")
+    }
+
     /// The words of a line that are spelled like the name of a variable.
     pub fn names_in(line: &str) -> impl Iterator<Item = &str> {
         let words = line.split(|it: char| !it.is_ascii_alphanumeric() && it != '_');

@@ -34,7 +34,7 @@ pub(crate) const REMOVED: &str = "(removed)";
 static SECRET_MARKER: LazyLock<Regex> = LazyLock::new(|| {
     compile(concat!(
         r"(?i)password|passwd|passphrase|pwd|secret|token|identified|credential|bearer |near '",
-        r"|(auth|authorization|pass|pw|[a-z][_-]key|apikey)['\x22]?\s*[=:]|(^|\s)-p|--pass\s",
+        r"|(auth|authorization|pass|pw|[a-z][_-]key|apikey)['\x22]?\s*[=:]|(^|[\s'\x22])-p|--pass\s",
         r"|https?://[^\s?@]*\?",
     ))
 });

@@ -145,6 +145,7 @@ pub struct DataDirState {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OlderDataDir {
     pub path: String,
+    pub version: Option<Version>,
     /// When the server's own was created.
     pub replaced_at: Timestamp,
     /// Whether the server's own has tables of applications, too.

@@ -291,7 +291,7 @@ async fn trace_variable(
             let value = environment.variable(name)?;
             Some(NamedVariable {
                 name: name.to_owned(),
-                is_empty: value.known_text() == Some(""),
+                lacks_value: value.known_text() == Some("") && NamedVariable::is_demanded_by(line),
                 origin: value.origin,
             })
         })

@@ -166,6 +166,12 @@ MOUNTS
   done
 }
 
+# A table's definition has the version that wrote it at byte 51, and a view's has it in a line.
+print_definitions_version() { # print_definitions_version DATADIR
+  od -An -tu1 -j51 -N4 "$1/mysql/proc.frm" 2>/dev/null
+  grep -s '^mariadb-version=' "$1/sys/version.frm"
+}
+
 has_tables() { # has_tables DATADIR
   for f in "$1"/*/*.frm; do
     case ${f#"$1"/} in mysql/* | sys/* | performance_schema/*) ;; *) [ ! -e "$f" ] || return 0 ;; esac
@@ -177,11 +183,13 @@ has_tables() { # has_tables DATADIR
 look_for_older_datadir() {
   own=$datadir/mysql/db.opt
   for d in "$datadir/data" "$datadir/storage" "$datadir/mysql" "${datadir%/*}" "${datadir%/*}/data"; do
-    [ "$d/mysql/db.opt" -ot "$own" ] && [ -e "$d/mysql/db.opt" ] && [ -e "$d/ibdata1" ] && has_tables "$d" || continue
+    [ "$d/mysql/db.opt" -ot "$own" ] && [ -e "$d/mysql/db.opt" ] && [ -e "$d/ibdata1" ] && [ ! -e "$d/not-needed" ] && has_tables "$d" || continue
     state=empty
     ! has_tables "$datadir" || state=used
     section older-datadir "$state" "$(date -r "$own" +%s)"
     echo "$d"
+    section older-definitions
+    print_definitions_version "$d"
     return
   done
 }
@@ -201,10 +209,8 @@ look_at_files() {
   file grastate.dat
   file gvwstate.dat
   for f in mariadb_upgrade_info mysql_upgrade_info; do [ -e "$datadir/$f" ] && { file "$f"; break; }; done
-  # A table's definition has the version that wrote it at byte 51, and a view's has it in a line.
   section definitions
-  od -An -tu1 -j51 -N4 "$datadir/mysql/proc.frm" 2>/dev/null
-  grep -s '^mariadb-version=' "$datadir/sys/version.frm"
+  print_definitions_version "$datadir"
   # The rows of a table with one page begin here.
   section stored-view
   [ -e "$datadir/gvwstate.dat" ] || [ ! -e "$datadir/mysql/wsrep_cluster.ibd" ] ||

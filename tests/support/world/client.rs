@@ -399,6 +399,12 @@ impl ClientSession {
         if text.contains("information_schema.EVENTS") || text.ends_with("FROM mysql.plugin") {
             return true;
         }
+        // Each account has a password.
+        if text.starts_with(
+            "SELECT CONCAT(QUOTE(User), '@', QUOTE(Host)) FROM mysql.global_priv WHERE IFNULL",
+        ) {
+            return true;
+        }
         if text.starts_with("SELECT TABLE_SCHEMA, TABLE_NAME") {
             return true;
         }

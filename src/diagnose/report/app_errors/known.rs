@@ -110,6 +110,22 @@ pub(super) const APP_ERRORS: &[AppError] = {
             causes: &[],
         },
         AppError {
+            numbers: &[1005],
+            message: "Can't create table",
+            phrases: "constraint is incorrectly formed",
+            meaning: "With errno 150 or 121, the migration has to change: a foreign key differs from its target in type, sign or collation, or its name is taken. Any other errno is about the server's files.",
+            page: FAILING,
+            causes: &[],
+        },
+        AppError {
+            numbers: &[1317, 1969],
+            message: "Query execution was interrupted",
+            phrases: "query execution was interrupted",
+            meaning: "The statement ran longer than max_statement_time, or KILL has ended it. Drivers send that after a time-out of their own. `top NAME --since 1h` shows what was slow.",
+            page: FAILING,
+            causes: &[Status],
+        },
+        AppError {
             numbers: &[1226, 1203],
             message: "User … has exceeded the 'max_user_connections' resource",
             phrases: "has exceeded the '|more than 'max_user_connections'",
@@ -248,7 +264,7 @@ pub(super) const APP_ERRORS: &[AppError] = {
         },
         AppError {
             numbers: &[1364, 1406, 1292, 1265, 1264],
-            message: "Field … doesn't have a default value",
+            message: "Field … doesn't have a default value, or a value does not fit",
             phrases: "have a default value|data too long|data truncated|out of range value|incorrect integer value|incorrect decimal value|incorrect date",
             meaning: "The statement omits a value, or has one that does not fit its column. A strict sql_mode rejects that; an old application may expect the server to adjust it.",
             page: FAILING,

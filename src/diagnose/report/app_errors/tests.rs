@@ -97,6 +97,8 @@ fn a_number_counts_only_where_drivers_put_it() {
         "listening on :2002",
         "index.php(1205): run()",
         "Connection.java:1213",
+        "php-fpm[1146]: child exited",
+        "WebSocket closed with code 1006",
     ] {
         assert!(!ReportedError::parse(text).is_recognized(), "{text}");
     }

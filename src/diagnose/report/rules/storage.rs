@@ -74,10 +74,10 @@ gone back on purpose, delete the PVC, or its annotation `kubectl-mariadb/moved-f
 of the chart or the image, the server has found nothing at its place, and has begun a new database. The earlier files are unharmed. This is \
 reported while the new database has no tables, and otherwise for a week.
 
-To go back, mount the older folder as the data directory, with `subPath`; for a single server, `status` prints the patch. Make the same \
-change in your chart or manifest. The server then has the earlier passwords. The image must not be of an older release series than the files.
+To go back, mount the older folder as the data directory, with `subPath`, and in the same change choose an image of the release series \
+of its files. For a single server, `status` prints that patch. Make it in your chart or manifest, too. The server then has the earlier passwords.
 
-To keep the new database, rename or delete the older folder.";
+To keep the new database, create an empty file `not-needed` in the older folder. Do not delete that folder: it may contain the new one.";
 
     VOLUME_REPLACED = "MDB423", Error, "A PVC was created again, and its earlier volume is not used",
     "The PVC was deleted, for example by `helm uninstall`, and its volume was retained. Kubernetes \

@@ -82,7 +82,7 @@ pub(super) fn suggest_repair(
     let has_new_template = set.current_revision != set.update_revision;
     let is_single = snapshot.desired_member_count() == 1;
     let lacks_value = (snapshot.failing_containers.iter())
-        .any(|it| it.named_variable.as_ref().is_some_and(|it| it.is_empty));
+        .any(|it| it.named_variable.as_ref().is_some_and(|it| it.lacks_value));
     let can_help = match &fault {
         _ if is_outdated => true,
         StartFault::ImageUnavailable(_) | StartFault::OutOfMemory | StartFault::ProgramMissing => {

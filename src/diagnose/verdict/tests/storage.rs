@@ -533,6 +533,7 @@ fn add_older_datadir(snapshot: &mut Snapshot, has_new_tables: bool) {
     disk.older_datadir = Some(model::volumes::disk::OlderDataDir {
         path: "/var/lib/mysql/data".to_owned(),
         replaced_at: jiff::Timestamp::UNIX_EPOCH,
+        version: None,
         has_new_tables,
     });
 }

@@ -236,6 +236,11 @@ fn what_may_be_a_secret_is_not_quoted() {
         "Authorization: Bearer hunter2",
         "GET https://bucket/key?X-Amz-Signature=hunter2 failed",
         "open shop:hunter2@tcp(db:3306)/shop",
+        "Array ( [user] => shop [password] => hunter2 )",
+        "Command '['mysqldump', '-phunter2', 'shop']' failed",
+        "Password for root: hunter2",
+        "MARIADB_ROOT_PASSWORD is set to hunter2",
+        "<password>hunter2</password>",
     ] {
         let shown = redact_log_line(line);
         assert!(
@@ -260,11 +265,11 @@ fn what_may_be_a_secret_is_not_quoted() {
         ),
         "No start: missing: ROOT_PASSWORD"
     );
-    assert_eq!(redact_log_line("PASSWORD: onlyletters"), "PASSWORD: ***");
     assert_eq!(
-        redact_log_line("TOKEN=a1 is refused"),
-        "TOKEN=*** is refused"
+        redact_log_line("PASSWORD: changeme is set"),
+        "PASSWORD: ***"
     );
+    assert_eq!(redact_log_line("TOKEN=a1 is refused"), "TOKEN ***");
     assert!(redact_log_line(&"é".repeat(1000)).chars().count() < 410);
 }
 

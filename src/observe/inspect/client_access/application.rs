@@ -91,7 +91,10 @@ pub async fn observe_client(
             .complete_from_log(&mut settings, pod, snapshot.taken_at)
             .await;
     }
-    let crash = Box::pin(read_crash(api, &pods, snapshot.taken_at, limit)).await;
+    let password = settings
+        .as_ref()
+        .and_then(|it| it.text(SettingField::Password).ok());
+    let crash = Box::pin(read_crash(api, (&pods, password), snapshot.taken_at, limit)).await;
     let settings = settings.ok_or_else(|| {
         let unread = data
             .objects

@@ -150,17 +150,20 @@ pub(super) fn is_failing(pod: &Value, now: Timestamp) -> bool {
         })
 }
 
-/// A container that is Ready again counts only if it has crashed more than once.
+/// A container that runs again counts only if it has just crashed, and not for the first time.
 pub(super) async fn read_crash(
     api: &Api,
-    pods: &[&Value],
+    (pods, password): (&[&Value], Option<&str>),
     now: Timestamp,
     limit: Duration,
 ) -> Option<ClientCrash> {
     let crashes = |status: &&Value| {
+        let ended_at = parse_time(&status["lastState"]["terminated"]["finishedAt"]);
+        let is_between_crashes =
+            ended_at > Some(now - PRESENT) && status["restartCount"].as_u64() > Some(1);
         has_just_crashed(status, now)
-            && (status["ready"] != true || status["restartCount"].as_u64() > Some(1))
             && status["state"]["terminated"]["exitCode"] != 0
+            && (status["state"]["running"].is_null() || is_between_crashes)
     };
     let (pod, status) = pods
         .iter()
@@ -176,7 +179,9 @@ pub(super) async fn read_crash(
             end["exitCode"],
             end["reason"].as_str().unwrap_or("Error")
         ),
-        last_error: logs.values().find_map(|log| last_error(log.known()?)),
+        last_error: logs
+            .values()
+            .find_map(|log| last_error(log.known()?, password)),
     })
 }
 

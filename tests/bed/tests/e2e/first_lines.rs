@@ -112,7 +112,7 @@ pub fn crashing_client_is_handed_over(stage: &TestStage) -> Result<()> {
 
     let words = [
         "deploy/web crashes",
-        "Error: APP_KEY is missing, see redis://***@cache",
+        "Error: APP_KEY is missing, see redis://***",
         "ruled out: settings",
     ];
     for (command, exit) in [
