@@ -189,8 +189,8 @@ Raise the time-out, or let the application renew its connections sooner. Open co
 Read the fix before you run its command: some change settings or privileges.";
 
     OPEN_ACCOUNTS = "MDB579", Warning, "An account has no password",
-    "Whoever reaches the server from a matching host can log in with this account. For the host `%`, that is every pod that no NetworkPolicy \
-keeps out. For `localhost`, it is whoever may run a command in the pod, or forward its port.
+    "Any client on a matching host can log in with this account. For the host `%`, that is every pod that no NetworkPolicy \
+keeps out. For `localhost`, it is every user who may run a command in the pod, or forward its port.
 
 Give the password to the account's clients first, and then to the server: `ALTER USER 'NAME'@'HOST' IDENTIFIED BY '…'`. For root, also \
 replace a variable such as `MARIADB_ALLOW_EMPTY_ROOT_PASSWORD` with the password.";

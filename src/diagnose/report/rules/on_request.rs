@@ -15,7 +15,7 @@ limit, a missing privilege, or a failing `init_connect`. If no cause is named, t
 `kubectl mariadb password check --client KIND/NAME` shows what was checked. The finding ends a minute after the last failure.";
 
     CLIENT_CRASHES = "MDB156", Info, "A client crashes, and its connection has no known fault",
-    "A container of an application that uses this cluster fails again and again. The finding lists the checks of its connection that \
+    "A container of an application that uses this cluster is crash-looping. The finding lists the checks of its connection that \
 have passed, and shows the last error of its log.
 
 Look for the cause in the application. If the error is one of MariaDB, `kubectl mariadb explain 'TEXT' NAME` checks its usual causes.";

@@ -147,14 +147,8 @@ impl Inquiry<'_> {
             Cause::TimeZones => ("zones", self.check_time_zones()),
             Cause::Replica => ("replica", self.check_replica()),
             Cause::Setting(name, value) => ("setting", self.check_setting(name, value)),
-            Cause::Clients => (
-                "clients",
-                self.check_finding(&CLIENT_CRASHES, "no client is known to crash"),
-            ),
-            Cause::Jobs => (
-                "jobs",
-                self.check_finding(&SCHEDULE_FAILS, "no backup Job is known to fail"),
-            ),
+            Cause::Clients => ("clients", self.check_clients()),
+            Cause::Jobs => ("jobs", self.check_jobs()),
         })
     }
 
@@ -171,17 +165,38 @@ impl Inquiry<'_> {
         value.ok_or_else(|| Why::Failed(format!("the server does not report {name}")))
     }
 
-    fn check_finding(&self, rule: &Rule, if_absent: &str) -> Outcome {
+    /// The findings of `rule`. Their absence rules nothing out if something was `unread`.
+    fn check_finding(&self, rule: &Rule, unread: Option<Why>, if_absent: &str) -> Outcome {
         let findings = self
             .context
             .verdict
             .findings
             .iter()
             .filter(|it| it.rule == rule);
-        Ok(CheckOutcome::from_findings(
-            findings.cloned().map(Into::into),
-            if_absent,
-        ))
+        match (
+            CheckOutcome::from_findings(findings.cloned().map(Into::into), if_absent),
+            unread,
+        ) {
+            (CheckOutcome::Passed(_), Some(why)) => Err(why),
+            (outcome, _) => Ok(outcome),
+        }
+    }
+
+    fn check_clients(&self) -> Outcome {
+        let survey = &self.context.snapshot.clients;
+        let no_survey = || {
+            survey
+                .objects
+                .is_none()
+                .then(|| Why::Failed("no server is Ready".to_owned()))
+        };
+        let unread = survey.unread.values().next().cloned().or_else(no_survey);
+        self.check_finding(&CLIENT_CRASHES, unread, "no client is known to crash")
+    }
+
+    fn check_jobs(&self) -> Outcome {
+        let unread = self.context.facts.backup_cron_jobs.required().err();
+        self.check_finding(&SCHEDULE_FAILS, unread, "no backup Job is known to fail")
     }
 
     fn check_setting(&self, name: &str, harmless: &str) -> Outcome {
