@@ -1,6 +1,7 @@
 //! Backups, their schedules, and binary logs.
 
 pub mod backup;
+pub mod backup_extract;
 pub mod backup_prune;
 pub mod backup_schedule;
 pub mod backup_storage;

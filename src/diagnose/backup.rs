@@ -2,6 +2,7 @@
 
 pub mod data_location;
 pub mod databases;
+pub mod extract;
 pub mod logs;
 pub mod operator_dumps;
 pub mod operator_restore;

@@ -7,6 +7,7 @@ mod error;
 pub mod foreign;
 pub mod job;
 pub(crate) mod loader;
+pub mod local_dump;
 pub mod logs;
 pub mod operator_backup;
 pub mod reader;

@@ -39,8 +39,6 @@ pub struct TemporaryServerDumpTranslator {
     default_database: String,
     /// Whether the server supports `TIMESTAMP` values up to the year 2106, instead of 2038.
     has_extended_timestamps: bool,
-    /// If there are any, the rows of all other databases are left out.
-    pub only_rows_of: Vec<String>,
     current_database: Option<String>,
     existing_databases: BTreeSet<String>,
     dropped_databases: BTreeSet<String>,
@@ -118,26 +116,11 @@ impl TemporaryServerDumpTranslator {
     /// Returns the statements to run in place of the dump's next statement.
     pub fn translate(&mut self, mut statement: DumpStatement) -> Vec<OutgoingStatement> {
         let mut script = Vec::new();
-        if self.is_unwanted_rows(&statement) {
-            return script;
-        }
         if !is_system_database(&statement.database) {
             script.extend(self.enum_stream.adapt(&mut statement));
         }
         script.extend(self.translate_by_meaning(statement));
         script
-    }
-
-    fn is_unwanted_rows(&self, statement: &DumpStatement) -> bool {
-        let StatementMeaning::ChangeRows { table, .. } = &statement.meaning else {
-            return false;
-        };
-        // The server may ignore the case of names.
-        let database = statement.database_of(table).to_lowercase();
-        !self.only_rows_of.is_empty()
-            && !database.is_empty()
-            && !is_system_database(&database)
-            && (self.only_rows_of.iter()).all(|wanted| wanted.to_lowercase() != database)
     }
 
     fn translate_by_meaning(&mut self, statement: DumpStatement) -> Vec<OutgoingStatement> {

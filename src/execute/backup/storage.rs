@@ -235,6 +235,35 @@ impl ChecksumHasher {
     }
 }
 
+/// A writer that computes the checksum of what has passed.
+pub(crate) struct HashingWriter<W> {
+    inner: W,
+    hasher: ChecksumHasher,
+}
+
+impl<W> HashingWriter<W> {
+    pub(crate) fn new(inner: W) -> Self {
+        let hasher = ChecksumHasher::default();
+        Self { inner, hasher }
+    }
+
+    pub(crate) fn finish(self) -> FileChecksum {
+        self.hasher.finish()
+    }
+}
+
+impl<W: Write> Write for HashingWriter<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let written = self.inner.write(bytes)?;
+        self.hasher.update(&bytes[..written]);
+        Ok(written)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.inner.flush()
+    }
+}
+
 /// A writer that reports how many bytes have passed.
 pub struct CountingWriter<W, F> {
     inner: W,

@@ -48,8 +48,6 @@ pub struct TemporaryServer {
     pub(crate) cluster_datadir: Option<String>,
     /// The database to load into if the dump names none.
     pub default_database: String,
-    /// If there are any, a dump is loaded without the rows of other databases.
-    pub only_rows_of: Vec<String>,
     /// The result of loading a logical backup. It is set once the server has started and loaded the
     /// dump.
     pub loaded_dump: OnceCell<LoadedDump>,
@@ -85,7 +83,6 @@ impl TemporaryServer {
             ip,
             cluster_datadir: None,
             default_database: DEFAULT_DATABASE.to_owned(),
-            only_rows_of: Vec::new(),
             loaded_dump: OnceCell::new(),
         })
     }

@@ -54,11 +54,10 @@ impl TemporaryServer {
         let has_extended_time = self
             .run_select_query("1 FROM DUAL WHERE FROM_UNIXTIME(4000000000) IS NOT NULL")
             .await?;
-        let mut rehearsal = TemporaryServerDumpTranslator::new(
+        let rehearsal = TemporaryServerDumpTranslator::new(
             &self.default_database,
             !has_extended_time.is_empty(),
         );
-        rehearsal.only_rows_of.clone_from(&self.only_rows_of);
         let rehearsal = Arc::new(Mutex::new(rehearsal));
 
         let load = async |open: Box<dyn FnOnce() -> Result<DumpReader, DumpError> + Send>| {

@@ -1,20 +1,18 @@
 //! Saves the tables that a swap has taken out of use to a local file, which `restore` accepts.
 
 use std::fmt::Display;
-use std::io::{self, BufWriter, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 
-use flate2::write::GzEncoder;
-
-use api::exec::transfer::size_and_sha256;
 use api::writes::ChangeFailure;
 use model::backup::format::FileFormat;
-use model::backup::{BackupDescription, BackupFileInfo, Compression, Database};
+use model::backup::{BackupDescription, BackupFileInfo, Database};
 use model::names::Ordinal;
 use plan::engine::decision::staged_restore::RestoreStepResult;
 use plan::operations::restore::logical::saved::{SAVED_DUMP_HEADER, ScratchDumpTranslator};
 use plan::operations::restore::logical::swap::DatabaseSwapRecord;
 
+use crate::backup::local_dump::write_dump;
 use crate::backup::reader::read_dump;
 use crate::backup::storage::Storage as _;
 use crate::backup::storage::local::{LocalStorage, PartialFile, remove_local_backup};
@@ -200,46 +198,19 @@ fn with_omissions(remark: String, omissions: &[String]) -> Vec<String> {
 
 /// Rewrites the dump `from` into the file `to`.
 fn write_translated_dump(
-    saved: ScratchDumpTranslator,
+    mut saved: ScratchDumpTranslator,
     from: &Path,
     to: &Path,
     format: FileFormat,
 ) -> io::Result<BackupFileInfo> {
     let mut part = PartialFile::create(to)?;
-    let compression = match format {
-        FileFormat::Plain => {
-            write_statements(saved, from, BufWriter::new(&mut part.file))?.flush()?;
-            None
+    let ((), file) = write_dump(&mut part.file, format, |out| {
+        out.write_all(SAVED_DUMP_HEADER)?;
+        for statement in read_dump(from).map_err(io::Error::other)? {
+            out.write_all(&saved.translate(statement.map_err(io::Error::other)?))?;
         }
-        FileFormat::Compressed(Compression::Gzip) => {
-            let encoder = GzEncoder::new(&mut part.file, flate2::Compression::fast());
-            write_statements(saved, from, encoder)?.finish()?;
-            Some(Compression::Gzip)
-        }
-        FileFormat::Compressed(Compression::Zstd) | FileFormat::DefaultCompression => {
-            write_statements(saved, from, zstd::Encoder::new(&mut part.file, 1)?)?.finish()?;
-            Some(Compression::Zstd)
-        }
-    };
+        out.write_all(&saved.epilogue())
+    })?;
     part.commit()?;
-
-    let (size_bytes, sha256) = size_and_sha256(&mut std::fs::File::open(to)?)?;
-    Ok(BackupFileInfo {
-        compression,
-        size_bytes,
-        sha256: Some(sha256),
-    })
-}
-
-fn write_statements<W: Write>(
-    mut saved: ScratchDumpTranslator,
-    from: &Path,
-    mut writer: W,
-) -> io::Result<W> {
-    writer.write_all(SAVED_DUMP_HEADER)?;
-    for statement in read_dump(from).map_err(io::Error::other)? {
-        writer.write_all(&saved.translate(statement.map_err(io::Error::other)?))?;
-    }
-    writer.write_all(&saved.epilogue())?;
-    Ok(writer)
+    Ok(file)
 }

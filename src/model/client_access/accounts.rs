@@ -215,7 +215,8 @@ impl ServerAccess {
 }
 
 /// SQL's `LIKE`.
-pub(crate) fn is_like(text: &[u8], pattern: &[u8]) -> bool {
+#[must_use]
+pub fn is_like(text: &[u8], pattern: &[u8]) -> bool {
     match (pattern, text) {
         ([], _) => text.is_empty(),
         ([b'%', rest @ ..], _) => (0..=text.len()).any(|at| is_like(&text[at..], rest)),

@@ -89,22 +89,3 @@ fn only_the_end_of_a_period_is_moved_to_2106() {
     assert!(translated[3].ends_with(&format!("({old},0,{new})")));
     assert!(translated[5].ends_with(&format!("({new},{old})")));
 }
-
-#[test]
-fn other_databases_keep_their_tables_and_lose_their_rows() {
-    let mut translator = TemporaryServerDumpTranslator::new(DEFAULT_DATABASE, true);
-    translator.only_rows_of = vec!["Shop".to_owned()];
-    let dump = "USE shop; INSERT INTO a VALUES (1); INSERT INTO crm.b VALUES (2); \
-        USE crm; CREATE TABLE c (i INT); INSERT INTO c VALUES (3); INSERT INTO shop.d VALUES (4);";
-    let script = DumpReader::from_text(dump)
-        .flat_map(|statement| translator.translate(statement.unwrap()))
-        .map(|statement| String::from_utf8(statement.text).unwrap());
-    assert_eq!(
-        Vec::from_iter(script.filter(|text| text.ends_with(')'))),
-        [
-            "INSERT INTO a VALUES (1)",
-            "CREATE TABLE c (i INT)",
-            "INSERT INTO shop.d VALUES (4)"
-        ]
-    );
-}

@@ -13,7 +13,8 @@ use async_trait::async_trait;
 
 pub use self::key::BackupKey;
 use super::{
-    ChecksumHasher, CountingWriter, FileChecksum, FileWriter, Storage, StorageError, detect,
+    ChecksumHasher, CountingWriter, FileChecksum, FileWriter, HashingWriter, Storage, StorageError,
+    detect,
 };
 use model::backup::BackupCreationMethod;
 use model::backup::encryption::EncryptionFormat;
@@ -46,8 +47,8 @@ impl BackupKey {
         let (reader, writer) = io::pipe().map_err(StorageError::DestinationWriteFailed)?;
         let key = self.clone();
         let decrypting = std::thread::spawn(move || {
-            let mut output = HashingWriter(sink, ChecksumHasher::default());
-            key.decrypt(reader, &mut output).map(|()| output.1.finish())
+            let mut output = HashingWriter::new(sink);
+            key.decrypt(reader, &mut output).map(|()| output.finish())
         });
         let stored = storage
             .read_file(path, &mut CountingWriter::new(writer, report_bytes))
@@ -159,20 +160,6 @@ fn copy(mut input: impl Read, output: &mut impl Write) -> Result<(), DecryptionE
             .map_err(DecryptionError::Output)?;
     }
     Ok(())
-}
-
-struct HashingWriter<W>(W, ChecksumHasher);
-
-impl<W: Write> Write for HashingWriter<W> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.0
-            .write(bytes)
-            .inspect(|length| self.1.update(&bytes[..*length]))
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.0.flush()
-    }
 }
 
 #[derive(Clone, Default)]

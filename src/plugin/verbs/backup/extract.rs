@@ -10,9 +10,12 @@ use jiff::Timestamp;
 use api::permission::MayBeForbidden;
 use api::process::run_async;
 use diagnose::backup::databases::select_databases;
+use diagnose::backup::extract::is_own_dump;
 use diagnose::backup::logs::scope::BackupScope;
 use diagnose::backup::saved_accounts::AccountScope;
+use execute::backup::local_dump::StoredDumpExtraction;
 use execute::backup::logs::TransactionsToReplay;
+use execute::backup::storage::Storage;
 use execute::backup::storage::stream::StreamWriter;
 use execute::backup::temporary_server::TemporaryServer;
 use execute::backup::{BackupTask, DumpOptions};
@@ -26,7 +29,7 @@ use super::verify::TemporaryServerRestore;
 use crate::common::backup::accessible::AccessibleBackup;
 use crate::common::backup::cluster::ClusterHandle;
 use crate::common::backup::new_file::ensure_can_create_backup;
-use crate::common::backup::storages::StorageOpener;
+use crate::common::backup::storages::{StorageAccess, StorageOpener, single_backup_path};
 use crate::common::context::CommandContext;
 use crate::flags::backup::HelperPodArgs;
 use crate::output::Printer;
@@ -48,6 +51,15 @@ pub fn run_backup_extract(
         let file = storages
             .resolve_backup_until(&args.file, args.to_time)
             .await?;
+        let asks_for_server = args.to_time.is_some() || args.helper_pod.image.is_some();
+        if !asks_for_server
+            && !matches!(file, BackupLocation::Snapshot(_))
+            && let Some(extract) =
+                Box::pin(extract_from_own_dump(args, &file, &storages, printer)).await?
+        {
+            return Ok(extract);
+        }
+
         let source = AccessibleBackup::prepare(&file, &storages, printer).await?;
         let cluster = ClusterHandle::find(
             global,
@@ -72,6 +84,43 @@ pub fn run_backup_extract(
 
     let backup = run_async(false, work)?;
     Ok(printer.show_new_backup(&BackupLocation::Local(args.to.clone()), &backup))
+}
+
+/// Returns `None` for any other backup, which needs a server.
+async fn extract_from_own_dump(
+    args: &BackupExtractArgs,
+    place: &BackupLocation,
+    storages: &StorageOpener<'_>,
+    printer: &mut Printer,
+) -> Result<Option<BackupDescription>, Failure> {
+    let path = single_backup_path(place)?;
+    let extracting = async |storage: &dyn Storage| {
+        let stored = storage.require_file(&path).await?;
+        let Some(backup) = stored.description.filter(is_own_dump) else {
+            return Ok(None);
+        };
+        let key = storages.key_for(place, Some(&backup)).await?;
+        let available = backup.contents.databases.clone();
+        let extraction = StoredDumpExtraction {
+            storage,
+            path: &path,
+            backup: &backup,
+            key: key.as_ref(),
+            requested: &args.database,
+            databases: select_databases(available, &args.database, "the backup")?,
+        };
+
+        let stdout = (args.to == Path::new("-")).then(|| printer.take_stdout());
+        let report_bytes =
+            printer.transfer_progress_reporter(ExpectedSize::Approximate(stored.size_bytes));
+        Ok(Some(match stdout {
+            Some(stdout) => extraction.stream_to(stdout, report_bytes).await?,
+            None => extraction.create_local_file(&args.to, report_bytes).await?,
+        }))
+    };
+    storages
+        .with_storage(place, StorageAccess::Read, extracting)
+        .await
 }
 
 /// A request to turn a backup, or some of its databases, into a dump.
@@ -190,12 +239,6 @@ impl DumpExtraction<'_> {
             backup: self.backup,
             should_start_server: true,
             default_database: self.databases.first().map(String::as_str),
-            // A statement of the binary logs may read any database.
-            only_rows_of: if changes.is_none() {
-                self.databases
-            } else {
-                &[]
-            },
             validate_description: &|_| Ok(()),
         }
         .run(cluster, helper_args, printer, dump_from_server)

@@ -170,7 +170,6 @@ async fn verify_by_restoring(
         backup: &source,
         should_start_server,
         default_database: None,
-        only_rows_of: &[],
         validate_description: &validate,
     }
     .run(&cluster, &args.helper_pod, printer, checking)
@@ -212,8 +211,6 @@ pub(super) struct TemporaryServerRestore<'a> {
     pub should_start_server: bool,
     /// The database into which a dump is loaded if the dump does not name one.
     pub default_database: Option<&'a str>,
-    /// If there are any, only the rows of these databases are needed.
-    pub only_rows_of: &'a [String],
     /// A callback that rejects the backup if its description shows that the command cannot use it.
     pub validate_description: &'a dyn Fn(&BackupDescription) -> Result<(), Failure>,
 }
@@ -243,10 +240,6 @@ impl TemporaryServerRestore<'_> {
             let mut server = TemporaryServer::new(&cluster.api, pod)?;
             if let Some(name) = self.default_database {
                 name.clone_into(&mut server.default_database);
-            }
-            // In another program's script, one table may be filled from another.
-            if backup.origin.is_some() && backup.file.sha256.is_some() {
-                server.only_rows_of = self.only_rows_of.to_vec();
             }
             if let BackupLocation::Pvc(on_pvc) = place {
                 let store = PvcStorage::for_reading(&cluster.api, server.pod.clone())

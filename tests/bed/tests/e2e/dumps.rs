@@ -46,7 +46,7 @@ fn load_by_hand(stage: &TestStage, name: &str, database: &str) -> Result<()> {
 }
 
 /// Creates the shop anew.
-fn reset(stage: &TestStage) -> Result<()> {
+pub fn reset(stage: &TestStage) -> Result<()> {
     drop_databases(stage)?;
     load_by_hand(stage, "shop-setup.sql", "")?;
     load_by_hand(stage, "related-setup.sql", "")

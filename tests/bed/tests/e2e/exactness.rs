@@ -6,6 +6,7 @@ use anyhow::{Result, ensure};
 
 use crate::copies::run_command_line;
 use crate::documents::page::run_in_shell;
+use crate::dumps;
 use crate::operations::{describe_output, run_expecting_exit, stdout_contains};
 use crate::stage::TestStage;
 
@@ -53,6 +54,49 @@ pub fn floats_and_accounts(stage: &TestStage) -> Result<()> {
     let after = cluster.sql(0, CHECKSUM)?;
     ensure!(after == before, "{before} became {after}");
     cluster.sql(0, CLEANUP).map(drop)
+}
+
+/// `backup extract` chooses without a server what `backup create` chooses on one.
+pub fn extracted_database(stage: &TestStage) -> Result<()> {
+    const ACCOUNTS: &str = "CREATE ROLE reader; CREATE ROLE sales; GRANT SELECT ON shop.orders TO reader; \
+        GRANT SELECT ON crm.* TO sales; CREATE USER ana, seller, auditor, by_pattern, watcher; \
+        GRANT reader TO ana; GRANT sales TO ana; GRANT sales TO seller; SET DEFAULT ROLE reader FOR ana; \
+        GRANT SELECT ON *.* TO auditor; GRANT PROCESS ON *.* TO watcher; GRANT INSERT ON `sh%`.* TO by_pattern; \
+        GRANT SELECT (note) ON crm.notes TO by_pattern";
+    const DROP_ACCOUNTS: &str =
+        "DROP USER IF EXISTS ana, seller, auditor, by_pattern, watcher; DROP ROLE reader, sales";
+
+    let cluster = &stage.cluster;
+    dumps::reset(stage)?;
+    cluster.sql(0, ACCOUNTS)?;
+    run_command_line(stage, "backup create db --to whole.zst")?;
+    run_command_line(stage, "backup create db -D shop --to made.sql")?;
+    run_command_line(stage, "backup extract whole.zst -D shop --to cut.sql")?;
+
+    let load = |file: &str| {
+        dumps::drop_databases(stage)?;
+        cluster.sql(0, DROP_ACCOUNTS)?;
+        let client = "sh -c 'MYSQL_PWD=$MARIADB_ROOT_PASSWORD mariadb -uroot --comments'";
+        let loading = format!("kubectl exec -i db-0 -- {client} < {file}");
+        run_in_shell(stage, &loading, &[0])?;
+
+        let read = |name: &str| fs::read_to_string(stage.artifacts_folder.join(name));
+        let description: serde_json::Value = serde_json::from_str(&read(&format!("{file}.json"))?)?;
+        let is_of_account = |line: &&str| line.contains("GRANT ") || line.contains(" ROLE ");
+        let grants = Vec::from_iter(read(file)?.lines().filter(is_of_account)).join("\n");
+        let (accounts, omissions) = (&description["accounts"], &description["leftOut"]);
+        let contents = dumps::contents(stage, 0)?;
+        anyhow::Ok(format!("{accounts}\n{omissions}\n{grants}\n{contents}"))
+    };
+    let (made, cut) = (load("made.sql")?, load("cut.sql")?);
+    ensure!(made == cut, "{made}\n\ndiffers from\n\n{cut}");
+    ensure!(
+        cut.contains("by_pattern") && !cut.contains("seller"),
+        "{cut}"
+    );
+
+    dumps::drop_databases(stage)?;
+    cluster.sql(0, DROP_ACCOUNTS).map(drop)
 }
 
 /// Galera does not replicate the rows of a MyISAM table, and the backup is made on the last member.

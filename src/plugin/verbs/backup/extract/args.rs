@@ -13,8 +13,9 @@ use crate::flags::manual::{BACKUP_COMMAND_EXITS, ManualPage};
 
 /// Make a dump from a backup: of some databases, or as of a later time
 ///
-/// A temporary server is started on the backup, in a pod that no client can reach, and dumped to a
-/// local file. `restore` accepts that file.
+/// From a logical backup of this plugin, the databases and their accounts are copied to a local file.
+/// For other backups, `--to-time` or `--image`, a temporary server is started in a pod that no client
+/// can reach, and dumped. `restore` accepts the file.
 ///
 /// With `--to-time`, the changes since the backup are applied first. They come from the binary logs
 /// that are stored beside it, and from those of the running cluster.

@@ -88,6 +88,11 @@ pub(super) fn slow_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestG
                 KEEPS,
                 exactness::floats_and_accounts,
             ),
+            (
+                "exactness::extracted_database",
+                KEEPS,
+                exactness::extracted_database,
+            ),
             ("formats::by_name", KEEPS, formats::by_name),
             (
                 "exactness::emojis_in_definitions",
