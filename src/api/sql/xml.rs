@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 
 use quick_xml::Reader;
 use quick_xml::escape::unescape;
-use quick_xml::events::Event;
+use quick_xml::events::{BytesStart, Event};
 use regex::bytes::Regex;
 
 const END_OF_RESULT_SET: &[u8] = b"</resultset>";
@@ -37,7 +37,8 @@ pub struct XmlReader {
     parsed_byte_count: usize,
     /// The offset in `bytes` at which the search for the next end tag continues.
     next_search_offset: usize,
-    has_emitted_columns: bool,
+    /// `None` before the first row of a result set.
+    column_count: Option<usize>,
     /// The first row of a result set, which follows its columns.
     pending_row: Option<Vec<SqlValue>>,
 }
@@ -69,36 +70,44 @@ impl XmlReader {
         self.next_search_offset = end_tag.end();
 
         if end_tag.as_bytes() == END_OF_RESULT_SET {
-            self.has_emitted_columns = false;
+            self.column_count = None;
             return Some(XmlItem::EndOfResultSet);
         }
         // The client may print plain text between documents.
         let start = memchr::memmem::find(item, b"<row>").unwrap_or(0);
-        let mut reader = Reader::from_reader(&item[start..]);
-        reader.config_mut().allow_dangling_amp = true;
-        let (columns, row) = std::iter::from_fn(|| read_field(&mut reader)).unzip();
-        if std::mem::replace(&mut self.has_emitted_columns, true) {
+        let item = &item[start..];
+        let mut row = Vec::with_capacity(self.column_count.unwrap_or_default());
+        row.extend(read_fields(item).map(|(_, value)| value));
+        if self.column_count.replace(row.len()).is_some() {
             return Some(XmlItem::Row(row));
         }
         self.pending_row = Some(row);
-        Some(XmlItem::Columns(columns))
+        let names = read_fields(item).map(|(tag, _)| read_name(&tag).unwrap_or_default());
+        Some(XmlItem::Columns(names.collect()))
     }
 }
 
-/// Reads the name and the value of the next field of a row.
-fn read_field(reader: &mut Reader<&[u8]>) -> Option<(String, SqlValue)> {
-    let (value, tag) = loop {
-        match reader.read_event().ok()? {
-            Event::Start(tag) if tag.name().as_ref() == b"field" => {
-                break (Some(decode_text(&reader.read_text(tag.name()).ok()?)), tag);
+/// The tag and the value of each field of a row.
+fn read_fields(row: &[u8]) -> impl Iterator<Item = (BytesStart<'_>, SqlValue)> {
+    let mut reader = Reader::from_reader(row);
+    reader.config_mut().allow_dangling_amp = true;
+    std::iter::from_fn(move || {
+        loop {
+            match reader.read_event().ok()? {
+                Event::Start(tag) if tag.name().as_ref() == b"field" => {
+                    let text = decode_text(&reader.read_text(tag.name()).ok()?);
+                    return Some((tag, Some(text)));
+                }
+                Event::Empty(tag) => return Some((tag, None)),
+                Event::Eof => return None,
+                _ => {}
             }
-            Event::Empty(tag) => break (None, tag),
-            Event::Eof => return None,
-            _ => {}
         }
-    };
-    let name = tag.try_get_attribute("name").ok()??;
-    Some((decode_text(&name.value), value))
+    })
+}
+
+fn read_name(tag: &BytesStart<'_>) -> Option<String> {
+    Some(decode_text(&tag.try_get_attribute("name").ok()??.value))
 }
 
 /// The decoders of quick-xml would normalize line ends, and reject invalid UTF-8.

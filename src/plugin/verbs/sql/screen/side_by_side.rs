@@ -333,7 +333,8 @@ fn verdict_line(comparison: &StatementComparison, pods: &[&str]) -> String {
 fn render_result_set(pods: &[&str], compared: &ComparedResultSets, out: &mut StyledText) {
     let cell_at = |row: &Option<&[ResultValue]>, at: usize| {
         row.and_then(|row| row.get(at))
-            .map_or("(no row)".to_owned(), format_cell)
+            .map_or("(no row)".into(), format_cell)
+            .into_owned()
     };
     let mut table: Vec<(bool, Vec<String>)> = Vec::new();
     let header_row = |first: &str| {
@@ -370,7 +371,8 @@ fn render_result_set(pods: &[&str], compared: &ComparedResultSets, out: &mut Sty
                     .flatten()
                     .find_map(|row| row.first())
                     .map(format_cell)
-                    .unwrap_or_default();
+                    .unwrap_or_default()
+                    .into_owned();
                 table.push((
                     line.is_identical,
                     std::iter::once(key)
@@ -400,7 +402,9 @@ fn render_result_set(pods: &[&str], compared: &ComparedResultSets, out: &mut Sty
 fn table_rows_for_compared_row(pods: &[&str], line: &ComparedRow) -> Vec<(bool, Vec<String>)> {
     let table_row = |name: &str, row: &Option<&[ResultValue]>| {
         let values = row.map_or(vec!["(no row)".to_owned()], |row| {
-            row.iter().map(format_cell).collect()
+            row.iter()
+                .map(|value| format_cell(value).into_owned())
+                .collect()
         });
         std::iter::once(name.to_owned()).chain(values).collect()
     };

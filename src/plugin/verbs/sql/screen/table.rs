@@ -1,5 +1,6 @@
 //! Result sets for users: a table, or one line per value where a table would be too wide.
 
+use std::borrow::Cow;
 use std::fmt::Write as _;
 
 use unicode_width::UnicodeWidthStr as _;
@@ -73,10 +74,12 @@ impl ResultTable {
     }
 
     pub fn push_row(&mut self, row: Vec<SqlValue>, buffer: &mut SqlOutputBuffer) {
+        if self.column_widths.is_some() {
+            return self.write_next_row(&row, buffer);
+        }
         self.buffered_bytes += row.iter().flatten().map(String::len).sum::<usize>();
         self.buffered_rows.push(row);
-        if self.column_widths.is_some()
-            || self.buffered_rows.len() >= MAX_BUFFERED_ROWS
+        if self.buffered_rows.len() >= MAX_BUFFERED_ROWS
             || self.buffered_bytes >= MAX_BUFFERED_BYTES
         {
             self.flush_rows(buffer);
@@ -91,20 +94,18 @@ impl ResultTable {
 
         let buffered_rows = std::mem::take(&mut self.buffered_rows);
         self.buffered_bytes = 0;
-        let widths = match self.column_widths.take() {
-            Some(widths) => widths,
-            None => self.choose_widths_and_write_header(&buffered_rows, buffer),
-        };
-
+        self.column_widths = Some(self.choose_widths_and_write_header(&buffered_rows, buffer));
         for row in buffered_rows {
-            self.row_count += 1;
-            if self.is_vertical {
-                self.write_vertical_row(&row, buffer);
-            } else {
-                self.write_row(&row, &widths, buffer);
-            }
+            self.write_next_row(&row, buffer);
         }
-        self.column_widths = Some(widths);
+    }
+
+    fn write_next_row(&mut self, row: &[SqlValue], buffer: &mut SqlOutputBuffer) {
+        self.row_count += 1;
+        match &self.column_widths {
+            Some(widths) if !self.is_vertical => self.write_row(row, widths, buffer),
+            _ => self.write_vertical_row(row, buffer),
+        }
     }
 
     pub fn end_result_set(&mut self, buffer: &mut SqlOutputBuffer) {
@@ -173,7 +174,7 @@ impl ResultTable {
             let names: Vec<String> = self
                 .columns
                 .iter()
-                .map(|name| escape_to_one_line(name))
+                .map(|name| escape_to_one_line(name).into_owned())
                 .collect();
             let line = format_table_line(names.iter().map(String::as_str), &widths);
             buffer
@@ -194,14 +195,10 @@ impl ResultTable {
             } else {
                 width.saturating_sub(text.width()) + COLUMN_GAP.len()
             };
-            let label = if value.is_none() {
-                TextStyle::Faint
-            } else {
-                TextStyle::Plain
-            };
-            buffer
-                .stdout
-                .push_str(&label.paint(&text, self.options.use_colour));
+            match value {
+                Some(_) => buffer.stdout += &text,
+                None => buffer.stdout += &TextStyle::Faint.paint(&text, self.options.use_colour),
+            }
             buffer.stdout.extend(std::iter::repeat_n(' ', pad));
         }
 
@@ -224,7 +221,9 @@ impl ResultTable {
             let name = escape_to_one_line(name);
             let pad = " ".repeat(widest - name.width());
             let text = match value {
-                None => TextStyle::Faint.paint("NULL", self.options.use_colour),
+                None => TextStyle::Faint
+                    .paint("NULL", self.options.use_colour)
+                    .into(),
                 Some(text) => quote_null_lookalike(text)
                     .unwrap_or_else(|| escape_except_newlines_and_tabs(text)),
             };
@@ -259,9 +258,9 @@ fn format_table_line<'a>(
 /// Formats a value as a single-line table cell. A string with the text `NULL` is put in quotes, to
 /// distinguish it from SQL NULL.
 #[must_use]
-pub fn format_cell(value: &SqlValue) -> String {
+pub fn format_cell(value: &SqlValue) -> Cow<'_, str> {
     match value {
-        None => "NULL".to_owned(),
+        None => "NULL".into(),
         Some(text) => quote_null_lookalike(text).unwrap_or_else(|| escape_to_one_line(text)),
     }
 }
@@ -269,38 +268,41 @@ pub fn format_cell(value: &SqlValue) -> String {
 /// Puts quotes around a string that could be mistaken for SQL NULL, and returns `None` for any
 /// other string. The text `NULL` gets quotes. So does an already quoted `NULL`, which keeps the two
 /// distinguishable.
-fn quote_null_lookalike(text: &str) -> Option<String> {
+fn quote_null_lookalike(text: &str) -> Option<Cow<'static, str>> {
     let bare = text.trim_start_matches('\'');
     let quotes = text.len() - bare.len();
-    (bare.strip_prefix("NULL") == Some("'".repeat(quotes).as_str())).then(|| format!("'{text}'"))
+    (bare.strip_prefix("NULL") == Some("'".repeat(quotes).as_str()))
+        .then(|| format!("'{text}'").into())
 }
 
 /// Escapes all control characters, so that no value can control the terminal.
-fn escape_to_one_line(text: &str) -> String {
+fn escape_to_one_line(text: &str) -> Cow<'_, str> {
     escape_control_chars(text, |_| false)
 }
 
 /// Escapes control characters other than newlines and tabs.
-fn escape_except_newlines_and_tabs(text: &str) -> String {
+fn escape_except_newlines_and_tabs(text: &str) -> Cow<'_, str> {
     escape_control_chars(text, |c| matches!(c, '\n' | '\t'))
 }
 
-fn escape_control_chars(text: &str, should_keep: impl Fn(char) -> bool) -> String {
+fn escape_control_chars(text: &str, should_keep: impl Fn(char) -> bool) -> Cow<'_, str> {
     if !text.contains(char::is_control) {
-        return text.to_owned();
+        return text.into();
     }
 
-    text.chars().fold(
-        String::with_capacity(text.len() + 8),
-        |mut escaped_text, c| {
-            match c {
-                _ if !c.is_control() || should_keep(c) => escaped_text.push(c),
-                '\n' => escaped_text.push_str("\\n"),
-                '\t' => escaped_text.push_str("\\t"),
-                '\r' => escaped_text.push_str("\\r"),
-                _ => escaped_text.push_str(&format!("\\x{:02X}", u32::from(c))),
-            }
-            escaped_text
-        },
-    )
+    text.chars()
+        .fold(
+            String::with_capacity(text.len() + 8),
+            |mut escaped_text, c| {
+                match c {
+                    _ if !c.is_control() || should_keep(c) => escaped_text.push(c),
+                    '\n' => escaped_text.push_str("\\n"),
+                    '\t' => escaped_text.push_str("\\t"),
+                    '\r' => escaped_text.push_str("\\r"),
+                    _ => escaped_text.push_str(&format!("\\x{:02X}", u32::from(c))),
+                }
+                escaped_text
+            },
+        )
+        .into()
 }
