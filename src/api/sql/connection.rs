@@ -118,13 +118,22 @@ impl SqlConnection {
         &mut self,
         queries: [&str; N],
     ) -> Result<[Vec<Vec<SqlValue>>; N], ChangeFailure> {
-        self.start(&queries);
+        let results = self.execute_all(&queries).await?;
+        let incomplete = |_| ChangeFailure::OutcomeUnknown("a query has no result".to_owned());
+        results.try_into().map_err(incomplete)
+    }
+
+    /// Runs statements in one round trip, up to the first error. Returns the rows of each query.
+    pub async fn execute_all(
+        &mut self,
+        statements: &[impl Borrow<str>],
+    ) -> Result<Vec<Vec<Vec<SqlValue>>>, ChangeFailure> {
+        self.start(statements);
         let mut results = Vec::new();
         while let Some((_, rows)) = self.next_result_set().await? {
             results.push(rows);
         }
-        let incomplete = |_| ChangeFailure::OutcomeUnknown("a query has no result".to_owned());
-        results.try_into().map_err(incomplete)
+        Ok(results)
     }
 
     /// Sends statements in one request. Call [`Self::next_result_set`] until it returns `None` or

@@ -78,17 +78,16 @@ impl Restorer<'_> {
 
         let table = quote_qualified_name(&self.job.scope.control_database, SWAP_RECORDS_TABLE);
         let json = serde_json::to_vec(&records).expect("a record has only string keys");
-        session.execute("START TRANSACTION").await?;
-        session.execute(&format!("DELETE FROM {table}")).await?;
+        let mut statements = vec![
+            "START TRANSACTION".to_owned(),
+            format!("DELETE FROM {table}"),
+        ];
         for (id, piece) in json.chunks(SWAP_RECORD_CHUNK_BYTES).enumerate() {
-            session
-                .execute(&format!(
-                    "INSERT INTO {table} VALUES ({id}, X'{}')",
-                    to_hex(piece)
-                ))
-                .await?;
+            let bytes = to_hex(piece);
+            statements.push(format!("INSERT INTO {table} VALUES ({id}, X'{bytes}')"));
         }
-        session.execute("COMMIT").await?;
+        statements.push("COMMIT".to_owned());
+        session.execute_all(&statements).await?;
 
         Ok(records)
     }

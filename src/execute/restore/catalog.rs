@@ -33,33 +33,39 @@ impl Restorer<'_> {
             ..SwapCatalog::default()
         };
 
+        let mut names = Vec::new();
         for database in &scope.databases {
             let live = &database.name_on_cluster;
             catalog
                 .live
                 .insert(live.clone(), read_database_objects(session, live).await?);
+            names.extend([live.clone(), scope.staging_database_name(database)]);
+        }
 
-            for name in [live.clone(), scope.staging_database_name(database)] {
-                let query = format!(
-                    "SELECT TABLE_NAME, COLUMN_NAME, COLUMN_DEFAULT FROM information_schema.COLUMNS \
-                     WHERE TABLE_SCHEMA = {} AND LOCATE('`{control}', COLUMN_DEFAULT)",
-                    quote_string(&name)
-                );
-                let rows = session.query_rows(&query).await?;
-                if rows.is_empty() {
-                    continue;
-                }
-                // A view shows the defaults of its tables.
-                let tables = session.list_tables(&name).await?;
-                for [table, column, expression] in rows {
-                    if tables.contains(&table) {
-                        let table = (name.clone(), table);
-                        catalog.sequence_defaults.push(SequenceDefault {
-                            table,
-                            column,
-                            expression,
-                        });
-                    }
+        let queries = Vec::from_iter(names.iter().map(|name| {
+            format!(
+                "SELECT TABLE_NAME, COLUMN_NAME, COLUMN_DEFAULT FROM information_schema.COLUMNS \
+                 WHERE TABLE_SCHEMA = {} AND LOCATE('`{control}', COLUMN_DEFAULT)",
+                quote_string(name)
+            )
+        }));
+        for (name, rows) in names
+            .iter()
+            .zip(session.query_rows_of_each(&queries).await?)
+        {
+            if rows.is_empty() {
+                continue;
+            }
+            // A view shows the defaults of its tables.
+            let tables = session.list_tables(name).await?;
+            for [table, column, expression] in rows {
+                if tables.contains(&table) {
+                    let table = (name.clone(), table);
+                    catalog.sequence_defaults.push(SequenceDefault {
+                        table,
+                        column,
+                        expression,
+                    });
                 }
             }
         }

@@ -14,6 +14,9 @@ use crate::executor::server::with_statements_timeout;
 pub(super) const SESSION_SETUP_SQL: &str = "SET SESSION foreign_key_checks = 0, lock_wait_timeout = 60, \
     innodb_strict_mode = OFF, system_versioning_alter_history = KEEP";
 
+/// A request ends with the statement that reaches this size, to fit a small `max_allowed_packet`.
+const REQUEST_BYTES: usize = 64 << 10;
+
 pub(super) struct RestoreSession {
     pub connection: SqlConnection,
     /// What the user must know however the step ends, such as that a client was disconnected.
@@ -75,6 +78,41 @@ impl RestoreSession {
         self.connection.execute(statement).await.map(drop)
     }
 
+    /// Runs statements in few round trips, up to the first error. Returns the rows of each query.
+    pub(super) async fn execute_all(
+        &mut self,
+        statements: &[String],
+    ) -> Result<Vec<Vec<Vec<SqlValue>>>, ChangeFailure> {
+        let (mut results, mut request, mut size) = (Vec::new(), Vec::new(), 0);
+        for statement in statements {
+            if size >= REQUEST_BYTES {
+                results.extend(self.connection.execute_all(&request).await?);
+                (request, size) = (Vec::new(), 0);
+            }
+            request.push(statement.as_str());
+            size += statement.len();
+        }
+        if !request.is_empty() {
+            results.extend(self.connection.execute_all(&request).await?);
+        }
+        Ok(results)
+    }
+
+    /// Like [`Self::query_rows`], for each of `queries`.
+    pub(super) async fn query_rows_of_each<const N: usize>(
+        &mut self,
+        queries: &[String],
+    ) -> Result<Vec<Vec<[String; N]>>, ChangeFailure> {
+        let mut results = self.execute_all(queries).await?.into_iter();
+        let rows_of = |query: &String| {
+            let rows = results
+                .next()
+                .ok_or_else(|| unreadable_result_error(query))?;
+            require_columns(rows, query)
+        };
+        queries.iter().map(rows_of).collect()
+    }
+
     /// Returns the rows of a query with `N` columns, none of which may be NULL.
     pub(super) async fn query_rows<const N: usize>(
         &mut self,
@@ -129,11 +167,7 @@ impl RestoreSession {
         &mut self,
         database: &str,
     ) -> Result<Vec<String>, ChangeFailure> {
-        let query = format!(
-            "SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} AND TABLE_TYPE <> 'VIEW'",
-            quote_string(database)
-        );
-        self.query_column(&query).await
+        self.query_column(&tables_query(database)).await
     }
 
     pub(super) async fn has_table(
@@ -154,13 +188,26 @@ impl RestoreSession {
         &mut self,
         database: &str,
     ) -> Result<Option<String>, ChangeFailure> {
-        let query = format!(
-            "SELECT CONCAT('CHARACTER SET ', DEFAULT_CHARACTER_SET_NAME, ' COLLATE ', DEFAULT_COLLATION_NAME, ' COMMENT ', \
-             QUOTE(SCHEMA_COMMENT)) FROM information_schema.SCHEMATA WHERE SCHEMA_NAME = {}",
-            quote_string(database)
-        );
-        Ok(self.query_column(&query).await?.pop())
+        Ok(self
+            .query_column(&database_options_query(database))
+            .await?
+            .pop())
     }
+}
+
+pub(super) fn tables_query(database: &str) -> String {
+    format!(
+        "SELECT TABLE_NAME FROM information_schema.TABLES WHERE TABLE_SCHEMA = {} AND TABLE_TYPE <> 'VIEW'",
+        quote_string(database)
+    )
+}
+
+pub(super) fn database_options_query(database: &str) -> String {
+    format!(
+        "SELECT CONCAT('CHARACTER SET ', DEFAULT_CHARACTER_SET_NAME, ' COLLATE ', DEFAULT_COLLATION_NAME, ' COMMENT ', \
+         QUOTE(SCHEMA_COMMENT)) FROM information_schema.SCHEMATA WHERE SCHEMA_NAME = {}",
+        quote_string(database)
+    )
 }
 
 /// The rows of `query`, which must have `N` columns without NULL.

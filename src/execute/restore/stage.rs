@@ -28,7 +28,7 @@ use crate::backup::loader::{InputEncoding, LoadError};
 use crate::client_site::ClientSite;
 
 use super::blockers::free_tables;
-use super::session::RestoreSession;
+use super::session::{RestoreSession, database_options_query, tables_query};
 use super::survey::read_database_objects;
 use super::{RestoreStepError, Restorer};
 
@@ -160,43 +160,28 @@ impl Restorer<'_> {
         session: &mut RestoreSession,
     ) -> Result<(), ChangeFailure> {
         let scope = &self.job.scope;
-        session
-            .execute(&format!(
-                "CREATE DATABASE {}",
-                quote_name(&scope.control_database)
-            ))
-            .await?;
+        let control = &scope.control_database;
+        let mut statements = vec![format!("CREATE DATABASE {}", quote_name(control))];
         for table in [SWAP_RECORDS_TABLE, APPEND_MARKER_TABLE] {
-            let table = quote_qualified_name(&scope.control_database, table);
-            session
-                .execute(&format!(
-                    "CREATE TABLE {table} (id INT PRIMARY KEY, text LONGBLOB) ENGINE=InnoDB"
-                ))
-                .await?;
+            let table = quote_qualified_name(control, table);
+            statements.push(format!(
+                "CREATE TABLE {table} (id INT PRIMARY KEY, text LONGBLOB) ENGINE=InnoDB"
+            ));
         }
 
-        for database in &scope.databases {
-            // Tables inherit the character set of their database.
-            let options = session
-                .read_database_options(&database.name_on_cluster)
-                .await?;
-            let options = options.as_deref().unwrap_or("");
-            for name in [
-                scope.staging_database_name(database),
-                scope.replaced_tables_database_name(database),
-            ] {
-                session
-                    .execute(&format!("CREATE DATABASE {} {options}", quote_name(&name)))
-                    .await?;
+        // Tables inherit the character set of their database.
+        let live_names = scope.databases.iter().map(|it| &*it.name_on_cluster);
+        let queries = Vec::from_iter(live_names.map(database_options_query));
+        let options = session.query_rows_of_each(&queries).await?;
+        for (database, rows) in scope.databases.iter().zip(options) {
+            let options = rows.first().map_or("", |[options]| options);
+            let staging = scope.staging_database_name(database);
+            for name in [&staging, &scope.replaced_tables_database_name(database)] {
+                statements.push(format!("CREATE DATABASE {} {options}", quote_name(name)));
             }
-            if let Some(statement) = self
-                .job
-                .recollation(database, &scope.staging_database_name(database))
-            {
-                session.execute(&statement).await?;
-            }
+            statements.extend(self.job.recollation(database, &staging));
         }
-        Ok(())
+        session.execute_all(&statements).await.map(drop)
     }
 
     pub(super) async fn staged_programs(
@@ -454,15 +439,20 @@ impl Restorer<'_> {
                 scope.replaced_tables_database_name(it),
             ]
         });
-        for name in data_databases.chain([scope.control_database.clone()]) {
-            // A client that changes a parent table also locks its children here.
-            let tables = session.list_tables(&name).await?.into_iter();
-            let tables = tables.map(|table| (name.clone(), table)).collect();
-            free_tables(session, self.snapshot, self.ordinal, &tables).await?;
-            session
-                .execute(&format!("DROP DATABASE IF EXISTS {}", quote_name(&name)))
-                .await?;
+        let names = Vec::from_iter(data_databases.chain([scope.control_database.clone()]));
+        let queries = Vec::from_iter(names.iter().map(|name| tables_query(name)));
+        let tables_of_each = session.query_rows_of_each(&queries).await?;
+
+        let mut drops = Vec::new();
+        for (name, tables) in names.iter().zip(tables_of_each) {
+            drops.push(format!("DROP DATABASE IF EXISTS {}", quote_name(name)));
+            if !tables.is_empty() {
+                // A client that changes a parent table also locks its children here.
+                let tables = tables.into_iter().map(|[table]| (name.clone(), table));
+                free_tables(session, self.snapshot, self.ordinal, &tables.collect()).await?;
+                session.execute_all(&std::mem::take(&mut drops)).await?;
+            }
         }
-        Ok(())
+        session.execute_all(&drops).await.map(drop)
     }
 }

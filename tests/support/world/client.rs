@@ -136,21 +136,25 @@ pub async fn run_client(
             statement.push('\n');
             continue;
         }
-        let text = std::mem::take(&mut statement);
-        let text = text.trim_end();
-        world
-            .lock()
-            .statements
-            .push((format!("{cluster}-{ordinal}"), text.to_owned()));
-        if !session
-            .execute(&world, &mut exec, &cluster, ordinal, text)
-            .await
-        {
-            return if session.is_broken {
-                exec.reset();
-            } else {
-                exec.exit(1).await;
-            };
+        let request = std::mem::take(&mut statement);
+        for text in request.trim_end().split("\n;\n") {
+            world
+                .lock()
+                .statements
+                .push((format!("{cluster}-{ordinal}"), text.to_owned()));
+            if !session
+                .execute(&world, &mut exec, &cluster, ordinal, text)
+                .await
+            {
+                return if session.is_broken {
+                    exec.reset();
+                } else {
+                    exec.exit(1).await;
+                };
+            }
+            if session.warnings.iter().any(|(level, ..)| *level == "Error") {
+                break;
+            }
         }
     }
     exec.exit(0).await;
@@ -322,9 +326,9 @@ impl ClientSession {
                 .into_iter()
                 .map(|row| row.into_iter().map(Some).collect())
                 .collect();
-            if let Some(first) = rows.first() {
-                exec.write_stdout(render_xml(&["a", "b", "c", "d", "e"][..first.len()], &rows))
-                    .await;
+            if text.starts_with("SELECT") {
+                let columns = &["a", "b", "c", "d", "e"][..rows.first().map_or(0, Vec::len)];
+                exec.write_stdout(render_xml(columns, &rows)).await;
             }
             return true;
         }
