@@ -62,7 +62,7 @@ pub enum TableCondition {
 impl TableCondition {
     /// Reads the columns `Msg_type` and `Msg_text` of `CHECK TABLE`, whose last row is the result.
     #[must_use]
-    pub fn from_messages(messages: &[(&str, &str)]) -> Self {
+    pub fn from_messages(messages: &[(&str, &str)], engine: Option<&str>) -> Self {
         let Some(((_, result), details)) = messages.split_last() else {
             return Self::Unknown("CHECK TABLE returned no result".to_owned());
         };
@@ -76,6 +76,10 @@ impl TableCondition {
 
         match *result {
             "OK" if first_error.is_none() => Self::Intact,
+            // These engines name all damage that they find, and report nothing else after a KILL.
+            "Corrupt" if details.is_empty() && matches!(engine, Some("MyISAM" | "Aria")) => {
+                Self::Unknown("the check was killed before its end; repeat it".to_owned())
+            }
             _ if is_one_of(&UNRELATED_ERRORS) => Self::Unknown(message.to_owned()),
             _ if *result == "Corrupt" || is_one_of(&LOST_FILE_ERRORS) => {
                 Self::Damaged(message.to_owned())

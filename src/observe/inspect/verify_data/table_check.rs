@@ -167,7 +167,10 @@ impl TableChecker {
         let messages = rows
             .iter()
             .filter_map(|row| Some((row.get(2)?.as_deref()?, row.get(3)?.as_deref()?)));
-        Ok(TableCondition::from_messages(&Vec::from_iter(messages)))
+        Ok(TableCondition::from_messages(
+            &Vec::from_iter(messages),
+            table.engine.as_deref(),
+        ))
     }
 }
 

@@ -18,7 +18,7 @@ fn damage_is_named_by_its_first_error() {
         (vec![lost, FAILED], lost),
     ] {
         assert_eq!(
-            TableCondition::from_messages(&messages),
+            TableCondition::from_messages(&messages, None),
             TableCondition::Damaged(cause.1.to_owned())
         );
     }
@@ -35,7 +35,7 @@ fn a_table_that_was_not_read_is_neither_damaged_nor_intact() {
         ("Unknown storage engine 'ROCKSDB'", CORRUPT),
     ] {
         assert_eq!(
-            TableCondition::from_messages(&[("Error", error), result]),
+            TableCondition::from_messages(&[("Error", error), result], None),
             TableCondition::Unknown(error.to_owned())
         );
     }
@@ -48,7 +48,14 @@ fn a_table_that_was_only_left_open_is_intact() {
         "1 client is using or hasn't closed the table properly",
     );
     assert_eq!(
-        TableCondition::from_messages(&[open, ("status", "OK")]),
+        TableCondition::from_messages(&[open, ("status", "OK")], None),
         TableCondition::Intact
     );
+}
+
+#[test]
+fn a_killed_check_is_no_damage() {
+    let condition = |engine| TableCondition::from_messages(&[CORRUPT], Some(engine));
+    assert!(matches!(condition("MyISAM"), TableCondition::Unknown(_)));
+    assert!(matches!(condition("CSV"), TableCondition::Damaged(_)));
 }
