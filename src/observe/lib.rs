@@ -50,6 +50,7 @@ pub use cluster::fleet::{Fleet, observe_clusters, observe_fleet, unlisted_kinds}
 pub use cluster::outside::observe_members_outside_stateful_set;
 pub use cluster::peer_sets::observe_if_it_has_peers;
 pub use objects::extras::{add_node, read_all_nodes};
+pub use objects::galera_options::add_galera_options;
 pub use objects::journals::{
     find_operation_target, find_stop_target, inherit_restore, read_stop_record,
 };
@@ -132,6 +133,12 @@ pub async fn observe_named_target(
         Box::pin(add_any_bootstrap_node(api, snapshot, observe_options)).await;
         Box::pin(scheduled.add_with_states(api, snapshot, observe_options.pod_timeout)).await;
         add_reserved_volumes(api, snapshot, observe_options.pod_timeout).await;
+        Box::pin(add_galera_options(
+            api,
+            snapshot,
+            observe_options.pod_timeout,
+        ))
+        .await;
         Box::pin(add_facts_of_endangered_volumes(
             api,
             snapshot,

@@ -5,6 +5,7 @@ pub mod cron_jobs;
 pub(crate) mod declared;
 pub(crate) mod extras;
 pub(crate) mod failure_logs;
+pub(crate) mod galera_options;
 pub mod jobs;
 pub(crate) mod journals;
 pub(crate) mod manager;

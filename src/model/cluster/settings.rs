@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::kubernetes::json::items;
-use crate::option_file::OptionFile;
+use crate::option_file::{Entry, OptionFile, parse_lines};
 
 /// Two names of one setting. The first is an option in every version.
 const OPTION_ALIASES: [(&str, &str); 7] = [
@@ -144,6 +144,18 @@ pub fn normalize_name(name: &str) -> String {
         .trim_start_matches('-')
         .to_lowercase()
         .replace('-', "_")
+}
+
+/// Whether the last `wsrep_on` of an option file is on.
+#[must_use]
+pub fn switches_galera_on(option_file: &str) -> bool {
+    let values = parse_lines(option_file).filter_map(|line| match line.entry {
+        Entry::Option { name, value } if normalize_name(name) == "wsrep_on" => Some(value),
+        _ => None,
+    });
+    values.last().is_some_and(|value| {
+        value.is_none_or(|word| ["on", "1", "true"].contains(&&*word.to_lowercase()))
+    })
 }
 
 /// The name and the value of `NAME=VALUE` or `NAME`.

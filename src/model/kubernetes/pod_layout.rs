@@ -127,6 +127,13 @@ pub struct OptionFiles {
     pub key: Option<String>,
 }
 
+impl OptionFiles {
+    #[must_use]
+    pub fn has_key(&self, key: &str) -> bool {
+        (self.key.as_deref()).map_or(key.ends_with(".cnf"), |mounted| mounted == key)
+    }
+}
+
 /// The `args` of a container that passes them on to the server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ServerArguments {

@@ -209,6 +209,7 @@ impl ClusterSelection<'_> {
             // The table of several clusters prints no commands.
             if let [only] = fleet.clusters.as_mut_slice() {
                 Box::pin(observe::add_any_bootstrap_node(api, only, options)).await;
+                Box::pin(observe::add_galera_options(api, only, options.pod_timeout)).await;
                 observe::add_facts_of_endangered_volumes(api, only, options).await;
                 let scheduled =
                     ScheduleCronJobs::list(api, &only.target.namespace, options.pod_timeout).await;
