@@ -34,17 +34,18 @@ pub async fn read_server_settings(
 ) -> Fact<ServerSettings> {
     let pod = &PodRef::for_member(snapshot, member);
     let reading = async {
-        let mut settings = query_variables(api, pod).await?;
-        let declared = read_declared_options(
-            api,
-            &pod.namespace,
-            snapshot.layout_of(member),
-            &mut settings.unread_config_maps,
-        )
-        .await;
+        let mut unread_config_maps = Vec::new();
+        let layout = snapshot.layout_of(member);
+        let (settings, declared) = tokio::join!(
+            query_variables(api, pod),
+            read_declared_options(api, &pod.namespace, layout, &mut unread_config_maps)
+        );
+        let mut settings = ServerSettings {
+            unread_config_maps,
+            ..settings?
+        };
         add_start_options(api, pod, &mut settings, &declared, limit).await?;
-        settings.image_options =
-            find_image_options(&settings, snapshot.layout_of(member), &declared);
+        settings.image_options = find_image_options(&settings, layout, &declared);
         Ok(settings)
     };
     let result = tokio::time::timeout(limit, Box::pin(reading)).await;

@@ -105,13 +105,17 @@ impl OperationPreparer<'_> {
             )));
         }
 
-        let custody = find_other_controllers(self.api, &self.target.namespace, set).await;
+        let goal = self.intent.goal();
+        let (snapshot, custody) = tokio::join!(
+            take_snapshot_for_goal(goal, self.api, self.target, self.observe_options, None),
+            find_other_controllers(self.api, &self.target.namespace, set)
+        );
+        let mut snapshot = snapshot?;
 
         let stopped = journal
             .stop_record
             .as_ref()
             .filter(|_| journal.stateful_set_uid == uid);
-        let goal = self.intent.goal();
         let begin = |intent: &Intent, snapshot: &Snapshot| {
             let beginning = intent
                 .decide_begin(snapshot, &custody, stopped)
@@ -131,8 +135,6 @@ impl OperationPreparer<'_> {
             }
         };
 
-        let mut snapshot =
-            take_snapshot_for_goal(goal, self.api, self.target, self.observe_options, None).await?;
         // That the user's password is wrong says nothing about the one of the probes.
         if self.api.password().is_some() && are_probes_denied(&snapshot) {
             let message = "no server accepts the password that you have given; nothing was changed";

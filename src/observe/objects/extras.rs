@@ -41,7 +41,11 @@ impl OptionalObjectRequests {
         macro_rules! start {
             ($list:ident) => {{
                 let (api, scope) = (api.clone(), scope.clone());
-                tokio::spawn(async move { $list(&api, scope.as_scope()).await })
+                tokio::spawn(async move {
+                    // Each exec uses up a connection. The required requests get those that are left.
+                    tokio::task::yield_now().await;
+                    $list(&api, scope.as_scope()).await
+                })
             }};
         }
         Self {

@@ -142,9 +142,12 @@ async fn validate_plan<'a>(
 
     let mut attempt = 0;
     let mut validated = loop {
-        let workload_json = read_workload_json(api, target).await?;
         let identity = context.own_lock_identity.clone();
-        let mut handle = JournalHandle::read(api, target, identity, clock, pace.patience).await?;
+        let (workload_json, handle) = tokio::join!(
+            read_workload_json(api, target),
+            JournalHandle::read(api, target, identity, clock, pace.patience)
+        );
+        let (workload_json, mut handle) = (workload_json?, handle?);
         Box::pin(disregard_dead_client(
             context,
             messages,
