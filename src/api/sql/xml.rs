@@ -1,17 +1,18 @@
 //! Parses the result sets of the client's `--xml` while they arrive.
 //!
-//! quick-xml cannot wait for more input, so it gets one complete row at a time. The client escapes
-//! `<` in data, so an end tag can be found without parsing.
+//! The client escapes `<` and `"` in names and values, so every tag can be found by a search. An XML
+//! parser could not wait for more input, and would take longer than the server.
 
 use std::sync::LazyLock;
 
-use quick_xml::Reader;
+use memchr::memmem::Finder;
+use memchr::{memchr, memchr_iter};
 use quick_xml::escape::unescape;
-use quick_xml::events::{BytesStart, Event};
 use regex::bytes::Regex;
 
 const END_OF_RESULT_SET: &[u8] = b"</resultset>";
 
+static ROW_START: LazyLock<Finder<'static>> = LazyLock::new(|| Finder::new("<row>"));
 static END_OF_ITEM: LazyLock<Regex> =
     LazyLock::new(|| Regex::new("</row>|</resultset>").expect("the pattern is valid"));
 
@@ -73,46 +74,32 @@ impl XmlReader {
             self.column_count = None;
             return Some(XmlItem::EndOfResultSet);
         }
-        // The client may print plain text between documents.
-        let start = memchr::memmem::find(item, b"<row>").unwrap_or(0);
-        let item = &item[start..];
         let mut row = Vec::with_capacity(self.column_count.unwrap_or_default());
-        row.extend(read_fields(item).map(|(_, value)| value));
+        row.extend(split_fields(item).map(|(_, value)| value.map(decode_text)));
         if self.column_count.replace(row.len()).is_some() {
             return Some(XmlItem::Row(row));
         }
         self.pending_row = Some(row);
-        let names = read_fields(item).map(|(tag, _)| read_name(&tag).unwrap_or_default());
+        let names = split_fields(item).map(|(name, _)| decode_text(name));
         Some(XmlItem::Columns(names.collect()))
     }
 }
 
-/// The tag and the value of each field of a row.
-fn read_fields(row: &[u8]) -> impl Iterator<Item = (BytesStart<'_>, SqlValue)> {
-    let mut reader = Reader::from_reader(row);
-    reader.config_mut().allow_dangling_amp = true;
-    std::iter::from_fn(move || {
-        loop {
-            match reader.read_event().ok()? {
-                Event::Start(tag) if tag.name().as_ref() == b"field" => {
-                    let text = decode_text(&reader.read_text(tag.name()).ok()?);
-                    return Some((tag, Some(text)));
-                }
-                Event::Empty(tag) => return Some((tag, None)),
-                Event::Eof => return None,
-                _ => {}
-            }
-        }
+/// The name and the value of each `<field name="NAME">VALUE</field>`. NULL has a further attribute.
+fn split_fields(row: &[u8]) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
+    // The client may print plain text between documents.
+    let row = &row[ROW_START.find(row).unwrap_or(0)..];
+    memchr_iter(b'<', row).filter_map(move |start| {
+        let field = row[start..].strip_prefix(b"<field name=\"")?;
+        let (name, rest) = field.split_at(memchr(b'"', field)?);
+        let value = rest.strip_prefix(b"\">");
+        Some((name, value.and_then(|text| text.get(..memchr(b'<', text)?))))
     })
-}
-
-fn read_name(tag: &BytesStart<'_>) -> Option<String> {
-    Some(decode_text(&tag.try_get_attribute("name").ok()??.value))
 }
 
 /// The decoders of quick-xml would normalize line ends, and reject invalid UTF-8.
 fn decode_text(bytes: &[u8]) -> String {
-    let text = String::from_utf8_lossy(bytes);
+    let text = str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Into::into);
     unescape(&text).map_or_else(|_| text.to_string(), String::from)
 }
 

@@ -193,7 +193,12 @@ impl ResultTable {
             let pad = if at == last {
                 0
             } else {
-                width.saturating_sub(text.width()) + COLUMN_GAP.len()
+                let used = if text.is_ascii() {
+                    text.len()
+                } else {
+                    text.width()
+                };
+                width.saturating_sub(used) + COLUMN_GAP.len()
             };
             match value {
                 Some(_) => buffer.stdout += &text,
@@ -271,8 +276,7 @@ pub fn format_cell(value: &SqlValue) -> Cow<'_, str> {
 fn quote_null_lookalike(text: &str) -> Option<Cow<'static, str>> {
     let bare = text.trim_start_matches('\'');
     let quotes = text.len() - bare.len();
-    (bare.strip_prefix("NULL") == Some("'".repeat(quotes).as_str()))
-        .then(|| format!("'{text}'").into())
+    (bare.strip_prefix("NULL")? == "'".repeat(quotes)).then(|| format!("'{text}'").into())
 }
 
 /// Escapes all control characters, so that no value can control the terminal.
@@ -286,7 +290,8 @@ fn escape_except_newlines_and_tabs(text: &str) -> Cow<'_, str> {
 }
 
 fn escape_control_chars(text: &str, should_keep: impl Fn(char) -> bool) -> Cow<'_, str> {
-    if !text.contains(char::is_control) {
+    let is_printable_ascii = text.bytes().all(|byte| matches!(byte, b' '..=b'~'));
+    if is_printable_ascii || !text.contains(char::is_control) {
         return text.into();
     }
 
