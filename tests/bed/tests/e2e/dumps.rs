@@ -270,6 +270,10 @@ pub fn parts_of_a_backup(stage: &TestStage) -> Result<()> {
 pub fn rejected(stage: &TestStage) -> Result<()> {
     let primary = writable_ordinal(stage)?;
     reset(stage)?;
+    let commented =
+        "USE shop; CREATE TRIGGER noted BEFORE UPDATE ON orders FOR EACH ROW DO 1 -- end\n;";
+    let created = stage.cluster.exec(primary, CLIENT, commented)?;
+    ensure!(created.is_success(), "{}", describe_output(&created));
     let before = contents(stage, primary)?;
     let table = "USE shop;\nDROP TABLE orders;\nCREATE TABLE orders (id INT PRIMARY KEY);\n";
 

@@ -107,6 +107,8 @@ impl StoredProgram {
             ObjectKind::Trigger => self.definition.clone(),
             _ => self.definition.replacen("CREATE", "CREATE OR REPLACE", 1),
         };
+        // It may end with a comment, which would hide the delimiter.
+        let definition = definition + "\n";
         let mut script = use_database(database);
         script.extend([self.session_settings_statement(), definition].map(OutgoingStatement::from));
         for statement in &mut script {
