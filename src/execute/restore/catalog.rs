@@ -19,6 +19,9 @@ const RELATED_DATABASES_QUERY: &str = "SELECT DISTINCT \
     CONVERT(CONVERT(BINARY SUBSTRING_INDEX(FOR_NAME, '/', 1) USING filename) USING utf8mb4) COLLATE utf8mb4_bin, \
     CONVERT(CONVERT(BINARY SUBSTRING_INDEX(REF_NAME, '/', 1) USING filename) USING utf8mb4) COLLATE utf8mb4_bin \
     FROM information_schema.INNODB_SYS_FOREIGN";
+/// The same for an account without `PROCESS`, as far as it sees the tables.
+const VISIBLE_RELATED_DATABASES_QUERY: &str = "SELECT DISTINCT CONSTRAINT_SCHEMA, UNIQUE_CONSTRAINT_SCHEMA \
+    FROM information_schema.REFERENTIAL_CONSTRAINTS";
 
 impl Restorer<'_> {
     pub(super) async fn read_catalog(
@@ -134,10 +137,33 @@ impl Restorer<'_> {
         &self,
         session: &mut RestoreSession,
     ) -> Result<Vec<ForeignKey>, ChangeFailure> {
+        self.read_keys_related_by(session, RELATED_DATABASES_QUERY)
+            .await
+    }
+
+    /// Like [`Self::read_foreign_keys`], but an account with few privileges gets those that it sees.
+    pub(super) async fn read_visible_foreign_keys(
+        &self,
+        session: &mut RestoreSession,
+    ) -> Result<Vec<ForeignKey>, ChangeFailure> {
+        match self.read_foreign_keys(session).await {
+            Err(error) if error.is_missing_privilege() => {
+                self.read_keys_related_by(session, VISIBLE_RELATED_DATABASES_QUERY)
+                    .await
+            }
+            keys => keys,
+        }
+    }
+
+    async fn read_keys_related_by(
+        &self,
+        session: &mut RestoreSession,
+        databases_query: &str,
+    ) -> Result<Vec<ForeignKey>, ChangeFailure> {
         let scope = &self.job.scope;
         let is_involved =
             |name: &&String| scope.is_temporary(name) || scope.restored_as(name).is_some();
-        let pairs = session.query_rows::<2>(RELATED_DATABASES_QUERY).await?;
+        let pairs = session.query_rows::<2>(databases_query).await?;
         let involved = pairs.iter().flatten().filter(is_involved);
         let databases = find_connected(involved, pairs.iter().map(<[String; 2]>::each_ref));
 

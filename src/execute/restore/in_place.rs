@@ -372,10 +372,12 @@ impl StepExecutor<'_> {
         if planned_job.is_some() {
             let inventory = restorer.load_inventory().await?;
             let is_restored = |(database, table): &(String, String)| {
-                let dumped = job.scope.restored_as(database).and_then(|restored| {
-                    inventory.object(&restored.name_in_dump, &ObjectKey::table(table))
-                });
-                dumped.is_some_and(|object| object.is_created)
+                let key = ObjectKey::table(table);
+                job.scope.restored_as(database).is_some_and(|restored| {
+                    let dumped = inventory.object(&restored.name_in_dump, &key);
+                    dumped.is_some_and(|object| object.is_created)
+                        && restored.replaces_object(&key, &inventory)
+                })
             };
             remarks.extend(restorer.describe_orphans(session, is_restored).await?);
         }

@@ -14,7 +14,7 @@ impl Restorer<'_> {
         is_restored: impl Fn(&TableName) -> bool,
     ) -> Result<Vec<String>, ChangeFailure> {
         let mut remarks = Vec::new();
-        for key in self.read_foreign_keys(session).await? {
+        for key in self.read_visible_foreign_keys(session).await? {
             let stays = !is_restored(&key.child) && !self.job.scope.is_temporary(&key.child.0);
             if !stays || !is_restored(&key.parent) {
                 continue;

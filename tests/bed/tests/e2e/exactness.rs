@@ -99,6 +99,36 @@ pub fn extracted_database(stage: &TestStage) -> Result<()> {
     cluster.sql(0, DROP_ACCOUNTS).map(drop)
 }
 
+/// An account without `PROCESS` cannot read InnoDB's list of foreign keys.
+pub fn orphans_of_a_limited_account(stage: &TestStage) -> Result<()> {
+    stage.cluster.sql(
+        0,
+        "CREATE DATABASE own; CREATE USER owner IDENTIFIED BY 'Green-Field-3'; GRANT ALL ON own.* TO owner; \
+         CREATE TABLE own.parent (id INT PRIMARY KEY); CREATE TABLE own.child (id INT REFERENCES own.parent (id))",
+    )?;
+    run_command_line(stage, "backup create db -D own --to own.sql")?;
+    stage.cluster.sql(
+        0,
+        "INSERT INTO own.parent VALUES (1); INSERT INTO own.child VALUES (1)",
+    )?;
+    let secret = "kubectl create secret generic owner --from-literal=password=Green-Field-3";
+    run_in_shell(stage, secret, &[0])?;
+
+    let restored = run_command_line(
+        stage,
+        "restore db --from own.sql --table own.parent --db-user owner --password-from secret/owner:password --yes",
+    )?;
+    ensure!(
+        stdout_contains(&restored, "own.child was not restored, and 1 of"),
+        "{}",
+        describe_output(&restored)
+    );
+    stage
+        .cluster
+        .sql(0, "DROP DATABASE own; DROP USER owner")
+        .map(drop)
+}
+
 /// Galera does not replicate the rows of a MyISAM table, and the backup is made on the last member.
 pub fn unreplicated_rows(stage: &TestStage) -> Result<()> {
     stage.cluster.sql(

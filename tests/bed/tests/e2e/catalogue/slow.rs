@@ -93,6 +93,11 @@ pub(super) fn slow_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestG
                 KEEPS,
                 exactness::extracted_database,
             ),
+            (
+                "exactness::orphans_of_a_limited_account",
+                KEEPS,
+                exactness::orphans_of_a_limited_account,
+            ),
             ("formats::by_name", KEEPS, formats::by_name),
             (
                 "exactness::emojis_in_definitions",
