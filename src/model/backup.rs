@@ -161,6 +161,15 @@ impl BackupContents {
         self.qualified_events = events;
     }
 
+    /// The events of an older backup stay, because their databases are unknown.
+    pub fn forget_events_of_other_databases(&mut self) {
+        if !self.qualified_events.is_empty() {
+            let mut events = std::mem::take(&mut self.qualified_events);
+            events.retain(|(name, _)| self.databases.iter().any(|kept| kept.name == *name));
+            self.set_enabled_events(events);
+        }
+    }
+
     /// The database, if it is known, and the name of each event that was enabled.
     #[must_use]
     pub fn enabled_events(&self) -> Vec<(Option<&str>, &str)> {

@@ -33,6 +33,8 @@ async fn a_backup_of_each_release_becomes_a_backup_of_its_database() {
         let backup = Path::new(FIXTURES).join(format!("backups-{backup}"));
         let run = extract(&backup, &packed, &[flags, &["-D", "shop"]].concat()).await;
         assert_eq!(run.exit_code, 0, "{backup:?}: {}", run.stderr);
+        let is_announced = run.stderr.contains("will not be encrypted");
+        assert_eq!(is_announced, !flags.is_empty(), "{}", run.stderr);
 
         // This reads the description, and compares the checksum.
         let again = extract(&packed, &plain, &[]).await;
@@ -49,6 +51,14 @@ async fn the_extract_of_an_incomplete_backup_is_incomplete() {
     let backup = Path::new(FIXTURES).join(PLAIN);
     let run = extract(&backup, &folder.path().join("a.sql"), &[]).await;
     assert_eq!(run.exit_code, 3, "{}", run.stderr);
+}
+
+#[tokio::test]
+async fn an_extract_cannot_be_named_like_an_encrypted_file() {
+    let folder = tempfile::tempdir().unwrap();
+    let backup = Path::new(FIXTURES).join(PLAIN);
+    let run = extract(&backup, &folder.path().join("a.sql.age"), &[]).await;
+    assert_eq!(run.exit_code, 2, "{}", run.stderr);
 }
 
 #[tokio::test]

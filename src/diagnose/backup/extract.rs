@@ -189,6 +189,7 @@ impl ExtractedAccounts {
     ) -> BackupDescription {
         let mut extract = backup.clone().with_encryption(None);
         extract.contents.databases = databases;
+        extract.contents.forget_events_of_other_databases();
         extract.contents.has_all_databases =
             Some(requested.is_empty() && BackupScope::from_backup(backup).has_all_user_databases());
         extract.accounts = self.created.iter().map(Account::to_string).collect();
@@ -214,7 +215,7 @@ fn write_statement(statement: &DumpStatement, out: &mut dyn Write) -> io::Result
 /// `None` for a setting of the session, on which the statements of any database may rely.
 fn database_concerned(statement: &DumpStatement) -> Option<&str> {
     use StatementMeaning::{
-        AlterDatabase, AlterTable, ChangeRows, Create, CreateDatabase, Drop, DropDatabase, Set, Use,
+        AlterDatabase, AlterTable, ChangeRows, CreateDatabase, Drop, DropDatabase, Set, Use,
     };
     Some(match &statement.meaning {
         Set(_) => return None,
@@ -224,9 +225,9 @@ fn database_concerned(statement: &DumpStatement) -> Option<&str> {
         | AlterDatabase {
             name: Some(name), ..
         } => name,
-        Create(creation) => statement.database_of(&creation.name),
         AlterTable(table) | ChangeRows { table, .. } => statement.database_of(table),
         Drop { names, .. } if !names.is_empty() => statement.database_of(&names[0]),
+        // A trigger names its database as it was typed, which may be in another letter case.
         _ => &statement.database,
     })
 }

@@ -221,7 +221,10 @@ pub fn is_like(text: &[u8], pattern: &[u8]) -> bool {
         ([], _) => text.is_empty(),
         ([b'%', rest @ ..], _) => (0..=text.len()).any(|at| is_like(&text[at..], rest)),
         (_, []) => false,
-        ([b'_', rest @ ..], [_, tail @ ..]) => is_like(tail, rest),
+        ([b'_', rest @ ..], [_, tail @ ..]) => {
+            let continuation = tail.iter().take_while(|byte| matches!(byte, 0x80..0xC0));
+            is_like(&tail[continuation.count()..], rest)
+        }
         ([b'\\', wanted, rest @ ..] | [wanted, rest @ ..], [found, tail @ ..]) => {
             wanted == found && is_like(tail, rest)
         }

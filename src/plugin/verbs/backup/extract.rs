@@ -46,11 +46,18 @@ pub fn run_backup_extract(
         printer,
     } = context;
     let work = async {
+        if EncryptionFormat::from_file_name(&args.to.to_string_lossy()).is_some() {
+            let message = "that is the name of an encrypted file, and an extract is not encrypted";
+            return Err(Failure::usage(message).with_hint("end the name with .zst, .gz or .sql"));
+        }
         ensure_can_create_backup(&BackupLocation::Local(args.to.clone()))?;
         let storages = StorageOpener::new(global, &args.helper_pod, process);
         let file = storages
             .resolve_backup_until(&args.file, args.to_time)
             .await?;
+        if args.decrypt_with.is_some() || EncryptionFormat::from_file_name(&file.path()).is_some() {
+            printer.print_progress(&format!("{} will not be encrypted", args.to.display()));
+        }
         let asks_for_server = args.to_time.is_some() || args.helper_pod.image.is_some();
         if !asks_for_server
             && !matches!(file, BackupLocation::Snapshot(_))
@@ -68,9 +75,6 @@ pub fn run_backup_extract(
             process,
         )
         .await?;
-        if args.decrypt_with.is_some() || EncryptionFormat::from_file_name(&file.path()).is_some() {
-            printer.print_progress(&format!("{} will not be encrypted", args.to.display()));
-        }
         let extraction = DumpExtraction {
             backup: &source,
             output_path: &args.to,
@@ -96,6 +100,11 @@ async fn extract_from_own_dump(
     let path = single_backup_path(place)?;
     let extracting = async |storage: &dyn Storage| {
         let stored = storage.require_file(&path).await?;
+        if stored.description.is_none() {
+            printer.print_progress(&format!(
+                "{place} has no description (.json) beside it, so a temporary server has to load it"
+            ));
+        }
         let Some(backup) = stored.description.filter(is_own_dump) else {
             return Ok(None);
         };
@@ -179,6 +188,7 @@ impl DumpExtraction<'_> {
                 contents
                     .qualified_events
                     .clone_from(&backup.contents.qualified_events);
+                contents.forget_events_of_other_databases();
                 contents
                     .data_directories
                     .clone_from(&backup.contents.data_directories);

@@ -25,7 +25,7 @@ pub struct BackupExtractArgs {
     /// volumesnapshot/NAME, cronjob/NAME, backup/NAME or physicalbackup/NAME
     #[arg(value_hint = ValueHint::FilePath, value_parser = location_parser())]
     pub file: BackupLocation,
-    /// Local file to create
+    /// Local file to create, or - for stdout
     #[arg(id = "new_file", long = "to", value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub to: PathBuf,
     /// The databases as they were at the end of this second: 2026-12-24T14:31:59Z, or with an
