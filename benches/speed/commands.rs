@@ -133,7 +133,8 @@ const COMPARISONS: &[Comparison] = &[
     compare("restore", ALL, "restore db --from shop.sql.zst --save-to out.zst -y", "load <shop.sql.zst")
         .after("sql 'DROP DATABASE IF EXISTS shop'"),
     compare("restore, over the same tables", FIXED, "restore db --from shop.sql.zst --save-to out.zst -y", "dump >out; load <shop.sql.zst"),
-    compare("copy", ALL, r#"copy db db --source-namespace "$ns" -n "$target" -y"#, "dump | elsewhere load")
+    // By way of a file: between two execs, a pipe of 1 GB has failed.
+    compare("copy", ALL, r#"copy db db --source-namespace "$ns" -n "$target" -y"#, "dump >out; elsewhere load <out")
         .after("elsewhere sql 'DROP DATABASE IF EXISTS shop'"),
     compare("restart", FIXED, "restart db -y", "k rollout restart statefulset/db; ready"),
     compare("scale --memory", FIXED, "scale db --memory $((n % 900 + 4000))Mi -y", "k set resources statefulset/db --limits=memory=3Gi; ready"),
