@@ -154,11 +154,10 @@ fn change_of_account(
         AuthMethod::Native(old) => old != hash && old.is_of_password() && keeps_old,
         _ => true,
     };
-    let methods = Vec::from_iter(
-        [&wanted]
-            .into_iter()
-            .chain(account.methods.iter().filter(is_kept)),
-    );
+    let mut methods = Vec::from_iter(account.methods.iter().filter(is_kept));
+    // Many drivers try only two passwords.
+    methods.sort_by_key(|method| !holders.iter().any(|it| it.has_password_of(method)));
+    methods.insert(0, &wanted);
     let description = if is_new && dependent.is_empty() {
         format!("give {name} the password of {client}; no known client has the old one, which ends")
     } else if is_new {

@@ -238,6 +238,7 @@ impl<'a> DeclaredPasswords<'a> {
                 credentials: self.credentials_of(user),
                 new_password: self.new_password.as_ref(),
                 keeps_old: self.change.users_keeping_old.contains(user),
+                used_method: self.change.used_method_by_user.get(user).copied(),
                 is_reset: self.change.is_reset,
                 database: self.database.as_deref(),
                 root_host: self.root_host.as_deref().unwrap_or("%"),

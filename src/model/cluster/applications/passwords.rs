@@ -267,6 +267,14 @@ impl PasswordHolder {
             .map_or_else(Clone::clone, ToString::to_string)
     }
 
+    /// Whether its template or one of its pods has the password of this method.
+    #[must_use]
+    pub fn has_password_of(&self, method: &AuthMethod) -> bool {
+        let declared = self.declared.iter().map(|(_, hash)| hash);
+        let mut hashes = declared.chain(self.pods.iter().flat_map(|pod| &pod.hashes));
+        hashes.any(|hash| matches!(method, AuthMethod::Native(own) if own == hash))
+    }
+
     /// How this client would be locked out if `accounts` had only the password `wanted`. Without
     /// known accounts, any other password may be the present one.
     #[must_use]

@@ -1,6 +1,6 @@
 //! The changes of passwords. They name users and Secrets, but hold neither passwords nor hashes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -12,6 +12,9 @@ pub struct AccountChange {
     pub users: BTreeSet<String>,
     /// The users whose present password stays valid beside the declared one.
     pub users_keeping_old: BTreeSet<String>,
+    /// For those whose clients have an older password than the newest: its place among the methods.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub used_method_by_user: BTreeMap<String, usize>,
     /// The `User` objects of mariadb-operator that are paused for these.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub paused_objects: BTreeSet<String>,

@@ -463,6 +463,16 @@ impl PasswordFacts<'_> {
         }
     }
 
+    /// The user, and the place of its first method that a client has, unless that is the first.
+    fn older_method_in_use(&self, checked: &CheckedCredential) -> Option<(String, usize)> {
+        let user = user_of(checked)?;
+        let holders = self.holders.get(user)?;
+        let is_used = |method| holders.iter().any(|holder| holder.has_password_of(method));
+        let place = (checked.accounts().into_iter())
+            .find_map(|account| account.methods.iter().position(is_used))?;
+        (place > 0).then(|| (user.to_owned(), place))
+    }
+
     pub(super) fn new_change(
         &self,
         credentials: &[&CheckedCredential],
@@ -552,6 +562,9 @@ impl PasswordFacts<'_> {
             accounts: AccountChange {
                 users: users(credentials),
                 users_keeping_old: users(&keeping),
+                used_method_by_user: (keeping.iter())
+                    .filter_map(|checked| self.older_method_in_use(checked))
+                    .collect(),
                 paused_objects,
                 is_reset: false,
                 lifts_error_limit: false,

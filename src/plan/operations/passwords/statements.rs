@@ -15,6 +15,8 @@ pub struct WantedLogin<'a> {
     /// Of a rotation, before the Secret has it.
     pub new_password: Option<&'a SecretText>,
     pub keeps_old: bool,
+    /// The place of the stored method that clients use.
+    pub used_method: Option<usize>,
     pub is_reset: bool,
     /// The database that the image creates for the application.
     pub database: Option<&'a str>,
@@ -154,7 +156,12 @@ impl WantedLogin<'_> {
                 ),
             }
         }));
-        for (plugin, text) in stored {
+        // Many drivers try only two passwords. A repeated statement finds that one moved already.
+        let is_repeated = (stored.first().zip(self.passwords().first()))
+            .is_some_and(|((_, first), (wanted, _))| first.reveal() == wanted.reveal());
+        let used = self.used_method.and_then(|place| stored.get(place));
+        let first_kept = if is_repeated { None } else { used };
+        for (plugin, text) in first_kept.into_iter().chain(stored) {
             let is_password = plugin == NATIVE || PLUGINS_WITH_PASSWORD.contains(&plugin.as_str());
             let method = match text.reveal() {
                 "" | "invalid" if is_password => continue,

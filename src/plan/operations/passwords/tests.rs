@@ -31,6 +31,7 @@ fn statements(
         credentials: vec![&credential],
         new_password: None,
         keeps_old: false,
+        used_method: None,
         is_reset: true,
         database: Some("my_shop"),
         root_host: "%",
@@ -72,6 +73,26 @@ fn other_ways_to_log_in_are_kept() {
         statements(CredentialRole::Root, "p", &rows, |it| it.keeps_old = true),
         ["ALTER USER IF EXISTS 'u'@'%' IDENTIFIED VIA 'NEW' OR '*OLD' OR `unix_socket`"]
     );
+}
+
+#[test]
+fn the_old_password_that_clients_have_comes_second() {
+    let row = |first: &str, second: &str, third: Option<&str>| {
+        let method =
+            |hash| json!({"plugin": "mysql_native_password", "authentication_string": hash});
+        let methods = [first, second].into_iter().chain(third).map(method);
+        [("%", json!({"auth_or": Vec::from_iter(methods)}))]
+    };
+    let new = SecretText::new("p").native_hash();
+    let moved = row(new.reveal(), "*USED", Some("*UNUSED"));
+    for rows in [row("*UNUSED", "*USED", None), moved] {
+        assert_eq!(
+            statements(CredentialRole::Application, "p", &rows, |wanted| {
+                (wanted.keeps_old, wanted.used_method) = (true, Some(1));
+            }),
+            ["ALTER USER IF EXISTS 'u'@'%' IDENTIFIED VIA 'NEW' OR '*USED' OR '*UNUSED'"]
+        );
+    }
 }
 
 #[test]
