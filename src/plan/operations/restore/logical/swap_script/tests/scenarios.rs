@@ -392,7 +392,7 @@ fn an_abort_after_the_swap_brings_back_tables_and_programs() {
 fn a_repeated_abort_does_not_swap_again() {
     assert_eq!(
         restore_to_abort().undo_from(Reverted),
-        "CREATE OR REPLACE PROCEDURE tidy() DO 1"
+        "CREATE OR REPLACE PROCEDURE tidy() DO 1\n"
     );
 }
 
