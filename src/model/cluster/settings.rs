@@ -153,9 +153,13 @@ pub fn switches_galera_on(option_file: &str) -> bool {
         Entry::Option { name, value } if normalize_name(name) == "wsrep_on" => Some(value),
         _ => None,
     });
-    values.last().is_some_and(|value| {
-        value.is_none_or(|word| ["on", "1", "true"].contains(&&*word.to_lowercase()))
-    })
+    values
+        .last()
+        .is_some_and(|value| value.is_none_or(|word| means_on(&word)))
+}
+
+fn means_on(value: &str) -> bool {
+    ["1", "on", "true"].contains(&value.to_lowercase().as_str())
 }
 
 /// The name and the value of `NAME=VALUE` or `NAME`.
@@ -226,7 +230,7 @@ impl ServerSettings {
                 .is_some_and(|(_, variable)| variable.data_type == "BOOLEAN");
         match text {
             Some(text) if !is_switch => text,
-            Some(text) if !["1", "on", "true"].contains(&text.to_lowercase().as_str()) => "OFF",
+            Some(text) if !means_on(text) => "OFF",
             _ => "ON",
         }
         .to_owned()

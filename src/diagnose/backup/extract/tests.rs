@@ -2,7 +2,7 @@ use sql::dump::DumpReader;
 
 use super::*;
 
-fn extract(dump: &str, databases: &[&str]) -> (String, ExtractedAccounts) {
+fn extract_to_text(dump: &str, databases: &[&str]) -> (String, ExtractedAccounts) {
     let databases = Vec::from_iter(databases.iter().map(|name| (*name).to_owned()));
     let statements = DumpReader::from_text(dump).map(|it| it.map_err(io::Error::other));
     let mut out = Vec::new();
@@ -49,7 +49,7 @@ CREATE TRIGGER SHOP.t BEFORE INSERT ON `b` FOR EACH ROW BEGIN DO 1; END -- note
 ;;
 DELIMITER ;
 ";
-    assert_eq!(extract(dump, &["shop"]).0, expected);
+    assert_eq!(extract_to_text(dump, &["shop"]).0, expected);
 }
 
 const ACCOUNTS: &str = "USE `my_shop`;
@@ -81,7 +81,7 @@ GRANT SELECT ON `crm`.* TO `sales`;
 
 #[test]
 fn accounts_that_cannot_use_the_database_are_left_out() {
-    let (text, accounts) = extract(ACCOUNTS, &["my_shop"]);
+    let (text, accounts) = extract_to_text(ACCOUNTS, &["my_shop"]);
     let names = Vec::from_iter(accounts.created.iter().map(Account::to_string));
     let related = "admin@% ana@% app@% owner@% reader sales senior";
     assert_eq!(names.join(" "), related);
@@ -94,5 +94,5 @@ fn accounts_that_cannot_use_the_database_are_left_out() {
 
 #[test]
 fn without_a_selection_all_statements_remain() {
-    assert_eq!(extract(ACCOUNTS, &[]).0, ACCOUNTS);
+    assert_eq!(extract_to_text(ACCOUNTS, &[]).0, ACCOUNTS);
 }
