@@ -30,6 +30,7 @@ pub struct Privilege {
     pub name: String,
     /// A pattern of `LIKE`. `None` for all databases.
     pub database: Option<String>,
+    /// The table or routine, also if the privilege is only for some columns.
     pub table: Option<String>,
 }
 

@@ -14,9 +14,13 @@ use sql::dump::meaning::Account;
 const OF_USERS: &str =
     "TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema')";
 
+/// `procs_priv` can name accounts that do not exist: the server garbles names that are not ASCII there.
 const PRIVILEGES_QUERY: &str = "SELECT GRANTEE, PRIVILEGE_TYPE, NULL, NULL FROM information_schema.USER_PRIVILEGES \
     UNION ALL SELECT GRANTEE, PRIVILEGE_TYPE, TABLE_SCHEMA, NULL FROM information_schema.SCHEMA_PRIVILEGES \
-    UNION ALL SELECT GRANTEE, PRIVILEGE_TYPE, TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLE_PRIVILEGES";
+    UNION ALL SELECT GRANTEE, PRIVILEGE_TYPE, TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLE_PRIVILEGES \
+    UNION ALL SELECT DISTINCT GRANTEE, PRIVILEGE_TYPE, TABLE_SCHEMA, TABLE_NAME FROM information_schema.COLUMN_PRIVILEGES \
+    UNION ALL SELECT CONCAT('''', User, '''@''', Host, ''''), UPPER(Proc_priv), Db, Routine_name \
+    FROM mysql.procs_priv JOIN mysql.global_priv USING (User, Host)";
 
 pub async fn query_catalog(connection: &mut SqlConnection) -> Result<Catalog, ChangeFailure> {
     let names = connection

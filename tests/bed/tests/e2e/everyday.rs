@@ -97,6 +97,16 @@ pub fn database_and_limits(stage: &TestStage) -> Result<()> {
             .stdout
             .contains("secret/db-my-wiki")
     );
+    cluster.sql(
+        0,
+        "USE my_wiki; CREATE PROCEDURE tidy() DO 0; CREATE USER reader, caller; \
+         GRANT SELECT (id) ON pages TO reader; GRANT EXECUTE ON PROCEDURE tidy TO caller",
+    )?;
+    let list = run("database list db -o json", 0)?.stdout;
+    for account in ["my_wiki@%", "reader@%", "caller@%"] {
+        ensure!(list.contains(account), "{list}");
+    }
+    cluster.sql(0, "DROP USER reader, caller")?;
     ensure!(run("database list db", 0)?.stdout.contains("my_wiki@%"));
     stage.expect_status(&ExpectedStatus::default())?;
     oracle::check_final_state(cluster, &written.acknowledged)
