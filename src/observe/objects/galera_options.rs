@@ -11,8 +11,8 @@ use model::cluster::snapshot::Snapshot;
 
 use crate::referenced_data::read_or_null;
 
-/// For a StatefulSet that is scaled to 0, and whose template has no sign of Galera. A ConfigMap that
-/// cannot be read is no sign.
+/// For a StatefulSet that is scaled to 0, and whose template has no sign of Galera. If a ConfigMap
+/// cannot be read, the topology stays unknown, and `start` finds it out from the volumes.
 pub async fn add_galera_options(api: &Api, snapshot: &mut Snapshot, limit: Duration) {
     let set = snapshot.target_workload();
     if !snapshot.is_scaled_to_zero()
