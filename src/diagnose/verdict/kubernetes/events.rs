@@ -126,7 +126,11 @@ pub(super) fn check_probe_kills(
     }
     let fault =
         last_failure.and_then(|failure| ProbeFault::find(context, ordinal, probe_kind, failure));
-    if has_outlived_liveness_kill(context, ordinal, last_failure.unwrap_or(evidence)) == Some(true)
+    // Earlier restarts can have had other causes; the kubelet counts its kills in their event.
+    let is_first_kill =
+        container.restart_count == 1 || (evidence.reason == "Killing" && evidence.count == 1);
+    let newest_failure = last_failure.unwrap_or(evidence);
+    if has_outlived_liveness_kill(context, ordinal, newest_failure, is_first_kill) == Some(true)
         && !fault.is_some_and(|fault| fault.recurs(context, ordinal, probe_kind))
     {
         return None;
@@ -206,11 +210,12 @@ fn probe_kill_finding<'e>(
 }
 
 /// Whether the new container has passed its probe for longer than a kill takes. After several
-/// restarts it must also have run twice as long as the last one. MDB115 still reports the restart.
+/// kills it must also have run twice as long as the last one. MDB115 still reports the restart.
 fn has_outlived_liveness_kill(
     context: &VerdictContext,
     ordinal: Ordinal,
     newest_failure: &Event,
+    is_first_kill: bool,
 ) -> Option<bool> {
     let snapshot = context.snapshot;
     responding_server(snapshot, ordinal)?;
@@ -226,7 +231,7 @@ fn has_outlived_liveness_kill(
     Some(
         container.is_ready
             && secs_without_failure > probe.seconds_until_kill().into()
-            && (container.restart_count == 1 || age > 2 * last_run_secs),
+            && (is_first_kill || age > 2 * last_run_secs),
     )
 }
 

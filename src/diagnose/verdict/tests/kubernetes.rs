@@ -712,12 +712,14 @@ fn an_event_of_an_earlier_pod_is_no_evidence() {
 
 #[test]
 fn a_liveness_kill_is_over_once_the_new_server_has_outlived_its_probe() {
-    for (restarts, age, failed_ago, expected) in [
-        (1, 60, 65, false),
-        (1, 20, 25, true),
-        (1, 60, 5, true),
-        (3, 150, 155, true),
-        (3, 250, 255, false),
+    for (restarts, kills, age, failed_ago, expected) in [
+        (1, 1, 60, 65, false),
+        (1, 1, 20, 25, true),
+        (1, 1, 60, 5, true),
+        (3, 3, 150, 155, true),
+        (3, 3, 250, 255, false),
+        // The other restarts had other causes.
+        (3, 1, 60, 65, false),
     ] {
         let mut snapshot = healthy_galera();
         snapshot.target_workload_mut().pod_layout.liveness_probe = Some(Probe {
@@ -741,13 +743,16 @@ fn a_liveness_kill_is_over_once_the_new_server_has_outlived_its_probe() {
         });
         let kill = "Container mariadb failed liveness probe, will be restarted";
         add_event(&mut snapshot, "Pod/db-2", "Killing", kill, age + 5);
+        if let Fact::Known(events) = &mut snapshot.objects.events {
+            events[0].count = kills;
+        }
         let failure = "Liveness probe failed: HTTP probe failed with statuscode: 500";
         add_event(&mut snapshot, "Pod/db-2", "Unhealthy", failure, failed_ago);
 
         assert_eq!(
             warning_codes(&snapshot).contains(&"MDB128"),
             expected,
-            "{restarts} {age} {failed_ago}"
+            "{restarts} {kills} {age} {failed_ago}"
         );
     }
 }
