@@ -23,6 +23,7 @@ const LIVES_HEADER: &str = "\
 
 A [life](../tests/bed/lives/README.md) is a random installation and a random sequence of commands, faults and mistakes, on real servers. An
 application writes meanwhile. After each event, the life checks every acknowledged row, the application, the backups, and what `status` says.
+Harm that a life has found is fixed, unless it is among the [known failures](../tests/bed/lives/known-failures.txt).
 ";
 
 const MISSING_ROWS_HEADER: &str = "\
