@@ -371,6 +371,7 @@ pub(super) fn detect_layout(
             || program::has_sql_proxy_container(&spec.init_containers),
         declared_source_host: find_declared_source_host(container),
         option_files: mounted_files::find_option_files(&container.volume_mounts, &spec.volumes),
+        config_maps: mounted_files::find_config_maps(&spec.volumes),
         secret_mounts: mounted_files::find_secret_mounts(&container.volume_mounts, &spec.volumes),
         root_password_secrets: password::find_root_password_secrets(container),
         pinned_node: spec.pinned_node(),

@@ -1,6 +1,6 @@
 //! What a pod template says about its server.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::containers::image_profile::ImageProfile;
 use crate::galera::bootstrap_switch::StartScripts;
@@ -61,6 +61,8 @@ pub struct PodLayout {
     pub root_password_secrets: Vec<SecretKey>,
     pub secret_mounts: Vec<SecretMount>,
     pub option_files: Vec<OptionFiles>,
+    /// The ConfigMaps of all volumes, also of those that only other containers mount.
+    pub config_maps: BTreeSet<String>,
     /// The only node on which the pods can run, because the template names it or the Kubernetes
     /// cluster has no other node.
     pub pinned_node: Option<String>,
@@ -82,6 +84,18 @@ impl PodLayout {
             .iter()
             .all(|it| it.config_map == *name)
             .then_some(name)
+    }
+
+    /// Whether the server may get this key as an option file. From a ConfigMap that is not mounted
+    /// among those files, an init container or a script may copy any `.cnf` there.
+    #[must_use]
+    pub fn may_read_options_from(&self, config_map: &str, key: &str) -> bool {
+        let mounted = self.option_files.iter();
+        let mut mounted = mounted.filter(|it| it.config_map == config_map).peekable();
+        match mounted.peek() {
+            Some(_) => mounted.any(|it| it.has_key(key)),
+            None => key.ends_with(".cnf"),
+        }
     }
 
     pub fn probes(&self) -> impl Iterator<Item = &Probe> {

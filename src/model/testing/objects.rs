@@ -1,6 +1,6 @@
 //! The Kubernetes objects of test snapshots.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
@@ -126,6 +126,7 @@ pub fn test_stateful_set(replicas: u32) -> Workload {
             root_password_secrets: Vec::new(),
             secret_mounts: Vec::new(),
             option_files: Vec::new(),
+            config_maps: BTreeSet::new(),
             pod_labels: BTreeMap::new(),
             pinned_node: None,
         },

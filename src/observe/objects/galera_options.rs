@@ -22,11 +22,11 @@ pub async fn add_galera_options(api: &Api, snapshot: &mut Snapshot, limit: Durat
         return;
     }
 
-    let reads = set.pod_layout.option_files.iter().map(async |files| {
-        let name = &files.config_map;
+    let layout = &set.pod_layout;
+    let reads = layout.config_maps.iter().map(async |name| {
         let object = read_or_null(api, ResourceKind::ConfigMaps, &set.namespace, name, limit).await;
         let mut mounted = (object.known()?["data"].as_object()?.iter())
-            .filter(|(key, _)| files.has_key(key))
+            .filter(|(key, _)| layout.may_read_options_from(name, key))
             .filter_map(|(_, text)| text.as_str());
         mounted
             .any(switches_galera_on)

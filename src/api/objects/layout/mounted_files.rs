@@ -1,5 +1,7 @@
 //! Finds the files of a container that come from Secrets and ConfigMaps.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use model::kubernetes::{OptionFiles, SecretMount};
@@ -42,6 +44,11 @@ pub(super) fn find_option_files(
         }
     }
     found
+}
+
+pub(super) fn find_config_maps(volumes: &[TemplateVolume]) -> BTreeSet<String> {
+    let sources = volumes.iter().flat_map(|it| sources_of(it, "configMap"));
+    sources.map(|(name, _)| name.to_owned()).collect()
 }
 
 pub(super) fn find_secret_mounts(
