@@ -15,7 +15,7 @@ BEGIN NOT ATOMIC
   DECLARE has_routines, has_events, has_triggers, has_masks, is_recent, reads_history BOOL DEFAULT FALSE;
   DECLARE keeps_history BOOL DEFAULT EXISTS (SELECT 1 FROM information_schema.GLOBAL_VARIABLES
     WHERE VARIABLE_NAME = 'SYSTEM_VERSIONING_INSERT_HISTORY');
-  DECLARE path, label, ignored, arguments, used_database, unversioned LONGTEXT CHARACTER SET utf8mb4;
+  DECLARE km_path, label, ignored, arguments, used_database, unversioned LONGTEXT CHARACTER SET utf8mb4;
   DECLARE unversioned_count INT DEFAULT 0;
 
   -- The migration that has disturbed the last attempt gets ten minutes to end.
@@ -87,13 +87,13 @@ BEGIN NOT ATOMIC
       GROUP BY parts.db, parts.name HAVING kind IS NOT NULL
       ORDER BY needs_lock DESC, is_partitioned, FLOOR(LOG(16, 1 + IFNULL(MAX(bytes), 0) DIV 4194304)), parts.db, parts.name)
   DO
-    SET path = CONCAT('`', REPLACE(item.db, '`', '``'), '`.`', REPLACE(item.name, '`', '``'), '`'),
+    SET km_path = CONCAT('`', REPLACE(item.db, '`', '``'), '`.`', REPLACE(item.name, '`', '``'), '`'),
       label = REGEXP_REPLACE(CONCAT(item.db, '.', item.name), '[[:cntrl:]]', ' ');
     -- mariadb-dump ends at the first of these.
     IF item.kind = 'VIEW' AND item.column_count = 0 OR item.engine = 'MRG_MyISAM' AND NOT item.is_open THEN
       SELECT CONCAT('report missing the ', IF(item.kind = 'VIEW', 'view ', 'MERGE table '), label, ', which cannot be read');
       SELECT CONCAT('report unreadable ', JSON_ARRAY(item.db, item.name));
-      SET @unreadable = JSON_ARRAY_APPEND(@unreadable, '$', path),
+      SET @unreadable = JSON_ARRAY_APPEND(@unreadable, '$', km_path),
         ignored = CONCAT(ignored, '\n--ignore-table=', REPLACE(REPLACE(CONCAT(item.db, '.', item.name), '\\', '\\\\'), '\n', '\\n'));
     -- The rows of these engines are in other tables, or elsewhere.
     ELSEIF item.kind <> 'VIEW' AND IFNULL(item.engine, '') NOT IN ('MRG_MyISAM', 'FEDERATED', 'SPIDER', 'CONNECT', 'OQGRAPH', 'SPHINX', 'S3', 'VP') THEN
@@ -106,8 +106,8 @@ BEGIN NOT ATOMIC
       IF item.needs_lock THEN
         EXECUTE IMMEDIATE @read_definition;
         -- A migration that waits for the lock would keep the reader out.
-        SELECT CONCAT('hold SELECT HIGH_PRIORITY 1 FROM ', REPLACE(path, '\n', '\nhold '), ' LIMIT 0;');
-        SELECT CONCAT('lock ', REPLACE(path, '\n', '\nlock '), ' READ,');
+        SELECT CONCAT('hold SELECT HIGH_PRIORITY 1 FROM ', REPLACE(km_path, '\n', '\nhold '), ' LIMIT 0;');
+        SELECT CONCAT('lock ', REPLACE(km_path, '\n', '\nlock '), ' READ,');
       ELSE
         SELECT 'step EXECUTE IMMEDIATE @release_locks;' FROM DUAL WHERE is_locked;
         SET is_locked = FALSE;
