@@ -20,11 +20,16 @@ jobs:
       fail-fast: false
       matrix:
         images:
-          - --image mariadb:10.6
+          # Each maintained series, and the upgrades between those that Galera allows.
+          - --image mariadb:10.11
+          - --image mariadb:11.4
+          - --image mariadb:11.8
+          - --image mariadb:12.3
           - --from mariadb:10.6 --image mariadb:10.11
           - --from mariadb:10.11 --image mariadb:11.4
           - --from mariadb:11.4 --image mariadb:11.8
-          - --image mariadb:lts
+          # 12.3.3 lacks the Galera protocol of 11.8.10.
+          - --from mariadb:11.8.9 --image mariadb:12.3
           - --image mariadb:latest
     runs-on: ubuntu-24.04
     timeout-minutes: 45

@@ -6,6 +6,7 @@ mod apt;
 mod archive;
 pub mod bitnami;
 mod debian;
+mod given;
 mod layer;
 mod mariadb;
 mod small;
@@ -16,6 +17,7 @@ use anyhow::{Context, Result};
 
 use crate::cache::Cache;
 use crate::progress::ProgressReporter;
+pub use given::GivenImage;
 pub use mariadb::{ServerImage, UpgradePair};
 pub use small::{ensure_exporter_image, ensure_rclone_image};
 
@@ -70,6 +72,8 @@ pub fn ensure_archives(
         )?);
     }
 
+    archives.extend(GivenImage::get().map(|given| given.archive.clone()));
+
     // CoreDNS comes last, because it waits for any other Go build.
     archives.push(small::ensure_coredns_image(cache, progress)?);
     Ok(archives)
@@ -94,7 +98,11 @@ pub fn cached_mariadb_archive(series: &str, cache: &Cache) -> Option<PathBuf> {
 /// # Errors
 /// If the images have not been built.
 pub fn upgrade_versions(series: &str) -> Result<UpgradePair> {
-    mariadb::cached_upgrade_pair(series, &Cache::open()?).with_context(|| {
+    let pair = match GivenImage::get() {
+        Some(given) if given.series() == series => given.upgrade_pair(),
+        _ => mariadb::cached_upgrade_pair(series, &Cache::open()?),
+    };
+    pair.with_context(|| {
         format!("The images of MariaDB {series} are not there; run `cargo bed up`.")
     })
 }

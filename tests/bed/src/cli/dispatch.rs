@@ -113,6 +113,7 @@ fn run(args: &BedArgs) -> Result<ExitCode> {
     let bed = Bed::open(&args.name)?;
     if !matches!(&args.command, Command::Demo(demo) if demo.uses_own_cluster()) {
         bed::host::require_root()?;
+        bed::images::GivenImage::load()?;
     }
 
     match &args.command {

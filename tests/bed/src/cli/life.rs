@@ -117,7 +117,9 @@ pub fn run(bed: &Bed, args: &LifeArgs) -> Result<ExitCode> {
     let is_sample =
         args.with.is_empty() && args.files.is_empty() && args.seed.is_empty() && !args.stored;
     if is_sample && std::env::var_os(BINARY_ENV_VAR).is_none() {
-        let plugin = (version.unwrap_or_default()).with_operator(describe_operator(bed).as_deref());
+        let plugin = (version.unwrap_or_default())
+            .with_server(bed::images::GivenImage::get())
+            .with_operator(describe_operator(bed).as_deref());
         let records = outcomes.iter().map(|(_, report)| LifeRecord {
             name: report.name.clone(),
             plugin: plugin.clone(),

@@ -112,7 +112,7 @@ impl DebianRelease {
     }
 }
 
-const IMAGE_REPOSITORY: &str = "bed.local/mariadb";
+pub(super) const IMAGE_REPOSITORY: &str = "bed.local/mariadb";
 
 /// Increment this when the code produces different layers from the same inputs.
 const LAYER_RECIPE_VERSION: &str = "1";
@@ -227,7 +227,7 @@ pub struct UpgradePair {
     pub other: ServerImage,
 }
 
-fn rebuild_of(version: &str) -> ServerImage {
+pub(super) fn rebuild_of(version: &str) -> ServerImage {
     ServerImage {
         image: format!("{IMAGE_REPOSITORY}:{version}-r2"),
         version: version.to_owned(),
@@ -246,7 +246,7 @@ impl UpgradePair {
     }
 
     /// Chooses the pair from `versions`, which are sorted newest first.
-    fn from_versions(series: &str, versions: &[String]) -> Option<Self> {
+    pub(super) fn from_versions(series: &str, versions: &[String]) -> Option<Self> {
         let newest = versions.first()?;
         let server = |tag: &str, version: &str| ServerImage {
             image: format!("{IMAGE_REPOSITORY}:{tag}"),

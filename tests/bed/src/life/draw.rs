@@ -1,11 +1,14 @@
 //! Draws a life from a seed.
 
 use anyhow::Result;
+use bed::images::GivenImage;
 use bed::testing::shape::mix::DataLocation;
 use bed::testing::shape::{ClusterKind, HabitMix, SECONDARY_SET};
 use fastrand::Rng;
 
-use super::installation::{Installation, NEW_SERIES, RootPassword, Storage, Topology, Workload};
+use super::installation::{
+    Installation, NEW_SERIES, OLD_SERIES, RootPassword, Storage, Topology, Workload,
+};
 use super::script::Life;
 
 /// A life ends with the episode in which it reaches this many events.
@@ -19,7 +22,7 @@ const RARELY: &str = "'0 3 29 2 *'";
 
 pub fn draw_life(seed: u64) -> Result<Life> {
     let mut rng = Rng::with_seed(seed);
-    let has_background = rng.u8(..BACKGROUND_SHARE) == 0;
+    let has_background = rng.u8(..BACKGROUND_SHARE) == 0 && GivenImage::get().is_none();
     let line = if has_background {
         draw_background(&mut rng)?
     } else {
@@ -29,7 +32,7 @@ pub fn draw_life(seed: u64) -> Result<Life> {
     let mut author = Author {
         rng,
         lines: vec![line],
-        is_on_last_series: installation.series == NEW_SERIES,
+        is_on_last_series: installation.series != OLD_SERIES,
         installation,
         has_backup: false,
         has_schedule: false,
@@ -75,7 +78,7 @@ fn draw_installation(rng: &mut Rng) -> Result<String> {
         rng,
         &[
             (24, "deployment"),
-            (11, "bitnami"),
+            (only_if(GivenImage::get().is_none(), 11), "bitnami"),
             (10, "statefulset"),
             (8, "operator"),
         ],
@@ -84,7 +87,10 @@ fn draw_installation(rng: &mut Rng) -> Result<String> {
         "deployment" => "single",
         _ => pick(rng, &[(22, "single"), (6, "galera"), (1, "replication")]),
     };
-    let series = pick(rng, &[(18, "10.11"), (10, "11.8")]);
+    let series = match GivenImage::get() {
+        Some(given) => given.series(),
+        None => pick(rng, &[(18, OLD_SERIES), (10, NEW_SERIES)]),
+    };
     let mut line = format!("install --workload {workload} --topology {topology} --series {series}");
     if workload == "statefulset" && (topology != "single" || rng.u8(..4) == 0) {
         line += &format!(" --habits {}", draw_habits(rng));

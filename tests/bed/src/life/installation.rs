@@ -1,6 +1,7 @@
 //! What the owner has installed, and its manifest.
 
 use anyhow::{Result, ensure};
+use bed::images::GivenImage;
 use bed::testing::shape::mix::{DataLocation, HOST_PATH_DIR};
 use bed::testing::shape::{
     CLIENT_SERVICE, CLUSTER_NAME, ClusterKind, ClusterPasswords, ClusterShape, HabitMix,
@@ -19,13 +20,19 @@ pub const NEW_SERIES: &str = "11.8";
 /// The ConfigMap whose key names the pod that does not become Ready with the new series.
 pub const STALL_CONFIG_MAP: &str = "stall";
 
+fn available_series() -> Vec<&'static str> {
+    let mut series = vec![OLD_SERIES, NEW_SERIES];
+    series.extend(GivenImage::get().map(GivenImage::series));
+    series
+}
+
 #[derive(Clone, Debug, Parser)]
 pub struct Installation {
     #[arg(long, default_value = "deployment")]
     pub workload: Workload,
     #[arg(long, default_value = "single")]
     pub topology: Topology,
-    #[arg(long, default_value = OLD_SERIES, value_parser = [OLD_SERIES, NEW_SERIES])]
+    #[arg(long, default_value = OLD_SERIES, value_parser = available_series())]
     pub series: String,
     /// The number of a [`HabitMix`], for a StatefulSet with a start script of its own.
     #[arg(long)]
@@ -254,8 +261,11 @@ impl Installation {
             Topology::Galera => ClusterKind::Galera,
             Topology::Replication => ClusterKind::Replication,
         };
-        let series = match self.series.as_str() {
-            "10.11" => MariadbSeries::V10_11,
+        let series = match (self.series.as_str(), GivenImage::get()) {
+            (series, Some(given)) if series == given.series() => {
+                MariadbSeries::Given(given.series())
+            }
+            (OLD_SERIES, _) => MariadbSeries::V10_11,
             _ => MariadbSeries::V11_8,
         };
 

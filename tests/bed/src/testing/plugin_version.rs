@@ -9,14 +9,16 @@ use anyhow::Result;
 use serde::{Deserialize, Serialize};
 
 use super::run::checked_stdout;
+use crate::images::GivenImage;
 
 const SOURCE_PATHS: [&str; 3] = ["src", "Cargo.toml", "Cargo.lock"];
+const SERVER_SEPARATOR: &str = " with MariaDB ";
 const OPERATOR_SEPARATOR: &str = " on mariadb-operator ";
 const GIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The last commit that changed the plugin's sources, with `-dirty` if they have changed since, and
-/// their version number: `2027-01-04T06:28:00 368ead8d 0.3.0`. For a cluster of mariadb-operator,
-/// its version follows. Sorts by age. The default, an unknown version, comes first.
+/// their version number: `2027-01-04T06:28:00 368ead8d 0.3.0`. The versions of a given server image
+/// and of mariadb-operator follow, if the cluster had them. Sorts by age. The default, an unknown version, comes first.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct PluginVersion(String);
 
@@ -57,6 +59,16 @@ impl PluginVersion {
     }
 
     #[must_use]
+    pub fn with_server(&self, given: Option<&GivenImage>) -> Self {
+        match given {
+            Some(given) if self.number().is_some() => {
+                Self(format!("{}{SERVER_SEPARATOR}{}", self.0, given.version))
+            }
+            _ => self.clone(),
+        }
+    }
+
+    #[must_use]
     pub fn with_operator(&self, operator: Option<&str>) -> Self {
         match operator {
             Some(operator) if self.number().is_some() => {
@@ -64,6 +76,10 @@ impl PluginVersion {
             }
             _ => self.clone(),
         }
+    }
+
+    fn server(&self) -> Option<&str> {
+        self.0.split_once(SERVER_SEPARATOR)?.1.split(' ').next()
     }
 
     fn operator(&self) -> Option<&str> {
@@ -87,6 +103,9 @@ pub(super) fn describe_versions<'a>(
     let operators: BTreeSet<&str> = (versions.clone())
         .filter_map(PluginVersion::operator)
         .collect();
+    let servers: BTreeSet<&str> = (versions.clone())
+        .filter_map(PluginVersion::server)
+        .collect();
     let current = versions.filter(|it| it.number() == Some(number)).count();
     let plugin = if current == all {
         format!("All results are of version {number}.")
@@ -95,11 +114,14 @@ pub(super) fn describe_versions<'a>(
             "Of the {all} results, {current} are of version {number}. The other trials have not been repeated with it."
         )
     };
-    if operators.is_empty() {
-        return format!("{plugin}\n");
+    let mut sentences = vec![plugin];
+    for (program, versions) in [("MariaDB", servers), ("mariadb-operator", operators)] {
+        if !versions.is_empty() {
+            let versions = Vec::from_iter(versions).join(", and ");
+            sentences.push(format!("They name {program} {versions}."));
+        }
     }
-    let operators = Vec::from_iter(operators).join(", and ");
-    format!("{plugin} They name mariadb-operator {operators}.\n")
+    sentences.join(" ") + "\n"
 }
 
 #[cfg(test)]
@@ -130,6 +152,11 @@ mod tests {
         );
         assert!(describe(&versions).starts_with("Of the 4 results, 2 are of version 0.4.0."));
         assert!(describe(&versions[3..]).contains("unknown"));
+        let on_given_image = PluginVersion(format!("{} with MariaDB 12.3.3", versions[0].0));
+        assert!(
+            describe(&[on_given_image.with_operator(Some("26.10.2"))])
+                .ends_with("They name MariaDB 12.3.3. They name mariadb-operator 26.10.2.\n")
+        );
         assert_eq!(
             describe(&[versions[0].with_operator(Some("26.6.0"))]),
             "All results are of version 0.4.0. They name mariadb-operator 26.6.0.\n"

@@ -10,7 +10,7 @@ mod rows;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -185,7 +185,9 @@ fn merge_records(root: &Path, data: &str) -> Result<String> {
     }
 
     if let Ok(names) = fs::read_to_string(root.join(TRIAL_NAMES_FILE)) {
-        by_trial.retain(|trial, _| names.lines().any(|name| name == trial));
+        // Which series a run has depends on its given image.
+        let names = BTreeSet::from_iter(names.lines().map(without_series));
+        by_trial.retain(|trial, _| names.contains(without_series(trial)));
     }
 
     // One record per line, so that a changed trial changes only one line.
@@ -194,4 +196,11 @@ fn merge_records(root: &Path, data: &str) -> Result<String> {
         .map(serde_json::to_string)
         .collect::<Result<_, _>>()?;
     Ok(format!("[\n{}\n]\n", lines.join(",\n")))
+}
+
+fn without_series(trial: &str) -> &str {
+    match trial.rsplit_once("::") {
+        Some((name, series)) if series.starts_with(|first: char| first.is_ascii_digit()) => name,
+        _ => trial,
+    }
 }

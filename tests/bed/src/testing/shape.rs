@@ -14,7 +14,7 @@ use std::fmt;
 
 use serde_json::{Value, json};
 
-use crate::images::{UpgradePair, upgrade_versions};
+use crate::images::{GivenImage, UpgradePair, upgrade_versions};
 
 pub use bitnami::BitnamiFlavor;
 pub use deployment::{DEPLOYMENT_PVC, STOP_DELAY_FILE};
@@ -58,6 +58,8 @@ pub enum ClusterKind {
 pub enum MariadbSeries {
     V10_11,
     V11_8,
+    /// That of the [`GivenImage`].
+    Given(&'static str),
 }
 
 impl fmt::Display for MariadbSeries {
@@ -65,6 +67,7 @@ impl fmt::Display for MariadbSeries {
         out.write_str(match self {
             Self::V10_11 => "10.11",
             Self::V11_8 => "11.8",
+            Self::Given(series) => series,
         })
     }
 }
@@ -206,6 +209,22 @@ impl ClusterShape {
     #[must_use]
     pub fn deployment(version: MariadbSeries) -> Self {
         Self::with_defaults(ManifestSource::Deployment, ClusterKind::Single, version)
+    }
+
+    /// The same on the [`GivenImage`], if there is one that can take the place of this shape's.
+    #[must_use]
+    pub fn on_given_image(mut self) -> Self {
+        let imitates_bitnami = matches!(
+            self.source,
+            ManifestSource::Bitnami | ManifestSource::TwoSets
+        );
+        if let Some(given) = GivenImage::get()
+            && self.version == MariadbSeries::V11_8
+            && !imitates_bitnami
+        {
+            self.version = MariadbSeries::Given(given.series());
+        }
+        self
     }
 
     /// The shape's name in trials, such as `operator_galera`. A plain shape is named after its

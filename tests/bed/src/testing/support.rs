@@ -18,6 +18,7 @@ use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
 use super::plugin_version::PluginVersion;
+use super::shape::{ClusterShape, MariadbSeries};
 pub use condition::SupportCondition;
 pub use matrix::{SupportColumn, SupportRow, support_rows};
 pub(super) use page::describe_trials;
@@ -40,8 +41,29 @@ struct StoredCell {
     plugin: PluginVersion,
 }
 
-/// Results by the name of the row and the key of the column.
-type SupportResults = BTreeMap<String, BTreeMap<String, StoredCell>>;
+/// By the key of the column.
+type StoredCells = BTreeMap<String, StoredCell>;
+/// By the key of the row.
+type SupportResults = BTreeMap<String, StoredCells>;
+
+const SERIES_SEPARATOR: &str = " on ";
+
+/// The name of a row in the stored results. Each given series has rows of its own.
+#[must_use]
+pub fn row_key(shape: &ClusterShape) -> String {
+    match shape.version {
+        MariadbSeries::Given(series) => format!("{}{SERIES_SEPARATOR}{series}", shape.name()),
+        _ => shape.name(),
+    }
+}
+
+/// The name of the shape, and the given series.
+fn split_row_key(key: &str) -> (&str, Option<&str>) {
+    match key.split_once(SERIES_SEPARATOR) {
+        Some((shape, series)) => (shape, Some(series)),
+        None => (key, None),
+    }
+}
 
 /// Replaces the stored results of the `columns` of a row, and writes the page. `cells` are in the
 /// order of `columns`. If the trial ended early, the remaining columns fail.
@@ -88,7 +110,7 @@ fn merge_row(
     }
 
     let rows = support_rows();
-    results.retain(|name, _| rows.iter().any(|row| row.shape.name() == *name));
+    results.retain(|key, _| (rows.iter()).any(|row| row.shape.name() == split_row_key(key).0));
     for stored_cells in results.values_mut() {
         stored_cells.retain(|key, _| SupportColumn::ALL.iter().any(|it| it.key() == key));
     }

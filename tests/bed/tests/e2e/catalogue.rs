@@ -636,6 +636,7 @@ fn lonely_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
 }
 
 fn group(shape: ClusterShape, scenarios: &[(&str, bool, Body)]) -> TestGroup {
+    let shape = shape.on_given_image();
     let source = match shape.source {
         ManifestSource::Plain(_) => String::new(),
         _ => format!("::{}", shape.name().trim_start_matches("habit_")),

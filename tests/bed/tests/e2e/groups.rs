@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow};
 use bed::Bed;
+use bed::images::GivenImage;
 use bed::operator::describe_operator;
 use bed::testing::artifacts;
 use bed::testing::cluster::TestCluster;
@@ -227,7 +228,9 @@ impl Work {
         let operator = (self.shape.source == ManifestSource::Operator)
             .then(|| describe_operator(&run.bed))
             .flatten();
-        let version = &run.plugin_version.with_operator(operator.as_deref());
+        let given =
+            GivenImage::get().filter(|given| given.series() == self.shape.version.to_string());
+        let version = &(run.plugin_version.with_server(given)).with_operator(operator.as_deref());
         if trial.starts_with(support::TRIAL_PREFIX) {
             return support::save_cells(&self.shape, &results.support_cells, version);
         }

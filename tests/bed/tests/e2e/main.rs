@@ -124,6 +124,7 @@ fn main() -> ExitCode {
 
 fn run() -> Result<ExitCode> {
     let options = options(std::env::args())?;
+    bed::images::GivenImage::load()?;
     let mut catalogue = groups::filter_groups(
         catalogue::build_catalogue(options.scope),
         &options.filters,

@@ -17,7 +17,9 @@ use anyhow::{Context, Result, ensure};
 use bed::testing::cluster::TestCluster;
 use bed::testing::plugin_version::PluginVersion;
 use bed::testing::shape::{ClusterKind, ClusterShape, ManifestSource};
-use bed::testing::support::{CellResult, SupportColumn, SupportCondition, save_row, support_rows};
+use bed::testing::support::{
+    CellResult, SupportColumn, SupportCondition, row_key, save_row, support_rows,
+};
 use bed::testing::writers::AcknowledgedRows;
 use bed::testing::{artifacts, oracle};
 
@@ -51,7 +53,9 @@ pub fn row_groups() -> Vec<TestGroup> {
         shape,
         is_exclusive: false,
     };
-    rows.into_iter().map(|row| group(row.shape)).collect()
+    rows.into_iter()
+        .map(|row| group(row.shape.on_given_image()))
+        .collect()
 }
 
 /// Saves the cells that the trial of a row has reported. The other selected cells fail.
@@ -60,7 +64,7 @@ pub fn save_cells(
     cells: &[CellResult],
     plugin: &PluginVersion,
 ) -> Result<()> {
-    save_row(&shape.name(), &selected_columns(shape)?, cells, plugin)
+    save_row(&row_key(shape), &selected_columns(shape)?, cells, plugin)
 }
 
 fn run_row(first_stage: &TestStage) -> Result<()> {

@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use anyhow::{Context, Result};
+use bed::images::GivenImage;
 use bed::testing::artifacts::create_artifact_dir;
 use bed::{Bed, images};
 
@@ -19,7 +20,8 @@ const SERIES: &str = "10.11";
 /// Takes the tour on the running bed. Its output is shown only if it fails.
 pub fn take(bed: &Bed, plugin: &Path) -> Result<TestCounts> {
     let built = cargo_build(&["build", "--bin=tour"])?;
-    let images = images::upgrade_versions(SERIES)?.without_downgrade();
+    let images = images::upgrade_versions(GivenImage::get().map_or(SERIES, GivenImage::series))?
+        .without_downgrade();
     let folder = create_artifact_dir(bed, "tour")?;
     let transcript = folder.join("transcript.txt");
     let output = File::create(&transcript)?;

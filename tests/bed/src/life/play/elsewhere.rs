@@ -108,7 +108,7 @@ impl Player<'_> {
         args: &[String],
         interruption: Option<&Interruption>,
     ) -> Result<Service> {
-        self.create_spare("11.8")?;
+        self.create_spare(NEW_SERIES.max(&self.series))?;
         // The way back would lose what the application writes to the spare.
         let is_final = args.iter().any(|it| it == "--final");
         let flag = is_final.then(|| "--keep-services".to_owned());

@@ -188,7 +188,7 @@ impl PlainOptions {
 fn pod_security_context(shape: &ClusterShape) -> Value {
     match shape.version {
         MariadbSeries::V10_11 => json!({}),
-        MariadbSeries::V11_8 => json!({"fsGroup": MYSQL_ID}),
+        MariadbSeries::V11_8 | MariadbSeries::Given(_) => json!({"fsGroup": MYSQL_ID}),
     }
 }
 

@@ -1,10 +1,15 @@
 //! Renders `docs/support.md`, and the description of its trials in `docs/reliability.md`.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::SupportColumn::{
     Backup, Bootstrap, Failover, Grastate, PvcExpand, PvcPrune, Rebuild, Recover, Restart, Restore,
     ScaleIn, ScaleOut, Sql, Status, Switchover, Upgrade,
 };
-use super::{CellResult, SupportColumn, SupportCondition, SupportResults, support_rows};
+use super::{
+    CellResult, StoredCells, SupportColumn, SupportCondition, SupportResults, split_row_key,
+    support_rows,
+};
 use crate::testing::markdown::{link_finding_codes, render_table};
 use crate::testing::plugin_version::describe_versions;
 use crate::testing::shape::ClusterShape;
@@ -20,8 +25,8 @@ const PAGE_HEADER: &str = "\
 const LEGEND: &str = "\
 *Basics* are `status`, `sql`, `backup create`, `restore`, `restart` and `pvc expand`. *Members* are
 `scale`, `rebuild` and `pvc prune`. *Recover* (with `grastate`) and *bootstrap* belong to `galera`.
-The official image's entrypoint and `healthcheck.sh` are imitated.
-For real Helm charts, see [what was tested](clusters.md#what-was-tested).
+No row has run on the official image itself: see [what was tested](clusters.md#what-was-tested),
+also for real Helm charts.
 ";
 
 /// The headings of the page, each with the commands that it sums up.
@@ -47,29 +52,44 @@ required anti-affinity, and all commands get a longer `--pod-timeout`.
 ";
 
 pub(super) fn render_page(results: &SupportResults) -> String {
+    let given_series = results.keys().filter_map(|key| split_row_key(key).1);
+    let mut sections = vec![PAGE_HEADER.to_owned(), render_section(results, None)];
+    for series in BTreeSet::from_iter(given_series) {
+        sections.push(render_section(results, Some(series)));
+    }
+    let notes = (1..).zip(SupportCondition::NOTES);
+    let notes = notes.map(|(number, (_, note))| format!("{number}. {note}\n"));
+    sections.extend([LEGEND.to_owned(), notes.collect()]);
+    link_finding_codes(&sections.join("\n"))
+}
+
+/// The table of a given series, with the rows that were tried on it, or that of the bed's own images.
+fn render_section(results: &SupportResults, series: Option<&str>) -> String {
+    let cells_by_shape: BTreeMap<&str, &StoredCells> = (results.iter())
+        .filter(|(key, _)| split_row_key(key).1 == series)
+        .map(|(key, cells)| (split_row_key(key).0, cells))
+        .collect();
     let mut headings = vec!["cluster"];
     headings.extend(COLUMN_GROUPS.map(|(heading, _)| heading));
-    let lines = support_rows().into_iter().map(|row| {
+    let lines = support_rows().into_iter().filter_map(|row| {
+        let cells = cells_by_shape.get(row.shape.name().as_str()).copied();
         let mut line = vec![row.title.to_owned()];
-        line.extend(COLUMN_GROUPS.map(|(_, columns)| render_cell(results, &row.shape, columns)));
-        line
+        line.extend(COLUMN_GROUPS.map(|(_, columns)| render_cell(cells, &row.shape, columns)));
+        (cells.is_some() || series.is_none()).then_some(line)
     });
-    let notes: Vec<String> = (1..)
-        .zip(SupportCondition::NOTES)
-        .map(|(number, (_, note))| format!("{number}. {note}\n"))
-        .collect();
+    let cells = cells_by_shape.values().flat_map(|cells| cells.values());
 
-    link_finding_codes(&format!(
-        "{PAGE_HEADER}\n{}\n{}\n{LEGEND}\n{}",
-        describe_versions(results.values().flatten().map(|(_, cell)| &cell.plugin)),
+    format!(
+        "## MariaDB {}\n\n{}\n{}",
+        series.unwrap_or("10.11 and 11.8"),
+        describe_versions(cells.map(|cell| &cell.plugin)),
         render_table(&headings, lines),
-        notes.concat()
-    ))
+    )
 }
 
 /// The worst result of these commands.
 fn render_cell(
-    results: &SupportResults,
+    cells: Option<&StoredCells>,
     shape: &ClusterShape,
     columns: &[SupportColumn],
 ) -> String {
@@ -79,7 +99,7 @@ fn render_cell(
         return "–".to_owned();
     }
 
-    let result_of = |column: &SupportColumn| results.get(&shape.name())?.get(column.key());
+    let result_of = |column: &SupportColumn| cells?.get(column.key());
     for column in &columns {
         if let Some(CellResult::Fails(cause)) = result_of(column).map(|cell| &cell.result) {
             let (command, _) = column.heading_and_description();

@@ -29,6 +29,28 @@ fn only_good_results_without_a_condition_work() {
 }
 
 #[test]
+fn a_given_series_has_a_table_with_only_its_own_results() {
+    let mut results = SupportResults::new();
+    let failure = [Fails("MDB794".to_owned())];
+    merge_row(&mut results, "galera", &[Upgrade], &[Works], &version(1));
+    merge_row(
+        &mut results,
+        "galera on 12.3",
+        &[Upgrade],
+        &failure,
+        &version(1),
+    );
+
+    let page = render_page(&results);
+    let (own, given) = page.split_once("## MariaDB 12.3").unwrap();
+    assert!(own.contains("| Galera | not tried | works |"), "{page}");
+    assert!(
+        given.contains("**fails**") && !given.contains("| Deployment"),
+        "{page}"
+    );
+}
+
+#[test]
 fn every_command_is_under_one_heading() {
     for column in SupportColumn::ALL {
         let groups = COLUMN_GROUPS.iter().filter(|(_, it)| it.contains(&column));

@@ -162,7 +162,7 @@ pub fn force_primary_component(stage: &TestStage, ordinal: u32) -> Result<()> {
     // 11.8 has a variable for each option, and `wsrep_provider_options` is read-only there.
     let sql = match stage.cluster.shape.version {
         MariadbSeries::V10_11 => "SET GLOBAL wsrep_provider_options='pc.bootstrap=YES'",
-        MariadbSeries::V11_8 => "SET GLOBAL wsrep_provider_pc_bootstrap=ON",
+        _ => "SET GLOBAL wsrep_provider_pc_bootstrap=ON",
     };
     stage.cluster.sql(ordinal, sql).map(drop)
 }

@@ -105,8 +105,8 @@ pub fn upgrade(cell: &Cell<'_>) -> Result<()> {
 
     // The imitations of Bitnami's images exist once for each series, so they change the series.
     let image = match shape.version {
-        MariadbSeries::V11_8 => shape.upgrade_images()?.other.image,
         MariadbSeries::V10_11 => image_of(cell, ordinals[0])?.replace(":10.11", ":11.8"),
+        _ => shape.upgrade_images()?.other.image,
     };
     let mut command = vec!["upgrade", "--image", &image, "--yes"];
     if SupportCondition::LtsSkip.applies_to(shape, SupportColumn::Upgrade) {
