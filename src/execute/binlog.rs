@@ -219,17 +219,17 @@ impl BinlogPurger<'_> {
 fn without_replica_minimum(purge: &str) -> String {
     format!(
         "BEGIN NOT ATOMIC \
-         DECLARE old_expiry BIGINT UNSIGNED DEFAULT @@global.binlog_expire_logs_seconds; \
-         DECLARE old_size BIGINT UNSIGNED DEFAULT @@global.max_binlog_total_size; \
-         DECLARE old_minimum BIGINT UNSIGNED DEFAULT @@global.slave_connections_needed_for_purge; \
+         DECLARE km_old_expiry BIGINT UNSIGNED DEFAULT @@global.binlog_expire_logs_seconds; \
+         DECLARE km_old_size BIGINT UNSIGNED DEFAULT @@global.max_binlog_total_size; \
+         DECLARE km_old_minimum BIGINT UNSIGNED DEFAULT @@global.slave_connections_needed_for_purge; \
          DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END; \
          SET GLOBAL binlog_expire_logs_seconds = 0; \
          SET GLOBAL max_binlog_total_size = 0; \
          SET GLOBAL slave_connections_needed_for_purge = 0; \
          {purge}; \
-         SET GLOBAL slave_connections_needed_for_purge = old_minimum; \
-         SET GLOBAL max_binlog_total_size = old_size; \
-         SET GLOBAL binlog_expire_logs_seconds = old_expiry; \
+         SET GLOBAL slave_connections_needed_for_purge = km_old_minimum; \
+         SET GLOBAL max_binlog_total_size = km_old_size; \
+         SET GLOBAL binlog_expire_logs_seconds = km_old_expiry; \
          END"
     )
 }

@@ -89,7 +89,7 @@ impl ComparedServer {
         for statement in [
             "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ",
             "START TRANSACTION WITH CONSISTENT SNAPSHOT",
-            "SAVEPOINT no_locks",
+            "SAVEPOINT km_no_locks",
         ] {
             self.0.execute(statement).await?;
         }
@@ -114,7 +114,7 @@ impl ComparedServer {
             }) => Contents::from([(rows_key(table), (message, String::new()))]),
             rows => rows?,
         };
-        self.0.execute("ROLLBACK TO SAVEPOINT no_locks").await?;
+        self.0.execute("ROLLBACK TO SAVEPOINT km_no_locks").await?;
         Ok(rows)
     }
 

@@ -13,3 +13,4 @@ mod login_script;
 #[cfg(target_os = "linux")]
 mod move_script;
 pub mod schema;
+mod sql_names;

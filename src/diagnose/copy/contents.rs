@@ -184,8 +184,8 @@ pub const GRANT_QUERIES: [&str; 6] = [
  JOIN information_schema.TABLES USING (TABLE_SCHEMA, TABLE_NAME) WHERE PRIVILEGE_TYPE <> 'USAGE' AND TABLE_COMMENT NOT LIKE 'View %invalid%'",
     "SELECT GRANTEE, PRIVILEGE_TYPE, '', TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME, IS_GRANTABLE FROM information_schema.COLUMN_PRIVILEGES \
  JOIN information_schema.COLUMNS USING (TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME)",
-    "SELECT CONCAT('\\'', User, '\\'@\\'', Host, '\\''), name, Routine_type, Db, Routine_name, '', IF(FIND_IN_SET('Grant', Proc_priv), 'YES', '') \
- FROM mysql.procs_priv JOIN (SELECT 'Execute' AS name UNION SELECT 'Alter Routine') AS names ON FIND_IN_SET(BINARY name, Proc_priv)",
+    "SELECT CONCAT('\\'', User, '\\'@\\'', Host, '\\''), km_name, Routine_type, Db, Routine_name, '', IF(FIND_IN_SET('Grant', Proc_priv), 'YES', '') \
+ FROM mysql.procs_priv JOIN (SELECT 'Execute' AS km_name UNION SELECT 'Alter Routine') AS km_names ON FIND_IN_SET(BINARY km_name, Proc_priv)",
     "SELECT CONCAT('\\'', User, '\\'@\\'', Host, '\\''), Role, 'ROLE', '', '', '', IF(Admin_option = 'Y', 'YES', '') FROM mysql.roles_mapping",
 ];
 

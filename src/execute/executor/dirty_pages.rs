@@ -44,14 +44,14 @@ pub async fn write_dirty_pages(
 fn flushing_sql() -> String {
     format!(
         "BEGIN NOT ATOMIC
-           DECLARE deadline DATETIME DEFAULT SYSDATE() + INTERVAL {} SECOND;
+           DECLARE km_deadline DATETIME DEFAULT SYSDATE() + INTERVAL {} SECOND;
            SET @capacity = @@innodb_io_capacity, @high = @@innodb_max_dirty_pages_pct,
                @low = @@innodb_max_dirty_pages_pct_lwm;
            SET GLOBAL innodb_io_capacity = @@innodb_io_capacity_max, innodb_max_dirty_pages_pct = 0;
            REPEAT
              SET @pages = {DIRTY_PAGES_SQL};
              DO SLEEP(2);
-           UNTIL {DIRTY_PAGES_SQL} NOT BETWEEN {FEW_PAGES} AND @pages - 1 OR SYSDATE() >= deadline
+           UNTIL {DIRTY_PAGES_SQL} NOT BETWEEN {FEW_PAGES} AND @pages - 1 OR SYSDATE() >= km_deadline
            END REPEAT;
            SET GLOBAL innodb_io_capacity = @capacity, innodb_max_dirty_pages_pct = @high,
                innodb_max_dirty_pages_pct_lwm = @low;

@@ -19,7 +19,7 @@ const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// It ignores connections that end meanwhile (error 1094).
 fn for_each_client(condition: &str, action: &str) -> String {
     format!(
-        "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1094 BEGIN END; FOR client IN (SELECT ID, \
+        "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1094 BEGIN END; FOR km_client IN (SELECT ID, \
          QUERY_ID FROM {CLIENT_CONNECTIONS_SQL}{condition}) DO {action}; END FOR; END"
     )
 }
@@ -29,8 +29,8 @@ fn for_each_client(condition: &str, action: &str) -> String {
 fn kill_idle_clients_statement() -> String {
     for_each_client(
         " AND COMMAND = 'Sleep' AND ID NOT IN (SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX)",
-        "IF EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = client.ID AND \
-         QUERY_ID = client.QUERY_ID) THEN KILL client.ID; END IF",
+        "IF EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = km_client.ID AND \
+         QUERY_ID = km_client.QUERY_ID) THEN KILL km_client.ID; END IF",
     )
 }
 
@@ -39,7 +39,7 @@ pub(crate) async fn kill_client_connections(
     connection: &mut SqlConnection,
 ) -> Result<(), ChangeFailure> {
     connection
-        .execute(&for_each_client("", "KILL client.ID"))
+        .execute(&for_each_client("", "KILL km_client.ID"))
         .await
         .map(drop)
 }

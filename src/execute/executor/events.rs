@@ -134,18 +134,18 @@ pub(crate) async fn has_event_scheduler(
 pub(crate) fn alter_events_statement(condition: &str, new_status: &str) -> String {
     let quoted = |name: &str| format!("'`', REPLACE({name}, '`', '``'), '`'");
     let [user, host, schema, name] = [
-        "event.user",
-        "event.host",
-        "event.EVENT_SCHEMA",
-        "event.EVENT_NAME",
+        "km_event.km_user",
+        "km_event.km_host",
+        "km_event.EVENT_SCHEMA",
+        "km_event.EVENT_NAME",
     ]
     .map(quoted);
 
     format!(
-        "BEGIN NOT ATOMIC FOR event IN (SELECT EVENT_SCHEMA, EVENT_NAME, CHARACTER_SET_CLIENT, COLLATION_CONNECTION, \
-         SUBSTRING_INDEX(DEFINER, '@', -1) AS host, LEFT(DEFINER, CHAR_LENGTH(DEFINER) - CHAR_LENGTH(SUBSTRING_INDEX(DEFINER, '@', -1)) - 1) \
-         AS user FROM information_schema.EVENTS WHERE {condition}) DO SET SESSION character_set_client = event.CHARACTER_SET_CLIENT, \
-         collation_connection = event.COLLATION_CONNECTION; EXECUTE IMMEDIATE CONCAT('ALTER DEFINER = ', {user}, '@', {host}, ' EVENT ', \
+        "BEGIN NOT ATOMIC FOR km_event IN (SELECT EVENT_SCHEMA, EVENT_NAME, CHARACTER_SET_CLIENT, COLLATION_CONNECTION, \
+         SUBSTRING_INDEX(DEFINER, '@', -1) AS km_host, LEFT(DEFINER, CHAR_LENGTH(DEFINER) - CHAR_LENGTH(SUBSTRING_INDEX(DEFINER, '@', -1)) - 1) \
+         AS km_user FROM information_schema.EVENTS WHERE {condition}) DO SET SESSION character_set_client = km_event.CHARACTER_SET_CLIENT, \
+         collation_connection = km_event.COLLATION_CONNECTION; EXECUTE IMMEDIATE CONCAT('ALTER DEFINER = ', {user}, '@', {host}, ' EVENT ', \
          {schema}, '.', {name}, ' {new_status}'); END FOR; END"
     )
 }

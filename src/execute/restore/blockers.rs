@@ -24,10 +24,10 @@ const GRACE_PERIOD: Duration = Duration::from_secs(5);
 const BLOCKED_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The oldest transactions and statements of other sessions.
-const CANDIDATES_QUERY: &str = "SELECT CONCAT('session ', p.ID, ' (', p.USER, ' from ', p.HOST, ')') \
-    FROM information_schema.PROCESSLIST p LEFT JOIN information_schema.INNODB_TRX t ON t.trx_mysql_thread_id = p.ID \
-    WHERE p.ID <> CONNECTION_ID() AND p.USER <> 'system user' AND (p.COMMAND = 'Query' AND p.TIME > 1 \
-    OR t.trx_started < CONVERT_TZ(NOW(), @@time_zone, 'SYSTEM') - INTERVAL 1 SECOND) ORDER BY t.trx_started LIMIT 10";
+const CANDIDATES_QUERY: &str = "SELECT CONCAT('session ', km_p.ID, ' (', km_p.USER, ' from ', km_p.HOST, ')') \
+    FROM information_schema.PROCESSLIST km_p LEFT JOIN information_schema.INNODB_TRX km_t ON km_t.trx_mysql_thread_id = km_p.ID \
+    WHERE km_p.ID <> CONNECTION_ID() AND km_p.USER <> 'system user' AND (km_p.COMMAND = 'Query' AND km_p.TIME > 1 \
+    OR km_t.trx_started < CONVERT_TZ(NOW(), @@time_zone, 'SYSTEM') - INTERVAL 1 SECOND) ORDER BY km_t.trx_started LIMIT 10";
 
 /// The state of the attempts to lock tables.
 #[derive(Default)]

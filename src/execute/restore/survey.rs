@@ -319,11 +319,11 @@ async fn read_table_bytes(
     );
     // The file of a partition is named `database/table#P#partition`.
     let files_query = format!(
-        "SELECT CAST(CONVERT(file USING filename) AS CHAR), SUM(FILE_SIZE) FROM (\
-         SELECT BINARY SUBSTRING_INDEX(SUBSTRING_INDEX(NAME, '/', -1), '#', 1) AS file, FILE_SIZE \
+        "SELECT CAST(CONVERT(km_file USING filename) AS CHAR), SUM(FILE_SIZE) FROM (\
+         SELECT BINARY SUBSTRING_INDEX(SUBSTRING_INDEX(NAME, '/', -1), '#', 1) AS km_file, FILE_SIZE \
          FROM information_schema.INNODB_SYS_TABLESPACES \
          WHERE BINARY SUBSTRING_INDEX(NAME, '/', 1) = BINARY CONVERT({name} USING filename)\
-         ) AS files GROUP BY file"
+         ) AS km_files GROUP BY km_file"
     );
 
     let statistics = session.query_rows(&statistics_query).await?;

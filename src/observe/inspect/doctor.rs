@@ -47,16 +47,16 @@ use crate::passwords::check_stored_logins;
 /// Lists the tables outside InnoDB or without a primary key, from their definitions alone. A join
 /// of the two lists would take quadratic time. The first column of each table is selected so that a
 /// table which is dropped meanwhile does not seem to lack its key.
-const UNUSUAL_TABLES_QUERY: &str = "SELECT TABLE_SCHEMA, TABLE_NAME, MAX(ENGINE), MAX(has_key) \
-    FROM (SELECT TABLE_SCHEMA, TABLE_NAME, ENGINE, NULL AS has_key FROM information_schema.TABLES \
+const UNUSUAL_TABLES_QUERY: &str = "SELECT TABLE_SCHEMA, TABLE_NAME, MAX(ENGINE), MAX(km_has_key) \
+    FROM (SELECT TABLE_SCHEMA, TABLE_NAME, ENGINE, NULL AS km_has_key FROM information_schema.TABLES \
     WHERE TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') \
     AND TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') \
     UNION ALL SELECT TABLE_SCHEMA, TABLE_NAME, NULL, COLUMN_KEY = 'PRI' \
     FROM information_schema.COLUMNS \
     WHERE TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') \
-    AND (COLUMN_KEY = 'PRI' OR ORDINAL_POSITION = 1)) AS definitions \
+    AND (COLUMN_KEY = 'PRI' OR ORDINAL_POSITION = 1)) AS km_definitions \
     GROUP BY BINARY TABLE_SCHEMA, BINARY TABLE_NAME \
-    HAVING MAX(ENGINE) IS NOT NULL AND (MAX(ENGINE) <> 'InnoDB' OR MAX(has_key) = 0)";
+    HAVING MAX(ENGINE) IS NOT NULL AND (MAX(ENGINE) <> 'InnoDB' OR MAX(km_has_key) = 0)";
 
 const OPEN_ACCOUNTS_QUERY: &str = "SELECT CONCAT(QUOTE(User), '@', QUOTE(Host)) FROM mysql.global_priv \
     WHERE IFNULL(JSON_VALUE(Priv, '$.plugin'), '') IN ('', 'mysql_native_password') \

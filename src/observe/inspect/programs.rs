@@ -25,10 +25,10 @@ const PROGRAMS_QUERY: &str = "SELECT 'event', EVENT_SCHEMA, EVENT_NAME, DEFINER 
 /// collation, and its body.
 const BODIES_QUERY: &str = "SELECT 'trigger', TRIGGER_SCHEMA, TRIGGER_NAME, DATABASE_COLLATION, '', ACTION_STATEMENT \
     FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA NOT IN ('mysql', 'sys') \
-    UNION ALL SELECT LOWER(ROUTINE_TYPE), ROUTINE_SCHEMA, ROUTINE_NAME, DATABASE_COLLATION, IFNULL(names, ''), ROUTINE_DEFINITION \
-    FROM information_schema.ROUTINES r LEFT JOIN (SELECT SPECIFIC_SCHEMA s, SPECIFIC_NAME n, COLLATION_NAME c, GROUP_CONCAT(PARAMETER_NAME) names \
-    FROM information_schema.PARAMETERS WHERE SPECIFIC_SCHEMA NOT IN ('mysql', 'sys') GROUP BY 1, 2, 3) p \
-    ON (s, n, c) = (ROUTINE_SCHEMA, SPECIFIC_NAME, DATABASE_COLLATION) WHERE ROUTINE_SCHEMA NOT IN ('mysql', 'sys')";
+    UNION ALL SELECT LOWER(ROUTINE_TYPE), ROUTINE_SCHEMA, ROUTINE_NAME, DATABASE_COLLATION, IFNULL(km_names, ''), ROUTINE_DEFINITION \
+    FROM information_schema.ROUTINES km_r LEFT JOIN (SELECT SPECIFIC_SCHEMA km_s, SPECIFIC_NAME km_n, COLLATION_NAME km_c, GROUP_CONCAT(PARAMETER_NAME) km_names \
+    FROM information_schema.PARAMETERS WHERE SPECIFIC_SCHEMA NOT IN ('mysql', 'sys') GROUP BY 1, 2, 3) km_p \
+    ON (km_s, km_n, km_c) = (ROUTINE_SCHEMA, SPECIFIC_NAME, DATABASE_COLLATION) WHERE ROUTINE_SCHEMA NOT IN ('mysql', 'sys')";
 
 async fn find_mixed_collations(
     connection: &mut SqlConnection,
@@ -63,8 +63,8 @@ async fn find_mixed_collations(
     for (database, programs) in by_database {
         // A binary collation wins over any other one.
         let query = format!(
-            "SELECT COLLATION_NAME FROM information_schema.COLUMNS JOIN information_schema.TABLES t USING (TABLE_NAME) \
-             WHERE COLUMNS.TABLE_SCHEMA = {name} AND t.TABLE_SCHEMA = {name} AND TABLE_TYPE <> 'VIEW' \
+            "SELECT COLLATION_NAME FROM information_schema.COLUMNS JOIN information_schema.TABLES km_t USING (TABLE_NAME) \
+             WHERE COLUMNS.TABLE_SCHEMA = {name} AND km_t.TABLE_SCHEMA = {name} AND TABLE_TYPE <> 'VIEW' \
              AND COLLATION_NAME NOT LIKE '%bin' GROUP BY 1 ORDER BY COUNT(*) DESC",
             name = quote_string(&database)
         );

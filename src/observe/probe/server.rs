@@ -95,14 +95,14 @@ pub(crate) fn status_statements(mark: &str) -> String {
     format!(
         "SET SESSION lock_wait_timeout=1;\n\
          SELECT 'variables' AS `{mark}`;\n\
-         SELECT JSON_OBJECTAGG(LOWER(variable_name), variable_value) AS json FROM information_schema.global_variables \
+         SELECT JSON_OBJECTAGG(LOWER(variable_name), variable_value) AS `json` FROM information_schema.global_variables \
          WHERE variable_name IN ({});\n\
          SELECT 'status' AS `{mark}`;\n\
-         SELECT JSON_OBJECTAGG(LOWER(variable_name), variable_value) AS json FROM information_schema.global_status \
+         SELECT JSON_OBJECTAGG(LOWER(variable_name), variable_value) AS `json` FROM information_schema.global_status \
          WHERE variable_name LIKE 'wsrep%' OR variable_name IN ({});\n\
          SELECT 'accounts' AS `{mark}`;\n\
          SELECT IF(COUNT(DISTINCT grantee) > 1, MAX(BINARY TRIM('''' FROM SUBSTRING_INDEX(grantee, '@', -1)) \
-           NOT IN ('localhost', '127.0.0.1', '::1', @@hostname)), NULL) AS remote, {} AS moved \
+           NOT IN ('localhost', '127.0.0.1', '::1', @@hostname)), NULL) AS `remote`, {} AS `moved` \
          FROM information_schema.user_privileges;\n\
          SELECT 'replicas' AS `{mark}`;\n\
          SHOW ALL SLAVES STATUS;",
@@ -128,7 +128,7 @@ pub(crate) fn cluster_members_statements(mark: &str) -> String {
 #[must_use]
 pub(crate) fn closing_probe_statements(mark: &str) -> String {
     format!(
-        "SELECT 'end' AS `{mark}`;\nSELECT 'end' AS sentinel;\nSELECT 'hosts' AS `{mark}`;\nSHOW SLAVE HOSTS;"
+        "SELECT 'end' AS `{mark}`;\nSELECT 'end' AS `sentinel`;\nSELECT 'hosts' AS `{mark}`;\nSHOW SLAVE HOSTS;"
     )
 }
 

@@ -16,7 +16,7 @@ use sql::quote::quote_string;
 const STATEMENT_BYTES: usize = 200;
 
 /// Reads the counters, the number of this session's own statements, and the server's clock.
-const COUNTERS_QUERY: &str = "SELECT LOWER(variable_name) name, variable_value value FROM \
+const COUNTERS_QUERY: &str = "SELECT LOWER(variable_name) `name`, variable_value `value` FROM \
     information_schema.global_status WHERE variable_name IN ('questions','binlog_commits',\
     'innodb_max_trx_id','wsrep_local_commits','wsrep_local_cert_failures','wsrep_local_bf_aborts',\
     'wsrep_flow_control_paused_ns','wsrep_flow_control_sent') UNION ALL SELECT 'own', \
@@ -70,21 +70,21 @@ pub(crate) fn session_list_queries(
     statement_bytes: usize,
 ) -> [(&'static str, String); 3] {
     let sessions = format!(
-        "SELECT id, user, host, db, command, state, ROUND(time_ms) ms, query_id, memory_used, \
-         id=IS_USED_LOCK('{BACKUP_LOCK_NAME}') backup, LENGTH(info_binary)>{statement_bytes} cut, \
-         CONVERT(LEFT(info_binary,{statement_bytes}) USING utf8mb4) info \
+        "SELECT id, user, host, db, command, state, ROUND(time_ms) `ms`, query_id, memory_used, \
+         id=IS_USED_LOCK('{BACKUP_LOCK_NAME}') `backup`, LENGTH(info_binary)>{statement_bytes} `cut`, \
+         CONVERT(LEFT(info_binary,{statement_bytes}) USING utf8mb4) `info` \
          FROM information_schema.processlist WHERE {condition} AND id<>CONNECTION_ID() \
          LIMIT {MAX_SESSIONS}"
     );
     let transactions = format!(
         "SET STATEMENT time_zone=SYSTEM FOR \
-         SELECT trx_id id, trx_mysql_thread_id session, TIMESTAMPDIFF(SECOND,trx_started,NOW()) \
-         age, TIMESTAMPDIFF(SECOND,trx_wait_started,NOW()) wait, trx_rows_modified modified, \
-         trx_rows_locked locked, trx_tables_in_use tables FROM information_schema.innodb_trx \
+         SELECT trx_id `id`, trx_mysql_thread_id `session`, TIMESTAMPDIFF(SECOND,trx_started,NOW()) \
+         `age`, TIMESTAMPDIFF(SECOND,trx_wait_started,NOW()) `wait`, trx_rows_modified `modified`, \
+         trx_rows_locked `locked`, trx_tables_in_use `tables` FROM information_schema.innodb_trx \
          WHERE {condition} LIMIT {MAX_SESSIONS}"
     );
     let row_locks = format!(
-        "SELECT requesting_trx_id waiting, blocking_trx_id blocking FROM \
+        "SELECT requesting_trx_id `waiting`, blocking_trx_id `blocking` FROM \
          information_schema.innodb_lock_waits WHERE {condition} AND blocking_lock_id NOT IN (SELECT \
          requested_lock_id FROM information_schema.innodb_lock_waits) LIMIT {MAX_SESSIONS}"
     );

@@ -43,8 +43,8 @@ pub fn end_sessions_sql(condition: &str) -> String {
 pub fn end_sessions_block(condition: &str) -> String {
     format!(
         "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1094 DO 0; \
- FOR s IN (SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() \
+ FOR km_s IN (SELECT ID FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() \
  AND USER <> 'system user' AND COMMAND NOT IN ('Daemon', 'Binlog Dump') AND {condition}) \
- DO KILL s.ID; END FOR; END"
+ DO KILL km_s.ID; END FOR; END"
     )
 }

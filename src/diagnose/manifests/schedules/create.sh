@@ -145,9 +145,9 @@ ensure_pool_fits() {
   # The statistics can be outdated, so the files count too, without their spare room.
   files=$(ask "SELECT IFNULL(SUM(0.9 * FILE_SIZE - 4194304), 0) FROM information_schema.INNODB_SYS_TABLESPACES
     WHERE FILE_SIZE > 8388608 AND NAME LIKE '%/%' AND NAME NOT REGEXP '^mysql/|^kubectl_mariadb_|/FTS_|/#sql'" 2>/dev/null) || files=0
-  needed=$(ask "SELECT LEAST(@@innodb_buffer_pool_size, GREATEST(SUM(DATA_LENGTH), $files - SUM(DATA_FREE + INDEX_LENGTH))) DIV 1048576 AS needed
+  needed=$(ask "SELECT LEAST(@@innodb_buffer_pool_size, GREATEST(SUM(DATA_LENGTH), $files - SUM(DATA_FREE + INDEX_LENGTH))) DIV 1048576 AS km_needed
     FROM information_schema.TABLES WHERE ENGINE = 'InnoDB' AND TABLE_SCHEMA IN (SELECT SCHEMA_NAME FROM information_schema.SCHEMATA WHERE SCHEMA_NAME $user_schemas)
-    HAVING needed > GREATEST($POOL_ROOM_MIB, (SELECT 4 + (@@innodb_buffer_pool_size - VARIABLE_VALUE * @@innodb_page_size) DIV 1048576
+    HAVING km_needed > GREATEST($POOL_ROOM_MIB, (SELECT 4 + (@@innodb_buffer_pool_size - VARIABLE_VALUE * @@innodb_page_size) DIV 1048576
       FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'INNODB_BUFFER_POOL_PAGES_FREE'))") || fail "$pod does not respond"
   [ -z "$needed" ] ||
     fail "a dump would get $pod OOMKilled: it fills $needed MiB of the buffer pool, and $POOL_ROOM_MIB MiB fit. Lower innodb_buffer_pool_size with SET GLOBAL. Or, only if the data is on a PVC, raise the memory limit, which replaces the pod, and run kubectl mariadb backup schedule $CLUSTER --name $SCHEDULE --refresh -n $NAMESPACE"

@@ -421,9 +421,9 @@ fn kill_unchanged_statement<'a>(
     };
     // Error 1094: the session has ended by itself.
     format!(
-        "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1094 BEGIN END; FOR target IN (SELECT id \
-         FROM information_schema.processlist WHERE {}) DO KILL {scope} target.id; SELECT \
-         target.id; END FOR; END",
+        "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1094 BEGIN END; FOR km_target IN (SELECT id \
+         FROM information_schema.processlist WHERE {}) DO KILL {scope} km_target.id; SELECT \
+         km_target.id; END FOR; END",
         conditions.join(" OR ")
     )
 }

@@ -111,7 +111,7 @@ pub(super) fn replication_repair_commands(
     let name = &context.snapshot.target.name;
     if finding.rule == &rule::INDEPENDENT {
         let mut commands = rebuild_commands(&context.pod_names(detached_replica(context)));
-        let tables = "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) AS name, TABLE_ROWS, UPDATE_TIME FROM information_schema.TABLES \
+        let tables = "SELECT CONCAT(TABLE_SCHEMA, '.', TABLE_NAME) AS 'name', TABLE_ROWS, UPDATE_TIME FROM information_schema.TABLES \
             WHERE TABLE_SCHEMA NOT IN ('mysql', 'sys', 'information_schema', 'performance_schema') ORDER BY 1";
         commands.push(Verb::Sql.with_arguments([name, "--on", "all", "-e", tables]));
         let save = |pod| Verb::CreateBackup.command(&format!("{name} --from {pod}"));

@@ -4,43 +4,43 @@
 SET SESSION sql_mode = '', default_regex_flags = '';
 DELIMITER //
 BEGIN NOT ATOMIC
-  DECLARE special TEXT DEFAULT '[][\\\\/.*^$]';
-  DECLARE with_backslash TEXT DEFAULT '\\\\\\0';
-  DECLARE table_path, line_start, line_end, commands LONGTEXT CHARACTER SET utf8mb4;
-  FOR candidate IN (
-    SELECT CONCAT('`', REPLACE(TABLE_SCHEMA, '`', '``'), '`') AS db, CONCAT('`', REPLACE(TABLE_NAME, '`', '``'), '`') AS tab,
-        CONCAT('`', REPLACE(COLUMN_NAME, '`', '``'), '`') AS col, DATA_TYPE AS kind, COLUMN_TYPE AS shown_type, COLUMN_DEFAULT AS shown_default,
-        TABLE_SCHEMA AS db_name, TABLE_NAME AS tab_name
+  DECLARE km_special TEXT DEFAULT '[][\\\\/.*^$]';
+  DECLARE km_with_backslash TEXT DEFAULT '\\\\\\0';
+  DECLARE km_table_path, km_line_start, km_line_end, km_commands LONGTEXT CHARACTER SET utf8mb4;
+  FOR km_candidate IN (
+    SELECT CONCAT('`', REPLACE(TABLE_SCHEMA, '`', '``'), '`') AS km_db, CONCAT('`', REPLACE(TABLE_NAME, '`', '``'), '`') AS km_tab,
+        CONCAT('`', REPLACE(COLUMN_NAME, '`', '``'), '`') AS km_col, DATA_TYPE AS km_kind, COLUMN_TYPE AS km_shown_type, COLUMN_DEFAULT AS km_shown_default,
+        TABLE_SCHEMA AS km_db_name, TABLE_NAME AS km_tab_name
       FROM information_schema.COLUMNS WHERE JSON_CONTAINS(@databases, JSON_QUOTE(TABLE_SCHEMA))
         AND CHARACTER_SET_NAME IN ('utf8mb4', 'utf16', 'utf16le', 'utf32') AND DATA_TYPE IN ('char', 'varchar', 'enum', 'set')
         AND (COLUMN_TYPE LIKE '%?%' OR COLUMN_DEFAULT LIKE '''%?%'''))
   DO
-    IF NOT EXISTS (SELECT 1 FROM information_schema.VIEWS WHERE TABLE_SCHEMA = candidate.db_name AND TABLE_NAME = candidate.tab_name) THEN
-      SET table_path = CONCAT(candidate.db, '.', candidate.tab), commands = '', @members = NULL, @member_text = '', @default_value = NULL,
-        line_start = CONCAT('s/^\\(  ', REGEXP_REPLACE(candidate.col, special, with_backslash), ' '),
-        line_end = CONCAT('\\(.*\\nUSE ', REGEXP_REPLACE(candidate.db, special, with_backslash), ';\\)$/\\1');
-      IF candidate.shown_type LIKE '%?%' THEN
-        EXECUTE IMMEDIATE CONCAT('BEGIN NOT ATOMIC DECLARE item TYPE OF ', table_path, '.', candidate.col, '; FOR i IN 0 .. ',
-          LENGTH(REGEXP_REPLACE(candidate.shown_type, '''[^'']*''|[^,]', '')), ' DO SET item = ', IF(candidate.kind = 'set', '1 << i', 'i + 1'),
-          '; SET @members = CONCAT_WS('','', @members, CONCAT(''X'', QUOTE(HEX(item)))), @member_text = CONCAT(@member_text, CONVERT(item USING utf8mb4));
+    IF NOT EXISTS (SELECT 1 FROM information_schema.VIEWS WHERE TABLE_SCHEMA = km_candidate.km_db_name AND TABLE_NAME = km_candidate.km_tab_name) THEN
+      SET km_table_path = CONCAT(km_candidate.km_db, '.', km_candidate.km_tab), km_commands = '', @members = NULL, @member_text = '', @default_value = NULL,
+        km_line_start = CONCAT('s/^\\(  ', REGEXP_REPLACE(km_candidate.km_col, km_special, km_with_backslash), ' '),
+        km_line_end = CONCAT('\\(.*\\nUSE ', REGEXP_REPLACE(km_candidate.km_db, km_special, km_with_backslash), ';\\)$/\\1');
+      IF km_candidate.km_shown_type LIKE '%?%' THEN
+        EXECUTE IMMEDIATE CONCAT('BEGIN NOT ATOMIC DECLARE km_item TYPE OF ', km_table_path, '.', km_candidate.km_col, '; FOR km_i IN 0 .. ',
+          LENGTH(REGEXP_REPLACE(km_candidate.km_shown_type, '''[^'']*''|[^,]', '')), ' DO SET km_item = ', IF(km_candidate.km_kind = 'set', '1 << km_i', 'km_i + 1'),
+          '; SET @members = CONCAT_WS('','', @members, CONCAT(''X'', QUOTE(HEX(km_item)))), @member_text = CONCAT(@member_text, CONVERT(km_item USING utf8mb4));
           END FOR; END');
         IF BINARY @member_text RLIKE '[\\xF0-\\xF4]' THEN
-          SET commands = CONCAT(line_start, candidate.kind, '\\)(\\(''[^'']*'',*\\)*)', line_end, '(', @members, ')\\3/\n');
+          SET km_commands = CONCAT(km_line_start, km_candidate.km_kind, '\\)(\\(''[^'']*'',*\\)*)', km_line_end, '(', @members, ')\\3/\n');
         END IF;
       END IF;
-      IF candidate.shown_default LIKE '''%?%''' THEN
+      IF km_candidate.km_shown_default LIKE '''%?%''' THEN
         -- A constant condition is evaluated even if the table has no row.
-        EXECUTE IMMEDIATE CONCAT('DO (SELECT 1 FROM ', table_path, ' WHERE (@default_value := CONCAT(DEFAULT(', candidate.col, '))) IS NOT NULL LIMIT 1)');
+        EXECUTE IMMEDIATE CONCAT('DO (SELECT 1 FROM ', km_table_path, ' WHERE (@default_value := CONCAT(DEFAULT(', km_candidate.km_col, '))) IS NOT NULL LIMIT 1)');
         IF BINARY CONVERT(@default_value USING utf8mb4) RLIKE '[\\xF0-\\xF4]' THEN
-          SET commands = CONCAT(commands, line_start, '.* DEFAULT \\)', REGEXP_REPLACE(candidate.shown_default, special, with_backslash), line_end,
+          SET km_commands = CONCAT(km_commands, km_line_start, '.* DEFAULT \\)', REGEXP_REPLACE(km_candidate.km_shown_default, km_special, km_with_backslash), km_line_end,
             'X''', HEX(@default_value), '''\\2/\n');
         END IF;
       END IF;
-      IF commands <> '' AND CONCAT(table_path, candidate.col) RLIKE '[[:cntrl:]]' THEN
+      IF km_commands <> '' AND CONCAT(km_table_path, km_candidate.km_col) RLIKE '[[:cntrl:]]' THEN
         SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = 'a name contains a control character';
       END IF;
-      SELECT CONCAT('/^USE `/h\n/^CREATE TABLE ', REGEXP_REPLACE(candidate.tab, special, with_backslash), ' ($/,/^)/{\nG\n', commands, 's/\\n.*//\n}')
-        FROM DUAL WHERE commands <> '';
+      SELECT CONCAT('/^USE `/h\n/^CREATE TABLE ', REGEXP_REPLACE(km_candidate.km_tab, km_special, km_with_backslash), ' ($/,/^)/{\nG\n', km_commands, 's/\\n.*//\n}')
+        FROM DUAL WHERE km_commands <> '';
     END IF;
   END FOR;
 END //

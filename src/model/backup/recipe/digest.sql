@@ -9,8 +9,8 @@ SET @read_digest = "BEGIN NOT ATOMIC
     WHERE BINARY SCHEMA_NAME NOT IN ('information_schema', 'mysql', 'performance_schema', 'sys', 'lost+found')
       AND LEFT(SCHEMA_NAME, 9) <> '#mysql50#' AND LEFT(SCHEMA_NAME, 16) <> 'kubectl_mariadb_';
   SET @databases = IFNULL(@selected, @present);
-  SELECT SUM(part) INTO @digest FROM (
-    SELECT CRC32(@databases) AS part
+  SELECT SUM(km_part) INTO @digest FROM (
+    SELECT CRC32(@databases) AS km_part
     UNION ALL SELECT CRC32(CONCAT_WS('|', SCHEMA_NAME, DEFAULT_COLLATION_NAME))
       FROM information_schema.SCHEMATA WHERE JSON_CONTAINS(@databases, JSON_QUOTE(SCHEMA_NAME))
     UNION ALL SELECT CRC32(CONCAT_WS('|', TABLE_SCHEMA, TABLE_NAME))
@@ -20,7 +20,7 @@ SET @read_digest = "BEGIN NOT ATOMIC
     UNION ALL SELECT CRC32(CONCAT_WS('|', ROUTINE_SCHEMA, ROUTINE_NAME, ROUTINE_DEFINITION, UNIX_TIMESTAMP(LAST_ALTERED)))
       FROM information_schema.ROUTINES WHERE JSON_CONTAINS(@databases, JSON_QUOTE(ROUTINE_SCHEMA))
     UNION ALL SELECT CRC32(CONCAT_WS('|', TRIGGER_SCHEMA, TRIGGER_NAME, EVENT_OBJECT_TABLE, UNIX_TIMESTAMP(CREATED)))
-      FROM information_schema.TRIGGERS WHERE JSON_CONTAINS(@databases, JSON_QUOTE(EVENT_OBJECT_SCHEMA))) AS parts;
+      FROM information_schema.TRIGGERS WHERE JSON_CONTAINS(@databases, JSON_QUOTE(EVENT_OBJECT_SCHEMA))) AS km_parts;
   IF @@event_scheduler <> 'DISABLED' THEN
     SELECT @digest + IFNULL(SUM(CRC32(CONCAT_WS('|', EVENT_SCHEMA, EVENT_NAME, EVENT_DEFINITION, STATUS, UNIX_TIMESTAMP(LAST_ALTERED)))), 0)
       INTO @digest FROM information_schema.EVENTS WHERE JSON_CONTAINS(@databases, JSON_QUOTE(EVENT_SCHEMA));
@@ -28,12 +28,12 @@ SET @read_digest = "BEGIN NOT ATOMIC
   IF @accounts <> 'none' THEN BEGIN
     -- accounts.sql reports it.
     DECLARE EXIT HANDLER FOR SQLEXCEPTION DO 0;
-    SELECT @digest + SUM(part) INTO @digest FROM (
-      SELECT CRC32(CONCAT(BINARY User, BINARY Host, BINARY Priv)) AS part FROM mysql.global_priv
+    SELECT @digest + SUM(km_part) INTO @digest FROM (
+      SELECT CRC32(CONCAT(BINARY User, BINARY Host, BINARY Priv)) AS km_part FROM mysql.global_priv
       UNION ALL SELECT CRC32(CONCAT(User, Host, Role)) FROM mysql.roles_mapping
       UNION ALL SELECT CRC32(CONCAT(User, Host, Db, Table_name, Table_priv + 0, Column_priv + 0)) FROM mysql.tables_priv
       UNION ALL SELECT CRC32(CONCAT(User, Host, Db, BINARY Routine_name, Proc_priv + 0)) FROM mysql.procs_priv
-      UNION ALL SELECT CRC32(CONCAT(GRANTEE, TABLE_SCHEMA, PRIVILEGE_TYPE)) FROM information_schema.SCHEMA_PRIVILEGES) AS parts;
+      UNION ALL SELECT CRC32(CONCAT(GRANTEE, TABLE_SCHEMA, PRIVILEGE_TYPE)) FROM information_schema.SCHEMA_PRIVILEGES) AS km_parts;
   END; END IF;
 END";
 

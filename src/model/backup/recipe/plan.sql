@@ -7,49 +7,49 @@
 SET SESSION time_zone = '+00:00', wsrep_sync_wait = IF(@@wsrep_on, 1, 0);
 DELIMITER //
 BEGIN NOT ATOMIC
-  DECLARE short_text TEXT CHARACTER SET utf8mb4 DEFAULT 'REPLACE(REPLACE(QUOTE(BINARY #),0x0A,0x5C6E),0x0D,0x5C72)';
-  DECLARE long_text TEXT CHARACTER SET utf8mb4 DEFAULT 'REGEXP_REPLACE(REGEXP_REPLACE(QUOTE(BINARY #),0x0A,0x5C5C6E),0x0D,0x5C5C72)';
-  DECLARE began BIGINT;
-  DECLARE quiet_checks, waited_checks INT DEFAULT 0;
-  DECLARE is_locked BOOL DEFAULT TRUE;
-  DECLARE has_routines, has_events, has_triggers, has_masks, is_recent, reads_history BOOL DEFAULT FALSE;
-  DECLARE keeps_history BOOL DEFAULT EXISTS (SELECT 1 FROM information_schema.GLOBAL_VARIABLES
+  DECLARE km_short_text TEXT CHARACTER SET utf8mb4 DEFAULT 'REPLACE(REPLACE(QUOTE(BINARY #),0x0A,0x5C6E),0x0D,0x5C72)';
+  DECLARE km_long_text TEXT CHARACTER SET utf8mb4 DEFAULT 'REGEXP_REPLACE(REGEXP_REPLACE(QUOTE(BINARY #),0x0A,0x5C5C6E),0x0D,0x5C5C72)';
+  DECLARE km_began BIGINT;
+  DECLARE km_quiet_checks, km_waited_checks INT DEFAULT 0;
+  DECLARE km_is_locked BOOL DEFAULT TRUE;
+  DECLARE km_has_routines, km_has_events, km_has_triggers, km_has_masks, km_is_recent, km_reads_history BOOL DEFAULT FALSE;
+  DECLARE km_keeps_history BOOL DEFAULT EXISTS (SELECT 1 FROM information_schema.GLOBAL_VARIABLES
     WHERE VARIABLE_NAME = 'SYSTEM_VERSIONING_INSERT_HISTORY');
-  DECLARE km_path, label, ignored, arguments, used_database, unversioned LONGTEXT CHARACTER SET utf8mb4;
-  DECLARE unversioned_count INT DEFAULT 0;
+  DECLARE km_path, km_label, km_ignored, km_arguments, km_used_database, km_unversioned LONGTEXT CHARACTER SET utf8mb4;
+  DECLARE km_unversioned_count INT DEFAULT 0;
 
   -- The migration that has disturbed the last attempt gets ten minutes to end.
-  WHILE @attempt > 1 AND quiet_checks < 10 AND waited_checks < 3000 DO
+  WHILE @attempt > 1 AND km_quiet_checks < 10 AND km_waited_checks < 3000 DO
     DO SLEEP(0.2);
-    SET waited_checks = waited_checks + 1, quiet_checks = IF(EXISTS (SELECT 1 FROM information_schema.PROCESSLIST
-      WHERE INFO REGEXP '(?s)^(\\s|/\\*.*?\\*/)*(ALTER|OPTIMIZE|RENAME|DROP|TRUNCATE|CREATE)\\s'), 0, quiet_checks + 1);
+    SET km_waited_checks = km_waited_checks + 1, km_quiet_checks = IF(EXISTS (SELECT 1 FROM information_schema.PROCESSLIST
+      WHERE INFO REGEXP '(?s)^(\\s|/\\*.*?\\*/)*(ALTER|OPTIMIZE|RENAME|DROP|TRUNCATE|CREATE)\\s'), 0, km_quiet_checks + 1);
   END WHILE;
 
-  SET began = FLOOR(UNIX_TIMESTAMP(SYSDATE(3)) - 0.1), @unreadable = JSON_ARRAY(), ignored = '';
+  SET km_began = FLOOR(UNIX_TIMESTAMP(SYSDATE(3)) - 0.1), @unreadable = JSON_ARRAY(), km_ignored = '';
   EXECUTE IMMEDIATE @read_digest;
   SELECT CONCAT('session SET @planned_digest = ', @digest, ', @databases = ', QUOTE(@databases), ';');
 
   -- Tables without a snapshot come first. Small ones follow, so that few are left for a migration to change.
   -- A partition can be exchanged with another table unnoticed by that table, so partitioned ones come last.
-  FOR item IN (
-    SELECT CONVERT(db USING utf8mb4) AS db, CONVERT(name USING utf8mb4) AS name, MAX(kind) AS kind, MAX(engine) AS engine,
-        MAX(created) AS created, MAX(counter) AS counter, MAX(is_partitioned) AS is_partitioned, MAX(is_open) AS is_open,
-        MAX(engine) NOT IN ('InnoDB', 'ROCKSDB') AND MAX(kind) <> 'SEQUENCE' AS needs_lock, COUNT(place) AS column_count,
-        MAX(is_masked) AS is_masked, MAX(period = 'ROW START' AND type = 'bigint') AS is_by_transaction,
-        MAX(is_large) AS is_large, MAX(is_hidden) AS lists_columns, COUNT(literal) AS value_count,
-        GROUP_CONCAT(IF(period IS NULL, NULL, col) ORDER BY period DESC) AS period_names,
-        GROUP_CONCAT(IF(period IS NULL, NULL, CONCAT('QUOTE(t.', col, ')')) ORDER BY period DESC) AS period_literals,
-        GROUP_CONCAT(IF(literal IS NULL, NULL, col) ORDER BY place) AS names,
+  FOR km_item IN (
+    SELECT CONVERT(km_db USING utf8mb4) AS km_db, CONVERT(km_name USING utf8mb4) AS km_name, MAX(km_kind) AS km_kind, MAX(km_engine) AS km_engine,
+        MAX(km_created) AS km_created, MAX(km_counter) AS km_counter, MAX(km_is_partitioned) AS km_is_partitioned, MAX(km_is_open) AS km_is_open,
+        MAX(km_engine) NOT IN ('InnoDB', 'ROCKSDB') AND MAX(km_kind) <> 'SEQUENCE' AS km_needs_lock, COUNT(km_place) AS km_column_count,
+        MAX(km_is_masked) AS km_is_masked, MAX(km_period = 'ROW START' AND km_type = 'bigint') AS km_is_by_transaction,
+        MAX(km_is_large) AS km_is_large, MAX(km_is_hidden) AS km_lists_columns, COUNT(km_literal) AS km_value_count,
+        GROUP_CONCAT(IF(km_period IS NULL, NULL, km_col) ORDER BY km_period DESC) AS km_period_names,
+        GROUP_CONCAT(IF(km_period IS NULL, NULL, CONCAT('QUOTE(km_t.', km_col, ')')) ORDER BY km_period DESC) AS km_period_literals,
+        GROUP_CONCAT(IF(km_literal IS NULL, NULL, km_col) ORDER BY km_place) AS km_names,
         -- rows.sql replaces the marks around a column that may be read in pieces.
-        GROUP_CONCAT(REPLACE(literal, '?', IF(is_large, CONCAT('\0<t.', col, '\0>'), CONCAT('t.', col))) ORDER BY place) AS literals,
-        GROUP_CONCAT(IF(literal IS NULL, NULL, IF(is_large, CONCAT('LENGTH(t.', col, ')'), '0')) ORDER BY place) AS lengths,
-        GROUP_CONCAT(IF(literal IS NOT NULL AND is_sized, CONCAT('+IFNULL(LENGTH(t.', col, '),0)'), NULL) SEPARATOR '') AS sizes
+        GROUP_CONCAT(REPLACE(km_literal, '?', IF(km_is_large, CONCAT('\0<km_t.', km_col, '\0>'), CONCAT('km_t.', km_col))) ORDER BY km_place) AS km_literals,
+        GROUP_CONCAT(IF(km_literal IS NULL, NULL, IF(km_is_large, CONCAT('LENGTH(km_t.', km_col, ')'), '0')) ORDER BY km_place) AS km_lengths,
+        GROUP_CONCAT(IF(km_literal IS NOT NULL AND km_is_sized, CONCAT('+IFNULL(LENGTH(km_t.', km_col, '),0)'), NULL) SEPARATOR '') AS km_sizes
       FROM (
-        SELECT BINARY TABLE_SCHEMA AS db, BINARY TABLE_NAME AS name, TABLE_TYPE AS kind, ENGINE AS engine,
-            UNIX_TIMESTAMP(CREATE_TIME) AS created, AUTO_INCREMENT AS counter, DATA_LENGTH AS bytes,
-            CREATE_OPTIONS LIKE '%partitioned%' AS is_partitioned, ROW_FORMAT IS NOT NULL AS is_open,
-            NULL AS place, NULL AS col, NULL AS type, NULL AS period, NULL AS is_masked, NULL AS is_hidden, NULL AS is_large,
-            NULL AS is_sized, NULL AS literal
+        SELECT BINARY TABLE_SCHEMA AS km_db, BINARY TABLE_NAME AS km_name, TABLE_TYPE AS km_kind, ENGINE AS km_engine,
+            UNIX_TIMESTAMP(CREATE_TIME) AS km_created, AUTO_INCREMENT AS km_counter, DATA_LENGTH AS km_bytes,
+            CREATE_OPTIONS LIKE '%partitioned%' AS km_is_partitioned, ROW_FORMAT IS NOT NULL AS km_is_open,
+            NULL AS km_place, NULL AS km_col, NULL AS km_type, NULL AS km_period, NULL AS km_is_masked, NULL AS km_is_hidden, NULL AS km_is_large,
+            NULL AS km_is_sized, NULL AS km_literal
           FROM information_schema.TABLES WHERE JSON_CONTAINS(@databases, JSON_QUOTE(TABLE_SCHEMA))
         -- A table that cannot be opened shows its engine only if nothing else is asked.
         UNION ALL
@@ -80,65 +80,65 @@ BEGIN NOT ATOMIC
                   ELSE CONCAT('IF(LENGTH(?) AND (@largest OR BINARY ?<>CONVERT(CONVERT(? USING utf8mb4) USING ', CHARACTER_SET_NAME, ")),CONCAT('0x',HEX(?)),")
                 END,
                 -- QUOTE leaves line ends as they are. The time of REPLACE grows with the square of the length.
-                REPLACE(IF(DATA_TYPE LIKE '%text', CONCAT('IF(LENGTH(?)<4096,', short_text, ',', long_text, ')'), short_text),
+                REPLACE(IF(DATA_TYPE LIKE '%text', CONCAT('IF(LENGTH(?)<4096,', km_short_text, ',', km_long_text, ')'), km_short_text),
                   '#', IF(CHARACTER_SET_NAME LIKE 'utf8%', '?', 'CONVERT(? USING utf8mb4)')), ')')
             END
-          FROM information_schema.COLUMNS WHERE JSON_CONTAINS(@databases, JSON_QUOTE(TABLE_SCHEMA))) AS parts
-      GROUP BY parts.db, parts.name HAVING kind IS NOT NULL
-      ORDER BY needs_lock DESC, is_partitioned, FLOOR(LOG(16, 1 + IFNULL(MAX(bytes), 0) DIV 4194304)), parts.db, parts.name)
+          FROM information_schema.COLUMNS WHERE JSON_CONTAINS(@databases, JSON_QUOTE(TABLE_SCHEMA))) AS km_parts
+      GROUP BY km_parts.km_db, km_parts.km_name HAVING km_kind IS NOT NULL
+      ORDER BY km_needs_lock DESC, km_is_partitioned, FLOOR(LOG(16, 1 + IFNULL(MAX(km_bytes), 0) DIV 4194304)), km_parts.km_db, km_parts.km_name)
   DO
-    SET km_path = CONCAT('`', REPLACE(item.db, '`', '``'), '`.`', REPLACE(item.name, '`', '``'), '`'),
-      label = REGEXP_REPLACE(CONCAT(item.db, '.', item.name), '[[:cntrl:]]', ' ');
+    SET km_path = CONCAT('`', REPLACE(km_item.km_db, '`', '``'), '`.`', REPLACE(km_item.km_name, '`', '``'), '`'),
+      km_label = REGEXP_REPLACE(CONCAT(km_item.km_db, '.', km_item.km_name), '[[:cntrl:]]', ' ');
     -- mariadb-dump ends at the first of these.
-    IF item.kind = 'VIEW' AND item.column_count = 0 OR item.engine = 'MRG_MyISAM' AND NOT item.is_open THEN
-      SELECT CONCAT('report missing the ', IF(item.kind = 'VIEW', 'view ', 'MERGE table '), label, ', which cannot be read');
-      SELECT CONCAT('report unreadable ', JSON_ARRAY(item.db, item.name));
+    IF km_item.km_kind = 'VIEW' AND km_item.km_column_count = 0 OR km_item.km_engine = 'MRG_MyISAM' AND NOT km_item.km_is_open THEN
+      SELECT CONCAT('report missing the ', IF(km_item.km_kind = 'VIEW', 'view ', 'MERGE table '), km_label, ', which cannot be read');
+      SELECT CONCAT('report unreadable ', JSON_ARRAY(km_item.km_db, km_item.km_name));
       SET @unreadable = JSON_ARRAY_APPEND(@unreadable, '$', km_path),
-        ignored = CONCAT(ignored, '\n--ignore-table=', REPLACE(REPLACE(CONCAT(item.db, '.', item.name), '\\', '\\\\'), '\n', '\\n'));
+        km_ignored = CONCAT(km_ignored, '\n--ignore-table=', REPLACE(REPLACE(CONCAT(km_item.km_db, '.', km_item.km_name), '\\', '\\\\'), '\n', '\\n'));
     -- The rows of these engines are in other tables, or elsewhere.
-    ELSEIF item.kind <> 'VIEW' AND IFNULL(item.engine, '') NOT IN ('MRG_MyISAM', 'FEDERATED', 'SPIDER', 'CONNECT', 'OQGRAPH', 'SPHINX', 'S3', 'VP') THEN
-      SET has_masks = has_masks OR item.is_masked, is_recent = is_recent OR (item.created >= began AND NOT item.needs_lock) IS TRUE,
-        reads_history = item.kind = 'SYSTEM VERSIONED' AND keeps_history AND item.is_by_transaction IS NOT TRUE;
-      IF item.kind = 'SYSTEM VERSIONED' AND NOT reads_history THEN
-        SET unversioned_count = unversioned_count + 1, unversioned = CONCAT_WS(', ', unversioned, IF(unversioned_count <= 30, label, NULL));
+    ELSEIF km_item.km_kind <> 'VIEW' AND IFNULL(km_item.km_engine, '') NOT IN ('MRG_MyISAM', 'FEDERATED', 'SPIDER', 'CONNECT', 'OQGRAPH', 'SPHINX', 'S3', 'VP') THEN
+      SET km_has_masks = km_has_masks OR km_item.km_is_masked, km_is_recent = km_is_recent OR (km_item.km_created >= km_began AND NOT km_item.km_needs_lock) IS TRUE,
+        km_reads_history = km_item.km_kind = 'SYSTEM VERSIONED' AND km_keeps_history AND km_item.km_is_by_transaction IS NOT TRUE;
+      IF km_item.km_kind = 'SYSTEM VERSIONED' AND NOT km_reads_history THEN
+        SET km_unversioned_count = km_unversioned_count + 1, km_unversioned = CONCAT_WS(', ', km_unversioned, IF(km_unversioned_count <= 30, km_label, NULL));
       END IF;
-      SET @db = item.db, @name = item.name, @identity = NULL;
-      IF item.needs_lock THEN
+      SET @db = km_item.km_db, @name = km_item.km_name, @identity = NULL;
+      IF km_item.km_needs_lock THEN
         EXECUTE IMMEDIATE @read_definition;
         -- A migration that waits for the lock would keep the reader out.
         SELECT CONCAT('hold SELECT HIGH_PRIORITY 1 FROM ', REPLACE(km_path, '\n', '\nhold '), ' LIMIT 0;');
         SELECT CONCAT('lock ', REPLACE(km_path, '\n', '\nlock '), ' READ,');
       ELSE
-        SELECT 'step EXECUTE IMMEDIATE @release_locks;' FROM DUAL WHERE is_locked;
-        SET is_locked = FALSE;
-        IF item.is_partitioned THEN EXECUTE IMMEDIATE @read_partitions; END IF;
+        SELECT 'step EXECUTE IMMEDIATE @release_locks;' FROM DUAL WHERE km_is_locked;
+        SET km_is_locked = FALSE;
+        IF km_item.km_is_partitioned THEN EXECUTE IMMEDIATE @read_partitions; END IF;
       END IF;
       SELECT CONCAT('step ', REPLACE(REPLACE(CONCAT(
-        'SET @use=', QUOTE(IF(BINARY item.db <=> used_database, NULL, item.db)), ',@db=', QUOTE(item.db), ',@name=', QUOTE(item.name),
-        ',@created=', QUOTE(item.created), ',@counter=', QUOTE(item.counter), ',@is_sequence=', item.kind = 'SEQUENCE',
-        ',@planned_identity=', QUOTE(@identity), ',@reads_history=', reads_history,
-        ',@value_count=', item.value_count + 2 * reads_history, ',@sizes=', QUOTE(IFNULL(item.sizes, '')),
-        ',@names=', QUOTE(IF(reads_history, CONCAT_WS(',', item.names, IFNULL(item.period_names, 'row_start,row_end')), IF(item.lists_columns, item.names, NULL))),
-        ',@period=', QUOTE(IF(reads_history, CONCAT(',', IFNULL(item.period_literals, 'QUOTE(t.row_start),QUOTE(t.row_end)')), '')),
-        ',@literals=', QUOTE(item.literals), IF(item.is_large, CONCAT(',@lengths=', QUOTE(item.lengths)), ''),
+        'SET @use=', QUOTE(IF(BINARY km_item.km_db <=> km_used_database, NULL, km_item.km_db)), ',@db=', QUOTE(km_item.km_db), ',@name=', QUOTE(km_item.km_name),
+        ',@created=', QUOTE(km_item.km_created), ',@counter=', QUOTE(km_item.km_counter), ',@is_sequence=', km_item.km_kind = 'SEQUENCE',
+        ',@planned_identity=', QUOTE(@identity), ',@reads_history=', km_reads_history,
+        ',@value_count=', km_item.km_value_count + 2 * km_reads_history, ',@sizes=', QUOTE(IFNULL(km_item.km_sizes, '')),
+        ',@names=', QUOTE(IF(km_reads_history, CONCAT_WS(',', km_item.km_names, IFNULL(km_item.km_period_names, 'row_start,row_end')), IF(km_item.km_lists_columns, km_item.km_names, NULL))),
+        ',@period=', QUOTE(IF(km_reads_history, CONCAT(',', IFNULL(km_item.km_period_literals, 'QUOTE(km_t.row_start),QUOTE(km_t.row_end)')), '')),
+        ',@literals=', QUOTE(km_item.km_literals), IF(km_item.km_is_large, CONCAT(',@lengths=', QUOTE(km_item.km_lengths)), ''),
         ';EXECUTE IMMEDIATE @print_table;'), '\n', '\\n'), '\r', '\\r'));
-      SET used_database = item.db;
+      SET km_used_database = km_item.km_db;
     END IF;
   END FOR;
-  SELECT 'step EXECUTE IMMEDIATE @release_locks;' FROM DUAL WHERE is_locked;
-  SELECT 'masked yes' FROM DUAL WHERE has_masks;
-  SELECT 'recent yes' FROM DUAL WHERE is_recent AND NOT @is_quiet;
-  SELECT CONCAT('report left out the history of ', unversioned, IF(unversioned_count > 30, CONCAT(' and ', unversioned_count - 30, ' more'), ''))
-    FROM DUAL WHERE unversioned_count;
+  SELECT 'step EXECUTE IMMEDIATE @release_locks;' FROM DUAL WHERE km_is_locked;
+  SELECT 'masked yes' FROM DUAL WHERE km_has_masks;
+  SELECT 'recent yes' FROM DUAL WHERE km_is_recent AND NOT @is_quiet;
+  SELECT CONCAT('report left out the history of ', km_unversioned, IF(km_unversioned_count > 30, CONCAT(' and ', km_unversioned_count - 30, ' more'), ''))
+    FROM DUAL WHERE km_unversioned_count;
   SELECT CONCAT('report left out the folder ', REGEXP_REPLACE(SUBSTRING(SCHEMA_NAME, 10), '[[:cntrl:]]', ' '), ', which is not a database')
     FROM information_schema.SCHEMATA WHERE NOT @is_quiet AND SCHEMA_NAME RLIKE '^#mysql50#[^.]' AND SCHEMA_NAME <> '#mysql50#lost+found';
 
-  SET has_routines = NOT EXISTS (SELECT 1 FROM information_schema.ROUTINES
+  SET km_has_routines = NOT EXISTS (SELECT 1 FROM information_schema.ROUTINES
       WHERE JSON_CONTAINS(@databases, JSON_QUOTE(ROUTINE_SCHEMA)) AND ROUTINE_DEFINITION IS NULL),
-    has_triggers = EXISTS (SELECT 1 FROM information_schema.TRIGGERS WHERE JSON_CONTAINS(@databases, JSON_QUOTE(EVENT_OBJECT_SCHEMA)));
-  SELECT 'report missing the routines, because the account may not read those of other definers' FROM DUAL WHERE NOT has_routines;
+    km_has_triggers = EXISTS (SELECT 1 FROM information_schema.TRIGGERS WHERE JSON_CONTAINS(@databases, JSON_QUOTE(EVENT_OBJECT_SCHEMA)));
+  SELECT 'report missing the routines, because the account may not read those of other definers' FROM DUAL WHERE NOT km_has_routines;
   IF @@event_scheduler <> 'DISABLED' THEN
-    SET has_events = EXISTS (SELECT 1 FROM information_schema.EVENTS WHERE JSON_CONTAINS(@databases, JSON_QUOTE(EVENT_SCHEMA)));
+    SET km_has_events = EXISTS (SELECT 1 FROM information_schema.EVENTS WHERE JSON_CONTAINS(@databases, JSON_QUOTE(EVENT_SCHEMA)));
   ELSE BEGIN
     DECLARE EXIT HANDLER FOR 1142 DO 0;
     SELECT CONCAT('report missing the events ', REGEXP_REPLACE(GROUP_CONCAT(db, '.', CONVERT(name USING utf8mb4) SEPARATOR ', ' LIMIT 30), '[[:cntrl:]]', ' '),
@@ -146,23 +146,23 @@ BEGIN NOT ATOMIC
       FROM mysql.event WHERE JSON_CONTAINS(@databases, JSON_QUOTE(db)) HAVING COUNT(*);
   END; END IF;
 
-  SELECT CONCAT(ignored, '\n--databases\n--\n', GROUP_CONCAT(REPLACE(REPLACE(SCHEMA_NAME, '\\', '\\\\'), '\n', '\\n') ORDER BY BINARY SCHEMA_NAME SEPARATOR '\n')),
-      COUNT(*) INTO arguments, @found
+  SELECT CONCAT(km_ignored, '\n--databases\n--\n', GROUP_CONCAT(REPLACE(REPLACE(SCHEMA_NAME, '\\', '\\\\'), '\n', '\\n') ORDER BY BINARY SCHEMA_NAME SEPARATOR '\n')),
+      COUNT(*) INTO km_arguments, @found
     FROM information_schema.SCHEMATA WHERE JSON_CONTAINS(@databases, JSON_QUOTE(SCHEMA_NAME));
   IF @found < JSON_LENGTH(@databases) THEN
     SIGNAL SQLSTATE '42000' SET MYSQL_ERRNO = 1049, MESSAGE_TEXT = 'a database to back up is gone';
   END IF;
-  FOR item IN (SELECT SCHEMA_NAME AS name FROM information_schema.SCHEMATA
+  FOR km_item IN (SELECT SCHEMA_NAME AS km_name FROM information_schema.SCHEMATA
     WHERE JSON_CONTAINS(@databases, JSON_QUOTE(SCHEMA_NAME)) ORDER BY BINARY SCHEMA_NAME)
   DO
-    SET @db = item.name;
+    SET @db = km_item.km_name;
     SELECT CONCAT('report database {"name": ', JSON_QUOTE(@db), ', "tables": ', COUNT(*), ', "dataBytes": ', IFNULL(SUM(DATA_LENGTH), 0), '}')
       FROM information_schema.TABLES WHERE TABLE_SCHEMA = @db AND TABLE_TYPE <> 'VIEW';
   END FOR;
   -- Loading the dump must not drop the routines that it lacks.
-  SELECT REPLACE(CONCAT('definitions --comments', IF(has_routines, CONCAT('\n--routines', IF(@drops_databases, '\n--add-drop-database', '')), ''), arguments),
+  SELECT REPLACE(CONCAT('definitions --comments', IF(km_has_routines, CONCAT('\n--routines', IF(@drops_databases, '\n--add-drop-database', '')), ''), km_arguments),
     '\n', '\ndefinitions ') FROM DUAL WHERE @found;
-  SELECT REPLACE(CONCAT('programs --skip-comments\n--no-create-info\n--no-create-db', IF(has_triggers, '\n--triggers', ''), IF(has_events, '\n--events', ''), arguments),
-    '\n', '\nprograms ') FROM DUAL WHERE has_triggers OR has_events;
+  SELECT REPLACE(CONCAT('programs --skip-comments\n--no-create-info\n--no-create-db', IF(km_has_triggers, '\n--triggers', ''), IF(km_has_events, '\n--events', ''), km_arguments),
+    '\n', '\nprograms ') FROM DUAL WHERE km_has_triggers OR km_has_events;
 END //
 DELIMITER ;

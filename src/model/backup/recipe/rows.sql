@@ -20,61 +20,61 @@ SET @release_locks = "BEGIN NOT ATOMIC
     END WHILE;
   ELSEIF @lock_holder THEN KILL @lock_holder; END IF;
   SET SESSION lock_wait_timeout = 60, @is_locked = FALSE;
-  ROLLBACK TO SAVEPOINT before_table;
+  ROLLBACK TO SAVEPOINT km_before_table;
 END";
 
 SET @print_table = "BEGIN NOT ATOMIC
-  DECLARE quoted, source, size, head, last_piece, numbers LONGTEXT CHARACTER SET utf8mb4;
-  DECLARE created, counter DECIMAL(20);
+  DECLARE km_quoted, km_source, km_size, km_head, km_last_piece, km_numbers LONGTEXT CHARACTER SET utf8mb4;
+  DECLARE km_created, km_counter DECIMAL(20);
   -- Beyond max_allowed_packet, a function gives NULL and this warning.
   DECLARE EXIT HANDLER FOR 1301 SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1301, MESSAGE_TEXT = 'max_allowed_packet is too small for a dump';
-  SET quoted = CONCAT('`', REPLACE(@name, '`', '``'), '`'),
-    source = CONCAT(' FROM `', REPLACE(@db, '`', '``'), '`.', quoted, IF(@reads_history, ' FOR SYSTEM_TIME ALL', ''), ' AS t'),
-    size = CONCAT(12 * @value_count, @sizes),
-    head = CONCAT('SELECT /*!40001 SQL_NO_CACHE */ HIGH_PRIORITY /* ', HEX(@name), ' */ '),
-    @insert = BINARY CONCAT(';\nINSERT INTO ', quoted, IFNULL(CONCAT(' (', @names, ')'), ''), ' VALUES\n('),
+  SET km_quoted = CONCAT('`', REPLACE(@name, '`', '``'), '`'),
+    km_source = CONCAT(' FROM `', REPLACE(@db, '`', '``'), '`.', km_quoted, IF(@reads_history, ' FOR SYSTEM_TIME ALL', ''), ' AS km_t'),
+    km_size = CONCAT(12 * @value_count, @sizes),
+    km_head = CONCAT('SELECT /*!40001 SQL_NO_CACHE */ HIGH_PRIORITY /* ', HEX(@name), ' */ '),
+    @insert = BINARY CONCAT(';\nINSERT INTO ', km_quoted, IFNULL(CONCAT(' (', @names, ')'), ''), ' VALUES\n('),
     @batch = @piece_size, @size = 0, @largest = 0;
 
   -- From here until the rollback, the definition cannot change.
-  EXECUTE IMMEDIATE CONCAT(head, '1', source, ' LIMIT 0');
-  SELECT UNIX_TIMESTAMP(MAX(CREATE_TIME)), MAX(AUTO_INCREMENT) INTO created, counter
+  EXECUTE IMMEDIATE CONCAT(km_head, '1', km_source, ' LIMIT 0');
+  SELECT UNIX_TIMESTAMP(MAX(CREATE_TIME)), MAX(AUTO_INCREMENT) INTO km_created, km_counter
     FROM information_schema.TABLES WHERE TABLE_SCHEMA = @db AND TABLE_NAME = @name;
   IF @planned_identity IS NOT NULL THEN EXECUTE IMMEDIATE IF(@is_locked, @read_definition, @read_partitions); END IF;
-  IF NOT (@is_locked OR created <=> @created) OR @identity <> @planned_identity THEN
+  IF NOT (@is_locked OR km_created <=> @created) OR @identity <> @planned_identity THEN
     SET @message = LEFT(CONCAT('the table ', @db, '.', @name, ' has changed'), 128);
     SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = 1412, MESSAGE_TEXT = @message;
   END IF;
 
   SELECT CONCAT(IFNULL(CONCAT('USE `', REPLACE(@use, '`', '``'), '`;\n'), ''),
-    IF(counter > @counter, CONCAT('ALTER TABLE ', quoted, ' AUTO_INCREMENT=', counter, ';\n'), ''),
+    IF(km_counter > @counter, CONCAT('ALTER TABLE ', km_quoted, ' AUTO_INCREMENT=', km_counter, ';\n'), ''),
     IF(@reads_history, '/*!101100 SET @old_system_versioning_insert_history=@@session.system_versioning_insert_history, @@session.system_versioning_insert_history=1 */;\n', ''),
-    IF(@is_sequence, '', CONCAT('/*!40000 ALTER TABLE ', quoted, ' DISABLE KEYS */')));
+    IF(@is_sequence, '', CONCAT('/*!40000 ALTER TABLE ', km_quoted, ' DISABLE KEYS */')));
   IF @is_sequence THEN
-    EXECUTE IMMEDIATE CONCAT(head, 'CONCAT(?, next_not_cached_value, '', 0, '', cycle_count, '');'')', source) USING CONCAT('DO SETVAL(', quoted, ', ');
+    EXECUTE IMMEDIATE CONCAT(km_head, 'CONCAT(?, next_not_cached_value, '', 0, '', cycle_count, '');'')', km_source) USING CONCAT('DO SETVAL(', km_quoted, ', ');
   ELSE
-    EXECUTE IMMEDIATE CONCAT(head, 'CONCAT(IF((@batch := @batch + @size) <= @piece_size, '',('', IF(@batch := @size, @insert, '''')),',
-      'CONCAT_WS('','',', REPLACE(REPLACE(@literals, '\\0<', ''), '\\0>', ''), @period, '), '')'')', source,
-      ' WHERE (@size := ', size, ') <= @piece_size OR (@largest := GREATEST(@largest, @size)) < 0');
+    EXECUTE IMMEDIATE CONCAT(km_head, 'CONCAT(IF((@batch := @batch + @size) <= @piece_size, '',('', IF(@batch := @size, @insert, '''')),',
+      'CONCAT_WS('','',', REPLACE(REPLACE(@literals, '\\0<', ''), '\\0>', ''), @period, '), '')'')', km_source,
+      ' WHERE (@size := ', km_size, ') <= @piece_size OR (@largest := GREATEST(@largest, @size)) < 0');
     IF @largest THEN
       -- Each of the rows that were too large is joined with the pieces of its columns.
-      SET last_piece = CONCAT('(IFNULL(ELT(c.n + 1, ', @lengths, '), 0) DIV @piece_size)'), numbers = 'SELECT 0 AS n';
-      FOR n IN 1 .. GREATEST(@value_count, @largest DIV @piece_size) DO SET numbers = CONCAT(numbers, ' UNION ALL SELECT ', n); END FOR;
-      EXECUTE IMMEDIATE CONCAT(head, 'CONCAT(IF(c.n + p.n, '','', @insert), IF(p.n = 0 AND ', last_piece, ', ''CONCAT('', ''''),',
-        'ELT(c.n + 1, ', REPLACE(REPLACE(@literals, '\\0<', 'SUBSTRING('), '\\0>', ',p.n*@piece_size+1,@piece_size)'), @period,
-        '), IF(p.n = ', last_piece, ', REPEAT('')'', (p.n > 0) + (c.n + 1 = @value_count)), ''''))',
-        source, ' STRAIGHT_JOIN (', numbers, ') AS c STRAIGHT_JOIN (', numbers, ') AS p
-        WHERE ', size, ' > @piece_size AND c.n < @value_count AND p.n <= ', last_piece);
+      SET km_last_piece = CONCAT('(IFNULL(ELT(km_c.km_n + 1, ', @lengths, '), 0) DIV @piece_size)'), km_numbers = 'SELECT 0 AS km_n';
+      FOR km_n IN 1 .. GREATEST(@value_count, @largest DIV @piece_size) DO SET km_numbers = CONCAT(km_numbers, ' UNION ALL SELECT ', km_n); END FOR;
+      EXECUTE IMMEDIATE CONCAT(km_head, 'CONCAT(IF(km_c.km_n + km_p.km_n, '','', @insert), IF(km_p.km_n = 0 AND ', km_last_piece, ', ''CONCAT('', ''''),',
+        'ELT(km_c.km_n + 1, ', REPLACE(REPLACE(@literals, '\\0<', 'SUBSTRING('), '\\0>', ',km_p.km_n*@piece_size+1,@piece_size)'), @period,
+        '), IF(km_p.km_n = ', km_last_piece, ', REPEAT('')'', (km_p.km_n > 0) + (km_c.km_n + 1 = @value_count)), ''''))',
+        km_source, ' STRAIGHT_JOIN (', km_numbers, ') AS km_c STRAIGHT_JOIN (', km_numbers, ') AS km_p
+        WHERE ', km_size, ' > @piece_size AND km_c.km_n < @value_count AND km_p.km_n <= ', km_last_piece);
     END IF;
-    SELECT CONCAT(';\n/*!40000 ALTER TABLE ', quoted, ' ENABLE KEYS */;',
+    SELECT CONCAT(';\n/*!40000 ALTER TABLE ', km_quoted, ' ENABLE KEYS */;',
       IF(@reads_history, '\n/*!101100 SET system_versioning_insert_history=@old_system_versioning_insert_history */;', ''));
   END IF;
-  IF NOT @is_locked THEN ROLLBACK TO SAVEPOINT before_table; END IF;
+  IF NOT @is_locked THEN ROLLBACK TO SAVEPOINT km_before_table; END IF;
 END";
 
 -- With the binary log on, a rollback to a savepoint releases no table.
 EXECUTE IMMEDIATE "BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR 1227 DO 0; SET SESSION sql_log_bin = 0; END";
 START TRANSACTION WITH CONSISTENT SNAPSHOT;
-SAVEPOINT before_table;
+SAVEPOINT km_before_table;
 SELECT CONCAT_WS(' ', CONNECTION_ID(), @@sql_log_bin AND @@log_bin,
     GROUP_CONCAT(IF(VARIABLE_NAME LIKE '%FILE', HEX(VARIABLE_VALUE), VARIABLE_VALUE) ORDER BY VARIABLE_NAME SEPARATOR ' '))
   FROM information_schema.SESSION_STATUS WHERE VARIABLE_NAME IN ('BINLOG_SNAPSHOT_FILE', 'BINLOG_SNAPSHOT_POSITION') AND @has_position AND @@log_bin;

@@ -184,9 +184,9 @@ async fn cancel_if_sessions_wait(
     id: u64,
 ) -> Result<bool, ChangeFailure> {
     let query = format!(
-        "SELECT own.QUERY_ID FROM information_schema.PROCESSLIST own, information_schema.PROCESSLIST other \
-         WHERE own.ID = {id} AND own.COMMAND = 'Query' AND other.QUERY_ID > own.QUERY_ID \
-         AND other.STATE LIKE 'Waiting for table%' AND LEAST(own.TIME, other.TIME) >= {MAX_LOCK_WAIT_SECONDS} LIMIT 1"
+        "SELECT km_own.QUERY_ID FROM information_schema.PROCESSLIST km_own, information_schema.PROCESSLIST km_other \
+         WHERE km_own.ID = {id} AND km_own.COMMAND = 'Query' AND km_other.QUERY_ID > km_own.QUERY_ID \
+         AND km_other.STATE LIKE 'Waiting for table%' AND LEAST(km_own.TIME, km_other.TIME) >= {MAX_LOCK_WAIT_SECONDS} LIMIT 1"
     );
     let Some(Some(query_id)) = watcher.execute(&query).await?.concat().pop() else {
         return Ok(false);

@@ -80,14 +80,14 @@ impl ForeignKey {
     pub fn count_orphans_query(&self) -> String {
         let children = || self.child_columns.iter().map(|name| quote_name(name));
         let is_set: String = children()
-            .map(|child| format!("c.{child} IS NOT NULL AND "))
+            .map(|child| format!("km_c.{child} IS NOT NULL AND "))
             .collect();
         let pairs: Vec<String> = children()
             .zip(&self.parent_columns)
-            .map(|(child, parent)| format!("p.{} = c.{child}", quote_name(parent)))
+            .map(|(child, parent)| format!("km_p.{} = km_c.{child}", quote_name(parent)))
             .collect();
         format!(
-            "SELECT COUNT(*) FROM {} AS c WHERE {is_set}NOT EXISTS (SELECT 1 FROM {} AS p WHERE {})",
+            "SELECT COUNT(*) FROM {} AS km_c WHERE {is_set}NOT EXISTS (SELECT 1 FROM {} AS km_p WHERE {})",
             quote_table(&self.child),
             quote_table(&self.parent),
             pairs.join(" AND ")

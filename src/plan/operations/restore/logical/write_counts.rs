@@ -70,11 +70,11 @@ impl WriteCounts {
         let [own_rows, own_statements] = CountedSessions::Own.expressions();
         // The totals are briefly wrong while a session ends, so they are read twice.
         run_block_sql(&format!(
-            "DECLARE is_repeated BOOL DEFAULT FALSE; \
+            "DECLARE km_is_repeated BOOL DEFAULT FALSE; \
              WHILE {all_rows} - {own_rows} <> {rows} AND {all_statements} - {own_statements} <> {statements} DO \
-             IF is_repeated THEN SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = {OTHER_WRITER_ERROR}, \
+             IF km_is_repeated THEN SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = {OTHER_WRITER_ERROR}, \
              MESSAGE_TEXT = '{problem}: {OTHER_WRITER_ADVICE}'; END IF; \
-             DO SLEEP(0.2); SET is_repeated = TRUE; END WHILE"
+             DO SLEEP(0.2); SET km_is_repeated = TRUE; END WHILE"
         ))
     }
 }
