@@ -27,6 +27,7 @@ async fn a_backup_of_each_release_becomes_a_backup_of_its_database() {
         ("63404d80/encrypted.sql.zst.age", &["--decrypt-with", &key]),
         ("2c79fed5/plain.sql.gz", &[]),
         ("cc3a7e89/four.sql.zst", &[]),
+        ("bfcc8ad6/shop.sql.zst", &[]),
     ] {
         let folder = tempfile::tempdir().unwrap();
         let (packed, plain) = (folder.path().join("a.gz"), folder.path().join("b.sql"));

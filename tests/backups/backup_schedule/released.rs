@@ -1,4 +1,4 @@
-//! The schedules and backups of releases 368ead8d to cc3a7e89. The trials `released::`
+//! The schedules and backups of releases 368ead8d to bfcc8ad6. The trials `released::`
 //! restore the backups on a real server.
 
 use std::fs;
@@ -9,6 +9,7 @@ use super::*;
 const FIXTURES: &str = "tests/fixtures/backups-368ead8d";
 const ENCRYPTED_FIXTURES: &str = "tests/fixtures/backups-63404d80";
 const PLAIN_FIXTURES: &str = "tests/fixtures/backups-2c79fed5";
+const TESTED_FIXTURES: &str = "tests/fixtures/backups-bfcc8ad6";
 const FIRST: &str = "db-backup-20261228T111924Z.sql.zst";
 const SECOND: &str = "db-backup-20261228T111949Z.sql.zst";
 
@@ -52,16 +53,22 @@ fn with_encrypted_schedule(store: &FakeObjectStore) -> SharedWorld {
 }
 
 /// Each schedule with its target, and the value of its retention.
-fn schedules(store: &FakeObjectStore) -> [(SharedWorld, &'static str, &'static str); 3] {
+fn schedules(store: &FakeObjectStore) -> [(SharedWorld, &'static str, &'static str); 4] {
     let deployment = with_schedule(
         SimCluster::deployment("shop", "db"),
         &format!("{FIXTURES}/schedule.json"),
+        store,
+    );
+    let tested = with_schedule(
+        SimCluster::replication("shop", "db", 1),
+        &format!("{TESTED_FIXTURES}/schedule.json"),
         store,
     );
     [
         (deployment, "pvc/backups", "1209600"),
         (with_bucket_schedule(store), "s3://shop/db/", "7"),
         (with_encrypted_schedule(store), "pvc/backups", "7"),
+        (tested, "pvc/backups", "7"),
     ]
 }
 
@@ -160,6 +167,14 @@ async fn the_backups_are_listed_and_verified() {
         ),
         (
             "verify tests/fixtures/backups-cc3a7e89/four.sql.zst".to_owned(),
+            &["shop (1 table)"],
+        ),
+        (
+            format!("verify {TESTED_FIXTURES}/shop.sql.zst"),
+            &["shop (1 table)"],
+        ),
+        (
+            format!("verify {TESTED_FIXTURES}/scheduled/db-backup-20270108T222213Z.sql.zst"),
             &["shop (1 table)"],
         ),
         ("list cronjob/db-backup".to_owned(), &[FIRST, SECOND]),

@@ -38,7 +38,7 @@ pub fn files(stage: &TestStage) -> Result<()> {
 }
 
 /// A dump of release dfa7c86, and a backup of its schedule with the binary logs beside it; and
-/// dumps of the releases 2c79fed5 and cc3a7e89.
+/// dumps of the releases 2c79fed5 to bfcc8ad6.
 pub fn scheduled(stage: &TestStage) -> Result<()> {
     let fixtures = concat!(env!("CARGO_MANIFEST_DIR"), "/../fixtures/backups-dfa7c86");
     for (file, flags, expected) in [
@@ -51,7 +51,11 @@ pub fn scheduled(stage: &TestStage) -> Result<()> {
     ] {
         restore_customers(stage, &format!("{fixtures}/{file}"), flags, expected)?;
     }
-    for file in ["2c79fed5/plain.sql.gz", "cc3a7e89/four.sql.zst"] {
+    for file in [
+        "2c79fed5/plain.sql.gz",
+        "cc3a7e89/four.sql.zst",
+        "bfcc8ad6/shop.sql.zst",
+    ] {
         restore_customers(
             stage,
             &format!("{fixtures}/../backups-{file}"),

@@ -1,13 +1,16 @@
-//! The journals of `pvc move` and `copy --final` that release 63404d80 left of a Deployment.
+//! The journals of `pvc move` and `copy --final` that release 63404d80 left of a Deployment, and
+//! those of release bfcc8ad6 after `copy --catch-up`.
 
 use std::fs;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use bed::testing::shape::DEPLOYMENT_PVC;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::journals::{end_operation, store_journal};
 use super::{drop_application, ensure_application};
+use crate::documents::moving::create_plain_server;
+use crate::documents::page::run_in_shell;
 use crate::repair::with_writers;
 use crate::stage::TestStage;
 
@@ -52,6 +55,73 @@ pub fn copy_aborted(stage: &TestStage) -> Result<()> {
     end_operation(stage, "abort", "reverted")?;
     let left = copied_databases(stage)?;
     ensure!(left.is_empty(), "left: {left}");
+    Ok(())
+}
+
+/// The stored move is given the identities and the position of these servers.
+pub fn caught_up_move_is_finished(stage: &TestStage) -> Result<()> {
+    let cluster = &stage.cluster;
+    let read = |name: &str| fs::read_to_string(format!("{FIXTURES}/../bfcc8ad6/move-{name}"));
+    create_plain_server(stage, "new")?;
+    let contents = read("target.sql")?;
+    cluster.sql(
+        0,
+        &format!("SET NAMES utf8mb4; {contents}; DROP DATABASE kubectl_mariadb_move"),
+    )?;
+    let status = cluster.sql(0, "SHOW MASTER STATUS")?;
+    let [file, offset, ..] = Vec::from_iter(status.split('\t'))[..] else {
+        bail!("no binary log: {status}");
+    };
+    let gtids = cluster.sql(0, "SELECT @@gtid_binlog_pos")?;
+    let uid_of = |target: &str| cluster.kubectl(&["get", target, "-o=jsonpath={.metadata.uid}"]);
+    let (source_uid, target_uid) = (uid_of(&cluster.shape.target())?, uid_of("deploy/new")?);
+
+    for (side, name, uid) in [
+        ("source", "db", &source_uid),
+        ("target", "new", &target_uid),
+    ] {
+        let mut journal: Value = serde_json::from_str(&read(&format!("{side}.json"))?)?;
+        let mut open: Value =
+            serde_json::from_str(journal["data"]["moving"].as_str().unwrap_or_default())?;
+        open["arguments"] = json!(["db", "new", "--database=shop"]);
+        open["level"][1] = json!({"file": file, "offset": offset.parse::<u64>()?, "gtids": gtids});
+        open["source"] =
+            json!({"name": "db", "namespace": cluster.namespace, "workloadUid": source_uid});
+        open["target"] =
+            json!({"name": "new", "namespace": cluster.namespace, "workloadUid": target_uid});
+        journal["data"]["moving"] = json!(open.to_string());
+        journal["data"]["setUid"] = json!(uid);
+        let mut labels = journal["metadata"]["labels"].take();
+        labels["kubectl-mariadb/set"] = json!(name);
+        journal["metadata"] = json!({"name": format!("kubectl-mariadb.{name}"), "labels": labels});
+        cluster.kubectl(&[
+            "delete",
+            "configmap",
+            &format!("kubectl-mariadb.{name}"),
+            "--ignore-not-found",
+        ])?;
+        cluster.apply(&[journal])?;
+    }
+    let position = format!("'{file}',{offset},'{gtids}'");
+    let contents = contents.replace("'binlog.000002',903,'0-1-6'", &position);
+    fs::write(stage.artifacts_folder.join("target.sql"), contents)?;
+    let client = "kubectl exec -i deploy/new -- mariadb -uroot -pof-new -N";
+    run_in_shell(stage, &format!("{client} < target.sql"), &[0])?;
+
+    cluster.sql(0, "INSERT INTO shop.customers VALUES (3, 'Ivo')")?;
+    let moved = run_in_shell(
+        stage,
+        "kubectl mariadb copy db new -D shop --final --keep-services",
+        &[0],
+    )?;
+    ensure!(
+        !moved.stderr.contains("] dump "),
+        "it began anew: {}",
+        moved.stderr
+    );
+    let query = "SELECT GROUP_CONCAT(name ORDER BY id) FROM shop.customers";
+    let rows = run_in_shell(stage, &format!("{client} -e '{query}'"), &[0])?.stdout;
+    ensure!(rows.trim() == "Ana,Zoë,Ivo", "{rows}");
     Ok(())
 }
 
