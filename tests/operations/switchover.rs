@@ -56,7 +56,7 @@ async fn the_closest_replica_becomes_the_primary_and_clients_follow() {
     assert!(
         statements
             .iter()
-            .any(|(pod, text)| pod == "db-1" && text.contains("KILL client.ID")),
+            .any(|(pod, text)| pod == "db-1" && text.contains("KILL km_client.ID")),
         "{statements:?}"
     );
 }
@@ -274,7 +274,7 @@ async fn the_service_for_writers_of_galera_selects_another_member() {
             .lock()
             .statements
             .iter()
-            .find(|(_, text)| text.contains("KILL client.ID"))
+            .find(|(_, text)| text.contains("KILL km_client.ID"))
             .cloned();
         closed.map(|(pod, text)| (pod, text.contains("COMMAND = 'Sleep'")))
     };

@@ -33,13 +33,13 @@ pub(crate) const LOCKS_RESULT_SET: &str = "metadata-locks";
 pub(crate) const HAS_LOCK_PLUGIN_SQL: &str = "EXISTS(SELECT 1 FROM information_schema.plugins WHERE \
     plugin_name='METADATA_LOCK_INFO' AND plugin_status='ACTIVE')";
 
-pub(crate) const PLUGIN_LOCKS_QUERY: &str = "SELECT thread_id session, lock_mode mode, lock_type object, \
-    table_schema db, table_name name, 1 complete FROM information_schema.metadata_lock_info";
+pub(crate) const PLUGIN_LOCKS_QUERY: &str = "SELECT thread_id `session`, lock_mode `mode`, lock_type `object`, \
+    table_schema `db`, table_name `name`, 1 `complete` FROM information_schema.metadata_lock_info";
 
 /// `performance_schema` misses the locks from before its instrument was enabled, and shows an
 /// upgraded lock with its first mode.
-const INSTRUMENTED_LOCKS_QUERY: &str = "SELECT processlist_id session, CONCAT('MDL_',lock_type) \
-    mode, object_type object, object_schema db, object_name name FROM \
+const INSTRUMENTED_LOCKS_QUERY: &str = "SELECT processlist_id `session`, CONCAT('MDL_',lock_type) \
+    `mode`, object_type `object`, object_schema `db`, object_name `name` FROM \
     performance_schema.metadata_locks JOIN performance_schema.threads ON thread_id=owner_thread_id \
     WHERE lock_status='GRANTED' AND processlist_id<>CONNECTION_ID()";
 

@@ -337,7 +337,7 @@ impl ClientSession {
             world.lock().killed_connections.insert(id.parse().unwrap());
             return true;
         }
-        if text.starts_with("SELECT s.SCHEMA_NAME") {
+        if text.starts_with("SELECT km_s.SCHEMA_NAME") {
             let row = |name: &str, tables: &str| {
                 [name, tables, "16384"]
                     .map(|value| Some(value.to_owned()))
@@ -397,6 +397,15 @@ impl ClientSession {
         }
 
         if text.starts_with("SELECT LOWER(VARIABLE_NAME), GLOBAL_VALUE") {
+            return true;
+        }
+        // Each stored program parses.
+        if text == "EXECUTE IMMEDIATE @find_unparsed" {
+            exec.write_stdout(render_xml(&["@unparsed"], &[vec![Some("[]".to_owned())]]))
+                .await;
+            return true;
+        }
+        if text.contains("INTO @databases") || text.contains("SET @try_parsing") {
             return true;
         }
         // No server has scheduled events, installed plugins, or tables.

@@ -34,7 +34,7 @@ pub(super) fn run_file_script(
 
 /// The row that a statement of `binlog purge` returns; `None` for any other statement.
 pub(super) fn run_purge_statement(member: &mut SimMember, text: &str) -> Option<Vec<String>> {
-    if let Some(number) = text.strip_prefix("PURGE BINARY LOGS TO 'binlog.") {
+    if let Some((_, number)) = text.split_once(" FOR PURGE BINARY LOGS TO 'binlog.") {
         member.purged_log_count = number.trim_end_matches('\'').parse::<usize>().unwrap() - 1;
         Some(Vec::new())
     } else if text.contains("LIKE 'Binlog Dump%' AND state NOT LIKE") {
