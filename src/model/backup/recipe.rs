@@ -3,13 +3,18 @@
 
 pub const DUMP_SCRIPT: &str = include_str!("recipe/dump.sh");
 
+/// One statement that defines `@find_unparsed`, which `doctor` also runs.
+pub const PARSING_SQL: &str = include_str!("recipe/parsing.sql");
+
 /// The name and the text of each SQL file that the script runs.
-pub const SQL_FILES: [(&str, &str); 6] = [
+pub const SQL_FILES: [(&str, &str); 8] = [
     ("accounts.sql", include_str!("recipe/accounts.sql")),
     ("corrections.sql", include_str!("recipe/corrections.sql")),
     ("digest.sql", include_str!("recipe/digest.sql")),
+    ("parsing.sql", PARSING_SQL),
     ("plan.sql", include_str!("recipe/plan.sql")),
     ("rows.sql", include_str!("recipe/rows.sql")),
+    ("stored_text.sql", include_str!("recipe/stored_text.sql")),
     ("yield.sql", include_str!("recipe/yield.sql")),
 ];
 

@@ -406,3 +406,18 @@ fn values_that_a_collation_may_confuse_are_loaded_as_numbers() {
         assert!(script.ends_with(loaded), "{script}");
     }
 }
+
+/// The recipe has printed its routines and two views from their stored text.
+#[test]
+fn a_dump_from_before_the_conversion_creates_all_that_the_server_could_parse() {
+    let text = include_str!("../../../tests/fixtures/mariadb-12.3/before-conversion.sql");
+    let created =
+        DumpReader::from_text(text).filter_map(|statement| match statement.unwrap().meaning {
+            super::meaning::StatementMeaning::Create(creation) => Some(creation.name.name),
+            _ => None,
+        });
+    assert_eq!(
+        Vec::from_iter(created).join(" "),
+        "tw`ice agg ora fine lat slash pk pk orders plain rates plain z_fn a_top stamp2 good2 good3 good_event"
+    );
+}

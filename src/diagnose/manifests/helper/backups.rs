@@ -18,7 +18,7 @@ use super::{Helper, HelperBuilder, HelperKind, PodTemplateError};
 
 /// The error codes for a database, table, view, function or definer that does not exist. A temporary
 /// server may lack what the dump's own cluster has.
-pub(crate) const MISSING_OBJECT_ERRORS: &str = "1049, 1146, 1305, 1356, 1449";
+pub(crate) const MISSING_OBJECT_ERRORS: &str = "1049, 1146, 1305, 1356, 1446, 1449";
 /// Accounts may need these, and an empty server lacks them.
 pub(crate) const AUTHENTICATION_PLUGINS: [&str; 2] = ["auth_ed25519", "auth_parsec"];
 

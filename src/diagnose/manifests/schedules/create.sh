@@ -9,7 +9,7 @@ run_dumper() { connect "$dumper" "$@"; }
 
 prepare_recipe() {
   session_setup=$SESSION_SETUP server_host=$host event_corrections='' extra_definitions=''
-  for name in accounts corrections digest plan rows yield; do
+  for name in accounts corrections digest parsing plan rows stored_text yield; do
     text=$(cat "${0%/*}/$name.sql") || fail "the script lacks $name.sql"
     eval "${name}_sql=\$text"
   done

@@ -2,7 +2,7 @@
 /*M!110201 SET SESSION character_set_collations = '' */;
 
 -- The statement @read_digest sets @digest to a checksum of all that is dumped, except the contents and definitions of tables,
--- and @present to the databases that a backup of the whole server has.
+-- @present to the databases that a backup of the whole server has, and @lists_routines to whether the server can list routines.
 SET @read_digest = "BEGIN NOT ATOMIC
   SELECT CONCAT('[', IFNULL(GROUP_CONCAT(JSON_QUOTE(SCHEMA_NAME) ORDER BY BINARY SCHEMA_NAME), ''), ']') INTO @present
     FROM information_schema.SCHEMATA
@@ -17,10 +17,19 @@ SET @read_digest = "BEGIN NOT ATOMIC
       FROM information_schema.TABLES WHERE JSON_CONTAINS(@databases, JSON_QUOTE(TABLE_SCHEMA))
     UNION ALL SELECT CRC32(CONCAT_WS('|', TABLE_SCHEMA, TABLE_NAME, VIEW_DEFINITION, CHECK_OPTION, DEFINER, SECURITY_TYPE))
       FROM information_schema.VIEWS WHERE JSON_CONTAINS(@databases, JSON_QUOTE(TABLE_SCHEMA))
-    UNION ALL SELECT CRC32(CONCAT_WS('|', ROUTINE_SCHEMA, ROUTINE_NAME, ROUTINE_DEFINITION, UNIX_TIMESTAMP(LAST_ALTERED)))
-      FROM information_schema.ROUTINES WHERE JSON_CONTAINS(@databases, JSON_QUOTE(ROUTINE_SCHEMA))
     UNION ALL SELECT CRC32(CONCAT_WS('|', TRIGGER_SCHEMA, TRIGGER_NAME, EVENT_OBJECT_TABLE, UNIX_TIMESTAMP(CREATED)))
       FROM information_schema.TRIGGERS WHERE JSON_CONTAINS(@databases, JSON_QUOTE(EVENT_OBJECT_SCHEMA))) AS km_parts;
+  SET @lists_routines = FALSE;
+  BEGIN
+    -- The server does not use a mysql.proc that mariadb-upgrade has yet to convert. plan.sql reports one that cannot be read either.
+    DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN
+      DECLARE EXIT HANDLER FOR SQLEXCEPTION DO 0;
+      SELECT @digest + IFNULL(SUM(CRC32(CONCAT_WS('|', BINARY db, BINARY name, body, UNIX_TIMESTAMP(modified)))), 0)
+        INTO @digest FROM mysql.proc WHERE JSON_CONTAINS(@databases, JSON_QUOTE(db));
+    END;
+    SELECT @digest + IFNULL(SUM(CRC32(CONCAT_WS('|', ROUTINE_SCHEMA, ROUTINE_NAME, ROUTINE_DEFINITION, UNIX_TIMESTAMP(LAST_ALTERED)))), 0), TRUE
+      INTO @digest, @lists_routines FROM information_schema.ROUTINES WHERE JSON_CONTAINS(@databases, JSON_QUOTE(ROUTINE_SCHEMA));
+  END;
   IF @@event_scheduler <> 'DISABLED' THEN
     SELECT @digest + IFNULL(SUM(CRC32(CONCAT_WS('|', EVENT_SCHEMA, EVENT_NAME, EVENT_DEFINITION, STATUS, UNIX_TIMESTAMP(LAST_ALTERED)))), 0)
       INTO @digest FROM information_schema.EVENTS WHERE JSON_CONTAINS(@databases, JSON_QUOTE(EVENT_SCHEMA));

@@ -30,7 +30,7 @@ print_dump() {
   plan_dump || return
   corrections=$(read_corrections)
   if ! { find_dump_host && filter_through correct_tables print_definitions &&
-    programs=$(filter_through correct_events print_programs) && accounts=$(print_accounts_sql); }; then
+    programs=$(filter_through correct_events print_loadable_programs) && accounts=$(print_accounts_sql); }; then
     is_plan_current && return 1
     return "$disturbed"
   fi
@@ -51,8 +51,29 @@ query_as_is() {
 # The client also prints the statement that has failed.
 print_first_error() { { printf '%s\n' "$1" | grep -a -m 1 '^ERROR' || printf '%s\n' "$1" | tail -n 2; } >&2; }
 
+# The second plan leaves out the programs that the server cannot parse.
 read_plan() {
-  plan=$(printf '%s\n' "SET $dump_request;" "$digest_sql" "$plan_sql" "$accounts_sql" | query_as_is 2>&1) ||
+  unparsed=NULL
+  query_plan || return
+  [ -n "$(planned parse)" ] || return 0
+  unparsed=$(filter_through keep_last_line find_unparsed) || return
+  [ "$unparsed" = "'[]'" ] || query_plan
+}
+
+query_stored_text() {
+  printf '%s\n' "$(planned session)" "SET @unparsed = $unparsed;" "$parsing_sql" "$stored_text_sql" "$@" | query_as_is
+}
+
+find_unparsed() {
+  reads_text=''
+  [ -z "$(planned databases)" ] || reads_text="SET @prints = FALSE; EXECUTE IMMEDIATE IF(@lists_routines, 'DO 0', @read_routines);"
+  query_stored_text 'EXECUTE IMMEDIATE @find_unparsed;' "$reads_text" 'SELECT QUOTE(@unparsed);'
+}
+
+keep_last_line() { tail -n 1; }
+
+query_plan() {
+  plan=$(printf '%s\n' "SET $dump_request, @unparsed = $unparsed;" "$digest_sql" "$plan_sql" "$accounts_sql" | query_as_is 2>&1) ||
     { print_first_error "$plan"; return 1; }
   ! printf '%s\n' "$plan" | grep -qx NULL || { echo "max_allowed_packet is too small for a dump" >&2; return 1; }
   # The steps are most of it. If the shell has no memory for them, that must not look like an empty plan.
@@ -115,10 +136,37 @@ dump_definitions() {
     --skip-lock-tables --skip-routines --skip-events --skip-triggers "$@" </dev/null
 }
 
-print_definitions() { planned definitions | dump_definitions; }
+# A view requires its functions, and those their database.
+print_definitions() {
+  [ -n "$(planned databases)" ] || { planned definitions | dump_definitions; return; }
+  planned databases | dump_definitions && printf '%s\n' 'SET NAMES utf8mb4;' 'SET @saved_sql_mode = @@sql_mode;' &&
+    query_stored_text 'SET @prints = TRUE; EXECUTE IMMEDIATE @read_routines;' && planned definitions | dump_definitions || return
+  [ -n "$(planned views)" ] || return 0
+  echo "SET sql_mode = '';" && query_stored_text "$(planned views)" 'EXECUTE IMMEDIATE @print_views;' && echo 'SET sql_mode = @saved_sql_mode;'
+}
 
 # Triggers and events are read now, but must be loaded after the rows.
 print_programs() { planned programs | dump_definitions; }
+
+print_loadable_programs() { if [ -n "$(planned mute)" ]; then filter_through mute_unparsed print_programs; else print_programs; fi; }
+
+# Turns the triggers and events that the plan names into comments.
+mute_unparsed() {
+  # shellcheck disable=SC2016
+  LC_ALL=C sed -e '/^USE `/h
+/^\/\*!50[0-9]* CREATE\*\/ /!b
+:statement
+/\*\/ *;;$/!{
+N
+b statement
+}
+G' -e "$(planned mute | sed 's/$/b mute/')" -e 'b end
+:mute
+s/^/-- /
+s/\n/&-- /g
+:end
+s/\(.*\)\n.*/\1/'
+}
 
 read_corrections() {
   [ -n "$(planned masked)" ] || return 0

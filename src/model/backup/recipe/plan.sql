@@ -3,6 +3,7 @@
 --   @attempt           counts from 1
 --   @drops_databases   whether loading the dump replaces each database as a whole
 --   @is_quiet          whether it is known that no client writes
+--   @unparsed          the result of parsing.sql, or NULL before that has run
 -- Keep the SQL of this folder plain: a WITH clause in a compound statement has crashed a server of 10.11.
 SET SESSION time_zone = '+00:00', wsrep_sync_wait = IF(@@wsrep_on, 1, 0);
 DELIMITER //
@@ -12,7 +13,7 @@ BEGIN NOT ATOMIC
   DECLARE km_began BIGINT;
   DECLARE km_quiet_checks, km_waited_checks INT DEFAULT 0;
   DECLARE km_is_locked BOOL DEFAULT TRUE;
-  DECLARE km_has_routines, km_has_events, km_has_triggers, km_has_masks, km_is_recent, km_reads_history BOOL DEFAULT FALSE;
+  DECLARE km_has_routines, km_reads_text, km_has_programs, km_has_events, km_has_triggers, km_has_masks, km_is_recent, km_reads_history BOOL DEFAULT FALSE;
   DECLARE km_keeps_history BOOL DEFAULT EXISTS (SELECT 1 FROM information_schema.GLOBAL_VARIABLES
     WHERE VARIABLE_NAME = 'SYSTEM_VERSIONING_INSERT_HISTORY');
   DECLARE km_path, km_label, km_ignored, km_arguments, km_used_database, km_unversioned LONGTEXT CHARACTER SET utf8mb4;
@@ -25,9 +26,30 @@ BEGIN NOT ATOMIC
       WHERE INFO REGEXP '(?s)^(\\s|/\\*.*?\\*/)*(ALTER|OPTIMIZE|RENAME|DROP|TRUNCATE|CREATE)\\s'), 0, km_quiet_checks + 1);
   END WHILE;
 
-  SET km_began = FLOOR(UNIX_TIMESTAMP(SYSDATE(3)) - 0.1), @unreadable = JSON_ARRAY(), km_ignored = '';
+  SET km_began = FLOOR(UNIX_TIMESTAMP(SYSDATE(3)) - 0.1), @unreadable = JSON_ARRAY(), @stored_views = JSON_ARRAY(), km_ignored = '',
+    @unparsed = IFNULL(@unparsed, JSON_ARRAY());
   EXECUTE IMMEDIATE @read_digest;
-  SELECT CONCAT('session SET @planned_digest = ', @digest, ', @databases = ', QUOTE(@databases), ';');
+  SELECT CONCAT('session SET @planned_digest = ', @digest, ', @databases = ', QUOTE(@databases), ', @lists_routines = ', @lists_routines, ';');
+
+  -- mariadb-dump ends at a routine that the server cannot show, and omits the PATH of one. Then stored_text.sql prints them all.
+  SET km_has_routines = TRUE, km_reads_text = NOT @lists_routines OR @unparsed REGEXP '"kind": "(function|procedure|package)';
+  IF @lists_routines THEN
+    SELECT COUNT(*) > 0, COUNT(*) = COUNT(ROUTINE_DEFINITION) INTO km_has_programs, km_has_routines
+      FROM information_schema.ROUTINES WHERE JSON_CONTAINS(@databases, JSON_QUOTE(ROUTINE_SCHEMA));
+    SELECT 'report missing the routines, because the account may not read those of other definers' FROM DUAL WHERE NOT km_has_routines;
+  END IF;
+  IF km_has_programs THEN BEGIN
+    -- Only an administrator may read it, and only from 12.3 on.
+    DECLARE EXIT HANDLER FOR 1054, 1142 DO 0;
+    SET km_reads_text = km_reads_text OR EXISTS (SELECT 1 FROM mysql.proc WHERE JSON_CONTAINS(@databases, JSON_QUOTE(db)) AND `path` <> 'CURRENT_SCHEMA');
+  END; END IF;
+  IF km_reads_text THEN BEGIN
+    DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN
+      SET km_has_routines = FALSE, km_reads_text = FALSE;
+      SELECT CONCAT('report missing the routines, which cannot be read', IF(@lists_routines, ' while one does not parse', ': run `kubectl mariadb repair`'));
+    END;
+    SELECT COUNT(*) INTO @count FROM mysql.proc;
+  END; END IF;
 
   -- Tables without a snapshot come first. Small ones follow, so that few are left for a migration to change.
   -- A partition can be exchanged with another table unnoticed by that table, so partitioned ones come last.
@@ -60,8 +82,9 @@ BEGIN NOT ATOMIC
             ORDINAL_POSITION, CONCAT('`', REPLACE(COLUMN_NAME, '`', '``'), '`'), DATA_TYPE,
             CASE GENERATION_EXPRESSION WHEN 'ROW START' THEN 'ROW START' WHEN 'ROW END' THEN 'ROW END' END,
             COLUMN_TYPE LIKE '%?%' OR COLUMN_DEFAULT LIKE '%?%', IS_GENERATED <> 'NEVER' OR EXTRA LIKE '%INVISIBLE%',
-            DATA_TYPE REGEXP '^(medium|long)?(text|blob)$|geom|point$|linestring|polygon',
-            DATA_TYPE REGEXP 'text|blob|char|binary|set|enum|vector|geom|point$|linestring|polygon',
+            -- A type of a later version may be large.
+            NUMERIC_PRECISION IS NULL AND DATA_TYPE NOT REGEXP '^(date|time|year|inet|uuid|tiny|(var)?(char|binary)$|set|enum|vector)',
+            NUMERIC_PRECISION IS NULL AND DATA_TYPE NOT REGEXP '^(date|time|year|inet|uuid)',
             -- The SQL that prints a value as a literal, with ? for the value.
             CASE
               WHEN IS_GENERATED <> 'NEVER' THEN NULL
@@ -80,7 +103,7 @@ BEGIN NOT ATOMIC
                   ELSE CONCAT('IF(LENGTH(?) AND (@largest OR BINARY ?<>CONVERT(CONVERT(? USING utf8mb4) USING ', CHARACTER_SET_NAME, ")),CONCAT('0x',HEX(?)),")
                 END,
                 -- QUOTE leaves line ends as they are. The time of REPLACE grows with the square of the length.
-                REPLACE(IF(DATA_TYPE LIKE '%text', CONCAT('IF(LENGTH(?)<4096,', km_short_text, ',', km_long_text, ')'), km_short_text),
+                REPLACE(IF(DATA_TYPE NOT IN ('char', 'varchar', 'enum', 'set'), CONCAT('IF(LENGTH(?)<4096,', km_short_text, ',', km_long_text, ')'), km_short_text),
                   '#', IF(CHARACTER_SET_NAME LIKE 'utf8%', '?', 'CONVERT(? USING utf8mb4)')), ')')
             END
           FROM information_schema.COLUMNS WHERE JSON_CONTAINS(@databases, JSON_QUOTE(TABLE_SCHEMA))) AS km_parts
@@ -91,10 +114,24 @@ BEGIN NOT ATOMIC
       km_label = REGEXP_REPLACE(CONCAT(km_item.km_db, '.', km_item.km_name), '[[:cntrl:]]', ' ');
     -- mariadb-dump ends at the first of these.
     IF km_item.km_kind = 'VIEW' AND km_item.km_column_count = 0 OR km_item.km_engine = 'MRG_MyISAM' AND NOT km_item.km_is_open THEN
-      SELECT CONCAT('report missing the ', IF(km_item.km_kind = 'VIEW', 'view ', 'MERGE table '), km_label, ', which cannot be read');
-      SELECT CONCAT('report unreadable ', JSON_ARRAY(km_item.km_db, km_item.km_name));
-      SET @unreadable = JSON_ARRAY_APPEND(@unreadable, '$', km_path),
-        km_ignored = CONCAT(km_ignored, '\n--ignore-table=', REPLACE(REPLACE(CONCAT(km_item.km_db, '.', km_item.km_name), '\\', '\\\\'), '\n', '\\n'));
+      SET @lacks_functions = FALSE;
+      IF NOT @lists_routines THEN BEGIN
+        DECLARE EXIT HANDLER FOR 1558 SET @lacks_functions = TRUE;
+        DECLARE EXIT HANDLER FOR SQLEXCEPTION DO 0;
+        EXECUTE IMMEDIATE CONCAT('SELECT 1 INTO @count FROM ', km_path, ' LIMIT 0');
+      END; END IF;
+      -- Views that only lack their functions will load, if those do. Their stored text has ? for an emoji.
+      IF @lacks_functions AND km_reads_text AND @unparsed NOT REGEXP '"kind": "(function|package)' AND NOT EXISTS (SELECT 1 FROM information_schema.VIEWS
+        WHERE JSON_CONTAINS(@databases, JSON_QUOTE(TABLE_SCHEMA)) AND IS_UPDATABLE = '' AND VIEW_DEFINITION LIKE '%?%')
+      THEN
+        SET @stored_views = JSON_ARRAY_APPEND(@stored_views, '$', km_path);
+      ELSE
+        SELECT CONCAT('report missing the ', IF(km_item.km_kind = 'VIEW', 'view ', 'MERGE table '), km_label, ', which cannot be read',
+          IF(@lacks_functions, ': run `kubectl mariadb repair`', ''));
+        SELECT CONCAT('report unreadable ', JSON_ARRAY(km_item.km_db, km_item.km_name));
+        SET @unreadable = JSON_ARRAY_APPEND(@unreadable, '$', km_path);
+      END IF;
+      SET km_ignored = CONCAT(km_ignored, '\n--ignore-table=', REPLACE(REPLACE(CONCAT(km_item.km_db, '.', km_item.km_name), '\\', '\\\\'), '\n', '\\n'));
     -- The rows of these engines are in other tables, or elsewhere.
     ELSEIF km_item.km_kind <> 'VIEW' AND IFNULL(km_item.km_engine, '') NOT IN ('MRG_MyISAM', 'FEDERATED', 'SPIDER', 'CONNECT', 'OQGRAPH', 'SPHINX', 'S3', 'VP') THEN
       SET km_has_masks = km_has_masks OR km_item.km_is_masked, km_is_recent = km_is_recent OR (km_item.km_created >= km_began AND NOT km_item.km_needs_lock) IS TRUE,
@@ -133,10 +170,7 @@ BEGIN NOT ATOMIC
   SELECT CONCAT('report left out the folder ', REGEXP_REPLACE(SUBSTRING(SCHEMA_NAME, 10), '[[:cntrl:]]', ' '), ', which is not a database')
     FROM information_schema.SCHEMATA WHERE NOT @is_quiet AND SCHEMA_NAME RLIKE '^#mysql50#[^.]' AND SCHEMA_NAME <> '#mysql50#lost+found';
 
-  SET km_has_routines = NOT EXISTS (SELECT 1 FROM information_schema.ROUTINES
-      WHERE JSON_CONTAINS(@databases, JSON_QUOTE(ROUTINE_SCHEMA)) AND ROUTINE_DEFINITION IS NULL),
-    km_has_triggers = EXISTS (SELECT 1 FROM information_schema.TRIGGERS WHERE JSON_CONTAINS(@databases, JSON_QUOTE(EVENT_OBJECT_SCHEMA)));
-  SELECT 'report missing the routines, because the account may not read those of other definers' FROM DUAL WHERE NOT km_has_routines;
+  SET km_has_triggers = EXISTS (SELECT 1 FROM information_schema.TRIGGERS WHERE JSON_CONTAINS(@databases, JSON_QUOTE(EVENT_OBJECT_SCHEMA)));
   IF @@event_scheduler <> 'DISABLED' THEN
     SET km_has_events = EXISTS (SELECT 1 FROM information_schema.EVENTS WHERE JSON_CONTAINS(@databases, JSON_QUOTE(EVENT_SCHEMA)));
   ELSE BEGIN
@@ -160,8 +194,24 @@ BEGIN NOT ATOMIC
       FROM information_schema.TABLES WHERE TABLE_SCHEMA = @db AND TABLE_TYPE <> 'VIEW';
   END FOR;
   -- Loading the dump must not drop the routines that it lacks.
-  SELECT REPLACE(CONCAT('definitions --comments', IF(km_has_routines, CONCAT('\n--routines', IF(@drops_databases, '\n--add-drop-database', '')), ''), km_arguments),
-    '\n', '\ndefinitions ') FROM DUAL WHERE @found;
+  SET @first_pass = CONCAT('--comments', IF(km_has_routines AND @drops_databases, '\n--add-drop-database', ''));
+  SELECT REPLACE(CONCAT('databases ', @first_pass, '\n--no-create-info', km_arguments), '\n', '\ndatabases ') FROM DUAL WHERE @found AND km_reads_text;
+  SELECT REPLACE(CONCAT('definitions ', IF(km_reads_text, '--skip-comments\n--no-create-db', CONCAT(@first_pass, IF(km_has_routines, '\n--routines', ''))),
+    km_arguments), '\n', '\ndefinitions ') FROM DUAL WHERE @found;
+  SELECT CONCAT('views SET @stored_views = ', QUOTE(@stored_views), ';') FROM DUAL WHERE JSON_LENGTH(@stored_views);
+  SELECT 'parse yes' FROM DUAL WHERE km_has_programs OR km_reads_text OR km_has_triggers OR km_has_events;
+
+  -- The dump would not load with these. Each `mute` is an address of sed for a whole statement of mariadb-dump, followed by the last USE.
+  FOR km_i IN 0 .. JSON_LENGTH(@unparsed) - 1 DO
+    SET @kind = JSON_VALUE(@unparsed, CONCAT('$[', km_i, '].kind')), @db = JSON_VALUE(@unparsed, CONCAT('$[', km_i, '].database')),
+      @name = JSON_VALUE(@unparsed, CONCAT('$[', km_i, '].name'));
+    SELECT CONCAT('report missing the ', @kind, ' ', REGEXP_REPLACE(CONCAT(@db, '.', @name), '[[:cntrl:]]', ' '), ', which the server cannot parse',
+      IF(km_reads_text OR @kind IN ('trigger', 'event'), ' (the file has it as a comment)', ''), ': run `kubectl mariadb doctor`');
+    SET @db = REGEXP_REPLACE(REPLACE(@db, '`', '``'), '[][\\\\/.*^$[:cntrl:]]', '.'),
+      @name = REGEXP_REPLACE(REPLACE(@name, '`', '``'), '[][\\\\/.*^$[:cntrl:]]', '.');
+    SELECT CONCAT('mute /\\*!', IF(@kind = 'event', '50106', '50003'), ' [A-Za-z]*[[:space:]][[:space:]]*\\(IF NOT EXISTS \\)*\\([`"]*', @db, '[`"]*\\.\\)*[`"]*',
+      @name, '[`"[:space:]].*\\nUSE `', @db, '`;$/') FROM DUAL WHERE @kind IN ('trigger', 'event');
+  END FOR;
   SELECT REPLACE(CONCAT('programs --skip-comments\n--no-create-info\n--no-create-db', IF(km_has_triggers, '\n--triggers', ''), IF(km_has_events, '\n--events', ''), km_arguments),
     '\n', '\nprograms ') FROM DUAL WHERE km_has_triggers OR km_has_events;
 END //

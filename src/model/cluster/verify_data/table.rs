@@ -25,13 +25,14 @@ pub struct TableColumn {
     pub is_float: bool,
 }
 
+/// The types whose values have a small limit. Any other may be one of a later version.
+const SMALL_DATA_TYPES: &str = "bigint binary bit char date datetime decimal double enum float inet4 inet6 int mediumint set \
+    smallint time timestamp tinyint uuid varbinary varchar vector year";
+
 /// Whether a value of this type can have megabytes.
 #[must_use]
 pub fn is_large_data_type(data_type: &str) -> bool {
-    ["text", "blob"]
-        .iter()
-        .any(|kind| data_type.ends_with(kind))
-        || matches!(data_type, "json" | "geometry")
+    !SMALL_DATA_TYPES.split(' ').any(|small| small == data_type)
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -73,6 +73,7 @@ mod switchover;
 mod switchover_habits;
 mod upgrade;
 mod verify;
+mod versions;
 mod volumes;
 mod watch;
 mod with_operator;

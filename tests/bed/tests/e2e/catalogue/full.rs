@@ -18,7 +18,7 @@ use crate::status::{self, galera, nodes, operator, replication, single};
 use crate::switchover;
 use crate::upgrade;
 use crate::verify;
-use crate::{backup, contents, released, restore};
+use crate::{backup, contents, released, restore, versions};
 
 /// The longest come first, so that the shorter ones run in parallel with them.
 pub(super) fn full_groups() -> Vec<TestGroup> {
@@ -197,6 +197,29 @@ pub(super) fn full_groups() -> Vec<TestGroup> {
             ("status::api_server_down", SPOILS, nodes::api_server_down),
         ],
     );
+    for version in [V10_11, V11_8] {
+        groups.push(group(
+            ClusterShape::new(ClusterKind::Single, version),
+            &[
+                (
+                    "versions::unparsed_programs",
+                    KEEPS,
+                    versions::unparsed_programs,
+                ),
+                ("versions::new_meanings", KEEPS, versions::new_meanings),
+                (
+                    "versions::unconverted_system_tables",
+                    KEEPS,
+                    versions::unconverted_system_tables,
+                ),
+                (
+                    "released::caught_up_move",
+                    SPOILS,
+                    released::moves::caught_up_move_is_finished,
+                ),
+            ],
+        ));
+    }
     groups.push(TestGroup {
         is_exclusive: true,
         ..nodes
