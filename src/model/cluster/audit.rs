@@ -54,8 +54,8 @@ pub struct AuditFacts {
     pub settings: BTreeMap<Ordinal, Fact<ServerSettings>>,
     /// By the name of the workload.
     pub config_sources: Fact<BTreeMap<String, ConfigSources>>,
-    /// The objects of the cluster's Helm release. Empty if it has none.
-    pub release_manifests: Fact<Vec<Value>>,
+    /// The cluster's Helm release. Empty if it has none.
+    pub release: Fact<crate::declared::StoredRelease>,
     /// The tables that are not InnoDB tables with a primary key. They are read only for Galera.
     pub unusual_tables: Fact<UnusualTables>,
 }

@@ -2,13 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::Deserialize;
+
 use sql::dump::meaning::Account;
 use sql::quote::quote_name;
 
 use crate::client_access::accounts::is_like;
 use crate::cluster::catalog::database_pattern;
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct StoredProgram {
     /// Such as `trigger`.
     pub kind: String,
@@ -18,6 +20,7 @@ pub struct StoredProgram {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ServerPrograms {
+    pub unparsed: Vec<StoredProgram>,
     pub by_missing_definer: BTreeMap<Account, Vec<StoredProgram>>,
     pub enabled_events: Vec<StoredProgram>,
     /// The programs that compare a text variable with a column, although no column has its

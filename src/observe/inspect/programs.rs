@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api::sql::connection::SqlConnection;
 use api::writes::ChangeFailure;
+use model::backup::recipe::PARSING_SQL;
 use model::cluster::programs::{ServerPrograms, StoredProgram, has_definer};
 use sql::dump::inventory::is_user_database;
 use sql::dump::meaning::Account;
@@ -95,6 +96,26 @@ async fn find_mixed_collations(
     Ok(())
 }
 
+/// Asks the server as a dump does.
+async fn find_unparsed(
+    connection: &mut SqlConnection,
+) -> Result<Vec<StoredProgram>, ChangeFailure> {
+    let select_all = "SELECT CONCAT('[', GROUP_CONCAT(JSON_QUOTE(SCHEMA_NAME)), ']'), TRUE INTO @databases, @lists_routines \
+        FROM information_schema.SCHEMATA \
+        WHERE SCHEMA_NAME NOT IN ('mysql', 'sys')";
+    connection.execute(select_all).await?;
+    connection
+        .execute(PARSING_SQL.trim_end_matches([';', '\n']))
+        .await?;
+    let rows = connection
+        .execute("EXECUTE IMMEDIATE @find_unparsed")
+        .await?;
+    let list = rows.last().and_then(|row| row.first()?.as_deref());
+    serde_json::from_str(list.unwrap_or_default()).map_err(|_| {
+        ChangeFailure::OutcomeUnknown("the list of programs is not readable".to_owned())
+    })
+}
+
 fn parse_account(text: &str) -> Account {
     let (user, host) = text.rsplit_once('@').unwrap_or((text, ""));
     Account {
@@ -119,7 +140,10 @@ pub(crate) async fn query_programs(
             parse_account(&definer?),
         ))
     }));
-    let mut found = ServerPrograms::default();
+    let mut found = ServerPrograms {
+        unparsed: find_unparsed(connection).await?,
+        ..ServerPrograms::default()
+    };
     if programs.is_empty() {
         return Ok(found);
     }

@@ -15,6 +15,7 @@ pub enum Cause {
     Conflicts,
     Deadlocks,
     Programs,
+    Parsing,
     PacketLimit,
     DroppedPackets,
     Timeouts,
@@ -101,8 +102,8 @@ pub(super) const UNKNOWN: AppError = general(
 pub(super) const APP_ERRORS: &[AppError] = {
     use Cause::{
         Account, CharacterSets, Collations, ColumnLength, Conflicts, Connections, Database,
-        Deadlocks, DroppedPackets, Locks, PacketLimit, Passwords, Privileges, Programs, Replica,
-        Restart, Setting, Status, StrictMode, Table, TimeZones, Timeouts,
+        Deadlocks, DroppedPackets, Locks, PacketLimit, Parsing, Passwords, Privileges, Programs,
+        Replica, Restart, Setting, Status, StrictMode, Table, TimeZones, Timeouts,
     };
     &[
         AppError {
@@ -112,6 +113,14 @@ pub(super) const APP_ERRORS: &[AppError] = {
             meaning: "The row breaks a rule of its table: a unique key, a foreign key or NOT NULL. The application has to change, or the rows that it sends.",
             page: FAILING,
             causes: &[],
+        },
+        AppError {
+            numbers: &[1457],
+            message: "Failed to load routine, or Trigger … has an error in its body",
+            phrases: "failed to load routine|has an error in its body",
+            meaning: "The server cannot parse a stored program. After an upgrade, it usually has a name that is now a reserved word.",
+            page: FAILING,
+            causes: &[Parsing],
         },
         AppError {
             numbers: &[1064, 1054, 1050],
@@ -132,7 +141,7 @@ pub(super) const APP_ERRORS: &[AppError] = {
         AppError {
             numbers: &[1317, 1969],
             message: "Query execution was interrupted",
-            phrases: "query execution was interrupted",
+            phrases: "query execution was interrupted|query was interrupted",
             meaning: "The statement ran longer than max_statement_time, or KILL has ended it. Drivers send that after a time-out of their own. `top NAME --since 1h` shows what was slow.",
             page: FAILING,
             causes: &[Status],
@@ -243,7 +252,7 @@ pub(super) const APP_ERRORS: &[AppError] = {
             causes: &[Setting("tx_read_only", "OFF")],
         },
         AppError {
-            numbers: &[1449],
+            numbers: &[1449, 1446],
             message: "The user specified as a definer … does not exist",
             phrases: "specified as a definer",
             meaning: "A view, trigger or routine runs as an account that this server lacks. That usually follows an import.",

@@ -144,3 +144,11 @@ fn only_an_error_of_a_statement_that_repeats_is_found_in_a_log() {
         assert_eq!(find_repeated_error(&log, 3), expected, "{line}");
     }
 }
+
+#[test]
+fn the_errors_of_12_3_lead_to_their_rows() {
+    let errors = model::testing::fixture!("mariadb-12.3/errors.txt").lines();
+    let rows = errors.map(|text| ReportedError::parse(text).error.numbers[0]);
+    assert_eq!(Vec::from_iter(rows), [1457, 1194, 1449, 1317, 1457]);
+    assert!(ReportedError::parse("Query was interrupted: execution time limit").is_recognized());
+}

@@ -158,7 +158,7 @@ follow a failure of that pod, unless mariadb-operator manages it: `kubectl maria
 
     DEFINER_MISSING = "MDB573", Warning, "Views or programs fail, because their definer does not exist",
     "A view, routine, trigger or event runs as the account that has defined it. If that is missing, as after an import from another \
-host, each use fails with error 1449. With a trigger, so does each write to its table.
+host, each use fails with error 1449, or 1446 from MariaDB 12 on. With a trigger, so does each write to its table.
 
 Create the account, with privileges on the database. The printed command locks it, so that no client can log in with it. If one \
 should, run `ALTER USER … IDENTIFIED BY … ACCOUNT UNLOCK`.";
@@ -244,10 +244,19 @@ raise the quota. The dry run is made in your name: a policy that only forbids yo
 
     DECLARATION_DIFFERS = "MDB581", Warning, "The next helm upgrade or kubectl apply would undo a change",
     "The image, the resources, the number of replicas or an option differs from what the Helm release holds, or from the manifest of the \
-last `kubectl apply`. Applying that again sets it back, and restarts the servers if the pod template changes. Values and files that \
+last `kubectl apply`. Applying that again sets it back, and restarts the servers if the pod template changes. A release that Helm 4 \
+applies on the server may fail with a conflict instead. Any other sets a field of a `MariaDB` object only when its value changes. \
+Values and files that \
 you have changed, but not applied, cannot be seen.
 
 Put the printed lines into your values or your manifest, and apply them.";
+
+    UNPARSED_PROGRAMS = "MDB582", Warning, "The server cannot parse routines, triggers or events",
+    "The server keeps a stored program as it was typed, and mariadb-upgrade does not check it. If a later version reserves one of its \
+names, as 12.3 does with `to_date`, each use fails. With a trigger, so does each write to its table. A logical backup is incomplete, \
+and has the text of such a program only as a comment.
+
+Put the name in backticks, drop the program, and create it again. A trigger must keep its definer, and a routine its grants.";
 
     NO_BACKUP_KNOWN = "MDB610", Warning, "No backup of the cluster is known",
     "No backup of `kubectl mariadb`, of mariadb-operator or of a CronJob in the namespace has succeeded. Backups by other means, such as \

@@ -9,7 +9,7 @@ use diagnose::report::check::{AuditFinding, Check, CheckOutcome};
 use diagnose::report::command::{NextCommand, Verb};
 use diagnose::report::finding::{Finding, Rule};
 use diagnose::report::rules::audit::{
-    CAUSE_OF_ERROR, DEFINER_MISSING, MIXED_COLLATIONS, SCHEDULE_FAILS,
+    CAUSE_OF_ERROR, DEFINER_MISSING, MIXED_COLLATIONS, SCHEDULE_FAILS, UNPARSED_PROGRAMS,
 };
 use diagnose::report::rules::on_request::CLIENT_CRASHES;
 use diagnose::verdict::compute_verdict;
@@ -102,7 +102,7 @@ impl Inquiry<'_> {
             Cause::Status => ("status", Ok(status_findings::check_status(context))),
             Cause::Passwords => ("passwords", passwords::check_passwords(context)),
             Cause::Conflicts => ("conflicts", conflicts::check_conflicts(context)),
-            Cause::Programs => ("programs", self.check_programs()),
+            Cause::Programs | Cause::Parsing => ("programs", self.check_programs()),
             Cause::Account => ("account", self.check_account()),
             Cause::Database => ("database", self.check_database()),
             Cause::Table => ("table", self.check_table()),
@@ -215,8 +215,11 @@ impl Inquiry<'_> {
     }
 
     fn check_programs(&self) -> Outcome {
-        let rule = if self.reported.error.causes.contains(&Cause::Collations) {
+        let causes = self.reported.error.causes;
+        let rule = if causes.contains(&Cause::Collations) {
             &MIXED_COLLATIONS
+        } else if causes.contains(&Cause::Parsing) {
+            &UNPARSED_PROGRAMS
         } else {
             &DEFINER_MISSING
         };

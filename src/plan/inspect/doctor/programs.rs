@@ -9,7 +9,7 @@ use diagnose::report::rules::audit as rules;
 use model::cluster::programs::{ServerPrograms, StoredProgram, definer_statements};
 use model::fact::Why;
 use model::names::Ordinal;
-use sql::quote::quote_name;
+use sql::quote::{quote_name, quote_string};
 
 use super::context::AuditContext;
 use super::fix::fix_by_options;
@@ -27,6 +27,7 @@ pub(super) fn check_programs(context: &AuditContext) -> Result<CheckOutcome, Why
 
     let mut findings = Vec::new();
     if let Some((_, programs)) = servers.iter().find(|(member, _)| takes_writes(member)) {
+        findings.extend(find_unparsed_programs(context, programs));
         findings.extend(find_missing_definers(context, programs));
         findings.extend(find_mixed_collations(context, programs));
     }
@@ -64,13 +65,44 @@ pub(super) fn sql_command(context: &AuditContext, arguments: &[&str]) -> NextCom
     NextCommand::from_words(words.iter().chain(arguments).map(ToString::to_string))
 }
 
+fn find_unparsed_programs(
+    context: &AuditContext,
+    programs: &ServerPrograms,
+) -> Option<AuditFinding> {
+    let StoredProgram {
+        kind,
+        database,
+        name,
+    } = programs.unparsed.first()?;
+    let finding = Finding::new(
+        &rules::UNPARSED_PROGRAMS,
+        "stored programs fail: the server cannot parse them",
+    )
+    .with_evidence("affected", list_programs(&programs.unparsed));
+    // SHOW CREATE fails for such a routine.
+    let query = match kind.as_str() {
+        "trigger" | "event" => format!(
+            "SHOW CREATE {} {}.{}",
+            kind.to_uppercase(),
+            quote_name(database),
+            quote_name(name)
+        ),
+        _ => format!(
+            "SELECT definer, CONVERT(param_list USING utf8mb4), CONVERT(returns USING utf8mb4), body_utf8 FROM mysql.proc WHERE db = {} AND name = {}",
+            quote_string(database),
+            quote_string(name)
+        ),
+    };
+    let fix = "Put each name that is now a reserved word in backticks, and create them again. This shows the first:";
+    Some(AuditFinding::new(finding, fix).with_commands([sql_command(context, &["-e", &query])]))
+}
+
 fn find_missing_definers(context: &AuditContext, programs: &ServerPrograms) -> Vec<AuditFinding> {
     let findings = programs
         .by_missing_definer
         .iter()
         .map(|(definer, programs)| {
-            let summary =
-                format!("statements fail with error 1449: the definer {definer} does not exist");
+            let summary = format!("statements fail: the definer {definer} does not exist");
             let finding = Finding::new(&rules::DEFINER_MISSING, summary)
                 .with_evidence("used by", list_programs(programs));
             let databases =

@@ -50,6 +50,12 @@ pub(super) fn cases() -> Vec<Case> {
             |_| {},
         ),
         (
+            &rules::UNPARSED_PROGRAMS,
+            Cluster::galera,
+            |cluster| cluster.programs(0).unparsed = vec![program("trigger")],
+            |_| {},
+        ),
+        (
             &rules::DEFINER_MISSING,
             Cluster::galera,
             |cluster| {
