@@ -33,13 +33,14 @@ use diagnose::manifests::helper::{
 };
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};
+use model::galera::protocols::GaleraProtocols;
 use model::galera::recovered::{RecoveredBy, RecoveredPosition, parse_helper_output};
 use model::kubernetes::Pod;
 use model::names::Ordinal;
 use model::version::unsupported::UnsupportedServer;
 use model::volumes::disk::DataDirState;
 use observe::probe;
-use plan::engine::decision::action_results::ImageTestResult;
+use plan::engine::decision::action_results::{ActionResults, ImageTestResult};
 
 pub use error::HelperPodError;
 use progress::{HelperPodState, IMAGE_WAIT_REASONS, helper_pod_state};
@@ -267,9 +268,11 @@ impl<'a> HelperRunner<'a> {
     pub(crate) async fn probe_image_version(
         &self,
         helper: &Helper,
-    ) -> Result<ImageTestResult, ChangeFailure> {
-        match self.with_helper_pod(helper, |pod| self.read_log(pod)).await {
-            Ok(Fact::Known(log)) => Ok(
+    ) -> Result<ActionResults, ChangeFailure> {
+        let mut image_protocols = None;
+        let result = match self.with_helper_pod(helper, |pod| self.read_log(pod)).await {
+            Ok(Fact::Known(log)) => {
+                image_protocols = GaleraProtocols::from_log(&log);
                 match (
                     UnsupportedServer::from_version_output(&log),
                     missing_galera_library(&log),
@@ -280,21 +283,26 @@ impl<'a> HelperRunner<'a> {
                         |error| ImageTestResult::Unusable(error.to_string()),
                         ImageTestResult::ReportedVersion,
                     ),
-                },
-            ),
-            Ok(Fact::Unknown(why)) => Err(ChangeFailure::OutcomeUnknown(why.to_string())),
+                }
+            }
+            Ok(Fact::Unknown(why)) => return Err(ChangeFailure::OutcomeUnknown(why.to_string())),
             Err(error) if error.missing_permission().is_some() => {
-                Err(ChangeFailure::OutcomeUnknown(error.to_string()))
+                return Err(ChangeFailure::OutcomeUnknown(error.to_string()));
             }
             Err(HelperPodError::CannotStart { reason, .. })
                 if IMAGE_WAIT_REASONS
                     .iter()
                     .any(|known| reason.starts_with(known)) =>
             {
-                Ok(ImageTestResult::NotPulled(reason))
+                ImageTestResult::NotPulled(reason)
             }
-            Err(error) => Ok(ImageTestResult::Unusable(error.to_string())),
-        }
+            Err(error) => ImageTestResult::Unusable(error.to_string()),
+        };
+        Ok(ActionResults {
+            image_test_result: Some(result),
+            image_protocols,
+            ..ActionResults::default()
+        })
     }
 
     /// Runs `work` while the helper pod runs, waits for the pod to end, and returns its log. `work`

@@ -5,6 +5,7 @@ pub mod cluster_address;
 pub mod grastate;
 pub mod gvwstate;
 pub mod position;
+pub mod protocols;
 pub mod quorum;
 pub mod recovered;
 pub mod state_file_error;

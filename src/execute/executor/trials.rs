@@ -7,7 +7,7 @@ use diagnose::manifests::helper::HelperBuilder;
 use model::cluster::snapshot::Snapshot;
 use model::kubernetes::{NodeReady, Pod, Workload};
 use model::names::Ordinal;
-use plan::engine::decision::action_results::ImageTestResult;
+use plan::engine::decision::action_results::ActionResults;
 
 use super::{StepExecutor, scheduled_pod};
 
@@ -62,14 +62,14 @@ impl StepExecutor<'_> {
         ))
     }
 
-    /// Starts an image in a helper pod to learn its version. Returns `None` in a dry run, which
+    /// Starts an image in a helper pod to learn its version. There is no result in a dry run, which
     /// only asks the API server whether it would accept the pod.
     pub(super) async fn probe_image_version(
         &self,
         set: &Workload,
         image: &str,
         provider: Option<&str>,
-    ) -> Result<Option<ImageTestResult>, ChangeFailure> {
+    ) -> Result<ActionResults, ChangeFailure> {
         let helper = self
             .helper_builder(set)
             .image_test_helper(image, provider)
@@ -78,12 +78,12 @@ impl StepExecutor<'_> {
             .prepare_helpers(set, std::slice::from_ref(&helper))
             .await?
         else {
-            return Ok(None);
+            return Ok(ActionResults::default());
         };
 
         let can_skip_removal_wait = !runner.may_have_quota().await;
         let runner = runner.with_removal_wait_skipped(can_skip_removal_wait);
-        runner.probe_image_version(&helper).await.map(Some)
+        runner.probe_image_version(&helper).await
     }
 }
 

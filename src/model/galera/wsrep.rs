@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::position::{InvalidPosition, parse_seqno, parse_uuid};
+use super::protocols::GaleraProtocols;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -75,6 +76,9 @@ pub struct WsrepStatus {
     pub cached_downto: Option<u64>,
     pub desync_count: Option<u32>,
     pub provider_version: String,
+    /// Those that the members use. `None` outside a cluster, and with a library that does not report them.
+    #[serde(default)]
+    pub protocols: Option<GaleraProtocols>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -185,6 +189,7 @@ impl WsrepStatus {
             cached_downto: reader.seqno("wsrep_local_cached_downto")?,
             desync_count: reader.optional_number("wsrep_desync_count")?,
             provider_version: reader.text("wsrep_provider_version")?.to_owned(),
+            protocols: reader.protocols(),
         })
     }
 }
@@ -255,6 +260,14 @@ impl StatusVariables<'_> {
         } else {
             Ok(None)
         }
+    }
+
+    fn protocols(&self) -> Option<GaleraProtocols> {
+        Some(GaleraProtocols {
+            gcs: self.number("wsrep_protocol_gcs").ok()?,
+            replicator: self.number("wsrep_protocol_replicator").ok()?,
+            application: self.number("wsrep_protocol_application").ok()?,
+        })
     }
 
     fn boolean(&self, name: &str) -> Result<bool, InvalidWsrepStatus> {

@@ -31,6 +31,7 @@ use diagnose::report::rules::operations as rules;
 use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
+use model::galera::protocols::GaleraProtocols;
 use model::names::Ordinal;
 use model::version::{Series, Version, version_from_image_tag};
 
@@ -94,6 +95,9 @@ pub struct Upgrade {
     #[serde(default)]
     #[serde(rename = "tried")]
     pub image_test_result: Option<ImageTestResult>,
+    /// The highest Galera protocols that its server has reported in that test.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub image_protocols: Option<GaleraProtocols>,
     /// The StatefulSet's `status.updateRevision` for the pod template with the new image. `None`
     /// until it has been observed.
     #[serde(default)]
@@ -165,6 +169,7 @@ impl Upgrade {
             allows_lts_skip: false,
             original_versions,
             image_test_result: None,
+            image_protocols: None,
             target_template_revision: None,
             primary_move: None,
             members_with_upgraded_tables: BTreeSet::new(),
@@ -269,9 +274,21 @@ impl Upgrade {
     }
 
     /// Whether the old version is known to be unable to join once its last member has stopped.
-    fn raises_galera_protocol(&self) -> bool {
-        let versions = self.target_version().zip(self.oldest_version());
-        self.is_galera() && versions.is_some_and(|(new, old)| new.outdates_galera_protocol_of(old))
+    fn raises_galera_protocol(&self, snapshot: &Snapshot) -> bool {
+        (self.image_and_used_protocols(snapshot))
+            .is_some_and(|(of_image, used)| !used.can_join(of_image))
+    }
+
+    /// What the new image speaks and what the members use, if both have told.
+    fn image_and_used_protocols(
+        &self,
+        snapshot: &Snapshot,
+    ) -> Option<(GaleraProtocols, GaleraProtocols)> {
+        let members = snapshot
+            .servers()
+            .filter_map(|server| server.galera.as_ref());
+        let mut synced = members.filter(|galera| galera.status.is_synced());
+        (self.image_protocols).zip(synced.find_map(|galera| galera.status.protocols))
     }
 
     /// Whether upgraded pods must not be rolled back to the old image, for example because the
@@ -690,9 +707,11 @@ impl Procedure for Upgrade {
                 self.has_disabled_operator_recovery = to.recovery_enabled == Some(false);
             }
             Action::PreferDonors { donors } => self.preferred_donors.clone_from(donors),
-            Action::TestImage { .. } => self
-                .image_test_result
-                .clone_from(&results.image_test_result),
+            Action::TestImage { .. } => {
+                self.image_test_result
+                    .clone_from(&results.image_test_result);
+                self.image_protocols = results.image_protocols;
+            }
             Action::UpgradeSystemTables { ordinal } => {
                 self.members_with_upgraded_tables.insert(*ordinal);
             }

@@ -483,7 +483,7 @@ fn pod_log(world: &World, pod: &str) -> FakeResponse {
                 );
             }
             let text = format!(
-                "mariadbd  Ver {}-MariaDB-log for Linux on x86_64 (Source)\n",
+                "\tprotocols  = 5/11/4 (gcs/repl/appl),\nmariadbd  Ver {}-MariaDB-log for Linux on x86_64 (Source)\n",
                 cluster.version_of_image(image)
             );
             return FakeResponse::Text(200, Box::leak(text.into_boxed_str()));

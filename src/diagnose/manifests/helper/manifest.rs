@@ -45,10 +45,7 @@ const WRITE_GVWSTATE_SCRIPT: &str = include_str!("form.sh");
 /// The script that marks a data directory as invalid, even while a server runs on it.
 const RESET_POSITION_SCRIPT: &str = include_str!("reset.sh");
 
-/// The script that prints the server version of an image. `$1` is the path of a Galera library that
-/// the image must contain, or empty if none is required.
-const CHECK_IMAGE_SCRIPT: &str = "[ -z \"$1\" ] || [ -e \"$1\" ] || echo \"kubectl-mariadb: missing: $1\"; for server in mariadbd mysqld; do \
-                   command -v \"$server\" >/dev/null 2>&1 && exec \"$server\" --no-defaults --version; done; echo 'no server program is in the usual places'";
+const CHECK_IMAGE_SCRIPT: &str = include_str!("check_image.sh");
 
 /// Builds the Job manifest of a helper from the `spec` of its pod.
 pub(super) fn helper_job(
@@ -245,6 +242,10 @@ rm -f "$1" && sync "${1%/*}" && echo 'kubectl-mariadb: removed'"#;
         }
 
         let mut spec = self.base_pod_spec(None);
+        if provider.is_some() {
+            container["volumeMounts"] = json!([{"name": "work", "mountPath": "/kubectl-mariadb"}]);
+            spec["volumes"] = json!([{"name": "work", "emptyDir": {}}]);
+        }
         spec["containers"] = json!([container]);
         Ok(self.helper_from_spec(ordinal, kind, image, &spec))
     }

@@ -403,6 +403,36 @@ fn the_recovery_script_is_posix_shell_and_refuses_what_it_must() {
     assert!(run().contains("sst_in_progress shows that a state transfer was interrupted"));
 }
 
+/// The official image of 12.3 names a provider on every server, and leaves Galera off.
+#[test]
+fn the_recovery_turns_galera_on_and_keeps_a_configured_provider() {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::create_dir(folder.path().join("mysql")).unwrap();
+    for file in ["ibdata1", "libgalera_smm.so"] {
+        std::fs::write(folder.path().join(file), "").unwrap();
+    }
+    for (options, adds_provider) in [("--wsrep_provider=/lib/own.so", false), ("", true)] {
+        let script = format!(
+            "galera_folders=$1; mariadbd() {{ :; }}; print_defaults_file() {{ :; }}; find_owner() {{ :; }}\n\
+             my_print_defaults() {{ echo {options}; }}; exec_on_data() {{ echo \"$@\"; }}\n{}",
+            include_str!("recover.sh")
+        );
+        let mut shell = std::process::Command::new("/bin/sh");
+        let output = shell
+            .args(["-c", &script, "recover"])
+            .arg(folder.path())
+            .output()
+            .unwrap();
+        let arguments = String::from_utf8(output.stdout).unwrap();
+        assert!(arguments.contains("--wsrep-on=ON"), "{arguments}");
+        assert_eq!(
+            arguments.contains("--wsrep-provider="),
+            adds_provider,
+            "{arguments}"
+        );
+    }
+}
+
 fn sample_grastate(seqno: Option<u64>, safe: bool) -> Grastate {
     let uuid = uuid::uuid!("2ec812f1-e4f6-11f1-ad8a-7a5c33de3170");
     Grastate {

@@ -204,12 +204,13 @@ progress.
 The reason is in the log of the Job's pod. Correct it in the `MariaDB` object (settings are in \
 `spec.myCnf`), then delete the Job: the operator creates it again.";
 
-    PROTOCOL_TOO_OLD = "MDB195", Error, "The member is too old to join its Galera cluster",
+    PROTOCOL_TOO_OLD = "MDB195", Error, "The server lacks the Galera protocol of its cluster",
     "When the last older member leaves, even for a restart, the others switch to the newest \
 protocol that they all know. They do not switch back. Even a patch release, such as 11.8.10, can \
-bring such a protocol.
+bring such a protocol, and a later series can lack it, as 12.3.3 does. `upgrade` asks the new image first. \
+A member that has failed to join has its data, and needs the image of the others: `kubectl mariadb \
+status NAME` prints that upgrade.
 
-The member's data is intact. Run `kubectl mariadb upgrade NAME --image IMAGE` with the image of \
-the running members. To return to the older version, install a second cluster with it, and move \
-there with `kubectl mariadb copy NAME TARGET --final`.";
+Choose a release that has the protocol. Or install a second cluster TARGET with this image, and \
+move there with `kubectl mariadb copy NAME TARGET --final`.";
 }

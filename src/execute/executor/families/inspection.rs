@@ -69,13 +69,8 @@ impl StepExecutor<'_> {
                 image,
                 galera_library_path,
             } => {
-                let image_test_result = self
-                    .probe_image_version(set, image, galera_library_path.as_deref())
-                    .await?;
-                Ok(ActionResults {
-                    image_test_result,
-                    ..ActionResults::default()
-                })
+                self.probe_image_version(set, image, galera_library_path.as_deref())
+                    .await
             }
             _ => Err(super::of_other_family(action)),
         }

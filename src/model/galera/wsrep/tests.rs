@@ -42,6 +42,11 @@ fn a_healthy_member_reads_completely() {
             cached_downto: Some(1),
             desync_count: Some(0),
             provider_version: "4.23(rXXXX)".to_owned(),
+            protocols: Some(GaleraProtocols {
+                gcs: 5,
+                replicator: 11,
+                application: 4
+            }),
         }
     );
 }

@@ -58,8 +58,8 @@ pub struct PrimaryMove {
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     #[serde(rename = "forfeited")]
     pub replicas_with_accepted_loss: BTreeSet<Ordinal>,
-    /// The semi-synchronous replication settings to copy from the old primary to the new one.
-    /// `None` if there is nothing to copy.
+    /// The semi-synchronous replication settings that the new primary gets: those of the old one,
+    /// or its own after a failover. `None` if it is not to be enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(rename = "semiSync")]
     pub semi_sync_to_copy: Option<SemiSyncWaitSettings>,

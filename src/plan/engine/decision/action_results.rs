@@ -9,6 +9,7 @@ use diagnose::manifests::helper::BootstrapTestResult;
 use model::backup::BackupFileInfo;
 use model::cluster::outside::ExternalMemberVolume;
 use model::fact::{Fact, Why};
+use model::galera::protocols::GaleraProtocols;
 use model::galera::recovered::RecoveredPosition;
 use model::names::Ordinal;
 use model::version::Version;
@@ -35,6 +36,8 @@ pub struct ActionResults {
     /// The volumes that were read in other StatefulSets of the same Galera cluster, by member name.
     pub other_stateful_set_volumes: BTreeMap<String, ExternalMemberVolume>,
     pub image_test_result: Option<ImageTestResult>,
+    /// The highest Galera protocols that the server of the tested image speaks.
+    pub image_protocols: Option<GaleraProtocols>,
     pub startup_test_result: Option<BootstrapTestResult>,
     /// How long no client could write during a switchover.
     pub write_downtime: Option<Duration>,

@@ -362,8 +362,8 @@ impl UpgradePlanner<'_> {
                 target.with_partition(partition),
                 target.with_partition(index),
             );
-            let is_irreversible =
-                upgrade.is_irreversible() || (index == 0 && upgrade.raises_galera_protocol());
+            let is_irreversible = upgrade.is_irreversible()
+                || (index == 0 && upgrade.raises_galera_protocol(self.snapshot));
             steps.push(if is_upgrade_not_rollback && is_irreversible {
                 step.into_irreversible()
             } else {

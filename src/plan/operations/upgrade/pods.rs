@@ -417,7 +417,7 @@ pub(crate) fn upgrade_notes(
     let is_too_old = |ordinal: &Ordinal| upgrade_to_rejoin(snapshot, *ordinal).is_some();
     let crosses_series = upgrade.changes_series() && !upgrade.is_undo;
     let later_stages = stages::later_stages_note(snapshot, upgrade);
-    if upgrade.raises_galera_protocol() || outdated.iter().any(is_too_old) {
+    if upgrade.raises_galera_protocol(snapshot) || outdated.iter().any(is_too_old) {
         notes.push(Note::undo(
             "Only by a restore, once the old version cannot join any more.",
         ));
@@ -438,7 +438,7 @@ pub(crate) fn upgrade_notes(
     }
 
     let mut warnings = Vec::from_iter(versions::other_containers_note(snapshot, upgrade));
-    warnings.extend(versions::galera_protocol_note(upgrade));
+    warnings.extend(versions::galera_protocol_note(snapshot, upgrade));
     if crosses_series && upgrade.is_galera() && upgrade.to.partition == 1 {
         warnings.push(format!(
             "Once {} stops, the old series may be unable to join again: the upgrade then has to be finished.",

@@ -9,6 +9,7 @@ use diagnose::report::command::Verb;
 use model::cluster::manager::ClusterManager;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Fact;
+use model::galera::protocols::GaleraProtocols;
 use model::kubernetes::UpdateStrategy;
 use model::names::Ordinal;
 use model::testing::{
@@ -63,6 +64,7 @@ fn upgrade_between(before: [&str; 3], to: &str) -> Upgrade {
         pods_to_replace: BTreeSet::new(),
         original_versions,
         image_test_result: Some(ImageTestResult::ReportedVersion(parse_version(to))),
+        image_protocols: None,
         target_template_revision: None,
         primary_move: None,
         possibly_applied_rollout_settings: vec![rollout_of("db:old", 0)],
@@ -130,13 +132,23 @@ fn no_series_is_skipped_and_none_is_downgraded() {
         );
     }
 
-    let to_older_protocol = upgrade_between(["11.8.10"; 3], "11.8.9");
-    assert_eq!(code(&to_older_protocol), "MDB195");
-    let single = Upgrade {
-        topology: ExpectedTopology::SingleServer,
-        ..to_older_protocol
-    };
-    assert_eq!(code(&single), "");
+    // The members of the snapshot use 5/11/4.
+    for (replicator, application, expected) in [
+        (11, 4, ""),
+        (11, 5, ""),
+        (11, 3, "MDB195"),
+        (10, 5, "MDB195"),
+    ] {
+        let upgrade = Upgrade {
+            image_protocols: Some(GaleraProtocols {
+                gcs: 5,
+                replicator,
+                application,
+            }),
+            ..upgrade_between(["11.8.10"; 3], "12.3.3")
+        };
+        assert_eq!(code(&upgrade), expected);
+    }
 
     let above_partition = Upgrade {
         to: rollout_of("db:new", 2),

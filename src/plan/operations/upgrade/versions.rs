@@ -1,5 +1,6 @@
 //! Which version may follow which on a data directory (safety D4).
 
+use diagnose::evidence::start_fault::upgrade_to_rejoin;
 use diagnose::manager::refuse_outdated_operator;
 use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
@@ -76,19 +77,19 @@ pub(crate) fn unsuitable_image_refusal(snapshot: &Snapshot, upgrade: &Upgrade) -
         }
     }
 
-    if upgrade.is_galera()
-        && let Some(version) = upgrade.target_version()
-        && upgrade
-            .oldest_version()?
-            .outdates_galera_protocol_of(&version)
+    if let Some((of_image, used)) = upgrade.image_and_used_protocols(snapshot)
+        && !of_image.can_join(used)
     {
         let name = &snapshot.target.name;
-        let summary = format!("{version} cannot join {name}, which uses a newer Galera protocol");
-        return Some(
-            Refusal::new(&PROTOCOL_TOO_OLD, summary).with_evidence([format!(
-                "install a second cluster with it, and move there with `copy {name} NEW --final`"
-            )]),
-        );
+        let summary = format!("{image} cannot join {name}, which uses a newer Galera protocol");
+        let evidence = [
+            format!("the members use: {used}"),
+            format!("the image speaks at most: {of_image}"),
+        ];
+        let way_back =
+            (snapshot.desired_ordinals()).find_map(|member| upgrade_to_rejoin(snapshot, member));
+        let refusal = Refusal::new(&PROTOCOL_TOO_OLD, summary).with_evidence(evidence);
+        return Some(refusal.with_commands(Vec::from_iter(way_back)));
     }
 
     let (ordinal, original) = members.min_by(|(_, one), (_, other)| one.cmp(other))?;
@@ -154,19 +155,20 @@ pub(crate) fn other_containers_note(snapshot: &Snapshot, upgrade: &Upgrade) -> O
     })
 }
 
-/// Apart from the known case, only an attempt to join shows which protocols an image supports.
-pub(crate) fn galera_protocol_note(upgrade: &Upgrade) -> Option<String> {
+pub(crate) fn galera_protocol_note(snapshot: &Snapshot, upgrade: &Upgrade) -> Option<String> {
     let (version, oldest) = (upgrade.target_version()?, upgrade.oldest_version()?);
-    if upgrade.raises_galera_protocol() {
+    if upgrade.raises_galera_protocol(snapshot) {
         return Some(format!(
             "Once the last member with {oldest} stops, even for a restart, that version cannot \
              join again (MDB195)."
         ));
     }
-    (upgrade.is_galera() && version < *oldest).then(|| {
+    let is_unknown =
+        upgrade.image_test_result.is_some() && upgrade.image_and_used_protocols(snapshot).is_none();
+    (upgrade.is_galera() && version != *oldest && is_unknown).then(|| {
         format!(
-            "{version} is older, and may be unable to join (MDB195). The operation then stops at \
-             the first pod."
+            "It is unknown whether {version} speaks the members' Galera protocol (MDB195). If not, \
+             the operation stops at the first pod."
         )
     })
 }
