@@ -8,13 +8,14 @@ for mark in sst_in_progress .sst; do
 done
 tool=$(command -v mariadbd || command -v mysqld) || refuse "the image has no mariadbd"
 option_file=$(print_defaults_file)
-# Without Galera in its options, the server would start instead of recovering the position. Some StatefulSets set them only in a start script.
+# Without Galera, the server would start instead of recovering the position. Some StatefulSets turn it on only in a start script.
+set -- "$@" --wsrep-on=ON --binlog-format=ROW
 case "$(my_print_defaults ${option_file:+"--defaults-file=$option_file"} --mysqld 2>/dev/null) $*" in
-*wsrep[-_]provider=/*|*wsrep[-_]on=*) ;;
+*wsrep[-_]provider=/*) ;;
 *)
   for provider in $galera_folders; do
     [ -e "$provider/libgalera_smm.so" ] || continue
-    set -- "$@" --wsrep-on=ON "--wsrep-provider=$provider/libgalera_smm.so" --binlog-format=ROW
+    set -- "$@" "--wsrep-provider=$provider/libgalera_smm.so"
     break
   done
   ;;

@@ -6,7 +6,6 @@
 //! The bootstrap node is chosen elsewhere: [`super::start`] takes it from the record of a stop,
 //! [`super::recover`] elects it.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use diagnose::evidence::start_fault::{StartFault, logged_failure};
@@ -221,7 +220,7 @@ fn decide_without_bootstrap_pod(
 
     match verify_component_allowing_external_members(
         snapshot,
-        &current_range.ordinals().collect(),
+        &progress.awaited_members(current_range),
         bootstrap_node.state_uuid,
     ) {
         Ok(()) => {
@@ -489,10 +488,8 @@ fn decide_with_bootstrap_pod(
         );
     }
 
-    let members: BTreeSet<Ordinal> = current_range
-        .ordinals()
-        .chain([bootstrap_node.ordinal])
-        .collect();
+    let mut members = progress.awaited_members(current_range);
+    members.insert(bootstrap_node.ordinal);
     match verify_component_allowing_external_members(snapshot, &members, bootstrap_node.state_uuid)
     {
         Err(why) => restart_disconnected_joiner(snapshot, progress, current_range)

@@ -6,8 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use diagnose::evidence::start_fault::upgrade_to_rejoin;
 use diagnose::manifests::helper::BootstrapTestResult;
+use model::cluster::member_lookup::galera_state_of;
 use model::cluster::outside::ExternalMembersRecord;
+use model::cluster::snapshot::Snapshot;
+use model::kubernetes::ordinal_range::OrdinalRange;
 use model::names::Ordinal;
 
 use diagnose::galera::stop_record::{BootstrapNode, StoppedGrastate};
@@ -49,6 +53,10 @@ pub struct BootstrapProgress {
     #[serde(default)]
     #[serde(rename = "restarted")]
     pub restarted_joiners: BTreeSet<Ordinal>,
+    /// Joiners whose image lacks the Galera protocol of the others. Only `upgrade` can help them, and
+    /// it requires the end of this operation.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub incompatible_joiners: BTreeSet<Ordinal>,
     /// The result of testing in a helper pod whether the cluster can be bootstrapped. `None` if no
     /// test has run.
     #[serde(default)]
@@ -71,6 +79,26 @@ pub struct BootstrapProgress {
 }
 
 impl BootstrapProgress {
+    /// The members of `range` that have to be Synced before the next step.
+    pub(super) fn awaited_members(&self, range: OrdinalRange) -> BTreeSet<Ordinal> {
+        &range.ordinals().collect() - &self.incompatible_joiners
+    }
+
+    /// A joiner is given up only beside a Synced one, which keeps the cluster running when the
+    /// bootstrap pod has left (safety A8).
+    pub(super) fn record_incompatible_joiners(&mut self, snapshot: &Snapshot) {
+        let joiners = || snapshot.desired_ordinals();
+        let is_synced = |member| {
+            galera_state_of(snapshot, member).is_some_and(|galera| galera.status.is_synced())
+        };
+        if !self.has_bootstrapped || snapshot.ordinal_range().replicas == 0 {
+            self.incompatible_joiners.clear();
+        } else if joiners().any(is_synced) {
+            let failed = joiners().filter(|member| upgrade_to_rejoin(snapshot, *member).is_some());
+            self.incompatible_joiners.extend(failed);
+        }
+    }
+
     /// Whether this is a recovery that has not elected a bootstrap node yet.
     #[must_use]
     pub(crate) const fn is_recovery_before_election(&self) -> bool {

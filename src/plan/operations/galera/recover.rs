@@ -27,6 +27,8 @@ use diagnose::recover::{
     RecoveryStrategy, are_all_members_synced, are_probes_denied, choose_recovery_strategy,
     choose_strategy_with, is_about_diverged_members, plan_grastate_changes,
 };
+use diagnose::report::command::Verb;
+use model::cluster::member_lookup::member_pod;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 use model::galera::grastate::Grastate;
@@ -53,7 +55,7 @@ use crate::engine::decision::action::Action;
 use crate::engine::decision::action_results::ActionResults;
 use crate::engine::decision::begin_decision::BeginDecision;
 use crate::engine::decision::memo::Memo;
-use crate::engine::decision::waiting::wait_decision;
+use crate::engine::decision::waiting::{CONVERGENCE_TIMEOUT, wait_decision};
 use crate::engine::decision::{Decision, StartedStep, Step, StepId};
 use crate::engine::operator_settings;
 use crate::engine::procedure::{OperationSummary, Outlook, Procedure, Traits, Wording};
@@ -129,10 +131,7 @@ fn begin_recovery_by_plugin(
                 request, snapshot, &finding,
             ))
         }
-        RecoveryStrategy::NotNeeded => BeginDecision::NothingToDo(format!(
-            "{} is healthy: there is nothing to recover",
-            snapshot.target.name
-        )),
+        RecoveryStrategy::NotNeeded => decide_without_recovery(snapshot),
         RecoveryStrategy::Wait {
             reason,
             timeout,
@@ -181,6 +180,24 @@ fn begin_recovery_by_plugin(
         }
         other => BeginDecision::Refuse(recovery_impossible_refusal(snapshot, &other)),
     })
+}
+
+/// All members are Synced, but clients reach only those whose pods are Ready.
+fn decide_without_recovery(snapshot: &Snapshot) -> BeginDecision<RecoveryProgress> {
+    let is_unready =
+        |member: &Ordinal| member_pod(snapshot, *member).is_some_and(|pod| !pod.is_ready);
+    let unready = snapshot.pod_list(snapshot.desired_ordinals().filter(is_unready));
+    if unready.is_empty() {
+        let name = &snapshot.target.name;
+        return BeginDecision::NothingToDo(format!(
+            "{name} is healthy: there is nothing to recover"
+        ));
+    }
+    BeginDecision::Wait {
+        why: format!("all members are Synced and need no recovery; not Ready yet: {unready}"),
+        limit: CONVERGENCE_TIMEOUT,
+        operation_after_timeout: None,
+    }
 }
 
 /// What the journal stores about a recovery.
@@ -250,7 +267,24 @@ impl Procedure for RecoverProcedure {
         snapshot: &Snapshot,
         _stop_record: Option<&ClusterStopRecord>,
     ) -> OperationSummary {
-        running_cluster_summary(snapshot, !self.progress.recovery.may_replace_uuid)
+        let left_out = &self.progress.incompatible_joiners;
+        if left_out.is_empty() {
+            return running_cluster_summary(snapshot, !self.progress.recovery.may_replace_uuid);
+        }
+        let name = &snapshot.target.name;
+        let pods = snapshot.pod_list(left_out);
+        OperationSummary::new(format!(
+            "{name} is running without {pods}, whose image lacks the Galera protocol of the other members (MDB195)."
+        ))
+        .suggest(Verb::Status, name)
+    }
+
+    fn tolerates_failed_start(&self, member: Ordinal) -> bool {
+        self.progress.incompatible_joiners.contains(&member)
+    }
+
+    fn record_observations(&mut self, snapshot: &Snapshot) {
+        self.progress.record_incompatible_joiners(snapshot);
     }
 
     fn plan_abort(

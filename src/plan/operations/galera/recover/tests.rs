@@ -122,3 +122,18 @@ fn a_cluster_that_recovers_during_the_stop_continues_to_run() {
         [("db-2 is joining and receives data".to_owned(), false)]
     );
 }
+
+#[test]
+fn a_cluster_is_not_called_healthy_while_a_pod_is_not_ready() {
+    use crate::engine::decision::begin_decision::BeginDecision;
+
+    let mut snapshot = healthy_galera();
+    assert!(matches!(
+        super::decide_without_recovery(&snapshot),
+        BeginDecision::NothingToDo(_)
+    ));
+    let member = snapshot.members.get_mut(&Ordinal::new(1)).unwrap();
+    member.pod.as_mut().unwrap().is_ready = false;
+    let decision = super::decide_without_recovery(&snapshot);
+    assert!(matches!(decision, BeginDecision::Wait { why, .. } if why.ends_with("db-1")));
+}
