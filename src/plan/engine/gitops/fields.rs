@@ -58,6 +58,16 @@ pub fn written_fields<'a>(
     collector.fields
 }
 
+/// The fields that name the server's image.
+pub(super) fn image_fields(snapshot: &Snapshot) -> Vec<WrittenField> {
+    let mut collector = FieldCollector {
+        snapshot,
+        fields: Vec::new(),
+    };
+    collector.add_image();
+    collector.fields
+}
+
 struct FieldCollector<'a> {
     snapshot: &'a Snapshot,
     fields: Vec<WrittenField>,
@@ -99,6 +109,23 @@ impl FieldCollector<'_> {
         }
     }
 
+    fn add_image(&mut self) {
+        if mariadb_object(self.snapshot).is_some() {
+            return self.add_to_mariadb("/spec/image", FieldRole::Image);
+        }
+        let set = self.snapshot.target_workload();
+        let layout = &set.pod_layout;
+        let containers = [&*layout.server_container]
+            .into_iter()
+            .chain(layout.containers_with_server_image());
+        for name in containers {
+            for list in ["containers", "initContainers"] {
+                let path = format!("/spec/template/spec/{list}/{name}/image");
+                self.add_to_workload(set, &path, FieldRole::Image);
+            }
+        }
+    }
+
     fn add_strategy(&mut self, set: &Workload) {
         if set.overlapping_strategy.is_some() {
             self.add_to_workload(set, "/spec/strategy", FieldRole::Setting);
@@ -107,7 +134,7 @@ impl FieldCollector<'_> {
 
     fn add_action(&mut self, action: &Action) {
         use FieldRole::{
-            Image, OperatorSuspension, Partition, Primary, Replicas, Selector, Setting, Size,
+            OperatorSuspension, Partition, Primary, Replicas, Selector, Setting, Size,
         };
         let snapshot = self.snapshot;
         let set = snapshot.target_workload();
@@ -126,7 +153,7 @@ impl FieldCollector<'_> {
                 if to.operator_update_strategy.is_some() =>
             {
                 if from.image != to.image {
-                    self.add_to_mariadb("/spec/image", Image);
+                    self.add_image();
                 }
                 if from.operator_update_strategy != to.operator_update_strategy {
                     self.add_to_mariadb(UPDATE_STRATEGY, Setting);
@@ -134,18 +161,8 @@ impl FieldCollector<'_> {
                 self.add_to_mariadb(PARTITION, Partition);
             }
             Action::SetImageAndPartition { from, to, .. } => {
-                let layout = &set.pod_layout;
-                let containers = [&*layout.server_container]
-                    .into_iter()
-                    .chain(layout.containers_with_server_image());
-                for name in containers.filter(|_| from.image != to.image) {
-                    for list in ["containers", "initContainers"] {
-                        self.add_to_workload(
-                            set,
-                            &format!("/spec/template/spec/{list}/{name}/image"),
-                            Image,
-                        );
-                    }
+                if from.image != to.image {
+                    self.add_image();
                 }
                 self.add_to_workload(set, PARTITION, Partition);
                 self.add_strategy(set);

@@ -8,7 +8,9 @@ use model::declared::last_applied_manifest;
 use model::kubernetes::gitops::record::{AppliedKind, FieldRole};
 
 use super::commit::{CommitPart, chart_lines, manifest_lines, merge_parts};
-use super::fields::{UPDATE_STRATEGY, WrittenField, is_generated, resolve_names, written_fields};
+use super::fields::{
+    UPDATE_STRATEGY, WrittenField, image_fields, is_generated, resolve_names, written_fields,
+};
 use crate::engine::decision::action::Action;
 use crate::engine::decision::maintenance::FieldChange;
 
@@ -36,7 +38,19 @@ impl CompletedChanges<'_> {
             FieldRole::Setting => field.path == UPDATE_STRATEGY && self.changes_held_rollout(),
             FieldRole::OperatorSuspension => false,
         });
+        if self.continues_upgrade() {
+            fields.splice(..0, image_fields(self.snapshot));
+        }
         fields
+    }
+
+    /// Whether an earlier command has set the image. A manifest that got only the new partition
+    /// would bring the old image back.
+    fn continues_upgrade(&self) -> bool {
+        let mut rollouts = (self.actions.iter()).filter_map(|action| action.old_and_new_rollout());
+        self.goal.kind().changes_image
+            && self.changes_held_rollout()
+            && rollouts.all(|(from, to)| from.image == to.image)
     }
 
     /// Whether the rollout is held at a partition now, or was before. A manifest with the new image
@@ -129,7 +143,13 @@ impl CompletedChanges<'_> {
             || pointer.starts_with("/spec/storage/volumeClaimTemplate");
         let is_omitted =
             last_applied_manifest(live).is_some_and(|it| it.pointer(&pointer).is_none());
-        if value == before || is_optional && is_omitted {
+        let is_unchanged = if field.role == FieldRole::Image && self.continues_upgrade() {
+            last_applied_manifest(live)
+                .is_some_and(|applied| applied.pointer(&pointer) == Some(&value))
+        } else {
+            value == before
+        };
+        if is_unchanged || is_optional && is_omitted {
             return None;
         }
 

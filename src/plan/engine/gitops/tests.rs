@@ -17,6 +17,8 @@ use super::manifest::CompletedChanges;
 use super::resume::{CommitEvidence, Drift, PausedOwner};
 use crate::engine::decision::Step;
 use crate::engine::decision::StepId;
+use crate::engine::decision::action::Action;
+use diagnose::manager::rollout::RolloutSettings;
 
 fn owner(kind: GitOpsKind) -> GitOpsOwner {
     GitOpsOwner {
@@ -307,6 +309,42 @@ fn a_manifest_gets_the_replicas_after_a_scale_but_not_after_a_stop() {
     assert_eq!(parts(live.clone())[0].lines, live);
     live["metadata"] = json!({"ownerReferences": [{"controller": true}]});
     assert_eq!(parts(live), []);
+}
+
+#[test]
+fn the_finish_of_an_upgrade_names_the_image_unless_the_manifest_has_it() {
+    let snapshot = model::testing::healthy_galera();
+    let held = RolloutSettings::from_snapshot(&snapshot)
+        .unwrap()
+        .with_partition(2);
+    let action = Action::SetImageAndPartition {
+        to: held.with_partition(0),
+        from: held.clone(),
+        template_revision: None,
+    };
+    let finish = CompletedChanges {
+        goal: Goal::Upgrade,
+        actions: vec![&action],
+        snapshot: &snapshot,
+    };
+    let with_image = |image: &str| {
+        let name = &snapshot.target_workload().pod_layout.server_container;
+        json!({"spec": {"template": {"spec": {"containers": [{"name": name, "image": image}]}}}})
+    };
+    for (applied, is_named) in [("mariadb:old", true), (held.image.as_str(), false)] {
+        let mut live = with_image(&held.image);
+        live["metadata"]["annotations"][model::declared::LAST_APPLIED_ANNOTATION] =
+            json!(with_image(applied).to_string());
+        let fields = finish
+            .lasting_fields()
+            .into_iter()
+            .map(|field| (field, live.clone()));
+        let parts = finish.parts(&Vec::from_iter(fields));
+        let has_image = parts
+            .iter()
+            .any(|part| part.lines.to_string().contains(&held.image));
+        assert_eq!(has_image, is_named, "{parts:?}");
+    }
 }
 
 #[test]
