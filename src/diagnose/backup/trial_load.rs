@@ -61,13 +61,14 @@ impl TemporaryServerDumpTranslator {
     }
 
     /// Returns the statements to run before the dump. They turn strict mode off, because it may
-    /// reject table definitions that an older server accepted.
+    /// reject table definitions that an older server accepted, and keep its meaning of `utf8`.
     pub fn prologue() -> impl Iterator<Item = OutgoingStatement> + Send {
         let plugins = AUTHENTICATION_PLUGINS.map(|plugin| {
             wrap_to_ignore_errors(ANY_SQL_ERROR, format!("INSTALL SONAME '{plugin}'").into())
         });
         [OutgoingStatement::from(
-            "SET SESSION innodb_strict_mode = OFF".to_owned(),
+            "SET SESSION innodb_strict_mode = OFF /*M!130100 , old_mode = UTF8_IS_UTF8MB3 */"
+                .to_owned(),
         )]
         .into_iter()
         .chain(plugins)

@@ -153,6 +153,9 @@ pub async fn read_default_collations(
         of_utf8mb4: session
             .query_value("SELECT COLLATION(CONVERT('' USING utf8mb4))")
             .await?,
+        of_utf8: session
+            .query_value("SELECT COLLATION(CONVERT('' USING utf8))")
+            .await?,
     })
 }
 

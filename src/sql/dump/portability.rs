@@ -185,6 +185,33 @@ pub fn keep_utf8mb3_collation(statement: &DumpStatement) -> Vec<(Range<usize>, S
     edits
 }
 
+/// Writes `utf8mb3` for `utf8` in the character sets and collations of a definition. From 13.1 on,
+/// `utf8` means utf8mb4. `old_mode` would not do: replicas and other members do not get it.
+#[must_use]
+pub fn spell_out_utf8mb3(statement: &DumpStatement) -> Vec<(Range<usize>, String)> {
+    use StatementMeaning::{AlterDatabase, AlterTable, Create, CreateDatabase};
+    if !matches!(
+        statement.meaning,
+        Create(_) | CreateDatabase { .. } | AlterTable(_) | AlterDatabase { .. }
+    ) {
+        return Vec::new();
+    }
+    let (mut tokens, mut edits) = (statement.tokens(), Vec::new());
+    while let Some(word) = tokens.skip_past(&["CHARSET", "CHARACTER", "CHAR", "COLLATE"]) {
+        if word.is_one_of(&["CHARACTER", "CHAR"]) && !tokens.consume_if_next(&["SET"]) {
+            continue;
+        }
+        tokens.consume_if_next(&["="]);
+        let Some(token) = tokens.peek() else { break };
+        let name = token.unquoted().to_lowercase();
+        let is_word = (name.bytes()).all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+        if is_word && (name == "utf8" || name.starts_with("utf8_")) {
+            edits.push((token.span(), name.replacen("utf8", "utf8mb3", 1)));
+        }
+    }
+    edits
+}
+
 /// In its default mode, MySQL accepts a column that depends on the grouped key. MariaDB does so only
 /// without `ONLY_FULL_GROUP_BY`, which does nothing but reject statements.
 #[must_use]
@@ -523,6 +550,21 @@ mod tests {
                 "SET sql_mode = 'ONLY_FULL_GROUP_BY,NO_ENGINE_SUBSTITUTION'"
             )),
             None
+        );
+    }
+
+    #[test]
+    fn utf8_is_spelt_out_only_where_it_names_a_character_set_or_a_collation() {
+        let table = |set: &str| {
+            format!(
+                "CREATE TABLE utf8 (utf8_name CHAR(9) CHARACTER SET {set} COLLATE {set}_bin DEFAULT 'CHARSET utf8', \
+                 b TEXT CHARSET utf8mb4) DEFAULT CHARSET={set}"
+            )
+        };
+        let statement = parse(&table("utf8"));
+        assert_eq!(
+            edited(&statement, spell_out_utf8mb3(&statement)),
+            table("utf8mb3")
         );
     }
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::meaning::{Account, ObjectKind, StatementMeaning};
 use super::portability::{
     is_program, keep_utf8mb3_collation, relax_grouping, rename_numbered_keys, respell_tables,
-    use_innodb,
+    spell_out_utf8mb3, use_innodb,
 };
 use super::tokens::Token;
 use super::{DumpStatement, apply_edits};
@@ -56,6 +56,9 @@ pub struct Substitutions {
     /// Whether `utf8mb3` in a program keeps the collation that it has had before 11.5.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_utf8mb3_collation: bool,
+    /// Whether `utf8` becomes `utf8mb3`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub spells_out_utf8mb3: bool,
     /// Whether programs lose the `ONLY_FULL_GROUP_BY` of MySQL's default mode.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub relaxes_grouping: bool,
@@ -116,6 +119,11 @@ impl Substitutions {
                 .is_some_and(|it| it.contains(&creation.name.name))
         {
             edits.extend(use_innodb(statement));
+        }
+        if self.spells_out_utf8mb3 {
+            let mut names = spell_out_utf8mb3(statement);
+            names.retain(|(span, _)| edits.iter().all(|(replaced, _)| replaced != span));
+            edits.extend(names);
         }
         if self.keeps_utf8mb3_collation {
             edits.extend(keep_utf8mb3_collation(statement));

@@ -297,6 +297,9 @@ impl RestoreInputs {
             "Views or programs spell tables in another case, which counts on this server. Corrected",
             spellings.map(|(wrong, right)| format!("{wrong} to {right}")),
         ));
+        if substitutions.spells_out_utf8mb3 {
+            notes.push("utf8 stays utf8mb3, although it means utf8mb4 on this server.".to_owned());
+        }
         notes.extend(substitutions.keeps_utf8mb3_collation.then(|| {
             "NVARCHAR and utf8mb3 in programs keep their collation, utf8mb3_general_ci.".to_owned()
         }));

@@ -8,6 +8,7 @@ use sql::dump::meaning::{ObjectKind, StatementMeaning};
 use sql::dump::portability::{
     TableCollation, declares_text, find_table_collation, find_used_tables, is_program,
     keep_utf8mb3_collation, may_depend_on_default_collation, relax_grouping, rename_numbered_keys,
+    spell_out_utf8mb3,
 };
 use sql::dump::substitutions::{Substitutions, find_collations, is_default_of_some_server};
 
@@ -19,6 +20,7 @@ use super::scope::RestoredDatabase;
 pub struct DefaultCollations {
     pub of_server: String,
     pub of_utf8mb4: String,
+    pub of_utf8: String,
     pub by_database: BTreeMap<String, String>,
 }
 
@@ -82,6 +84,7 @@ impl RestoreInputs {
         self.inventory.non_row_statements.iter().any(|(statement, _)| {
             matches!(&statement.meaning, StatementMeaning::Create(creation) if creation.kind != ObjectKind::Table)
                 || !rename_numbered_keys(statement).is_empty()
+                || !spell_out_utf8mb3(statement).is_empty()
         })
     }
 
@@ -119,6 +122,11 @@ impl RestoreInputs {
             && statements()
                 .flat_map(find_collations)
                 .all(|(name, _)| !name.starts_with("utf8mb3_uca1400"));
+        // Only the tables show what the dumped server has meant: a program is stored as it was typed.
+        let has_old_name = statements()
+            .any(|statement| !is_program(statement) && !spell_out_utf8mb3(statement).is_empty());
+        substitutions.spells_out_utf8mb3 = character_set_of(&defaults.of_utf8) == "utf8mb4"
+            && (has_old_name || substitutions.keeps_utf8mb3_collation);
         for database in &self.scope.databases {
             let Some(definitions) = by_database.get(database.name_in_dump.as_str()) else {
                 continue;
