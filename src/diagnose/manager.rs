@@ -28,6 +28,7 @@ use crate::report::rules::primary::OPERATOR_CANNOT_SWITCH;
 
 /// The first mariadb-operator that keeps the binary logs of a server that becomes a replica.
 const FIRST_VERSION_KEEPING_LOGS: OperatorVersion = OperatorVersion::new(26, 10, 0);
+const FIRST_VERSION_STARTING_READ_ONLY: OperatorVersion = OperatorVersion::new(26, 10, 0);
 
 /// The operator whose `MariaDB` object owns the StatefulSet.
 fn owning_operator(snapshot: &Snapshot) -> Option<&OperatorObjects> {
@@ -47,6 +48,20 @@ pub fn mariadb_object(snapshot: &Snapshot) -> Option<&MariaDbObject> {
 #[must_use]
 pub fn operator_manages_replication_roles(snapshot: &Snapshot) -> bool {
     mariadb_object(snapshot).is_some()
+}
+
+/// Whether the `MariaDB` object asks for semi-synchronous replication.
+#[must_use]
+pub fn declares_semi_sync(snapshot: &Snapshot) -> bool {
+    mariadb_object(snapshot).is_some_and(|object| object.spec.is_semi_sync)
+}
+
+/// Whether the operator has `replication.semiSyncBootAsReplica`, and could use it here.
+#[must_use]
+pub fn can_start_servers_read_only(snapshot: &Snapshot) -> bool {
+    let version = mariadb_object(snapshot).and_then(MariaDbObject::data_plane_version);
+    declares_semi_sync(snapshot)
+        && version.is_some_and(|version| version >= FIRST_VERSION_STARTING_READ_ONLY)
 }
 
 /// Whether mariadb-operator owns the StatefulSet and is not suspended.

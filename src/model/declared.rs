@@ -24,6 +24,42 @@ impl HelmRelease {
     }
 }
 
+/// The revision of a release from which `helm upgrade` would continue.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct StoredRelease {
+    pub manifests: Vec<Value>,
+    /// Helm 4 applies the releases that it has installed on the server, and keeps the method of others.
+    pub is_server_side: bool,
+}
+
+/// What the next apply does to a field that another client has changed, if its declaration stays.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NextApply {
+    SetsBack,
+    /// It fails if the API server records that client as the manager of the field.
+    ConflictsOrSetsBack,
+    /// For a custom resource, Helm's client sends only what differs between two revisions.
+    Keeps,
+}
+
+impl StoredRelease {
+    #[must_use]
+    pub fn next_apply(&self, kind: &str) -> NextApply {
+        match (self.is_server_side, kind) {
+            (true, _) => NextApply::ConflictsOrSetsBack,
+            (false, "MariaDB") => NextApply::Keeps,
+            (false, _) => NextApply::SetsBack,
+        }
+    }
+
+    /// The object of this kind and name.
+    #[must_use]
+    pub fn manifest(&self, kind: &str, name: &str) -> Option<&Value> {
+        (self.manifests.iter())
+            .find(|object| object["kind"] == kind && object["metadata"]["name"] == name)
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Declarer {
     Helm(HelmRelease),
@@ -65,12 +101,6 @@ pub enum DeclaredImage {
 #[must_use]
 pub fn last_applied_manifest(live: &Value) -> Option<Value> {
     serde_json::from_str(live["metadata"]["annotations"][LAST_APPLIED_ANNOTATION].as_str()?).ok()
-}
-
-/// The object of this kind and name among those of a release.
-#[must_use]
-pub fn find_manifest<'a>(manifests: &'a [Value], kind: &str, name: &str) -> Option<&'a Value> {
-    (manifests.iter()).find(|object| object["kind"] == kind && object["metadata"]["name"] == name)
 }
 
 /// The image of a `MariaDB` object, or that of `container` in a workload.

@@ -8,7 +8,7 @@ use flate2::read::GzDecoder;
 use serde::Deserialize;
 use serde_json::Value;
 
-use model::declared::HelmRelease;
+use model::declared::{HelmRelease, StoredRelease};
 use model::fact::Why;
 
 use crate::Api;
@@ -20,7 +20,7 @@ const COMPARED_KINDS: [&str; 4] = ["StatefulSet", "Deployment", "ConfigMap", "Ma
 
 /// The workloads, ConfigMaps and `MariaDB` objects of the revision from which `helm upgrade` would
 /// continue: the deployed one, or else the last that has failed.
-pub async fn read_release(api: &Api, release: &HelmRelease) -> Result<Vec<Value>, Why> {
+pub async fn read_release(api: &Api, release: &HelmRelease) -> Result<StoredRelease, Why> {
     let HelmRelease { namespace, name } = release;
     let selector = format!("owner=helm,name={name},status in (deployed,failed)");
     let secrets = read_labelled_objects(api, ResourceKind::Secrets, namespace, &selector).await?;
@@ -41,22 +41,23 @@ pub async fn read_release(api: &Api, release: &HelmRelease) -> Result<Vec<Value>
 }
 
 /// Kubernetes and Helm each encode it with base64.
-fn parse_release(encoded: &str) -> Option<Vec<Value>> {
+fn parse_release(encoded: &str) -> Option<StoredRelease> {
     #[derive(Deserialize)]
-    struct StoredRelease {
+    struct Record {
         manifest: String,
+        apply_method: Option<String>,
     }
 
     let packed = BASE64_STANDARD
         .decode(BASE64_STANDARD.decode(encoded).ok()?)
         .ok()?;
     let text = std::io::BufReader::new(GzDecoder::new(&packed[..]).take(MAX_RELEASE_BYTES));
-    let release: StoredRelease = serde_json::from_reader(text).ok()?;
+    let release: Record = serde_json::from_reader(text).ok()?;
     // Like Helm, this lets the last of two equal keys win.
     let options =
         serde_saphyr::options! { duplicate_keys: serde_saphyr::DuplicateKeyPolicy::LastWins };
     let is_compared = |document: &&str| COMPARED_KINDS.iter().any(|kind| document.contains(kind));
-    (release.manifest.split("\n---\n").filter(is_compared))
+    let manifests = (release.manifest.split("\n---\n").filter(is_compared))
         .map(|document| {
             serde_saphyr::from_str_with_options::<Value>(document, options.clone()).ok()
         })
@@ -64,6 +65,9 @@ fn parse_release(encoded: &str) -> Option<Vec<Value>> {
             object
                 .as_ref()
                 .is_none_or(|it| COMPARED_KINDS.iter().any(|kind| it["kind"] == *kind))
-        })
-        .collect()
+        });
+    Some(StoredRelease {
+        manifests: manifests.collect::<Option<_>>()?,
+        is_server_side: release.apply_method.as_deref() == Some("ssa"),
+    })
 }

@@ -6,7 +6,6 @@ use std::time::Duration;
 use diagnose::servers::logs::LogSelection;
 use futures::future::{join_all, try_join_all};
 use jiff::SignedDuration;
-use serde_json::Value;
 
 use api::exec::line_stream::LogRange;
 use api::lookup::disruption::list_disruption_budgets;
@@ -27,7 +26,7 @@ use model::cluster::programs::ServerPrograms;
 use model::cluster::settings::ConfigSources;
 use model::cluster::snapshot::Snapshot;
 use model::containers::logs::LogKind;
-use model::declared::HelmRelease;
+use model::declared::{HelmRelease, StoredRelease};
 use model::fact::{Fact, Why};
 use model::kubernetes::{Node, Workload};
 use model::names::Ordinal;
@@ -124,7 +123,7 @@ pub async fn read_audit_facts(
     );
     let (variables, settings) = variables.into_iter().unzip();
     let dropped = read_dropped_clients(api, snapshot, &variables, limit);
-    let (dropped_clients, release_manifests) = tokio::join!(
+    let (dropped_clients, release) = tokio::join!(
         Box::pin(unknown_on_timeout(limit, dropped)),
         Box::pin(unknown_on_timeout(
             limit,
@@ -133,7 +132,7 @@ pub async fn read_audit_facts(
     );
     AuditFacts {
         dropped_clients,
-        release_manifests,
+        release,
         credentials,
         open_accounts,
         load: Box::pin(read_load(api, snapshot, limit)).await,
@@ -164,11 +163,11 @@ pub async fn read_audit_facts(
 async fn read_release_of(
     api: &Api,
     sources: &Fact<BTreeMap<String, ConfigSources>>,
-) -> Fact<Vec<Value>> {
+) -> Fact<StoredRelease> {
     let mut sources = sources.known().into_iter().flat_map(BTreeMap::values);
     match sources.find_map(|it| HelmRelease::of_object(it.declared_object())) {
         Some(release) => read_release(api, &release).await.into(),
-        None => Fact::Known(Vec::new()),
+        None => Fact::Known(StoredRelease::default()),
     }
 }
 

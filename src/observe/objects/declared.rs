@@ -3,13 +3,13 @@
 use api::Api;
 use api::lookup::helm::read_release;
 use model::cluster::manager::ClusterManager;
-use model::declared::{DeclaredImage, Declarer, find_manifest, server_image};
+use model::declared::{DeclaredImage, Declarer, NextApply, server_image};
 use model::kubernetes::Workload;
 
 use crate::options::{ObserveOptions, unknown_on_timeout};
 
-/// The declared image of `set`, or of its `MariaDB` object. A release that cannot be read stays
-/// unknown here; `doctor` says why.
+/// The image that the next apply would give `set`, or its `MariaDB` object. A release that cannot be
+/// read stays unknown here; `doctor` says why.
 pub(crate) async fn read_declared_image(
     api: &Api,
     set: &Workload,
@@ -29,8 +29,12 @@ pub(crate) async fn read_declared_image(
         DeclaredImage::InRelease(release) => release,
     };
     let reading = async { read_release(api, release).await.into() };
-    let manifests = unknown_on_timeout(options.pod_timeout, reading).await;
-    let manifest = find_manifest(manifests.known()?, &kind, name)?;
+    let stored = unknown_on_timeout(options.pod_timeout, reading).await;
+    let stored = stored.known()?;
+    if stored.next_apply(&kind) == NextApply::Keeps {
+        return None;
+    }
+    let manifest = stored.manifest(&kind, name)?;
     let image = server_image(manifest, &set.pod_layout.server_container)?;
     Some((Declarer::Helm(release.clone()), image.to_owned()))
 }

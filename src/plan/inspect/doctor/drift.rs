@@ -12,7 +12,7 @@ use diagnose::report::rules::audit::DECLARATION_DIFFERS;
 use model::cluster::audit::{AuditFacts, container_named};
 use model::cluster::settings::ConfigSources;
 use model::containers::redaction::may_contain_secret;
-use model::declared::{Declarer, HelmRelease, find_manifest, last_applied_manifest};
+use model::declared::{Declarer, HelmRelease, NextApply, StoredRelease, last_applied_manifest};
 use model::fact::Why;
 use model::kubernetes::gitops::record::{AppliedKind, AppliedObject, FieldRole};
 use model::kubernetes::json::items;
@@ -34,6 +34,7 @@ struct DeclaredObject<'a> {
     live: &'a Value,
     manifest: Value,
     declarer: Declarer,
+    next_apply: NextApply,
 }
 
 struct Difference {
@@ -56,7 +57,7 @@ pub(super) fn check_drift(context: &AuditContext) -> Result<CheckOutcome, Why> {
         return Err(Why::Failed("an operation is unfinished".to_owned()));
     }
     let sources = required(&context.facts.config_sources)?;
-    let release = required(&context.facts.release_manifests)?;
+    let release = required(&context.facts.release)?;
 
     let (mut findings, mut declarer) = (Vec::new(), None);
     for set in context.snapshot.workloads() {
@@ -99,19 +100,23 @@ fn declarer_of(live: &Value) -> Option<Declarer> {
 }
 
 impl<'a> DeclaredObject<'a> {
-    fn find(live: &'a Value, release: &[Value]) -> Option<Self> {
+    fn find(live: &'a Value, release: &StoredRelease) -> Option<Self> {
         let declarer = declarer_of(live)?;
-        let manifest = match declarer {
+        let (manifest, next_apply) = match declarer {
             Declarer::Helm(_) => {
-                let name = live["metadata"]["name"].as_str()?;
-                find_manifest(release, live["kind"].as_str()?, name)?.clone()
+                let (kind, name) = (live["kind"].as_str()?, live["metadata"]["name"].as_str()?);
+                (
+                    release.manifest(kind, name)?.clone(),
+                    release.next_apply(kind),
+                )
             }
-            Declarer::KubectlApply => last_applied_manifest(live)?,
+            Declarer::KubectlApply => (last_applied_manifest(live)?, NextApply::SetsBack),
         };
         Some(Self {
             live,
             manifest,
             declarer,
+            next_apply,
         })
     }
 
@@ -126,12 +131,17 @@ impl<'a> DeclaredObject<'a> {
 
     fn finding(&self, differences: &[Difference]) -> Finding {
         let subjects = Vec::from_iter(differences.iter().map(|it| it.subject.as_str()));
-        let summary = format!(
-            "the next `{}` would change {} of {}",
-            self.declarer.command(),
-            subjects.join(", "),
-            self.title()
-        );
+        let command = self.declarer.command();
+        let fields = format!("{} of {}", subjects.join(", "), self.title());
+        let summary = match self.next_apply {
+            NextApply::SetsBack => format!("the next `{command}` would change {fields}"),
+            NextApply::ConflictsOrSetsBack => {
+                format!("the next `{command}` would fail with a conflict, or change {fields}")
+            }
+            NextApply::Keeps => {
+                format!("a `{command}` that changes the same value would overwrite {fields}")
+            }
+        };
         differences.iter().fold(
             Finding::new(&DECLARATION_DIFFERS, summary),
             |finding, it| {

@@ -68,7 +68,7 @@ impl Cluster {
         };
 
         let facts = AuditFacts {
-            release_manifests: Fact::Known(Vec::new()),
+            release: Fact::Known(Default::default()),
             settings: ordinals()
                 .map(|it| (it, Fact::Known(ServerSettings::default())))
                 .collect(),

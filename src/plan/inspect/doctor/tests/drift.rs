@@ -2,7 +2,7 @@ use serde_json::Value;
 
 use diagnose::report::check::Snippet;
 use model::cluster::settings::ConfigSources;
-use model::declared::LAST_APPLIED_ANNOTATION;
+use model::declared::{LAST_APPLIED_ANNOTATION, StoredRelease};
 
 use super::*;
 
@@ -43,7 +43,10 @@ impl Cluster {
         };
         let file = |text: &str| object("ConfigMap", "data", &json!({"my.cnf": text}));
         let set = object("StatefulSet", "spec", &json!({}));
-        self.facts.release_manifests = Fact::Known(vec![set.clone(), file(released)]);
+        self.facts.release = Fact::Known(StoredRelease {
+            manifests: vec![set.clone(), file(released)],
+            is_server_side: false,
+        });
         self.set_sources(in_release(set), Some(in_release(file(present))));
     }
 }
@@ -103,6 +106,27 @@ fn a_release_that_may_not_be_read_skips_the_check() {
     cluster.install_and_edit_file("", "");
     assert!(cluster.result_of("drift").is_ok());
     let why = Why::Forbidden("list secrets".to_owned());
-    cluster.facts.release_manifests = Fact::Unknown(why.clone());
+    cluster.facts.release = Fact::Unknown(why.clone());
     assert_eq!(cluster.result_of("drift"), Err(why));
+}
+
+#[test]
+fn a_release_that_is_applied_on_the_server_may_conflict() {
+    for is_server_side in [false, true] {
+        let mut cluster = Cluster::galera();
+        cluster.install_and_edit_file(
+            "[mariadb]\nmax_connections=1",
+            "[mariadb]\nmax_connections=2",
+        );
+        if let Fact::Known(release) = &mut cluster.facts.release {
+            release.is_server_side = is_server_side;
+        }
+        let found = format!("{:?}", cluster.result_of("drift"));
+        assert!(found.contains("change max_connections"), "{found}");
+        assert_eq!(
+            found.contains("would fail with a conflict"),
+            is_server_side,
+            "{found}"
+        );
+    }
 }
