@@ -100,6 +100,8 @@ pub struct MariaDbSpec {
     /// Whether the operator fails over automatically (`primary.autoFailover`, named
     /// `automaticFailover` before 25.10).
     pub auto_failover: Option<bool>,
+    /// Whether a replication cluster is to be semi-synchronous (`replication.semiSyncEnabled`).
+    pub is_semi_sync: bool,
     /// Whether the operator recovers the Galera cluster automatically (`galera.recovery.enabled`).
     pub recovery_enabled: Option<bool>,
     /// `galera.recovery.forceClusterBootstrapInPod`: the next recovery bootstraps that pod,

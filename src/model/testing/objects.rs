@@ -160,6 +160,7 @@ pub fn healthy_operator_view() -> MariaDbObject {
             mode: ClusterMode::Replication,
             primary_index: Some(Ordinal::new(0)),
             auto_failover: Some(true),
+            is_semi_sync: true,
             recovery_enabled: None,
             force_bootstrap_pod: None,
             min_cluster_size: None,

@@ -76,6 +76,7 @@ fn parse_spec(name: &str, spec: &Value) -> model::MariaDbSpec {
         primary_index: u32_at(block, "/primary/podIndex").map(|number| Ordinal::of(name, number)),
         auto_failover: bool_at(block, "/primary/autoFailover")
             .or_else(|| bool_at(block, "/primary/automaticFailover")),
+        is_semi_sync: bool_at(block, "/semiSyncEnabled").unwrap_or(true),
         recovery_enabled: bool_at(block, "/recovery/enabled"),
         force_bootstrap_pod: string_at(block, "/recovery/forceClusterBootstrapInPod"),
         min_cluster_size: block

@@ -258,7 +258,7 @@ back, and change the CA in two rolling restarts: first with both CAs, then with 
 
     PENDING_DOWNGRADE = "MDB580", Warning, "The declared image is older than the data",
     "The cluster was upgraded, but its Helm release or its last applied manifest still has the earlier series. Applying that again \
-starts an old server on newer data, which fails or damages it.
+starts an old server on newer data, which fails or damages it. Helm 4 may stop at a conflict instead: do not force it.
 
 Put the present image into your values or your manifest, and apply them. `kubectl mariadb doctor NAME` prints the lines, also for \
 other changes that would be undone.";

@@ -1,7 +1,7 @@
 //! The findings of the verdict: the present faults, and the advice that `status` leaves to `doctor`.
 
-use diagnose::manager::mariadb_object;
 use diagnose::manager::rollout::is_rolling_out;
+use diagnose::manager::{can_start_servers_read_only, mariadb_object};
 use diagnose::report::check::{AuditFinding, CheckOutcome};
 use diagnose::report::command::Verb;
 use diagnose::report::finding::{Finding, Severity};
@@ -97,7 +97,12 @@ fn add_fix(context: &AuditContext, original: &Finding) -> AuditFinding {
             &["innodb_flush_log_at_trx_commit=1"],
         ),
         managers::STARTS_WRITABLE | replication::PRIMARY_STARTS_WRITABLE if is_operated => {
-            let fix = "Restart no pod while mariadb-operator is suspended or does not run.";
+            let fix = if can_start_servers_read_only(snapshot) {
+                "Set spec.replication.semiSyncBootAsReplica: true, which restarts every pod. \
+                 A restarted primary then stays read-only until mariadb-operator has configured it."
+            } else {
+                "Restart no pod while mariadb-operator is suspended or does not run."
+            };
             AuditFinding::new(finding, fix)
         }
         replication::PRIMARY_STARTS_WRITABLE | replication::RESTARTS_WRITABLE => {

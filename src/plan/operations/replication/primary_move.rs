@@ -24,7 +24,7 @@ mod wait;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use diagnose::manager::operator_manages_replication_roles;
+use diagnose::manager::{declares_semi_sync, operator_manages_replication_roles};
 use diagnose::replication::primary_services::primary_services;
 
 use model::cluster::member_lookup::responding_server;
@@ -148,6 +148,28 @@ impl PrimaryMove {
         }
 
         Ok(Self::new(from, to).with_services(snapshot, services))
+    }
+
+    /// From 26.10 on, mariadb-operator enables semi-synchronous commits only on the primary, and it
+    /// is suspended during a failover. Without a replica that acknowledges them, they would stall.
+    pub(crate) fn with_declared_semi_sync(mut self, snapshot: &Snapshot) -> Self {
+        if declares_semi_sync(snapshot)
+            && self.keeps_semi_sync_replica(snapshot)
+            && let Some(new) = responding_server(snapshot, self.to)
+            && !new.semi_sync.is_enabled_as_primary
+        {
+            self.semi_sync_to_copy = semi_sync_wait_settings(new);
+        }
+        self
+    }
+
+    /// Whether a replica other than the old primary will acknowledge the commits of the new one.
+    pub(crate) fn keeps_semi_sync_replica(&self, snapshot: &Snapshot) -> bool {
+        snapshot.servers_by_member().any(|(member, server)| {
+            member != self.from
+                && self.is_future_replica(member)
+                && server.semi_sync.is_enabled_as_replica
+        })
     }
 
     /// Returns the expected steps of a failover. The Services are pointed to the new primary first,
@@ -673,12 +695,16 @@ pub fn semi_sync_settings_to_copy(
 ) -> Option<SemiSyncWaitSettings> {
     let old = responding_server(snapshot, from)?;
     let new = responding_server(snapshot, to)?;
-    let timeout_ms = old
-        .semi_sync_timeout_ms
-        .filter(|_| old.semi_sync.is_enabled_as_primary && !new.semi_sync.is_enabled_as_primary)?;
+    if !old.semi_sync.is_enabled_as_primary || new.semi_sync.is_enabled_as_primary {
+        return None;
+    }
+    semi_sync_wait_settings(old)
+}
+
+fn semi_sync_wait_settings(server: &Server) -> Option<SemiSyncWaitSettings> {
     Some(SemiSyncWaitSettings {
-        timeout_ms,
-        is_wait_point_after_sync: old.semi_sync.is_wait_point_after_sync,
+        timeout_ms: server.semi_sync_timeout_ms?,
+        is_wait_point_after_sync: server.semi_sync.is_wait_point_after_sync,
     })
 }
 

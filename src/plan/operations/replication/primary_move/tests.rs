@@ -621,3 +621,26 @@ fn an_abort_makes_the_old_primary_writable_even_if_it_does_not_respond() {
         "promote db-0"
     );
 }
+
+#[test]
+fn a_failover_enables_declared_semi_sync_only_if_a_replica_acknowledges() {
+    for (is_declared, has_replica, is_enabled) in [
+        (true, true, true),
+        (true, false, false),
+        (false, true, false),
+    ] {
+        let mut snapshot = model::testing::operator_managed_replication();
+        model::testing::operator_view_mut(&mut snapshot)
+            .spec
+            .is_semi_sync = is_declared;
+        for number in [1, 2] {
+            let server = server_report_mut(&mut snapshot, number);
+            server.semi_sync.is_enabled_as_primary = false;
+            server.semi_sync.is_enabled_as_replica = number == 1 || has_replica;
+            server.semi_sync_timeout_ms = Some(10_000);
+        }
+        let failover =
+            PrimaryMove::new(Ordinal::new(0), Ordinal::new(1)).with_declared_semi_sync(&snapshot);
+        assert_eq!(failover.semi_sync_to_copy.is_some(), is_enabled);
+    }
+}

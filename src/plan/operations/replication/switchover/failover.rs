@@ -191,7 +191,8 @@ pub(crate) fn begin_failover(
             unattachable_replicas_with_reasons: unattachable_replicas(snapshot, from, new_primary),
             replicas_with_accepted_loss,
             ..primary_move
-        },
+        }
+        .with_declared_semi_sync(snapshot),
         Err(PrimaryMoveError::ServicesUnknown(why)) => return Err(why),
         Err(PrimaryMoveError::Obstacle(obstacle)) => {
             return Ok(BeginDecision::Refuse(promotion_refusal(

@@ -140,20 +140,23 @@ fn semi_sync_note(snapshot: &Snapshot, primary_move: &PrimaryMove) -> Option<Str
     let pod = snapshot.pod_name(primary_move.to);
     let new_primary = responding_server(snapshot, primary_move.to)?;
 
+    let is_acknowledged = primary_move.keeps_semi_sync_replica(snapshot);
     if !new_primary.semi_sync.is_enabled_as_primary {
-        let note = format!(
-            "Commits on {pod} do not wait for a replica until you run `SET GLOBAL rpl_semi_sync_master_enabled = ON` there."
-        );
-        return new_primary.semi_sync.is_enabled_as_replica.then_some(note);
+        if primary_move.semi_sync_to_copy.is_some() || !new_primary.semi_sync.is_enabled_as_replica
+        {
+            return None;
+        }
+        return Some(if is_acknowledged {
+            format!(
+                "Commits on {pod} do not wait for a replica until you run `SET GLOBAL rpl_semi_sync_master_enabled = ON` there."
+            )
+        } else {
+            format!(
+                "{pod} has no semi-synchronous replica, so its commits are on no other server when they return."
+            )
+        });
     }
 
-    let mut replicas = snapshot.expected_ordinals().filter(|ordinal| {
-        *ordinal != primary_move.from && primary_move.is_future_replica(*ordinal)
-    });
-    let is_acknowledged = replicas.any(|ordinal| {
-        responding_server(snapshot, ordinal)
-            .is_some_and(|replica| replica.semi_sync.is_enabled_as_replica)
-    });
     let timeout = new_primary
         .semi_sync_timeout_ms
         .filter(|_| !is_acknowledged)?;
