@@ -159,7 +159,19 @@ impl BinlogPurger<'_> {
             list().await
         };
 
-        let after = run(statement.clone()).await?;
+        // From 12.3 on, a purge waits for the lock of a physical backup.
+        let after = match run(format!(
+            "SET STATEMENT lock_wait_timeout = 10 FOR {statement}"
+        ))
+        .await
+        {
+            Err(Why::Failed(error)) if error.starts_with("1205 ") => {
+                let cause =
+                    "a physical backup or an SST is running there; repeat this when it has ended";
+                return Err(Why::Failed(cause.to_owned()));
+            }
+            after => after?,
+        };
         let mut earlier_files = after.files.iter().take_while(|it| it.name() != first_kept);
         if earlier_files.next().is_some() && server.replicas_needed_for_expiry.is_some() {
             return run(without_replica_minimum(&statement)).await;

@@ -35,6 +35,8 @@ pub fn store_position_sql(position: &LogPosition) -> String {
 pub struct LogFacts {
     pub format: String,
     pub is_encrypted: bool,
+    /// `binlog_row_event_fragment_threshold`, from 12.3 on. A larger row is logged in pieces.
+    pub fragment_size: Option<u64>,
     /// `binlog_do_db` or `binlog_ignore_db` leaves out a database that is moved.
     pub is_filtered: bool,
     pub has_same_time_zone: bool,
@@ -64,6 +66,8 @@ pub fn find_catch_up_obstacle(source: &Server, log: &LogFacts) -> Option<CatchUp
         (has_sources && !source.binlog.logs_replica_updates).then_some("log_slave_updates=ON"),
     );
     options.extend(needs_rows.then_some("binlog_format=ROW"));
+    let has_fragments = log.fragment_size.is_some_and(|size| size < 1 << 30);
+    options.extend(has_fragments.then_some("binlog_row_event_fragment_threshold=1G"));
 
     let (reason, options) = if is_galera && log.has_other_engines {
         ("has tables that only one member may log", Vec::new())
@@ -82,6 +86,8 @@ pub fn find_catch_up_obstacle(source: &Server, log: &LogFacts) -> Option<CatchUp
             "logs statements that may have other results on the target",
             options,
         )
+    } else if has_fragments {
+        ("logs large rows in pieces", options)
     } else {
         return None;
     };

@@ -49,8 +49,8 @@ fn with_metrics(mariadb: &Value, metrics: &Value) -> Value {
 }
 
 impl MonitorFacts<'_> {
-    /// `None` if the operator cannot do it: it needs the kind ServiceMonitor, and gives that no other
-    /// label than `release`. Exporters of the plugin's own stay.
+    /// `None` if the operator cannot do it: it needs the kind ServiceMonitor, which the owner may have
+    /// turned off, and gives that no other label than `release`. Exporters of the plugin's own stay.
     pub(super) fn operator_exporter(
         &self,
         request: &MonitorRequest,
@@ -68,7 +68,9 @@ impl MonitorFacts<'_> {
                 || key == "release"
                     && (!is_of_owner || present["serviceMonitor"]["prometheusRelease"] == **value)
         };
-        let is_usable = self.prometheus_operator.is_some() && labels.iter().all(has_label);
+        let is_usable = self.prometheus_operator.is_some()
+            && present["serviceMonitor"]["enabled"] != false
+            && labels.iter().all(has_label);
         if former.is_none() && (!is_usable || has_own_exporters(&self.existing)) {
             return None;
         }

@@ -84,6 +84,38 @@ fn a_second_run_changes_only_what_differs() {
 }
 
 #[test]
+fn the_objects_of_release_bfcc8ad6_are_kept_and_removed() {
+    let stored: Value =
+        serde_json::from_str(model::testing::fixture!("objects/monitor-bfcc8ad6.json")).unwrap();
+    let snapshot = model::testing::single_server_snapshot();
+    let mut facts = facts(&snapshot);
+    facts.existing = stored["items"].as_array().unwrap().clone();
+    facts.existing.push(facts.secret_manifest("password"));
+
+    assert!(has_own_exporters(&facts.existing));
+    let changes = facts.changes_to(&plan(&facts).objects);
+    assert!(
+        changes
+            .iter()
+            .all(|change| matches!(change, ObjectChange::Update { .. })),
+        "{changes:?}"
+    );
+    assert_eq!(plan_removal(&facts.existing, None).len(), 4);
+}
+
+#[test]
+fn an_owner_who_has_turned_the_service_monitor_off_gets_our_exporters() {
+    let snapshot = operator_managed_galera();
+    for (is_enabled, is_by_operator) in [(true, true), (false, false)] {
+        let mut facts = facts(&snapshot);
+        facts.prometheus_operator = Some(stack());
+        let metrics = json!({"enabled": true, "serviceMonitor": {"enabled": is_enabled, "prometheusRelease": "stack"}});
+        facts.mariadb = Some(json!({"metadata": {"name": "db"}, "spec": {"metrics": metrics}}));
+        assert_eq!(!has_own_exporters(&plan(&facts).objects), is_by_operator);
+    }
+}
+
+#[test]
 fn a_sidecar_gets_a_service_monitor_unless_prometheus_selects_that_of_its_chart() {
     let mut snapshot = healthy_galera();
     snapshot.target_workload_mut().pod_layout.pod_labels = [("app".into(), "db".into())].into();

@@ -78,6 +78,11 @@ impl CatchUpPlan {
             let log = LogFacts {
                 format: old.read_variable("binlog_format").await?,
                 is_encrypted: old.read_variable("encrypt_binlog").await? == "ON",
+                fragment_size: (old
+                    .read_variable("binlog_row_event_fragment_threshold")
+                    .await?)
+                    .parse()
+                    .ok(),
                 is_filtered: old.has_log_filter(selected).await?,
                 has_same_time_zone: (settings.as_ref())
                     .is_some_and(|(old, new)| old.time_zone() == new.time_zone()),
