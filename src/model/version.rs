@@ -100,7 +100,7 @@ impl Version {
     }
 
     /// Whether Galera members of this version are known to switch to a protocol that `older` lacks:
-    /// `wsrep_protocol_application` is 4 in 11.8.9, and 5 in 11.8.10.
+    /// `wsrep_protocol_application` is 4 in 11.8.9, and 5 in 11.8.10. While both are members, neither tells.
     #[must_use]
     pub const fn outdates_galera_protocol_of(&self, older: &Self) -> bool {
         matches!(

@@ -104,10 +104,11 @@ applications, save the data, and load it with the second command, with its name 
 plan names the accounts that you have to create there.";
 
     VERSION_UNKNOWN = "MDB914", Info, "The server is newer than the plugin knows",
-    "The plugin treats this series like the newest one that it knows. All commands work, but it cannot \
-warn of changes that came later, such as new defaults. The exit code is not affected.
+    "The plugin was tested with series up to 12.3. With 13.1, only its main commands and its dumps were \
+tried. It treats a later series like these, so a command may fail there, and it cannot warn of changes \
+such as new defaults. The exit code is not affected.
 
-Update the plugin, and read the release notes of MariaDB before an upgrade.";
+Check that your backups load, with `kubectl mariadb backup verify FILE --level start`. Update the plugin, and read the release notes of MariaDB before an upgrade.";
 
     EXTRAS_UNREADABLE = "MDB921", Info, "Some Kubernetes objects could not be read",
     "Optional objects such as nodes, PVCs, Services or events could not be read, usually because a \
