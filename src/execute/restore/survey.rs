@@ -360,7 +360,14 @@ async fn read_settings(
         None
     };
 
+    // `ER_COL_COUNT_DOESNT_MATCH_PLEASE_UPDATE`. Otherwise, the procedure is not found.
+    let has_old_routine_table = matches!(
+        session.execute("SHOW CREATE PROCEDURE mysql.km_none").await,
+        Err(ChangeFailure::SqlError { code: 1558, .. })
+    );
+
     Ok(RestoreServerSettings {
+        has_old_routine_table,
         max_allowed_packet: packet_size
             .parse()
             .map_err(|_| unreadable_result_error(SETTINGS_QUERY))?,

@@ -101,6 +101,14 @@ fn choose_procedure(
         job.missing_parts.clone_from(&backup.omissions);
     }
     ensure_dump_suits_server(request, snapshot, target)?;
+    let mut settings = situation.pre_restore_state.server_settings.iter();
+    if let Some((ordinal, _)) = settings.find(|(_, it)| it.has_old_routine_table) {
+        let pod = snapshot.pod_name(*ordinal);
+        let summary = format!("{pod} cannot replace a database until mariadb-upgrade has run");
+        return Err(
+            Refusal::new(&rules::NO_TARGET, summary).suggest(Verb::Repair, &snapshot.target.name)
+        );
+    }
     if let Some(account) = &situation.pre_restore_state.limited_account {
         let obstacles = situation.obstacles_for_account(account, &job);
         if !obstacles.is_empty() {

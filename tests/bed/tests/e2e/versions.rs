@@ -107,6 +107,16 @@ pub fn unconverted_system_tables(stage: &TestStage) -> Result<()> {
     );
 
     run_command_line(stage, "backup create db -D shop --to shop.sql")?;
+    let refused = run_in_shell(
+        stage,
+        "kubectl mariadb restore db --from shop.sql --yes 2>&1",
+        &[5],
+    )?;
+    ensure!(
+        stdout_contains(&refused, "kubectl mariadb repair db"),
+        "{}",
+        describe_output(&refused)
+    );
     cluster.sql(
         0,
         "DROP TABLE mysql.proc; RENAME TABLE mysql.kept TO mysql.proc; DROP DATABASE shop",

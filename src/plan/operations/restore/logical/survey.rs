@@ -63,6 +63,8 @@ pub struct RestoreServerSettings {
     /// Whether the grants on a routine are dropped with it (`automatic_sp_privileges`).
     pub revokes_with_routines: bool,
     pub defaults_to_innodb: bool,
+    /// Whether the server cannot drop a database or create a routine before `mariadb-upgrade`.
+    pub has_old_routine_table: bool,
     /// The value of `wsrep_mode`, or `None` if the server is not a Galera member or lacks the
     /// variable.
     pub wsrep_mode: Option<String>,

@@ -46,6 +46,7 @@ fn shop_survey() -> PreRestoreState {
         annotates_logged_rows: false,
         revokes_with_routines: true,
         defaults_to_innodb: true,
+        has_old_routine_table: false,
         wsrep_mode: None,
     };
     let app = Account {
