@@ -43,7 +43,7 @@ impl fmt::Display for NotReadOnlyReason {
                 f.write_str("INTO OUTFILE and INTO DUMPFILE write a file on the server")
             }
             Self::LocksRows => f.write_str("it locks rows"),
-            Self::SetsNonUserVariable => f.write_str("SET may change @variables only"),
+            Self::SetsNonUserVariable => f.write_str("SET may only change @variables"),
             Self::ExecutableComment => f.write_str("some servers run what is in /*! … */"),
             Self::MultipleStatements => f.write_str("it is more than one statement"),
             Self::CteWithoutSelect => f.write_str("WITH may lead to a SELECT only"),

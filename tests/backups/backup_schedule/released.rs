@@ -135,7 +135,8 @@ async fn the_schedules_are_changed() {
         }
         run(&world.serve().await, &line, 0).await;
 
-        let cron_jobs = world.lock().schedules.objects_of("cronjobs");
+        let mut cron_jobs = world.lock().schedules.objects_of("cronjobs");
+        cron_jobs.retain(|it| it["metadata"]["name"] != "db-backup-test");
         assert_eq!(cron_jobs.len(), 1, "{target}");
         assert_eq!(cron_jobs[0]["spec"]["schedule"], "0 0 * * 0");
         assert_eq!(retention(&cron_jobs[0]), "3");

@@ -40,7 +40,7 @@ fn ensure_programs(stage: &TestStage, routines: &str) -> Result<()> {
 
 fn restart_server(stage: &TestStage) -> Result<()> {
     stage.cluster.kubectl(&["delete", "pod", "db-0"])?;
-    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)
+    stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT).map(drop)
 }
 
 /// The stored texts get a word that every series reserves, as if a new one had done so.
