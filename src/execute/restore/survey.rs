@@ -360,10 +360,13 @@ async fn read_settings(
         None
     };
 
-    // `ER_COL_COUNT_DOESNT_MATCH_PLEASE_UPDATE`. Otherwise, the procedure is not found.
+    // Both say that `mysql.proc` has other columns. Otherwise, the procedure is not found.
     let has_old_routine_table = matches!(
         session.execute("SHOW CREATE PROCEDURE mysql.km_none").await,
-        Err(ChangeFailure::SqlError { code: 1558, .. })
+        Err(ChangeFailure::SqlError {
+            code: 1558 | 1805,
+            ..
+        })
     );
 
     Ok(RestoreServerSettings {

@@ -3,7 +3,7 @@
 --   @find_unparsed  sets @unparsed to a JSON array of such programs in @databases, and selects it as its last row.
 SET @try_parsing = "BEGIN NOT ATOMIC
   -- These say nothing about the text: 10.5 cannot prepare every statement, there are too many, or the body of a package lacks its head.
-  DECLARE CONTINUE HANDLER FOR 1295, 1461, 1305, 1558 DO 0;
+  DECLARE CONTINUE HANDLER FOR 1295, 1461, 1305, 1558, 1805 DO 0;
   DECLARE CONTINUE HANDLER FOR SQLEXCEPTION SET @parses = FALSE;
   EXECUTE IMMEDIATE CONCAT('SET @text = CONVERT(CONVERT(@bytes USING ', @charset, ') USING utf8mb4)');
   SET @parses = TRUE, SESSION sql_mode = @mode;

@@ -41,7 +41,9 @@ BEGIN NOT ATOMIC
   IF km_has_programs THEN BEGIN
     -- Only an administrator may read it, and only from 12.3 on.
     DECLARE EXIT HANDLER FOR 1054, 1142 DO 0;
-    SET km_reads_text = km_reads_text OR EXISTS (SELECT 1 FROM mysql.proc WHERE JSON_CONTAINS(@databases, JSON_QUOTE(db)) AND `path` <> 'CURRENT_SCHEMA');
+    IF EXISTS (SELECT 1 FROM mysql.proc WHERE JSON_CONTAINS(@databases, JSON_QUOTE(db)) AND `path` <> 'CURRENT_SCHEMA') THEN
+      SET km_reads_text = TRUE;
+    END IF;
   END; END IF;
   IF km_reads_text THEN BEGIN
     DECLARE EXIT HANDLER FOR SQLEXCEPTION BEGIN
@@ -116,7 +118,7 @@ BEGIN NOT ATOMIC
     IF km_item.km_kind = 'VIEW' AND km_item.km_column_count = 0 OR km_item.km_engine = 'MRG_MyISAM' AND NOT km_item.km_is_open THEN
       SET @lacks_functions = FALSE;
       IF NOT @lists_routines THEN BEGIN
-        DECLARE EXIT HANDLER FOR 1558 SET @lacks_functions = TRUE;
+        DECLARE EXIT HANDLER FOR 1558, 1805 SET @lacks_functions = TRUE;
         DECLARE EXIT HANDLER FOR SQLEXCEPTION DO 0;
         EXECUTE IMMEDIATE CONCAT('SELECT 1 INTO @count FROM ', km_path, ' LIMIT 0');
       END; END IF;
