@@ -166,8 +166,7 @@ impl BinlogPurger<'_> {
         .await
         {
             Err(Why::Failed(error)) if error.starts_with("1205 ") => {
-                let cause =
-                    "a physical backup or an SST is running there; repeat this when it has ended";
+                let cause = "a physical backup or an SST is still running there";
                 return Err(Why::Failed(cause.to_owned()));
             }
             after => after?,

@@ -5,7 +5,7 @@ pub mod client_access;
 pub mod doctor;
 pub(crate) mod load;
 pub mod logs;
-pub(crate) mod programs;
+pub mod programs;
 pub mod sessions;
 pub mod slow_log;
 pub mod verify_data;

@@ -1,11 +1,12 @@
 //! Records what the swap replaces, in the control database.
 
 use api::writes::ChangeFailure;
+use observe::inspect::programs::find_unparsed;
 use plan::operations::restore::logical::scope::RestoredDatabase;
 use plan::operations::restore::logical::swap::{DatabaseSwapRecord, StoredProgram};
 use sql::dump::inventory::{DumpInventory, ObjectKey};
 use sql::dump::meaning::ObjectKind;
-use sql::quote::{quote_name, quote_qualified_name, to_hex};
+use sql::quote::{quote_name, quote_qualified_name, quote_string, to_hex};
 
 use crate::backup::read_enabled_events;
 
@@ -107,7 +108,10 @@ impl Restorer<'_> {
             .filter(|key| key.kind != ObjectKind::Table)
             .collect();
         keys.sort_by_key(|key| live_objects[key].trigger_order);
+        let mut unparsed = Vec::new();
         if !keys.is_empty() {
+            let name = Some(database.name_on_cluster.as_str());
+            unparsed = find_unparsed(&mut session.connection, name).await?;
             // With this, `SHOW CREATE VIEW` omits the database name for tables of the same
             // database.
             session
@@ -117,7 +121,11 @@ impl Restorer<'_> {
 
         let mut replaced_programs = Vec::new();
         for key in keys {
-            replaced_programs.push(read_stored_program(session, key).await?);
+            let is_unparsed = unparsed.iter().any(|it| {
+                it.kind.eq_ignore_ascii_case(key.kind.keyword())
+                    && ObjectKey::new(key.kind, &it.name) == *key
+            });
+            replaced_programs.push(read_stored_program(session, key, is_unparsed).await?);
         }
 
         Ok(DatabaseSwapRecord {
@@ -168,9 +176,26 @@ impl Restorer<'_> {
 async fn read_stored_program(
     session: &mut RestoreSession,
     key: &ObjectKey,
+    is_unparsed: bool,
 ) -> Result<StoredProgram, ChangeFailure> {
-    let name = quote_name(&key.name);
-    let query = format!("SHOW CREATE {} {name}", key.kind.keyword());
+    let (kind, name) = (key.kind.keyword(), quote_name(&key.name));
+    let is_routine = !matches!(
+        key.kind,
+        ObjectKind::View | ObjectKind::Trigger | ObjectKind::Event
+    );
+    let own_row = format!(
+        "FROM mysql.proc WHERE db = DATABASE() AND type = '{kind}' AND name = {}",
+        quote_string(&key.name)
+    );
+    let query = if is_routine && is_unparsed {
+        format!(
+            "SELECT CONVERT(CONCAT('CREATE {kind} ', {}, IF(type LIKE 'PACKAGE%', '', CONCAT('(', param_list, ')')), \
+             IF(returns = '', '', CONCAT(' RETURNS ', returns)), ' ', body) USING utf8mb4) AS `Create it`, sql_mode {own_row}",
+            quote_string(&name)
+        )
+    } else {
+        format!("SHOW CREATE {kind} {name}")
+    };
     let row = session
         .connection
         .query_named_rows(&query)
@@ -191,10 +216,24 @@ async fn read_stored_program(
             other => other.map(|()| false)?,
         };
 
+    let query_path = format!("SELECT `path` {own_row} AND `path` <> 'CURRENT_SCHEMA'");
+    let path = if is_routine {
+        match session.query_column(&query_path).await {
+            // Only an administrator may read it, and only from 12.3 on.
+            Err(ChangeFailure::SqlError {
+                code: 1054 | 1142, ..
+            }) => None,
+            paths => paths?.pop(),
+        }
+    } else {
+        None
+    };
+
     Ok(StoredProgram {
         key: key.clone(),
+        path,
         definition: definition.ok_or_else(|| unreadable_result_error(&query))?,
         session_settings: context.collect(),
-        is_broken_view,
+        is_broken: is_broken_view || is_unparsed,
     })
 }

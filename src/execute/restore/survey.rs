@@ -11,6 +11,7 @@ use model::names::Ordinal;
 use observe::backup::privileges::obstacles_to_replacing;
 use observe::backup::provenance::read_creation_time;
 use observe::backup::schemas::ServerSchemas;
+use observe::inspect::programs::find_unparsed;
 use plan::operations::restore::logical::portability::DefaultCollations;
 use plan::operations::restore::logical::survey::{
     ExistingDatabaseObject, LiveDatabaseObjects, PreRestoreState, RestoreServerSettings,
@@ -221,6 +222,15 @@ async fn read_server_contents(
         } else {
             LiveDatabaseObjects::new()
         };
+        if objects.keys().any(|key| key.kind == ObjectKind::Trigger) {
+            let unparsed = match find_unparsed(&mut session.connection, Some(&database.name)).await
+            {
+                Err(error) if is_of_old_routine_table(&error) => Vec::new(),
+                unparsed => unparsed?,
+            };
+            let triggers = unparsed.into_iter().filter(|it| it.kind == "trigger");
+            (survey.unparsed_triggers).extend(triggers.map(|it| (it.database, it.name)));
+        }
         survey.databases.insert(database.name, objects);
     }
 
@@ -340,6 +350,17 @@ async fn read_table_bytes(
         .collect())
 }
 
+/// Whether `mysql.proc` has other columns than the server expects.
+const fn is_of_old_routine_table(error: &ChangeFailure) -> bool {
+    matches!(
+        error,
+        ChangeFailure::SqlError {
+            code: 1558 | 1805,
+            ..
+        }
+    )
+}
+
 async fn read_settings(
     api: &Api,
     pod: &PodRef,
@@ -360,14 +381,9 @@ async fn read_settings(
         None
     };
 
-    // Both say that `mysql.proc` has other columns. Otherwise, the procedure is not found.
-    let has_old_routine_table = matches!(
-        session.execute("SHOW CREATE PROCEDURE mysql.km_none").await,
-        Err(ChangeFailure::SqlError {
-            code: 1558 | 1805,
-            ..
-        })
-    );
+    let routines_query = "SELECT 1 FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA = 'mysql'";
+    let has_old_routine_table =
+        (session.execute(routines_query).await).is_err_and(|error| is_of_old_routine_table(&error));
 
     Ok(RestoreServerSettings {
         has_old_routine_table,

@@ -96,19 +96,34 @@ async fn find_mixed_collations(
     Ok(())
 }
 
-/// Asks the server as a dump does.
-async fn find_unparsed(
+/// The programs that the server cannot parse, in one database or in all. It asks as a dump does,
+/// and leaves the session in `information_schema`.
+///
+/// # Errors
+/// If the server cannot list its routines.
+pub async fn find_unparsed(
     connection: &mut SqlConnection,
+    database: Option<&str>,
 ) -> Result<Vec<StoredProgram>, ChangeFailure> {
-    let select_all = "SELECT CONCAT('[', GROUP_CONCAT(JSON_QUOTE(SCHEMA_NAME)), ']'), TRUE INTO @databases, @lists_routines \
-        FROM information_schema.SCHEMATA \
-        WHERE SCHEMA_NAME NOT IN ('mysql', 'sys')";
-    connection.execute(select_all).await?;
+    let condition = database.map_or("NOT IN ('mysql', 'sys')".to_owned(), |name| {
+        format!("= {}", quote_string(name))
+    });
+    let selection = format!(
+        "SELECT CONCAT('[', GROUP_CONCAT(JSON_QUOTE(SCHEMA_NAME)), ']'), TRUE INTO @databases, @lists_routines \
+         FROM information_schema.SCHEMATA WHERE SCHEMA_NAME {condition}"
+    );
+    let plain_mode = "SET @own_mode = @@sql_mode, sql_mode = 0";
+    connection.execute(plain_mode).await?;
+    connection.execute(&selection).await?;
+    connection.execute("USE information_schema").await?;
     connection
         .execute(PARSING_SQL.trim_end_matches([';', '\n']))
         .await?;
     let rows = connection
         .execute("EXECUTE IMMEDIATE @find_unparsed")
+        .await?;
+    connection
+        .execute("SET SESSION sql_mode = @own_mode")
         .await?;
     let list = rows.last().and_then(|row| row.first()?.as_deref());
     serde_json::from_str(list.unwrap_or_default()).map_err(|_| {
@@ -141,7 +156,7 @@ pub(crate) async fn query_programs(
         ))
     }));
     let mut found = ServerPrograms {
-        unparsed: find_unparsed(connection).await?,
+        unparsed: find_unparsed(connection, None).await?,
         ..ServerPrograms::default()
     };
     if programs.is_empty() {

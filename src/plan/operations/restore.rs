@@ -11,7 +11,7 @@ mod tests;
 
 use diagnose::report::advice::ADMINISTRATOR_HINT;
 use diagnose::report::advice::SpecChange;
-use diagnose::report::command::Verb;
+use diagnose::report::command::{NextCommand, Verb};
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::restore as rules;
 use diagnose::servers::server_choice::{ServerSelector, SqlEffect, choose_server};
@@ -23,6 +23,9 @@ use model::cluster::topology::Topology;
 use model::failure::Failure;
 use model::names::Ordinal;
 use model::version::Version;
+use sql::dump::inventory::ObjectKey;
+use sql::dump::meaning::ObjectKind;
+use sql::quote::quote_qualified_name;
 
 use crate::engine::procedure::{Outlook, Wording};
 use crate::operations::restore::logical::job::{RestoreInputs, RestoreJob};
@@ -126,6 +129,7 @@ fn choose_procedure(
     };
 
     let Some(reason) = situation.obstacle_to_staging(snapshot, bytes) else {
+        ensure_triggers_parse(situation, &job, snapshot)?;
         // A member that applies `CREATE FUNCTION` without this setting would stop, or leave.
         if job.needs_trust_function_creators() {
             ensure_all_servers_respond(
@@ -155,6 +159,38 @@ fn choose_procedure(
     Ok(LogicalRestore::InPlace(Box::new(InPlaceRestore::new(
         request, situation, job, &reason, snapshot,
     ))))
+}
+
+/// The server does not rename a table with a trigger that it cannot parse.
+fn ensure_triggers_parse(
+    situation: &RestoreInputs,
+    job: &RestoreJob,
+    snapshot: &Snapshot,
+) -> Result<(), Refusal> {
+    let state = &situation.pre_restore_state;
+    let is_replaced = |(database, trigger): &&(String, String)| {
+        let mut restored = job.scope.databases.iter();
+        restored.any(|it| {
+            it.name_on_cluster == *database
+                && it
+                    .objects_to_replace_or_drop(&situation.inventory, &state.databases[database])
+                    .contains(&ObjectKey::new(ObjectKind::Trigger, trigger))
+        })
+    };
+    let Some((database, trigger)) = state.unparsed_triggers.iter().find(is_replaced) else {
+        return Ok(());
+    };
+    let name = quote_qualified_name(database, trigger);
+    let commands = ["SHOW CREATE", "DROP"].map(|verb| {
+        let statement = format!("{verb} TRIGGER {name}");
+        let words = ["sql", &snapshot.target.name, "-e", &statement];
+        NextCommand::from_words(words.map(str::to_owned))
+    });
+    let summary =
+        format!("the server cannot parse its trigger {database}.{trigger}, or replace that table");
+    Err(Refusal::new(&rules::NO_TARGET, summary)
+        .with_evidence(["keep the text of the trigger, drop it, and restore again".to_owned()])
+        .with_commands(commands.into()))
 }
 
 fn ensure_other_tables_stay_intact(situation: &RestoreInputs) -> Result<(), Refusal> {

@@ -405,7 +405,9 @@ impl ClientSession {
                 .await;
             return true;
         }
-        if text.contains("INTO @databases") || text.contains("SET @try_parsing") {
+        if (["INTO @databases", "SET @own_mode", "SET @try_parsing"].iter())
+            .any(|it| text.contains(it))
+        {
             return true;
         }
         // No server has scheduled events, installed plugins, or tables.

@@ -61,7 +61,7 @@ read_plan() {
 }
 
 query_stored_text() {
-  printf '%s\n' "$(planned session)" "SET @unparsed = $unparsed;" "$parsing_sql" "$stored_text_sql" "$@" | query_as_is
+  printf '%s\n' "$(planned session)" "USE information_schema; SET @unparsed = $unparsed;" "$parsing_sql" "$stored_text_sql" "$@" | query_as_is
 }
 
 find_unparsed() {

@@ -1,10 +1,11 @@
--- A server keeps a program as it was typed, so a later version may be unable to parse it. This is one statement, which defines:
+-- A server keeps a program as it was typed, so a later version may be unable to parse it. This is one statement.
+-- The session needs a current database, such as information_schema. It defines:
 --   @try_parsing    sets @parses for the statement @bytes in the character set @charset and the sql_mode @mode. It executes nothing.
 --   @find_unparsed  sets @unparsed to a JSON array of such programs in @databases, and selects it as its last row.
 SET @try_parsing = "BEGIN NOT ATOMIC
-  -- These say nothing about the text: 10.5 cannot prepare every statement, there are too many, or the body of a package lacks its head.
-  DECLARE CONTINUE HANDLER FOR 1295, 1461, 1305, 1558, 1805 DO 0;
-  DECLARE CONTINUE HANDLER FOR SQLEXCEPTION SET @parses = FALSE;
+  -- Other errors say nothing about the text: 10.5 cannot prepare every statement, or the body of a package lacks its head.
+  DECLARE CONTINUE HANDLER FOR SQLEXCEPTION DO 0;
+  DECLARE CONTINUE HANDLER FOR 1064, 1149 SET @parses = FALSE;
   EXECUTE IMMEDIATE CONCAT('SET @text = CONVERT(CONVERT(@bytes USING ', @charset, ') USING utf8mb4)');
   SET @parses = TRUE, SESSION sql_mode = @mode;
   PREPARE km_program FROM @text;

@@ -208,7 +208,8 @@ BEGIN NOT ATOMIC
     SET @kind = JSON_VALUE(@unparsed, CONCAT('$[', km_i, '].kind')), @db = JSON_VALUE(@unparsed, CONCAT('$[', km_i, '].database')),
       @name = JSON_VALUE(@unparsed, CONCAT('$[', km_i, '].name'));
     SELECT CONCAT('report missing the ', @kind, ' ', REGEXP_REPLACE(CONCAT(@db, '.', @name), '[[:cntrl:]]', ' '), ', which the server cannot parse',
-      IF(km_reads_text OR @kind IN ('trigger', 'event'), ' (the file has it as a comment)', ''), ': run `kubectl mariadb doctor`');
+      IF(km_reads_text OR @kind IN ('trigger', 'event'), ' (the file has it as a comment)', ''),
+      ': run `kubectl mariadb ', IF(@lists_routines, 'doctor', 'repair'), '`');
     SET @db = REGEXP_REPLACE(REPLACE(@db, '`', '``'), '[][\\\\/.*^$[:cntrl:]]', '.'),
       @name = REGEXP_REPLACE(REPLACE(@name, '`', '``'), '[][\\\\/.*^$[:cntrl:]]', '.');
     SELECT CONCAT('mute /\\*!', IF(@kind = 'event', '50106', '50003'), ' [A-Za-z]*[[:space:]][[:space:]]*\\(IF NOT EXISTS \\)*\\([`"]*', @db, '[`"]*\\.\\)*[`"]*',

@@ -1,6 +1,6 @@
 //! What differs between releases of MariaDB. Each trial also runs on a given image.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 
 use crate::copies::run_command_line;
 use crate::documents::page::run_in_shell;
@@ -12,6 +12,7 @@ const PROGRAMS: &str = r"SET NAMES utf8mb4; CREATE DATABASE shop; USE shop;
     CREATE FUNCTION twice(n INT) RETURNS INT DETERMINISTIC COMMENT 'it''s \\' RETURN 2 * n;
     CREATE PROCEDURE `say ``it`(OUT said TEXT) SQL SECURITY INVOKER SET said = 'a\\🙂';
     CREATE VIEW z_doubled AS SELECT twice(id) AS n FROM orders; CREATE VIEW a_top AS SELECT n FROM z_doubled;
+    CREATE EVENT summary ON SCHEDULE EVERY 1 DAY DISABLE DO INSERT INTO orders WITH c AS (SELECT id FROM orders) SELECT 9, MAX(id) FROM c;
     CREATE TRIGGER sound BEFORE INSERT ON orders FOR EACH ROW SET NEW.note = 'x'";
 const ROUTINES: &str = "SELECT name, MD5(CONCAT_WS('|', BINARY param_list, returns, body, BINARY comment, BINARY definer, \
     BINARY sql_mode, BINARY security_type, BINARY is_deterministic, BINARY collation_connection)) \
@@ -60,6 +61,10 @@ pub fn unparsed_programs(stage: &TestStage) -> Result<()> {
     cluster.sql(0, "FLUSH TABLES")?;
     let routines = cluster.sql(0, ROUTINES)?;
 
+    cluster.sql(
+        0,
+        "SET GLOBAL sql_mode = 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES'",
+    )?;
     let doctor = run_in_shell(stage, "kubectl mariadb doctor db -o json", &[0, 3])?;
     let backup = run_expecting_exit(
         stage,
@@ -81,15 +86,38 @@ pub fn unparsed_programs(stage: &TestStage) -> Result<()> {
         ];
         let names_all = programs.iter().all(|name| output.stdout.contains(name));
         ensure!(
-            names_all && !output.stdout.contains("shop.sound"),
+            names_all
+                && !["shop.sound", "shop.summary"]
+                    .iter()
+                    .any(|name| output.stdout.contains(name)),
             "{}",
             describe_output(output)
         );
     }
 
+    let refused = run_in_shell(
+        stage,
+        "kubectl mariadb restore db --from shop.sql 2>&1",
+        &[5],
+    )?;
+    let drop_command = (refused
+        .stdout
+        .lines()
+        .find(|line| line.contains("DROP TRIGGER")))
+    .with_context(|| describe_output(&refused))?;
+    run_in_shell(stage, drop_command.trim_start_matches("Next:"), &[0])?;
     run_command_line(stage, "restore db --from shop.sql --yes")?;
+    cluster.sql(0, "SET GLOBAL sql_mode = DEFAULT")?;
     ensure_programs(stage, &routines)?;
     load_with_client(stage, "shop.sql")?;
+    ensure_programs(stage, &routines)?;
+
+    // What the restore has saved loads, too.
+    run_in_shell(
+        stage,
+        "kubectl mariadb restore db --from shop.sql.before-*.zst",
+        &[0],
+    )?;
     ensure_programs(stage, &routines)?;
     cluster.sql(0, "DROP DATABASE shop").map(drop)
 }
@@ -109,7 +137,7 @@ pub fn unconverted_system_tables(stage: &TestStage) -> Result<()> {
     run_command_line(stage, "backup create db -D shop --to shop.sql")?;
     let refused = run_in_shell(
         stage,
-        "kubectl mariadb restore db --from shop.sql --yes 2>&1",
+        "kubectl mariadb restore db --from shop.sql 2>&1",
         &[5],
     )?;
     ensure!(
@@ -153,6 +181,9 @@ pub fn new_meanings(stage: &TestStage) -> Result<()> {
             describe_output(&backup)
         );
         run_command_line(stage, "restore db --from new.sql --yes")?;
+        ensure!(cluster.sql(0, "CALL old.p()")? == "7");
+        let undo = "kubectl mariadb restore db --from new.sql.before-*.zst";
+        run_in_shell(stage, undo, &[0])?;
         ensure!(cluster.sql(0, "CALL old.p()")? == "7");
         load_with_client(stage, "new.sql")?;
         let results = cluster.sql(

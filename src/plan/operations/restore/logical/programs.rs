@@ -16,7 +16,8 @@ use super::triggers::TriggerScript;
 
 pub use super::rewrite::RestoreDestination;
 
-/// The session variables that a server stores with each view, routine, trigger or event.
+/// The session variables that a server stores with each view, routine, trigger or event. From 12.3
+/// on, it also stores `path`.
 const STORED_PROGRAM_SESSION_VARIABLES: [&str; 4] = [
     "sql_mode",
     "time_zone",
@@ -175,7 +176,12 @@ impl DumpedProgram<'_> {
     fn save_settings_statement(&self) -> OutgoingStatement {
         let assignments = STORED_PROGRAM_SESSION_VARIABLES
             .map(|setting| format!("{} = @@{setting}", self.user_variable_for_setting(setting)));
-        format!("SET {}", assignments.join(", ")).into()
+        let path = self.user_variable_for_setting("path");
+        format!(
+            "SET {} /*M!120300 , {path} = @@path */",
+            assignments.join(", ")
+        )
+        .into()
     }
 
     /// Returns the statements that create this view, routine, trigger or event. `final_options` is
@@ -213,8 +219,9 @@ impl DumpedProgram<'_> {
         let context = STORED_PROGRAM_SESSION_VARIABLES
             .map(|setting| format!("{setting} = {}", self.user_variable_for_setting(setting)));
         let mut script = vec![OutgoingStatement::from(format!(
-            "SET {}",
-            context.join(", ")
+            "SET {} /*M!120300 , @@path = {} */",
+            context.join(", "),
+            self.user_variable_for_setting("path")
         ))];
         script.extend(use_database(
             &names

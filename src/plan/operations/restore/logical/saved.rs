@@ -93,7 +93,7 @@ impl ScratchDumpTranslator {
                 let name = quote_qualified_name(database, &program.key.name);
                 statements.extend(with_utf8_charset(format!("DROP TRIGGER IF EXISTS {name}")));
             }
-            if !program.is_broken_view {
+            if !program.is_broken {
                 statements.extend(program.create_statements(database));
             }
         }
@@ -103,12 +103,13 @@ impl ScratchDumpTranslator {
         }
         text.extend(b"DELIMITER ;\n");
 
-        for (record, view) in programs().filter(|(_, program)| program.is_broken_view) {
+        for (record, program) in programs().filter(|(_, program)| program.is_broken) {
             let comment = format!(
-                "a view of {} that could not be read: {}",
-                record.database.name_on_cluster, view.definition
+                "{}, which could not be read: {}",
+                program.describe(&record.database.name_on_cluster),
+                program.definition
             );
-            text.extend(format!("-- {}\n", comment.replace(['\n', '\r'], " ")).bytes());
+            text.extend(format!("-- {}\n", comment.replace(['\n', '\r'], "\n-- ")).bytes());
         }
 
         text.extend(SAVED_DUMP_TRAILER);

@@ -15,6 +15,8 @@ pub struct PreRestoreState {
     pub databases: BTreeMap<String, LiveDatabaseObjects>,
     /// The size of each listed table with its indexes, by database.
     pub table_bytes: BTreeMap<String, BTreeMap<ObjectKey, u64>>,
+    /// The listed triggers that the server cannot parse, each after its database.
+    pub unparsed_triggers: Vec<(String, String)>,
     /// Whether any user database has a table.
     pub has_tables: bool,
     /// Those of all foreign keys. They are read only for a dump with masked emojis.

@@ -68,9 +68,11 @@ pub struct StoredProgram {
     /// The session settings that the program was created with, as name and value.
     #[serde(rename = "context")]
     pub session_settings: Vec<(String, String)>,
-    /// Whether this is a view that cannot be read, and so cannot be recreated.
-    #[serde(rename = "isBroken")]
-    pub is_broken_view: bool,
+    /// The `PATH` of a routine, unless it is the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub path: Option<String>,
+    /// Whether the server cannot read or parse it, and so cannot recreate it.
+    pub is_broken: bool,
 }
 
 impl StoredProgram {
@@ -110,7 +112,15 @@ impl StoredProgram {
         // It may end with a comment, which would hide the delimiter.
         let definition = definition + "\n";
         let mut script = use_database(database);
-        script.extend([self.session_settings_statement(), definition].map(OutgoingStatement::from));
+        let set_path =
+            |path: &str| format!("/*M!120300 SET PATH '{}' */", path.replace('\'', "''"));
+        let texts = [
+            self.path.as_deref().map(set_path),
+            Some(self.session_settings_statement()),
+            Some(definition),
+            self.path.as_ref().map(|_| set_path("CURRENT_SCHEMA")),
+        ];
+        script.extend(texts.into_iter().flatten().map(OutgoingStatement::from));
         for statement in &mut script {
             let file = Some(self.describe(database).into());
             statement.location = Some(DumpLocation { file, line: 1 });

@@ -29,7 +29,8 @@ fn stored_program(kind: ObjectKind, name: &str, definition: &str) -> StoredProgr
         key: ObjectKey::new(kind, name),
         definition: definition.to_owned(),
         session_settings: Vec::new(),
-        is_broken_view: false,
+        path: None,
+        is_broken: false,
     }
 }
 
