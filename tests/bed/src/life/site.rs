@@ -22,6 +22,7 @@ use super::installation::{
     Background, Installation, NEW_SERIES, RootPassword, STALL_CONFIG_MAP, Workload,
 };
 use super::{items, name_of, text};
+use bed::testing::cluster::IS_READ_ONLY_SQL;
 
 /// The label of a life's namespace. Its value is the ID of the process that plays it.
 const OWNER_LABEL: &str = "bed.local/life";
@@ -113,7 +114,7 @@ impl Site {
         let members = self.members()?;
         let is_writable = |pod: &&Value| {
             self.connect_auditor(name_of(pod)).is_ok_and(|mut server| {
-                matches!(server.query_first("SELECT @@read_only + 0"), Ok(Some(0_u8)))
+                matches!(server.query_first(IS_READ_ONLY_SQL), Ok(Some(0_u8)))
             })
         };
         let primary = members.iter().find(is_writable).or(members.first());

@@ -15,6 +15,9 @@ use super::run::{ProcessOutput, checked_stdout, run_with_timeout, wait_until};
 use super::shape::{ClusterKind, ClusterPasswords, ClusterShape, ManifestSource, WRITER_USER};
 use crate::Bed;
 
+/// Gives 0 or 1. From MariaDB 12 on, the variable is a text, which counts as 0 in a sum.
+pub const IS_READ_ONLY_SQL: &str = "SELECT CONCAT(@@read_only) NOT IN ('0', 'OFF')";
+
 /// The label on the namespaces of tests, by which leftovers are found.
 pub const TEST_NAMESPACE_LABEL: &str = "bed.local/test";
 
@@ -450,7 +453,7 @@ impl TestCluster {
         let mut writable = Vec::new();
         for pod in pods {
             let mut server = self.connect(pod)?;
-            if server.query_first::<u8, _>("SELECT @@read_only+0")? == Some(0) {
+            if server.query_first::<u8, _>(IS_READ_ONLY_SQL)? == Some(0) {
                 writable.push(&pod.name);
             }
             let replica: Option<mysql::Row> = server.query_first("SHOW ALL SLAVES STATUS")?;

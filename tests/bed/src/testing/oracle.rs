@@ -10,6 +10,7 @@ use mysql::prelude::Queryable;
 use super::cluster::TestCluster;
 use super::shape::{ClusterKind, WRITER_DATABASE};
 use super::writers::AcknowledgedRows;
+use crate::testing::cluster::IS_READ_ONLY_SQL;
 
 /// How long a replica may take to apply what the primary has logged.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -89,8 +90,9 @@ fn wait_caught_up(cluster: &TestCluster) -> Result<()> {
 
     let mut primary_position = None;
     for (server, _) in &mut servers {
-        let primary: Option<String> =
-            server.query_first("SELECT @@gtid_binlog_pos FROM DUAL WHERE NOT @@read_only")?;
+        let primary: Option<String> = server.query_first(format!(
+            "SELECT @@gtid_binlog_pos FROM DUAL WHERE NOT ({IS_READ_ONLY_SQL})"
+        ))?;
         primary_position = primary_position.or(primary);
     }
     let primary_position = primary_position.context("no server is writable")?;
@@ -100,7 +102,7 @@ fn wait_caught_up(cluster: &TestCluster) -> Result<()> {
         let deadline = Instant::now() + CATCH_UP_TIMEOUT;
         // Zero if it is applied; the primary itself does not wait.
         while server.exec_first::<i64, _, _>(
-            "SELECT IF(@@read_only, MASTER_GTID_WAIT(?, 5), 0)",
+            format!("SELECT IF(({IS_READ_ONLY_SQL}), MASTER_GTID_WAIT(?, 5), 0)"),
             (&primary_position,),
         )? != Some(0)
         {

@@ -17,6 +17,7 @@ use mysql::prelude::Queryable;
 use super::cluster::{PodInfo, TestCluster};
 use super::run::wait_until;
 use super::shape::WRITER_DATABASE;
+use crate::testing::cluster::IS_READ_ONLY_SQL;
 
 /// How long it may take until the writers have their tables.
 const TABLE_SETUP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -162,7 +163,7 @@ fn is_writable(cluster: &TestCluster, pod: &PodInfo) -> bool {
     let read_only = cluster
         .connect_writer(pod)
         .ok()
-        .and_then(|mut server| server.query_first::<u8, _>("SELECT @@read_only+0").ok());
+        .and_then(|mut server| server.query_first::<u8, _>(IS_READ_ONLY_SQL).ok());
     read_only.flatten() == Some(0)
 }
 

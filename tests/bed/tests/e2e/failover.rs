@@ -7,6 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
+use bed::testing::cluster::IS_READ_ONLY_SQL;
 use bed::testing::faults::ActiveFault;
 use bed::testing::oracle;
 use bed::testing::reliability::TrialRecord;
@@ -80,7 +81,7 @@ impl<'a> Outage<'a> {
                 is_over = command.is_finished();
                 thread::sleep(Duration::from_millis(50));
                 for (ordinal, server) in &mut replicas {
-                    if matches!(server.query_first("SELECT @@read_only+0"), Ok(Some(0_u8))) {
+                    if matches!(server.query_first(IS_READ_ONLY_SQL), Ok(Some(0_u8))) {
                         writable = Some((*ordinal, began.elapsed()));
                     }
                 }

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use crate::documents::page::run_in_shell;
 use crate::stage::TestStage;
+use bed::testing::cluster::IS_READ_ONLY_SQL;
 
 pub fn follows_switchover(stage: &TestStage) -> Result<()> {
     let arguments = [
@@ -55,8 +56,9 @@ fn use_port(stage: &TestStage, output: &str) -> Result<()> {
             &[0],
         )?;
         let mut client = cluster.connect_writer_at("127.0.0.1", port)?;
-        let answer =
-            client.query_first(format!("SELECT @@hostname, @@read_only + 0, '{large}'"))?;
+        let answer = client.query_first(format!(
+            "SELECT @@hostname, ({IS_READ_ONLY_SQL}), '{large}'"
+        ))?;
         ensure!(
             answer == Some((primary.to_owned(), 0, large.clone())),
             "the port does not lead to {primary}"

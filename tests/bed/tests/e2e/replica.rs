@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use bed::testing::cluster::IS_READ_ONLY_SQL;
 use bed::testing::oracle;
 use bed::testing::reliability::TrialRecord;
 use bed::testing::run::wait_until;
@@ -308,14 +309,14 @@ fn held_up(stage: &TestStage, change: &Value) -> Result<()> {
     // In an update, the operator replaces the pods of the replicas first.
     wait_until("the primary is read-only", 3 * DEFAULT_WAIT_TIMEOUT, || {
         ensure!(
-            cluster.sql(leader, "SELECT @@read_only")? != "0",
+            cluster.sql(leader, IS_READ_ONLY_SQL)? != "0",
             "it is writable"
         );
         Ok(())
     })?;
     std::thread::sleep(Duration::from_secs(15));
     ensure!(
-        cluster.sql(leader, "SELECT @@read_only")? != "0",
+        cluster.sql(leader, IS_READ_ONLY_SQL)? != "0",
         "the operator has not waited for {pod}"
     );
     let began = Instant::now();

@@ -5,6 +5,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
+use bed::testing::cluster::IS_READ_ONLY_SQL;
 use bed::testing::oracle;
 use bed::testing::reliability::TrialRecord;
 use bed::testing::run::wait_until;
@@ -315,7 +316,7 @@ pub fn killed(stage: &TestStage) -> Result<()> {
         let is_closed = |_: &Value, _: &[String]| {
             stage
                 .cluster
-                .sql(primary, "SELECT @@read_only")
+                .sql(primary, IS_READ_ONLY_SQL)
                 .is_ok_and(|value| value == "1")
         };
         run_and_kill_on_cluster_state(
@@ -543,7 +544,7 @@ pub fn primary_ordinal(stage: &TestStage) -> Result<u32> {
     let writable = (0..3).filter(|ordinal| {
         stage
             .cluster
-            .sql(*ordinal, "SELECT @@read_only")
+            .sql(*ordinal, IS_READ_ONLY_SQL)
             .is_ok_and(|value| value == "0")
     });
     let writable: Vec<u32> = writable.collect();

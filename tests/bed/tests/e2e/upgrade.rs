@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use bed::images::{self, ServerImage, UpgradePair};
 use bed::testing::audit::AuditLogCursor;
+use bed::testing::cluster::IS_READ_ONLY_SQL;
 use bed::testing::faults::ActiveFault;
 use bed::testing::oracle;
 use bed::testing::reliability::TrialRecord;
@@ -314,7 +315,7 @@ pub fn interrupted_switchover(stage: &TestStage) -> Result<()> {
     let is_closed = |_: &Value, _: &[String]| {
         stage
             .cluster
-            .sql(1, "SELECT @@read_only")
+            .sql(1, IS_READ_ONLY_SQL)
             .is_ok_and(|value| value == "1")
     };
     let began = Instant::now();
@@ -330,7 +331,7 @@ pub fn interrupted_switchover(stage: &TestStage) -> Result<()> {
         )?;
         ensure_member_images(stage, [other; 3])?;
         // The switchover is not reverted once the new primary may be writable.
-        went_back = stage.cluster.sql(0, "SELECT @@read_only")? == "1";
+        went_back = stage.cluster.sql(0, IS_READ_ONLY_SQL)? == "1";
         ensure_primary_is(stage, u32::from(went_back))?;
         if went_back {
             run_and_kill_on_cluster_state(stage, &upgrade, is_closed)?;
@@ -408,7 +409,7 @@ pub fn ensure_primary_is(stage: &TestStage, primary: u32) -> Result<()> {
     let cluster = &stage.cluster;
     cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     for ordinal in 0..3 {
-        let is_open = cluster.sql(ordinal, "SELECT @@read_only")? == "0";
+        let is_open = cluster.sql(ordinal, IS_READ_ONLY_SQL)? == "0";
         ensure!(
             is_open == (ordinal == primary),
             "db-{ordinal} accepts writes: {is_open}"
@@ -688,7 +689,7 @@ pub fn plain_way(stage: &TestStage) -> Result<()> {
     })?;
     let mut gap = format!("longest gap between writes {}", gap(&written));
     if stage.cluster.shape.kind == ClusterKind::Replication
-        && stage.cluster.sql(0, "SELECT @@read_only")?.trim() == "1"
+        && stage.cluster.sql(0, IS_READ_ONLY_SQL)?.trim() == "1"
     {
         // This gap has no end, so `longest_gap` does not include it.
         gap = "the primary came back read-only, and no write succeeded until somebody opened it"

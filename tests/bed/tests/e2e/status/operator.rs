@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use bed::testing::cluster::IS_READ_ONLY_SQL;
 use bed::testing::run::wait_until;
 use serde_json::{Value, json};
 
@@ -268,7 +269,7 @@ pub fn three_opinions_of_the_primary(stage: &TestStage) -> Result<()> {
     let read_only = [0, 1, 2].map(|ordinal| {
         stage
             .cluster
-            .sql(ordinal, "SELECT @@read_only")
+            .sql(ordinal, IS_READ_ONLY_SQL)
             .unwrap_or_default()
     });
     ensure!(

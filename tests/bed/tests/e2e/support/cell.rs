@@ -6,7 +6,7 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use bed::testing::cluster::TestCluster;
+use bed::testing::cluster::{IS_READ_ONLY_SQL, TestCluster};
 use bed::testing::oracle;
 use bed::testing::shape::{CLIENT_SERVICE, CLUSTER_NAME, ClusterKind, ManifestSource, PRIMARY_SET};
 use bed::testing::writers::{WriteTarget, Writers};
@@ -162,7 +162,7 @@ pub fn writable_ordinal(cluster: &TestCluster) -> Result<u32> {
     let is_writable = |ordinal: &u32| {
         let read_only = cluster
             .pod(*ordinal)
-            .and_then(|pod| Ok(cluster.connect(&pod)?.query_first("SELECT @@read_only+0")?));
+            .and_then(|pod| Ok(cluster.connect(&pod)?.query_first(IS_READ_ONLY_SQL)?));
         matches!(read_only, Ok(Some(0_u8)))
     };
     let writable: Vec<u32> = cluster.shape.ordinals().filter(is_writable).collect();
