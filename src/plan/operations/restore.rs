@@ -129,7 +129,7 @@ fn choose_procedure(
     };
 
     let Some(reason) = situation.obstacle_to_staging(snapshot, bytes) else {
-        ensure_triggers_parse(situation, &job, snapshot)?;
+        ensure_triggers_parse(situation, &job, snapshot, target)?;
         // A member that applies `CREATE FUNCTION` without this setting would stop, or leave.
         if job.needs_trust_function_creators() {
             ensure_all_servers_respond(
@@ -166,6 +166,7 @@ fn ensure_triggers_parse(
     situation: &RestoreInputs,
     job: &RestoreJob,
     snapshot: &Snapshot,
+    target: Ordinal,
 ) -> Result<(), Refusal> {
     let state = &situation.pre_restore_state;
     let is_replaced = |(database, trigger): &&(String, String)| {
@@ -181,16 +182,17 @@ fn ensure_triggers_parse(
         return Ok(());
     };
     let name = quote_qualified_name(database, trigger);
-    let commands = ["SHOW CREATE", "DROP"].map(|verb| {
-        let statement = format!("{verb} TRIGGER {name}");
-        let words = ["sql", &snapshot.target.name, "-e", &statement];
-        NextCommand::from_words(words.map(str::to_owned))
-    });
+    let (cluster, pod) = (&snapshot.target.name, snapshot.pod_name(target));
+    let show = format!("SHOW CREATE TRIGGER {name}");
+    let commands = vec![
+        NextCommand::from_words(["sql", cluster, "-e", &show]),
+        NextCommand::sql_write(cluster, &pod, &format!("DROP TRIGGER {name}")),
+    ];
     let summary =
         format!("the server cannot parse its trigger {database}.{trigger}, or replace that table");
     Err(Refusal::new(&rules::NO_TARGET, summary)
         .with_evidence(["keep the text of the trigger, drop it, and restore again".to_owned()])
-        .with_commands(commands.into()))
+        .with_commands(commands))
 }
 
 fn ensure_other_tables_stay_intact(situation: &RestoreInputs) -> Result<(), Refusal> {

@@ -1,6 +1,6 @@
 //! What differs between releases of MariaDB. Each trial also runs on a given image.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 
 use crate::copies::run_command_line;
 use crate::documents::page::run_in_shell;
@@ -100,12 +100,12 @@ pub fn unparsed_programs(stage: &TestStage) -> Result<()> {
         "kubectl mariadb restore db --from shop.sql 2>&1",
         &[5],
     )?;
-    let drop_command = (refused
-        .stdout
-        .lines()
-        .find(|line| line.contains("DROP TRIGGER")))
-    .with_context(|| describe_output(&refused))?;
-    run_in_shell(stage, drop_command.trim_start_matches("Next:"), &[0])?;
+    let lines = refused.stdout.lines();
+    let commands = Vec::from_iter(lines.filter_map(|line| Some(line.split_once("→ ")?.1)));
+    ensure!(commands.len() == 2, "{}", describe_output(&refused));
+    for command in commands {
+        run_in_shell(stage, command, &[0])?;
+    }
     run_command_line(stage, "restore db --from shop.sql --yes")?;
     cluster.sql(0, "SET GLOBAL sql_mode = DEFAULT")?;
     ensure_programs(stage, &routines)?;
@@ -141,7 +141,7 @@ pub fn unconverted_system_tables(stage: &TestStage) -> Result<()> {
         &[5],
     )?;
     ensure!(
-        stdout_contains(&refused, "kubectl mariadb repair db"),
+        stdout_contains(&refused, "until mariadb-upgrade has run"),
         "{}",
         describe_output(&refused)
     );
