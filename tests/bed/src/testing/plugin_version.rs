@@ -118,7 +118,7 @@ pub(super) fn describe_versions<'a>(
     for (program, versions) in [("MariaDB", servers), ("mariadb-operator", operators)] {
         if !versions.is_empty() {
             let versions = Vec::from_iter(versions).join(", and ");
-            sentences.push(format!("They name {program} {versions}."));
+            sentences.push(format!("They include {program} {versions}."));
         }
     }
     sentences.join(" ") + "\n"
@@ -155,11 +155,11 @@ mod tests {
         let on_given_image = PluginVersion(format!("{} with MariaDB 12.3.3", versions[0].0));
         assert!(
             describe(&[on_given_image.with_operator(Some("26.10.2"))])
-                .ends_with("They name MariaDB 12.3.3. They name mariadb-operator 26.10.2.\n")
+                .ends_with("They include MariaDB 12.3.3. They include mariadb-operator 26.10.2.\n")
         );
         assert_eq!(
             describe(&[versions[0].with_operator(Some("26.6.0"))]),
-            "All results are of version 0.4.0. They name mariadb-operator 26.6.0.\n"
+            "All results are of version 0.4.0. They include mariadb-operator 26.6.0.\n"
         );
     }
 }

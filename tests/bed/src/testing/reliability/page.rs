@@ -13,8 +13,8 @@ const PAGE_HEADER: &str = "\
 <!-- Written by `cargo bed test --all` from what its trials saw. -->
 # Reliability
 
-What the plugin does when something goes wrong, as tried on real servers with MariaDB 10.11 and 11.8. `cargo bed test --all` repeats all
-trials. The official image's entrypoint and `healthcheck.sh` are [imitated](clusters.md#what-was-tested), as are Bitnami's charts and images.
+What the plugin does when something goes wrong, as tried on real servers, nearly all with MariaDB 10.11 and 11.8. `cargo bed test --all`
+repeats all trials. The official image's entrypoint and `healthcheck.sh` are [imitated](clusters.md#what-was-tested), as are Bitnami's charts and images.
 [Performance](performance.md) has the times.
 ";
 
