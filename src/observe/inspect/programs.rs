@@ -119,12 +119,11 @@ pub async fn find_unparsed(
     connection
         .execute(PARSING_SQL.trim_end_matches([';', '\n']))
         .await?;
-    let rows = connection
-        .execute("EXECUTE IMMEDIATE @find_unparsed")
-        .await?;
+    let rows = connection.execute("EXECUTE IMMEDIATE @find_unparsed").await;
     connection
         .execute("SET SESSION sql_mode = @own_mode")
         .await?;
+    let rows = rows?;
     let list = rows.last().and_then(|row| row.first()?.as_deref());
     serde_json::from_str(list.unwrap_or_default()).map_err(|_| {
         ChangeFailure::OutcomeUnknown("the list of programs is not readable".to_owned())

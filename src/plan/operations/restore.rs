@@ -171,11 +171,11 @@ fn ensure_triggers_parse(
     let state = &situation.pre_restore_state;
     let is_replaced = |(database, trigger): &&(String, String)| {
         let mut restored = job.scope.databases.iter();
-        restored.any(|it| {
-            it.name_on_cluster == *database
-                && it
-                    .objects_to_replace_or_drop(&situation.inventory, &state.databases[database])
-                    .contains(&ObjectKey::new(ObjectKind::Trigger, trigger))
+        let restored = restored.find(|it| it.name_on_cluster == *database);
+        (restored.zip(state.databases.get(database))).is_some_and(|(restored, live)| {
+            restored
+                .objects_to_replace_or_drop(&situation.inventory, live)
+                .contains(&ObjectKey::new(ObjectKind::Trigger, trigger))
         })
     };
     let Some((database, trigger)) = state.unparsed_triggers.iter().find(is_replaced) else {

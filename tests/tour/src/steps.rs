@@ -28,6 +28,10 @@ const GALERA: &str = include_str!("../../../docs/examples/galera.yaml");
 const REPLICATION: &str = include_str!("replication.yaml");
 const WRITER: &str = include_str!("writer.yaml");
 const CREATE_TABLE: &str = "CREATE TABLE shop.orders (id INT PRIMARY KEY);";
+/// Freezes a primary between two commits. Within one, it would keep a transaction that nobody
+/// acknowledged, and need `rebuild` before it has all rows again.
+const FREEZE: &str = "read -r < <(MYSQL_PWD=$MARIADB_ROOT_PASSWORD mariadb -uroot --unbuffered \
+    -e 'FLUSH TABLES WITH READ LOCK; SELECT SLEEP(1); DO SLEEP(600)' 2>/dev/null) && kill -STOP -1";
 const UNHEALTHY: i32 = 3;
 /// How long an effect may take to show after its command.
 const SETTLING: Duration = Duration::from_secs(90);
@@ -271,7 +275,7 @@ impl Tour {
     fn fail_over(&mut self) -> Result<()> {
         println!("Freezing the primary.");
         self.site
-            .kubectl(&["exec", "replicated-0", "--", "bash", "-c", "kill -STOP -1"])?;
+            .kubectl(&["exec", "replicated-0", "--", "bash", "-c", FREEZE])?;
         self.show_outage()?;
         self.run("failover replicated --yes")?;
         let selected = self.site.get(
