@@ -334,7 +334,11 @@ pub async fn with_time_limit<T>(
 }
 
 async fn wait_for_signal() -> &'static str {
-    SignalListener::new(true).next_signal().await
+    let mut listener = SignalListener::new(true);
+    tokio::select! {
+        signal = listener.next_signal() => signal,
+        () = presence::wait_for_hangup() => "SIGHUP",
+    }
 }
 
 /// Returns `user@host` for the current process. A part that cannot be determined is `?`.

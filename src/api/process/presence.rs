@@ -4,19 +4,49 @@ use std::cell::Cell;
 use std::convert::Infallible;
 use std::fs::{self, File};
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use jiff::{SignedDuration, Timestamp};
 
 use super::Clock;
 
+static OUTLIVES_TERMINAL: AtomicBool = AtomicBool::new(false);
+
 /// Keeps the program running if its terminal is closed, as under `nohup`. Must be called inside the
 /// async runtime.
 pub fn outlive_terminal() {
+    OUTLIVES_TERMINAL.store(true, Ordering::Relaxed);
     // The handler stays installed when its stream is dropped.
     #[cfg(unix)]
     let _ = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::hangup());
 }
+
+/// Completes when the terminal is closed, unless the program is to outlive it.
+pub(super) async fn wait_for_hangup() {
+    #[cfg(unix)]
+    if !*IS_UNDER_NOHUP
+        && let Ok(mut hangups) =
+            tokio::signal::unix::signal(tokio::signal::unix::SignalKind::hangup())
+        && hangups.recv().await.is_some()
+        && !OUTLIVES_TERMINAL.load(Ordering::Relaxed)
+    {
+        return;
+    }
+    std::future::pending::<()>().await;
+}
+
+/// Whether the program was started with SIGHUP ignored, which a handler would undo. Only Linux shows
+/// that; `nohup` also takes stderr from the terminal.
+#[cfg(unix)]
+static IS_UNDER_NOHUP: std::sync::LazyLock<bool> = std::sync::LazyLock::new(|| {
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    match mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok()) {
+        Some(ignored) => ignored & 1 == 1,
+        None => !std::io::IsTerminal::is_terminal(&std::io::stderr()),
+    }
+});
 
 /// An empty file that a run keeps locked. The system ends the lock with the process, so another run
 /// on this machine can prove that it is gone.
