@@ -91,8 +91,8 @@ async fn the_usage_of_the_other_pods_is_shown_beside_one_that_cannot_be_read() {
 }
 
 #[tokio::test]
-async fn an_unreadable_journal_keeps_the_logs_unless_only_the_permission_is_missing() {
-    for (status, expected) in [(500, (5, [0; 3])), (403, (0, [2; 3]))] {
+async fn an_unreadable_journal_keeps_the_logs() {
+    for status in [500, 403] {
         let world = replicating();
         let served = world.clone();
         let server = FakeApiServer::start(move |request| {
@@ -105,7 +105,11 @@ async fn an_unreadable_journal_keeps_the_logs_unless_only_the_permission_is_miss
 
         let ran = run_plugin(&server, &["binlog", "purge", "db", "--keep", "3d", "-y"]).await;
         let text = format!("{}{}", ran.stdout, ran.stderr);
-        assert_eq!((ran.exit_code, purged_counts(&world)), expected, "{text}");
+        assert_eq!(
+            (ran.exit_code, purged_counts(&world)),
+            (5, [0; 3]),
+            "{text}"
+        );
         assert!(text.contains("journal"), "{text}");
     }
 }

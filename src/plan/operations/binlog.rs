@@ -189,8 +189,7 @@ fn purge_limits(
             let limit = count_written_before(files, operation.started_at);
             limits.push((limit, Shortfall::Operation(operation.name.clone())));
         }
-        // The permission is optional, so the plan warns instead.
-        Ok(None) | Err(Why::Forbidden(_)) => {}
+        Ok(None) => {}
         Err(why) => limits.push((0, Shortfall::UnreadJournal(why.clone()))),
     }
 
@@ -212,12 +211,13 @@ fn purge_limits(
     limits
 }
 
-/// The unfinished operation, if it may attach a replica to the logs since its start.
-pub fn operation_needing_logs(snapshot: &Snapshot) -> Result<Option<&UnfinishedOperation>, &Why> {
+/// The unfinished operation, if it may attach a replica to the logs since its start. The journal
+/// must be readable on Galera, too: it can hold an open move.
+fn operation_needing_logs(snapshot: &Snapshot) -> Result<Option<&UnfinishedOperation>, &Why> {
+    let journal = snapshot.objects.journal_summary.as_result()?;
     if Topology::from_snapshot(snapshot) == Topology::Galera {
         return Ok(None);
     }
-    let journal = snapshot.objects.journal_summary.as_result()?;
     Ok(journal.unfinished_operation.as_ref())
 }
 

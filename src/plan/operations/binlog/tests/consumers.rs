@@ -115,6 +115,15 @@ fn an_unfinished_operation_keeps_the_logs_since_its_start_except_on_galera() {
 }
 
 #[test]
+fn a_journal_that_may_not_be_read_keeps_all_logs() {
+    for mut snapshot in [replicas_at("0-10-555"), healthy_galera()] {
+        let denied = Why::Forbidden("list configmaps".to_owned());
+        snapshot.objects.journal_summary = Fact::Unknown(denied);
+        assert_eq!(purge_count(&snapshot, 0, five_logs(2)), 0);
+    }
+}
+
+#[test]
 fn the_primary_needs_the_logs_of_a_replica_only_while_it_has_a_source() {
     let mut snapshot = replicas_at("0-10-555");
     server_report_mut(&mut snapshot, 0).gtid_variables = gtid_variables("0-10-555", "0-10-250");

@@ -9,7 +9,7 @@ use model::names::Ordinal;
 use model::replication::gtid::GtidList;
 use plan::operations::binlog::{
     ExpiryObstacle, LogAccess, PurgeGoal, PurgePlan, ServerPurge, Shortfall, expiry_obstacle,
-    log_access, operation_needing_logs,
+    log_access,
 };
 
 use super::{PurgeOutcomes, PurgeReportContext};
@@ -85,13 +85,6 @@ pub(super) fn purge_notes(
     notes.extend(purges().filter_map(|purge| context.outside_replica_note(purge)));
     if purges().any(|purge| purge.purged_until().is_some()) {
         notes.extend(context.ignored_replica_notes());
-        if let Err(why) = operation_needing_logs(context.snapshot) {
-            let text = format!(
-                "The journal cannot be read ({why}). If an operation is unfinished, no logs are \
-                 kept for the replica that it adds or rebuilds."
-            );
-            notes.push(context.note(NoteSubject::Replicas, text, &[]));
-        }
     }
     notes.extend(context.restore_note(plan));
     notes.extend(context.expiry_notes(plan));
@@ -172,7 +165,7 @@ impl PurgeReportContext<'_> {
             ),
             Shortfall::UnreadJournal(why) => (
                 format!(
-                    "{kept}: an unfinished operation may need them, and the journal cannot be \
+                    "{kept}: an unfinished operation or move may need them, and the journal cannot be \
                      read ({why}). Repeat the command when it can."
                 ),
                 vec![self.cluster_command("operation show")],
