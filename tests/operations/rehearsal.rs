@@ -53,6 +53,22 @@ async fn a_rehearsal_that_cannot_run_is_a_warning() {
 }
 
 #[tokio::test]
+async fn another_series_is_not_started_unrehearsed_unless_the_user_says_so() {
+    let upgrade = ["upgrade", "db", "--image=mariadb:12.3.2", "-y"];
+    let world = World::with_clusters([cluster(false)]);
+    world.lock().helpers.rehearsal_log = Some("the pod has ended\n");
+    let server = world.serve().await;
+
+    let run = played(&server, &upgrade, 5).await;
+    let refusal = Vec::from_iter(run.stdout.split_whitespace()).join(" ");
+    assert!(
+        refusal.contains("could not be rehearsed") && refusal.contains("--skip-rehearsal"),
+        "{refusal}"
+    );
+    played(&server, &[&upgrade[..], &["--skip-rehearsal"]].concat(), 0).await;
+}
+
+#[tokio::test]
 async fn a_restart_ends_at_a_crash_that_will_repeat() {
     let world = World::with_clusters([cluster(false)]);
     let served = world.clone();

@@ -9,6 +9,7 @@ use diagnose::report::age::seconds_since;
 use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations as rules;
+use diagnose::volumes::series::SeriesChange;
 use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};
@@ -225,6 +226,31 @@ impl RehearsalReport {
                 )
             }
         }
+    }
+
+    /// The refusal of a command that asks nobody, if the rehearsal has proved nothing about a start
+    /// that cannot be undone.
+    #[must_use]
+    pub fn unproven_start_refusal(
+        &self,
+        snapshot: &Snapshot,
+        request: &RehearsalRequest<'_>,
+        command_line: &str,
+    ) -> Option<Refusal> {
+        let RehearsalOutcome::Inconclusive(why) = &self.outcome else {
+            return None;
+        };
+        let series = SeriesChange::find(snapshot, request.ordinal, &self.image)?.to;
+        let summary = format!(
+            "the start of {} could not be rehearsed, and the change to {series} cannot be undone",
+            request.pod.name
+        );
+        let advice = "remove that obstacle; to go on without the rehearsal, add --skip-rehearsal";
+        Some(
+            Refusal::new(&rules::REHEARSAL_FAILED, summary)
+                .with_evidence([why.clone(), advice.to_owned()])
+                .suggest_plugin_command(command_line),
+        )
     }
 
     /// The refusal if the next pod would get a password that the server rejects.

@@ -95,10 +95,13 @@ pub(super) async fn confirm_and_rehearse(
     let command_line = intent.command_line(&snapshot.target.name);
     let mut warnings = Vec::new();
     for (request, report) in requests.iter().zip(&reports) {
-        if let Some(refusal) = report
+        let mut refusal = report
             .refusal(snapshot, request, &command_line)
-            .or_else(|| report.password_refusal(prepared))
-        {
+            .or_else(|| report.password_refusal(prepared));
+        if context.change_flags.yes && refusal.is_none() {
+            refusal = report.unproven_start_refusal(snapshot, request, &command_line);
+        }
+        if let Some(refusal) = refusal {
             runner.remove_all_jobs().await;
             return Ok(Some(messages.refusal_output(&refusal, false)));
         }
