@@ -4,6 +4,7 @@
 pub mod in_place;
 pub mod logical;
 pub mod physical;
+pub mod replicas;
 pub mod staged;
 
 #[cfg(test)]

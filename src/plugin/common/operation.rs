@@ -6,6 +6,7 @@ pub mod gitops;
 mod manifest;
 pub mod new_operation;
 mod rehearsal;
+mod replicas;
 pub mod request;
 mod result;
 pub mod resume;

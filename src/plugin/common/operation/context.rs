@@ -325,6 +325,10 @@ async fn run_steps(
         announce_leftover_file(&operation.task, context.printer);
     }
     if let OperationEnd::Done { snapshot, remarks } = &mut end {
+        if operation.goal.replaces_databases() && !operation.is_aborting {
+            let waiting = super::replicas::await_replicas(context, &runner, operation, snapshot);
+            remarks.extend(Box::pin(waiting).await);
+        }
         let finishing = finish_completed(context, api, &handle.journal, operation, snapshot);
         remarks.extend(Box::pin(finishing).await);
     }
