@@ -6,6 +6,7 @@ pub mod archive;
 mod dynamic_sql;
 pub mod effects;
 pub mod enum_columns;
+mod exporters;
 mod foreign_text;
 pub mod inventory;
 pub mod large_values;
@@ -14,6 +15,7 @@ pub mod portability;
 pub mod qualified_names;
 mod reader;
 pub mod references;
+pub mod row_pieces;
 mod scan;
 mod split;
 pub mod substitutions;
@@ -93,6 +95,15 @@ pub enum DumpError {
     UnclosedStringOrComment(DumpLocation),
     #[error("it is incomplete: mariadb-dump ends with `-- Dump completed`, and this file does not")]
     Truncated,
+    #[error("it is incomplete: {program} ends with {closing_line}, and this file does not")]
+    LacksClosingLine {
+        program: &'static str,
+        closing_line: &'static str,
+    },
+    #[error(
+        "it seems cut short: its last statement, in {0}, has no delimiter. Add one if that statement is complete"
+    )]
+    EndsInsideStatement(DumpLocation),
     #[error(
         "the statement in {0} is larger than 1 GiB, which no server accepts: dump the table again with fewer rows per statement"
     )]

@@ -218,9 +218,11 @@ impl ScriptStderr {
             .lines()
             .map(str::trim)
             .filter(|line| {
+                let is_reported = |name| find_reported_value(line, name).is_some();
                 !matches!(*line, "" | ".")
-                    && find_reported_value(line, "exit").is_none()
-                    && find_reported_cause(line).is_none()
+                    && !["exit", "cause", "position", "log"]
+                        .into_iter()
+                        .any(is_reported)
             })
             .collect();
         if lines.is_empty() {

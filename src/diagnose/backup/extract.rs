@@ -10,6 +10,7 @@ use model::backup::{BackupCreationMethod, BackupDescription, Database};
 use model::client_access::accounts::is_like;
 use sql::dump::DumpStatement;
 use sql::dump::meaning::{Account, ObjectKind, StatementMeaning};
+use sql::dump::row_pieces::is_row_piece;
 use sql::statement::database_name::is_builtin_database;
 
 use super::logs::scope::BackupScope;
@@ -42,13 +43,15 @@ pub struct ExtractedAccounts {
     created: BTreeSet<Account>,
     /// The tables and routines of other databases whose grants are left out.
     absent_objects: BTreeSet<String>,
+    /// Those that are left out, but may add rows everywhere, as an application's account might.
+    global_writers: BTreeSet<Account>,
 }
 
 /// What a `GRANT` gives.
 enum Grant {
     Role(Account),
-    /// The privilege to read or to add rows in every database.
-    AllRows,
+    /// The privilege to add rows in every database.
+    GlobalInsert,
     Databases {
         pattern: String,
     },
@@ -121,6 +124,9 @@ impl DatabaseExtractor {
                 continue;
             };
             if !self.databases.is_empty() && !accounts.iter().any(|it| related.contains(it)) {
+                if matches!(parse_grant(statement), Some(Grant::GlobalInsert)) {
+                    extracted.global_writers.extend(accounts.first().cloned());
+                }
                 continue;
             }
             // A grant on an absent table would make the load fail.
@@ -140,7 +146,7 @@ impl DatabaseExtractor {
     }
 
     /// The accounts that `accounts.sql` of the recipe would choose on a server: the definers, those
-    /// that can use the databases themselves or through a role, and all their roles.
+    /// with a grant on the databases, of their own or through a role, and all their roles.
     fn related_accounts(&self) -> BTreeSet<Account> {
         let mut related = self.definers.clone();
         let mut roles_and_members = Vec::new();
@@ -156,7 +162,7 @@ impl DatabaseExtractor {
                     roles_and_members.push((role, grantee.clone()));
                     false
                 }
-                Grant::AllRows => true,
+                Grant::GlobalInsert => false,
                 Grant::Databases { pattern } => {
                     (self.databases.iter()).any(|name| is_like(name.as_bytes(), pattern.as_bytes()))
                 }
@@ -194,6 +200,14 @@ impl ExtractedAccounts {
             Some(requested.is_empty() && BackupScope::from_backup(backup).has_all_user_databases());
         extract.accounts = self.created.iter().map(Account::to_string).collect();
 
+        if !self.global_writers.is_empty() {
+            let names = Vec::from_iter(self.global_writers.iter().map(Account::to_string));
+            let names = names.join(", ").replace(char::is_control, " ");
+            (extract.omissions).push(format!(
+                "the accounts {names}, which have only global grants"
+            ));
+        }
+
         let named = self.absent_objects.iter().take(MAX_NAMED_GRANTS);
         let mut names = Vec::from_iter(named.map(String::as_str)).join(", ");
         if let more @ 1.. = self.absent_objects.len().saturating_sub(MAX_NAMED_GRANTS) {
@@ -218,7 +232,7 @@ fn database_concerned(statement: &DumpStatement) -> Option<&str> {
         AlterDatabase, AlterTable, ChangeRows, CreateDatabase, Drop, DropDatabase, Set, Use,
     };
     Some(match &statement.meaning {
-        Set(_) => return None,
+        Set(_) if !is_row_piece(&statement.text) => return None,
         Use(name)
         | CreateDatabase { name, .. }
         | DropDatabase(name)
@@ -232,7 +246,7 @@ fn database_concerned(statement: &DumpStatement) -> Option<&str> {
     })
 }
 
-/// Reads a `GRANT` as `SHOW GRANTS` prints it. `None` if it gives no access to any database.
+/// Reads a `GRANT` as `SHOW GRANTS` prints it. `None` if it is none of these kinds.
 fn parse_grant(statement: &DumpStatement) -> Option<Grant> {
     let mut tokens = statement.tokens();
     if !tokens.consume_if_next(&["GRANT"]) || tokens.consume_if_next(&["PROXY"]) {
@@ -248,8 +262,8 @@ fn parse_grant(statement: &DumpStatement) -> Option<Grant> {
     let (database, name) = (tokens.next()?, tokens.nth(1)?);
     if database.is_keyword_or_symbol("*") {
         let mut privileges = granted.take_while(|word| !word.is_keyword_or_symbol("ON"));
-        let has_rows = privileges.any(|word| word.is_one_of(&["ALL", "SELECT", "INSERT"]));
-        return has_rows.then_some(Grant::AllRows);
+        let may_insert = privileges.any(|word| word.is_one_of(&["ALL", "INSERT"]));
+        return may_insert.then_some(Grant::GlobalInsert);
     }
     let database = database.unquoted();
     Some(if name.is_keyword_or_symbol("*") {

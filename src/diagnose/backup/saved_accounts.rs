@@ -6,7 +6,7 @@ pub enum AccountScope {
     #[default]
     None,
     All,
-    /// The accounts that can use the dumped databases, or that define objects in them.
+    /// The accounts that have a grant on the dumped databases, or that define objects in them.
     RelatedToDatabases,
 }
 

@@ -13,6 +13,8 @@ find_dumper() {
 
 run_dumper() { $as "$tool" $plain --user="$user" ${socket:+--socket="$socket"} $tcp $tls "$@"; }
 
+note_disturbance() { echo "kubectl-mariadb: cause disturbed $1" >&2; }
+
 dump() {
   find_dumper
   send make_dump

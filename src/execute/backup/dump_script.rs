@@ -65,9 +65,23 @@ impl DumpOptions {
     }
 }
 
+pub(crate) struct DumpAttempt {
+    /// Counts from 1.
+    pub(super) number: u32,
+    /// The marks of the tables that have disturbed the earlier attempts.
+    pub(super) read_first: String,
+}
+
+impl DumpAttempt {
+    pub(crate) const FIRST: Self = Self {
+        number: 1,
+        read_first: String::new(),
+    };
+}
+
 impl BackupTask<'_> {
-    /// The shell variables that `recipe/dump.sh` lists. `attempt` counts from 1.
-    pub(super) fn recipe_variables(&self, attempt: u32) -> Vec<(String, String)> {
+    /// The shell variables that `recipe/dump.sh` lists.
+    pub(super) fn recipe_variables(&self, attempt: &DumpAttempt) -> Vec<(String, String)> {
         let options = &self.options;
         let databases = self.database_names();
         let extra_views: Vec<&DumpedView> = (options.extra_views.iter())
@@ -81,12 +95,14 @@ impl BackupTask<'_> {
 
         let list = |names: &[String]| quote_string(&json!(names).to_string());
         let request = format!(
-            "@selected = {}, @attempt = {attempt}, @drops_databases = {}, @is_quiet = {}, \
+            "@selected = {}, @attempt = {}, @read_first = {}, @drops_databases = {}, @is_quiet = {}, \
              @has_position = {}, @accounts = '{}', @managed_users = {}, @extra_views = {}",
             match self.contents.has_all_databases {
                 Some(true) => "NULL".to_owned(),
                 _ => list(&databases),
             },
+            attempt.number,
+            quote_string(&attempt.read_first),
             !options.is_partial,
             options.has_no_concurrent_writes,
             self.has_binlog,

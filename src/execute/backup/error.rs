@@ -43,14 +43,14 @@ pub enum BackupCreationError {
 }
 
 impl BackupCreationError {
-    /// Whether a schema change or a lock has ended a dump, which may succeed if it starts again.
-    pub(super) fn is_disturbance(&self) -> bool {
+    /// The marks of the tables that have disturbed a dump, if it may succeed when it starts again.
+    pub(super) fn disturbing_tables(&self) -> Option<&str> {
         let cause = match self {
             Self::Transfer(error) => error.reported_cause(),
             Self::PodToPodTransferFailed(error) => error.reported_cause(),
             _ => None,
         };
-        cause == Some("disturbed")
+        cause?.strip_prefix("disturbed")
     }
 }
 

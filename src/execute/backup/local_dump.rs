@@ -148,6 +148,8 @@ fn extract_from_stream(
     out: &mut dyn Write,
 ) -> io::Result<ExtractedAccounts> {
     let damaged = |error| io::Error::new(io::ErrorKind::InvalidData, error);
-    let statements = read_dump_stream(Box::new(dump)).map_err(damaged)?;
+    let statements = read_dump_stream(Box::new(dump))
+        .map_err(damaged)?
+        .with_rows_in_pieces();
     extractor.extract(statements.map(|statement| statement.map_err(damaged)), out)
 }

@@ -124,7 +124,7 @@ pub fn read_dump(path: &Path) -> Result<DumpReader, DumpError> {
             archive::open_local_archive(&path)
         })));
     }
-    read_sql_file(path)
+    Ok(read_sql_file(path)?.with_final_delimiter_required())
 }
 
 /// Reads the statements of an SQL file or a tar archive from a stream.
@@ -138,7 +138,7 @@ pub(crate) fn read_dump_stream(stream: ByteStream) -> Result<DumpReader, DumpErr
             archive::open_tar_stream(file.bytes)
         })));
     }
-    Ok(DumpReader::new(text_chunks(file)?))
+    Ok(DumpReader::new(text_chunks(file)?).with_final_delimiter_required())
 }
 
 /// Reads the statements of one SQL file. Its `source` commands may name files in and below its

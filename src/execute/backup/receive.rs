@@ -16,6 +16,7 @@ use model::backup::{BackupCreationMethod, BackupDescription, Compression};
 use crate::client_site::{ClientSite, NoClientSite};
 use crate::relay::{MissingPodIp, RelayEndpoint, relay_between_pods};
 
+use super::dump_script::DumpAttempt;
 use super::recompress::GzipToZstd;
 use super::storage::local::LocalStorage;
 use super::storage::pvc::{PvcStorage, parse_size_and_checksum};
@@ -52,18 +53,22 @@ impl BackupTask<'_> {
         mut report_bytes: impl FnMut(u64),
     ) -> Result<BackupDescription, BackupCreationError> {
         self.with_room(async |site| {
-            let mut attempt = 1;
+            let mut attempt = DumpAttempt::FIRST;
             loop {
-                let storing = self.store_from(site, attempt, storage, path, &mut report_bytes);
-                match storing.await {
-                    Err(error) if error.is_disturbance() && attempt < MAX_ATTEMPTS => {
-                        attempt += 1;
+                let storing = self.store_from(site, &attempt, storage, path, &mut report_bytes);
+                let result = storing.await;
+                let marks = result.as_ref().err().and_then(BackupCreationError::disturbing_tables);
+                match marks {
+                    Some(marks) if attempt.number < MAX_ATTEMPTS => {
+                        attempt.number += 1;
+                        attempt.read_first += marks;
                         self.api.log_notice(&format!(
                             "a schema change or a lock has disturbed the dump, so it starts again \
-                             (attempt {attempt} of {MAX_ATTEMPTS})"
+                             when migrations have ended, or in ten minutes (attempt {} of {MAX_ATTEMPTS})",
+                            attempt.number
                         ));
                     }
-                    result => return result,
+                    _ => return result,
                 }
             }
         })
@@ -100,7 +105,7 @@ impl BackupTask<'_> {
     async fn store_from(
         &self,
         site: &ClientSite,
-        attempt: u32,
+        attempt: &DumpAttempt,
         storage: &dyn Storage,
         path: &str,
         report_bytes: impl FnMut(u64),
@@ -149,8 +154,14 @@ impl BackupTask<'_> {
     ) -> Result<BackupDescription, BackupCreationError> {
         self.with_room(async |site| {
             let started_at = now_in_whole_seconds(self.clock);
-            let sending =
-                self.send_through_exec(site, 1, Box::new(writer), FileFormat::Plain, report_bytes);
+            let attempt = DumpAttempt::FIRST;
+            let sending = self.send_through_exec(
+                site,
+                &attempt,
+                Box::new(writer),
+                FileFormat::Plain,
+                report_bytes,
+            );
             Ok(self.build_description(started_at, sending.await?))
         })
         .await
@@ -178,7 +189,7 @@ impl BackupTask<'_> {
     async fn send_through_exec(
         &self,
         site: &ClientSite,
-        attempt: u32,
+        attempt: &DumpAttempt,
         writer: Box<dyn FileWriter + '_>,
         format: FileFormat,
         mut report_bytes: impl FnMut(u64),
@@ -249,7 +260,7 @@ impl BackupTask<'_> {
     async fn send_to_pvc(
         &self,
         site: &ClientSite,
-        attempt: u32,
+        attempt: &DumpAttempt,
         pvc_storage: &PvcStorage<'_>,
         path: &str,
         format: FileFormat,

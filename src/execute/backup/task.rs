@@ -28,6 +28,7 @@ use model::replication::log_event::LogPosition;
 
 use observe::backup::schemas::ServerSchemas;
 
+use super::dump_script::DumpAttempt;
 use super::dump_script::{DumpOptions, RUN_DUMP_SCRIPT, compare_unreplicated_tables};
 use super::{BackupCreationError, SEND_BACKUP_SCRIPT, now_in_whole_seconds};
 use crate::backup::storage::encryption::BackupKey;
@@ -263,7 +264,9 @@ impl<'a> BackupTask<'a> {
     /// Describes the dump that this task would make, and names the views that it would leave out.
     pub async fn predict(&self) -> Result<(BackupDescription, Vec<QualifiedName>), ChangeFailure> {
         let site = ClientSite::beside(&self.pod, None);
-        let script = self.build_call(&site, "", 1, "predict_dump").await?;
+        let script = self
+            .build_call(&site, "", &DumpAttempt::FIRST, "predict_dump")
+            .await?;
         let output = run_script_for_text(self.api, &self.pod, &script, PREDICTION_TIMEOUT)
             .await
             .map_err(|error| error.into_change_failure("the plan of the dump"))?;
@@ -306,7 +309,7 @@ impl<'a> BackupTask<'a> {
         &self,
         site: &ClientSite,
         compressor: &str,
-        attempt: u32,
+        attempt: &DumpAttempt,
     ) -> Result<String, ChangeFailure> {
         let call = match self.method {
             BackupCreationMethod::Logical => "dump",
@@ -319,7 +322,7 @@ impl<'a> BackupTask<'a> {
         &self,
         site: &ClientSite,
         compressor: &str,
-        attempt: u32,
+        attempt: &DumpAttempt,
         call: &str,
     ) -> Result<String, ChangeFailure> {
         let mut notes = format_note_lines("missing", &self.notes_on_unreplicated_rows().await);

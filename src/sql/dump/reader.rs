@@ -9,10 +9,12 @@ use crate::statement::Quoting;
 use crate::statement::piece::SqlTokenKind;
 
 use super::archive::{ArchiveSummary, DumpArchive};
+use super::exporters::Export;
 use super::foreign_text::SkippedNotices;
 use super::meaning::{
     AssignedVariable, Assignment, ObjectName, StatementMeaning, classify_statement,
 };
+use super::row_pieces::RowPieces;
 use super::split::{DumpEntry, DumpSplitter};
 use super::substitutions::Substitutions;
 use super::tokens::Tokens;
@@ -155,6 +157,10 @@ pub struct DumpReader {
     substitutions: Substitutions,
     accepts_truncation: bool,
     is_truncated: bool,
+    requires_final_delimiter: bool,
+    export: Export,
+    /// `None` if large rows are left in their pieces.
+    row_pieces: Option<RowPieces>,
     pub skipped_notices: SkippedNotices,
 }
 
@@ -178,6 +184,9 @@ impl DumpReader {
             substitutions: Substitutions::default(),
             accepts_truncation: false,
             is_truncated: false,
+            requires_final_delimiter: false,
+            export: Export::default(),
+            row_pieces: Some(RowPieces::default()),
             skipped_notices: SkippedNotices::default(),
         }
     }
@@ -249,6 +258,21 @@ impl DumpReader {
         self
     }
 
+    /// Makes a last statement without its delimiter an error: what is left of a cut one may be valid.
+    #[must_use]
+    pub const fn with_final_delimiter_required(mut self) -> Self {
+        self.requires_final_delimiter = true;
+        self
+    }
+
+    /// Leaves the large rows of the plugin's backups in their [pieces](super::row_pieces), which
+    /// fit `max_allowed_packet`.
+    #[must_use]
+    pub fn with_rows_in_pieces(mut self) -> Self {
+        self.row_pieces = None;
+        self
+    }
+
     #[must_use]
     pub const fn is_truncated(&self) -> bool {
         self.is_truncated
@@ -311,7 +335,20 @@ impl DumpReader {
                 {
                     return Err(DumpError::Truncated);
                 }
+                Some((location, DumpEntry::Statement(_)))
+                    if file.lacks_final_delimiter
+                        && self.requires_final_delimiter
+                        && location.file.is_none() =>
+                {
+                    return Err(DumpError::EndsInsideStatement(location));
+                }
                 Some((location, DumpEntry::Statement(text))) => {
+                    let text = match &mut self.row_pieces {
+                        Some(pieces) => pieces.assemble(text, &location)?,
+                        None => Some(text),
+                    };
+                    let Some(text) = text else { continue };
+                    self.export = self.export.after_statement(&text);
                     let mut statement = DumpStatement {
                         meaning: StatementMeaning::Nothing,
                         has_case_insensitive_names: self.has_case_insensitive_names,
@@ -332,6 +369,9 @@ impl DumpReader {
         }
 
         self.ensure_dump_has_ended()?;
+        if !self.accepts_truncation {
+            std::mem::take(&mut self.export).ensure_ended()?;
+        }
         Ok(None)
     }
 
@@ -344,6 +384,7 @@ impl DumpReader {
     }
 
     fn update_state_from_comment(&mut self, line: &str) -> Result<(), DumpError> {
+        self.export = self.export.after_comment(line);
         if line.starts_with("-- MariaDB dump ") || line.starts_with("-- MySQL dump ") {
             // Several dumps may follow each other in one file.
             self.ensure_dump_has_ended()?;
@@ -471,6 +512,7 @@ impl Iterator for DumpReader {
         if next.is_err() {
             self.files.clear();
             self.is_awaiting_dump_end = false;
+            self.export = Export::default();
         }
         next.transpose()
     }

@@ -125,6 +125,51 @@ fn a_file_is_truncated_only_if_its_producer_writes_an_end_marker() {
 }
 
 #[test]
+fn a_cut_export_is_refused() {
+    const ADMINER: &str =
+        "-- Adminer 4.8.1 MySQL 10.11.6-MariaDB dump\nINSERT INTO b VALUES\n(1),\n(2)";
+    const PHPMYADMIN: &str = "-- phpMyAdmin SQL Dump\n\
+        /*!40101 SET @OLD_CHARACTER_SET_CLIENT=@@CHARACTER_SET_CLIENT */;\nDO 1;\n";
+    let error_of = |file: String| {
+        let mut reader = DumpReader::from_text(file).with_final_delimiter_required();
+        reader.find_map(Result::err).map(|error| error.to_string())
+    };
+
+    for (start, rest, expected) in [
+        (ADMINER, "", "in line 2, has no delimiter"),
+        (ADMINER, ";\n", "Adminer ends with its date"),
+        (PHPMYADMIN, "COMMIT;\n", "phpMyAdmin ends with"),
+    ] {
+        let error = error_of(format!("{start}{rest}")).unwrap();
+        assert!(error.contains(expected), "{error}");
+    }
+    for (start, rest) in [
+        (ADMINER, ";\n\n-- 2026-01-31 12:00:00 UTC\n"),
+        (
+            PHPMYADMIN,
+            "/*!40101 SET CHARACTER_SET_CLIENT=@OLD_CHARACTER_SET_CLIENT */;",
+        ),
+        ("-- phpMyAdmin SQL Dump\n", "DO 1; -- the end"),
+    ] {
+        assert_eq!(error_of(format!("{start}{rest}")), None, "{start}");
+    }
+}
+
+#[test]
+fn a_row_in_pieces_is_one_statement() {
+    let pieces = "SET @kubectl_mariadb_column0 = 7\n;\nSET @kubectl_mariadb_column1 = 0xAB\n;\n\
+        SET @kubectl_mariadb_column1 = IFNULL(CONCAT(@kubectl_mariadb_column1, 0xCD), (SELECT 1 UNION SELECT 2))\n;\n";
+    let insert = "INSERT INTO `t` VALUES\n(@kubectl_mariadb_column0,@kubectl_mariadb_column1)\n;\n";
+    assert_eq!(
+        statement_texts(&format!("{pieces}{insert}DO 1;")),
+        ["INSERT INTO `t` VALUES\n(7,CONCAT(0xAB,0xCD))", "DO 1"]
+    );
+
+    let error = read_in_chunks(format!("{pieces}DO 1;{insert}").as_bytes(), 3).unwrap_err();
+    assert_eq!(error.to_string(), "a part of the row in line 7 is missing");
+}
+
+#[test]
 fn what_cannot_be_read_is_named_with_its_line() {
     let error = |file: &str| {
         let mut reader = DumpReader::from_text(file).with_max_statement_bytes(20);

@@ -80,13 +80,13 @@ GRANT SELECT ON `crm`.* TO `sales`;
 ";
 
 #[test]
-fn accounts_that_cannot_use_the_database_are_left_out() {
+fn accounts_without_a_grant_on_the_database_are_left_out() {
     let (text, accounts) = extract_to_text(ACCOUNTS, &["my_shop"]);
     let names = Vec::from_iter(accounts.created.iter().map(Account::to_string));
-    let related = "admin@% ana@% app@% owner@% reader sales senior";
+    let related = "ana@% app@% owner@% reader sales senior";
     assert_eq!(names.join(" "), related);
     assert_eq!(accounts.absent_objects, ["crm.p".to_owned()].into());
-    for absent in ["stranger", "seller", "`crm`.`p`"] {
+    for absent in ["admin", "stranger", "seller", "`crm`.`p`"] {
         assert!(!text.contains(absent), "{absent} in {text}");
     }
     assert!(text.contains("`mysql`.`proc`"), "{text}");

@@ -7,6 +7,8 @@ user_schemas="NOT IN ('information_schema', 'mysql', 'performance_schema', 'sys'
 
 run_dumper() { connect "$dumper" "$@"; }
 
+note_disturbance() { printf %s "$1" >>"$work/read-first"; }
+
 prepare_recipe() {
   session_setup=$SESSION_SETUP server_host=$host event_corrections='' extra_definitions=''
   for name in accounts corrections digest parsing plan rows stored_text yield; do
@@ -17,7 +19,8 @@ prepare_recipe() {
 
 # Writes $file.part. $1 is the number of the attempt.
 store_dump() {
-  dump_request="@selected = NULL, @attempt = $1, @drops_databases = TRUE, @is_quiet = FALSE, @accounts = 'all',
+  dump_request="@selected = NULL, @attempt = $1, @read_first = '$(cat "$work/read-first")',
+    @drops_databases = TRUE, @is_quiet = FALSE, @accounts = 'all',
     @has_position = $has_log AND ($logs_all OR @@wsrep_on), @managed_users = '${MANAGED_USERS:-[]}', @extra_views = '[]'"
   began=$(server_time 0) || fail "$pod does not respond"
   file=$SCHEDULE-$(echo "$began" | tr -d :-).sql.$extension$suffix
@@ -31,12 +34,13 @@ store_dump() {
 
 store_undisturbed_dump() {
   attempt=1
+  : >"$work/read-first"
   until store_dump "$attempt"; do
     [ "$?" = "$disturbed" ] || fail "the dump of $pod is incomplete"
     rm -f "$file.part"
     [ "$attempt" -lt "$max_attempts" ] || fail "schema changes or locks have disturbed $max_attempts dumps of $pod"
     attempt=$((attempt + 1))
-    echo "warning: a schema change or a lock has disturbed the dump, so it starts again" >&2
+    echo "warning: a schema change or a lock has disturbed the dump, so it starts again when migrations have ended, or in ten minutes" >&2
   done
 }
 
@@ -104,7 +108,7 @@ list_data_directories() {
 print_description() {
   sha256=$(sha256sum <"$file.part") && ended=$(server_time 0) &&
     version=$(ask "SELECT SUBSTRING_INDEX(VERSION(), '-', 1)") &&
-    lower_case=$(ask 'SELECT @@lower_case_table_names') || return 1
+    lower_case=$(ask 'SELECT @@lower_case_table_names') && packet=$(ask 'SELECT @@max_allowed_packet') || return 1
   settings=\"$(print_settings)\" || settings=null
   gtid=$(reported position)
   cat <<DESCRIPTION
@@ -121,6 +125,7 @@ print_description() {
   "gtid": $([ -n "$gtid" ] && echo "\"$gtid\"" || echo null),
   "databases": [$(paste -s -d , "$work/databases")],
   "lowerCaseTableNames": $lower_case,
+  "maxAllowedPacket": $packet,
   "hasAllDatabases": $(is_privileged && echo true || echo false),
   "events": [$(list_enabled_events | paste -s -d , -)],
   "incomplete": $([ -s "$work/missing" ] && echo true || echo false),

@@ -1,9 +1,9 @@
 # shellcheck shell=sh disable=SC2034,SC2154
 # Loads the dump on stdin into a temporary server, and reads every table. It follows the functions of
-# drill.sh. The arguments are the dump's lower_case_table_names, and a folder for the results.
+# drill.sh. The arguments are the dump's lower_case_table_names, a folder for the results, and max_allowed_packet of its server, if known.
 # An error that the plugin's own restore gets past is no failure: a view of missing objects, or a statement about accounts.
 
-lower=$1 results=$2
+lower=$1 results=$2 packet=$3
 account_errors='1133|1396|1524|1819|1959'
 
 fail() {
@@ -26,6 +26,7 @@ spare_node_disk() {
 
 start_empty </dev/null >/dev/null
 for plugin in $plugins; do ask "INSTALL SONAME '$plugin'" 2>/dev/null; done
+[ -z "$packet" ] || ask "SET GLOBAL max_allowed_packet = $packet"
 
 load_began=$(date +%s)
 beat spare_node_disk 2>/dev/null

@@ -19,7 +19,7 @@ run_test() {
   [ "$checksum" = "$(described "$newest" sha256)  -" ] || reject_backup "its checksum is not the recorded one"
 
   { read_content "$newest" | "$(described "$newest" compression)" -dc && : >"$work/unpacked"; } |
-    sh "${0%/*}/load.sh" "$(described "$newest" lowerCaseTableNames)" "$work" ||
+    sh "${0%/*}/load.sh" "$(described "$newest" lowerCaseTableNames)" "$work" "$(described "$newest" maxAllowedPacket)" ||
     reject_backup "$(cat "$work/failure" "$work/damage" 2>/dev/null | grep -vx '[.]' | head -n 3 | paste -s -d ' ' -)"
   [ -e "$work/unpacked" ] || reject_backup "it cannot be read to its end"
   differences=$(tr -d '\n' <"$newest.json" | grep -oE '"name": "([^"\\]|\\.)*", "tables": [1-9][0-9]*' | grep -vxF -f "$work/databases")

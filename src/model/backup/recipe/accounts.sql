@@ -1,5 +1,5 @@
 -- Plans the accounts of a dump, after plan.sql.
---   @accounts       'none', 'all', or 'related': those that can use the databases, or define objects in them
+--   @accounts       'none', 'all', or 'related': those with a grant on the databases, or that define objects in them
 --   @managed_users  a JSON array of the users that every server of this kind creates for itself
 --   @extra_views    a JSON array of the quoted names of views that the dump has, and the server lacks
 DELIMITER //
@@ -17,10 +17,8 @@ IF @accounts <> 'none' THEN BEGIN
   SELECT CONCAT(',', IFNULL(GROUP_CONCAT(HEX(CONCAT(User, '@', Host))), ''), ',') INTO km_own FROM mysql.global_priv
     WHERE User NOT IN ('', 'root', 'mariadb.sys', 'healthcheck', 'debian-sys-maint', 'kubectl-mariadb')
       AND NOT (User = 'mysql' AND Host = 'localhost') AND NOT JSON_CONTAINS(@managed_users, JSON_QUOTE(User));
-  -- 3 is SELECT and INSERT.
   SELECT CONCAT(',', IFNULL(GROUP_CONCAT(km_id), ''), ',') INTO km_chosen FROM (
-      SELECT HEX(CONCAT(User, '@', Host)) AS km_id FROM mysql.global_priv
-        WHERE JSON_VALUE(Priv, '$.access') & 3 OR @accounts = 'all' AND User <> 'PUBLIC'
+      SELECT HEX(CONCAT(User, '@', Host)) AS km_id FROM mysql.global_priv WHERE @accounts = 'all' AND User <> 'PUBLIC'
       UNION SELECT HEX(CONCAT(User, '@', Host)) FROM mysql.db, information_schema.SCHEMATA
         WHERE JSON_CONTAINS(@databases, JSON_QUOTE(SCHEMA_NAME)) AND SCHEMA_NAME LIKE Db
       UNION SELECT HEX(CONCAT(User, '@', Host)) FROM mysql.tables_priv WHERE JSON_CONTAINS(@databases, JSON_QUOTE(Db))
@@ -44,6 +42,11 @@ IF @accounts <> 'none' THEN BEGIN
   UNTIL km_added IS NULL END REPEAT;
 
   SELECT 'report left out the grants to PUBLIC' FROM DUAL WHERE LOCATE(CONCAT(',', HEX('PUBLIC@'), ','), km_chosen);
+  -- 2 is INSERT: such an account may be that of an application.
+  SELECT CONCAT('report left out the accounts ', REGEXP_REPLACE(GROUP_CONCAT(CONCAT_WS('@', User, NULLIF(Host, '')) ORDER BY User, Host SEPARATOR ', '),
+      '[[:cntrl:]]', ' '), ', which have only global grants') FROM mysql.global_priv
+    WHERE JSON_VALUE(Priv, '$.access') & 2 AND User <> 'PUBLIC' AND LOCATE(CONCAT(',', HEX(CONCAT(User, '@', Host)), ','), km_own)
+      AND NOT LOCATE(CONCAT(',', HEX(CONCAT(User, '@', Host)), ','), km_chosen) HAVING COUNT(*);
   FOR km_account IN (
     SELECT CONCAT('`', REPLACE(User, '`', '``'), IF(Host = '', '', CONCAT('`@`', REPLACE(Host, '`', '``'))), '`') AS km_quoted,
         CONCAT_WS('@', User, NULLIF(Host, '')) AS km_name, Host = '' AS km_is_role

@@ -7,6 +7,7 @@
 # Set by the caller:
 #   query, ask         run the SQL of stdin, or of $1, in a session that session_setup has prepared
 #   run_dumper         runs mariadb-dump with the same login, at server_host
+#   note_disturbance   gets the marks of the tables that have disturbed the attempt, for @read_first of the next ones
 #   NAME_sql           the text of each NAME.sql of this folder
 #   dump_request       assignments of the variables that plan.sql, accounts.sql and rows.sql list
 #   event_corrections  a program for sed that is applied to the events, or empty
@@ -193,8 +194,9 @@ print_accounts_sql() {
 
 print_rows() {
   { errors=$({ hold_locks 2>&1 | read_under_locks; } 2>&1 >&7); } 7>&1 && return
-  print_first_error "$errors"
+  print_first_error "$(printf '%s\n' "$errors" | LC_ALL=C sed 's/ <[0-9A-F<>]*>$//')"
   is_disturbance "$errors" || return 1
+  note_disturbance "$(printf '%s\n' "$errors" | LC_ALL=C sed -n 's/^ERROR .* \(<[0-9A-F<>]*>\)$/\1/p' | tr -d '\n')"
   return "$disturbed"
 }
 
@@ -230,7 +232,10 @@ read_under_locks() {
   return 1
 }
 
-print_steps() { print_planned_session && printf '%s\n' "SET @lock_holder = $lock_holder;" "$rows_sql" "$(planned hold)" "$steps"; }
+print_steps() {
+  print_planned_session && printf '%s\n' "SET @lock_holder = $lock_holder;" "$rows_sql" "$(planned hold)" \
+    'EXECUTE IMMEDIATE @check_digest;' "$steps" 'EXECUTE IMMEDIATE @check_tables;'
+}
 
 read_snapshot() { filter_through query_as_is print_steps; }
 

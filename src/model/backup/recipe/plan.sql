@@ -1,6 +1,7 @@
 -- Plans a dump. Each line of the result begins with a tag, which dump.sh reads.
 --   @selected          a JSON array of the databases, or NULL for all
 --   @attempt           counts from 1
+--   @read_first        the marks of the tables that have disturbed earlier attempts, as rows.sql makes them
 --   @drops_databases   whether loading the dump replaces each database as a whole
 --   @is_quiet          whether it is known that no client writes
 --   @unparsed          the result of parsing.sql, or NULL before that has run
@@ -23,7 +24,7 @@ BEGIN NOT ATOMIC
   WHILE @attempt > 1 AND km_quiet_checks < 10 AND km_waited_checks < 3000 DO
     DO SLEEP(0.2);
     SET km_waited_checks = km_waited_checks + 1, km_quiet_checks = IF(EXISTS (SELECT 1 FROM information_schema.PROCESSLIST
-      WHERE INFO REGEXP '(?s)^(\\s|/\\*.*?\\*/)*(ALTER|OPTIMIZE|RENAME|DROP|TRUNCATE|CREATE)\\s'), 0, km_quiet_checks + 1);
+      WHERE INFO REGEXP '(?s)^(\\s|/\\*.*?\\*/)*(ALTER|OPTIMIZE|RENAME|DROP|CREATE)\\s(?!\\s*(OR\\s+REPLACE\\s+|/\\*!\\d+\\s+)?TEMPORARY\\s)'), 0, km_quiet_checks + 1);
   END WHILE;
 
   SET km_began = FLOOR(UNIX_TIMESTAMP(SYSDATE(3)) - 0.1), @unreadable = JSON_ARRAY(), @stored_views = JSON_ARRAY(), km_ignored = '',
@@ -53,12 +54,16 @@ BEGIN NOT ATOMIC
     SELECT COUNT(*) INTO @count FROM mysql.proc;
   END; END IF;
 
-  -- Tables without a snapshot come first. Small ones follow, so that few are left for a migration to change.
+  -- A small table that has disturbed an attempt is held from the snapshot on, and read at once: it may be emptied every second.
+  -- Tables without a snapshot are held too. Small ones follow, so that few are left for a migration to change.
   -- A partition can be exchanged with another table unnoticed by that table, so partitioned ones come last.
   FOR km_item IN (
     SELECT CONVERT(km_db USING utf8mb4) AS km_db, CONVERT(km_name USING utf8mb4) AS km_name, MAX(km_kind) AS km_kind, MAX(km_engine) AS km_engine,
         MAX(km_created) AS km_created, MAX(km_counter) AS km_counter, MAX(km_is_partitioned) AS km_is_partitioned, MAX(km_is_open) AS km_is_open,
         MAX(km_engine) NOT IN ('InnoDB', 'ROCKSDB') AND MAX(km_kind) <> 'SEQUENCE' AS km_needs_lock, COUNT(km_place) AS km_column_count,
+        LOCATE(CONCAT('<', HEX(CRC32(km_parts.km_name)), '>'), @read_first) > 0 AS km_has_disturbed,
+        LOCATE(CONCAT('<', HEX(CRC32(km_parts.km_name)), '>'), @read_first) AND MAX(km_kind) <> 'SEQUENCE' AND IFNULL(MAX(km_bytes), 0) < 16777216
+          AND MAX(km_is_partitioned) IS NOT TRUE AS km_is_first,
         MAX(km_is_masked) AS km_is_masked, MAX(km_period = 'ROW START' AND km_type = 'bigint') AS km_is_by_transaction,
         MAX(km_is_large) AS km_is_large, MAX(km_is_hidden) AS km_lists_columns, COUNT(km_literal) AS km_value_count,
         GROUP_CONCAT(IF(km_period IS NULL, NULL, km_col) ORDER BY km_period DESC) AS km_period_names,
@@ -110,7 +115,8 @@ BEGIN NOT ATOMIC
             END
           FROM information_schema.COLUMNS WHERE JSON_CONTAINS(@databases, JSON_QUOTE(TABLE_SCHEMA))) AS km_parts
       GROUP BY km_parts.km_db, km_parts.km_name HAVING km_kind IS NOT NULL
-      ORDER BY km_needs_lock DESC, km_is_partitioned, FLOOR(LOG(16, 1 + IFNULL(MAX(km_bytes), 0) DIV 4194304)), km_parts.km_db, km_parts.km_name)
+      ORDER BY km_is_first DESC, km_needs_lock DESC, km_has_disturbed DESC, km_is_partitioned,
+        FLOOR(LOG(16, 1 + IFNULL(MAX(km_bytes), 0) DIV 4194304)), km_parts.km_db, km_parts.km_name)
   DO
     SET km_path = CONCAT('`', REPLACE(km_item.km_db, '`', '``'), '`.`', REPLACE(km_item.km_name, '`', '``'), '`'),
       km_label = REGEXP_REPLACE(CONCAT(km_item.km_db, '.', km_item.km_name), '[[:cntrl:]]', ' ');
@@ -136,17 +142,18 @@ BEGIN NOT ATOMIC
       SET km_ignored = CONCAT(km_ignored, '\n--ignore-table=', REPLACE(REPLACE(CONCAT(km_item.km_db, '.', km_item.km_name), '\\', '\\\\'), '\n', '\\n'));
     -- The rows of these engines are in other tables, or elsewhere.
     ELSEIF km_item.km_kind <> 'VIEW' AND IFNULL(km_item.km_engine, '') NOT IN ('MRG_MyISAM', 'FEDERATED', 'SPIDER', 'CONNECT', 'OQGRAPH', 'SPHINX', 'S3', 'VP') THEN
-      SET km_has_masks = km_has_masks OR km_item.km_is_masked, km_is_recent = km_is_recent OR (km_item.km_created >= km_began AND NOT km_item.km_needs_lock) IS TRUE,
+      SET km_has_masks = km_has_masks OR km_item.km_is_masked,
+        km_is_recent = km_is_recent OR (km_item.km_created >= km_began AND NOT km_item.km_needs_lock AND NOT km_item.km_is_first) IS TRUE,
         km_reads_history = km_item.km_kind = 'SYSTEM VERSIONED' AND km_keeps_history AND km_item.km_is_by_transaction IS NOT TRUE;
       IF km_item.km_kind = 'SYSTEM VERSIONED' AND NOT km_reads_history THEN
         SET km_unversioned_count = km_unversioned_count + 1, km_unversioned = CONCAT_WS(', ', km_unversioned, IF(km_unversioned_count <= 30, km_label, NULL));
       END IF;
       SET @db = km_item.km_db, @name = km_item.km_name, @identity = NULL;
-      IF km_item.km_needs_lock THEN
+      IF km_item.km_needs_lock OR km_item.km_is_first THEN
         EXECUTE IMMEDIATE @read_definition;
         -- A migration that waits for the lock would keep the reader out.
         SELECT CONCAT('hold SELECT HIGH_PRIORITY 1 FROM ', REPLACE(km_path, '\n', '\nhold '), ' LIMIT 0;');
-        SELECT CONCAT('lock ', REPLACE(km_path, '\n', '\nlock '), ' READ,');
+        SELECT CONCAT('lock ', REPLACE(km_path, '\n', '\nlock '), ' READ,') FROM DUAL WHERE km_item.km_needs_lock;
       ELSE
         SELECT 'step EXECUTE IMMEDIATE @release_locks;' FROM DUAL WHERE km_is_locked;
         SET km_is_locked = FALSE;
@@ -155,7 +162,7 @@ BEGIN NOT ATOMIC
       SELECT CONCAT('step ', REPLACE(REPLACE(CONCAT(
         'SET @use=', QUOTE(IF(BINARY km_item.km_db <=> km_used_database, NULL, km_item.km_db)), ',@db=', QUOTE(km_item.km_db), ',@name=', QUOTE(km_item.km_name),
         ',@created=', QUOTE(km_item.km_created), ',@counter=', QUOTE(km_item.km_counter), ',@is_sequence=', km_item.km_kind = 'SEQUENCE',
-        ',@planned_identity=', QUOTE(@identity), ',@reads_history=', km_reads_history,
+        ',@is_first=', km_item.km_is_first, ',@planned_identity=', QUOTE(@identity), ',@reads_history=', km_reads_history,
         ',@value_count=', km_item.km_value_count + 2 * km_reads_history, ',@sizes=', QUOTE(IFNULL(km_item.km_sizes, '')),
         ',@names=', QUOTE(IF(km_reads_history, CONCAT_WS(',', km_item.km_names, IFNULL(km_item.km_period_names, 'row_start,row_end')), IF(km_item.km_lists_columns, km_item.km_names, NULL))),
         ',@period=', QUOTE(IF(km_reads_history, CONCAT(',', IFNULL(km_item.km_period_literals, 'QUOTE(km_t.row_start),QUOTE(km_t.row_end)')), '')),
@@ -171,6 +178,16 @@ BEGIN NOT ATOMIC
     FROM DUAL WHERE km_unversioned_count;
   SELECT CONCAT('report left out the folder ', REGEXP_REPLACE(SUBSTRING(SCHEMA_NAME, 10), '[[:cntrl:]]', ' '), ', which is not a database')
     FROM information_schema.SCHEMATA WHERE NOT @is_quiet AND SCHEMA_NAME RLIKE '^#mysql50#[^.]' AND SCHEMA_NAME <> '#mysql50#lost+found';
+
+  -- The server stores a view with the database of each table.
+  SELECT CONCAT('report left out the database ', REGEXP_REPLACE(CONCAT(km_other, ', which ', MIN(km_user)), '[[:cntrl:]]', ' '), ' needs') FROM (
+      SELECT SCHEMA_NAME AS km_other, CONCAT('the view ', TABLE_SCHEMA, '.', TABLE_NAME) AS km_user
+        FROM information_schema.VIEWS, information_schema.SCHEMATA
+        WHERE @accounts = 'related' AND JSON_CONTAINS(@databases, JSON_QUOTE(TABLE_SCHEMA))
+          AND VIEW_DEFINITION REGEXP CONCAT('(?-i)(from|join) \\(*`\\Q', REPLACE(SCHEMA_NAME, '`', '``'), '\\E`\\.`')
+      UNION ALL SELECT UNIQUE_CONSTRAINT_SCHEMA, CONCAT('a foreign key of ', CONSTRAINT_SCHEMA, '.', TABLE_NAME)
+        FROM information_schema.REFERENTIAL_CONSTRAINTS WHERE @accounts = 'related' AND JSON_CONTAINS(@databases, JSON_QUOTE(CONSTRAINT_SCHEMA))) AS km_needs
+    WHERE JSON_CONTAINS(@present, JSON_QUOTE(km_other)) AND NOT JSON_CONTAINS(@databases, JSON_QUOTE(km_other)) GROUP BY km_other;
 
   SET km_has_triggers = EXISTS (SELECT 1 FROM information_schema.TRIGGERS WHERE JSON_CONTAINS(@databases, JSON_QUOTE(EVENT_OBJECT_SCHEMA)));
   IF @@event_scheduler <> 'DISABLED' THEN

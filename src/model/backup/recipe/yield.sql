@@ -17,7 +17,8 @@ BEGIN NOT ATOMIC
         AND INFO REGEXP '(?s)^(\\s|/\\*.*?\\*/)*(ALTER|OPTIMIZE|RENAME|DROP|TRUNCATE|CREATE)\\s')
     THEN
       KILL @reader;
-      SIGNAL SQLSTATE '70100' SET MYSQL_ERRNO = 1317, MESSAGE_TEXT = 'the dump has yielded to a migration';
+      SET @message = CONCAT('the dump has yielded to a migration while it read ', CONVERT(UNHEX(@name) USING utf8mb4), ' <', HEX(CRC32(UNHEX(@name))), '>');
+      SIGNAL SQLSTATE '70100' SET MYSQL_ERRNO = 1317, MESSAGE_TEXT = @message;
     END IF;
   UNTIL NOT @is_reading END REPEAT;
 END //

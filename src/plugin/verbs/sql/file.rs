@@ -136,7 +136,10 @@ impl SqlFile {
         };
         let reader = reader.map_err(|error| dump_error_failure(&self.name, error))?;
         // Users cut single tables out of dumps.
-        Ok(reader.with_quoting(quoting).with_truncation_allowed())
+        Ok(reader
+            .with_quoting(quoting)
+            .with_truncation_allowed()
+            .with_rows_in_pieces())
     }
 }
 

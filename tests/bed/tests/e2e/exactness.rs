@@ -61,7 +61,7 @@ pub fn extracted_database(stage: &TestStage) -> Result<()> {
     const ACCOUNTS: &str = "CREATE ROLE reader; CREATE ROLE sales; GRANT SELECT ON shop.orders TO reader; \
         GRANT SELECT ON crm.* TO sales; CREATE USER ana, seller, auditor, by_pattern, watcher; \
         GRANT reader TO ana; GRANT sales TO ana; GRANT sales TO seller; SET DEFAULT ROLE reader FOR ana; \
-        GRANT SELECT ON *.* TO auditor; GRANT PROCESS ON *.* TO watcher; GRANT INSERT ON `sh%`.* TO by_pattern; \
+        GRANT SELECT, INSERT ON *.* TO auditor; GRANT PROCESS ON *.* TO watcher; GRANT INSERT ON `sh%`.* TO by_pattern; \
         GRANT SELECT (note) ON crm.notes TO by_pattern";
     const DROP_ACCOUNTS: &str =
         "DROP USER IF EXISTS ana, seller, auditor, by_pattern, watcher; DROP ROLE reader, sales";
