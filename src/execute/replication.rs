@@ -5,3 +5,4 @@ pub(crate) mod replication_source;
 mod routing;
 pub(crate) mod seed;
 mod source_host;
+pub(crate) mod write_lock;

@@ -151,9 +151,8 @@ async fn clients_are_moved_after_the_promotion_while_the_old_primary_is_locked()
         let is_change = request.method == "PATCH" && request.query_param("dryRun").is_none();
         if is_change && request.path.contains("/services/") {
             let mut world = shared.lock();
-            let statements = format!("{:?}", world.statements);
-            assert!(statements.contains("READ LOCK") && !statements.contains("UNLOCK"));
-            assert!(!world.cluster("db").as_replication().server(1).read_only);
+            let servers = world.cluster("db").as_replication();
+            assert!(servers.server(0).is_write_locked && !servers.server(1).read_only);
         }
         shared.respond(request)
     });

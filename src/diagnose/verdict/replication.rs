@@ -518,6 +518,26 @@ fn role_mismatch_findings(context: &VerdictContext, roles: &ReplicationRoles) ->
         findings.push(finding);
     }
 
+    let is_locked_replica = |(ordinal, server): &(Ordinal, &Server)| {
+        server.client_access.is_write_locked && roles.primary != Some(*ordinal)
+    };
+    let locked_replicas = finding_for_servers(
+        context,
+        &rule::WRITE_LOCKED,
+        [
+            "is still locked after a switchover, and applies nothing",
+            "are still locked after a switchover, and apply nothing",
+        ],
+        context.responding_servers().filter(is_locked_replica),
+        |_| ("global read lock", "held".to_owned()),
+    );
+    if let Some(mut finding) = locked_replicas {
+        if let Some(primary) = roles.primary {
+            finding.next_commands = restore_roles_commands(context, primary);
+        }
+        findings.push(finding);
+    }
+
     let starts_read_only = |ordinal: Ordinal| {
         context
             .data_dir_state(ordinal)

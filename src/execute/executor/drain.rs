@@ -34,14 +34,16 @@ fn kill_idle_clients_statement() -> String {
     )
 }
 
+/// The compound statement that closes all client connections.
+pub(crate) fn kill_clients_block() -> String {
+    for_each_client("", "KILL km_client.ID")
+}
+
 /// Closes all client connections at once.
 pub(crate) async fn kill_client_connections(
     connection: &mut SqlConnection,
 ) -> Result<(), ChangeFailure> {
-    connection
-        .execute(&for_each_client("", "KILL km_client.ID"))
-        .await
-        .map(drop)
+    connection.execute(&kill_clients_block()).await.map(drop)
 }
 
 /// Closes each client connection as soon as it has no open transaction, and the remaining ones

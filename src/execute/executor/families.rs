@@ -93,6 +93,7 @@ impl StepExecutor<'_> {
             | Action::SetReplicaPosition { .. }
             | Action::MakeWritable { .. }
             | Action::MakeReadOnly { .. }
+            | Action::ReleaseWriteLock { .. }
             | Action::SetReadOnly { .. }
             | Action::BeginPrimaryMove { .. }
             | Action::RepointReplicas { .. }

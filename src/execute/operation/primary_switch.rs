@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use futures::future::{join_all, try_join_all};
 use tokio::time::{sleep, timeout};
 
+use api::PodRef;
 use api::writes::ChangeFailure;
 use diagnose::report::refusal::loss_token::DataLossToken;
 use model::cluster::member_lookup::responding_server;
@@ -30,7 +31,6 @@ use plan::operations::replication::switchover::failover::{
 
 use crate::executor::StepExecutor;
 use crate::executor::drain::kill_client_connections;
-use crate::executor::events::disable_events;
 use crate::executor::server::{
     MAX_READ_ONLY_DELAY, SHORT_LOCK_WAIT_SQL, SqlConnection, with_statements_timeout,
 };
@@ -40,6 +40,9 @@ use crate::replication::replication_source::{
     ChangeSourceStatements, ReplicaLoginPolicy, mark_unlogged_writes, promotion_statements,
     read_gtid_positions, unlogged_domain,
 };
+use crate::replication::write_lock::{
+    Watch, is_write_locked, prepare_write_lock, release_write_lock, stop_writes,
+};
 
 use super::OperationRunner;
 use super::steps::{StepError, journal_error_to_operation_end, record_step_start};
@@ -47,10 +50,6 @@ use super::steps::{StepError, journal_error_to_operation_end, record_step_start}
 /// How long the other servers may take to apply the remaining transactions, and to connect to the
 /// new primary.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
-/// How many times a switchover closes the client connections to the old primary. Once is not
-/// enough, because clients may reconnect there.
-const DISCONNECT_ROUNDS: u32 = 3;
-const DISCONNECT_INTERVAL: Duration = Duration::from_millis(500);
 /// Asks whether a replica is connected to its source and applies what it receives.
 const SLAVE_RUNNING_QUERY: &str = "SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'SLAVE_RUNNING'";
 
@@ -64,14 +63,11 @@ struct PrimaryMoveConnections {
     unlogged_domain: Option<u32>,
     connections: BTreeMap<Ordinal, SqlConnection>,
     repoint_statements: BTreeMap<Ordinal, ChangeSourceStatements>,
-    /// If the old primary is locked: its statements, which can only run after the lock.
-    locked_primary_statements: Option<ChangeSourceStatements>,
 }
 
 impl OperationRunner<'_> {
-    /// Carries out the steps of a switchover, up to and including the promotion of the new primary.
-    /// The first step of `plan` must be marked as begun already. The operation loop runs the steps
-    /// after the promotion.
+    /// Carries out the steps of a switchover, until the clients write on the new primary.
+    /// The first step of `plan` must be marked as begun already. The operation loop runs the rest.
     pub(super) async fn run_switchover_steps(
         &self,
         handle: &mut JournalHandle<'_>,
@@ -91,32 +87,43 @@ impl OperationRunner<'_> {
         .await?;
         servers.ensure_no_blocking_statements(snapshot).await?;
 
-        let began = Instant::now();
-        servers.make_old_primary_read_only().await?;
-        // The operator's examples have no account but root, which writes despite `read_only`.
-        if primary_move.suspends_operator {
-            servers.lock_old_primary().await?;
-        }
-        let repointed = timeout(
-            3 * CATCH_UP_TIMEOUT,
-            servers.catch_up_and_repoint(&executor, snapshot, primary_move),
-        )
-        .await;
-        if !matches!(repointed, Ok(true)) {
-            return Ok(ActionResults::default());
-        }
-        if !self
-            .record_and_promote(handle, &mut servers, plan, report_progress)
-            .await?
-        {
-            return Ok(ActionResults::default());
-        }
+        let old_pod = PodRef::for_member(snapshot, primary_move.from);
+        prepare_write_lock(self.api, &old_pod, servers.connection(primary_move.from)?).await?;
 
-        if servers.locked_primary_statements.is_some() {
-            repoint_services(&executor, snapshot, primary_move).await?;
+        let began = Instant::now();
+        servers.stop_writes_on_old_primary().await?;
+        // Root could write on a replica, so the Services move only after the promotion.
+        let needs_services = (servers.repoint_statements.values())
+            .any(ChangeSourceStatements::needs_repointed_service);
+        let preparing = async {
+            servers.catch_up(snapshot, primary_move).await
+                && (needs_services || servers.attach_replicas(primary_move).await)
+                && servers.is_old_primary_locked().await
+        };
+        if timeout(3 * CATCH_UP_TIMEOUT, preparing).await != Ok(true) {
+            return Ok(ActionResults::default());
         }
+        let steps = record_promotion(handle, plan).await?;
+        if !self.promote(handle, &mut servers).await {
+            return Ok(ActionResults::default());
+        }
+        let repointed = repoint_services(&executor, snapshot, primary_move).await;
         let write_downtime = began.elapsed();
-        servers.disconnect_old_clients().await;
+        self.report_step_starts(handle, &steps, plan.steps.len() - 1, report_progress);
+        repointed?;
+
+        // The next check shows which servers do not replicate, and whether the lock has ended.
+        if needs_services {
+            let old_primary = servers.connection(primary_move.from)?;
+            let _ = timeout(CATCH_UP_TIMEOUT, kill_client_connections(old_primary)).await;
+            let _ = timeout(2 * CATCH_UP_TIMEOUT, servers.repoint_replicas()).await;
+        }
+        let old_primary = servers.connection(primary_move.from)?;
+        let releasing = release_write_lock(old_primary, &old_pod.name, Watch::AFTER_SERVICES_MOVED);
+        let _ = self
+            .run_with_heartbeat(handle, Box::pin(with_statements_timeout(releasing)))
+            .await?;
+        servers.close();
         Ok(ActionResults {
             write_downtime: Some(write_downtime),
             ..ActionResults::default()
@@ -196,19 +203,6 @@ impl OperationRunner<'_> {
                 .await?;
         }
 
-        // Move the clients first: if the old primary starts again now, they do not reach it.
-        let services = primary_move
-            .services_to_repoint(snapshot)
-            .map_err(|why| ChangeFailure::OutcomeUnknown(why.to_string()))?;
-        executor
-            .repoint_services(
-                snapshot,
-                &services,
-                primary_move.role_label.as_ref(),
-                (primary_move.from, primary_move.to),
-            )
-            .await?;
-
         if let Some(Operation {
             task: Task::Switchover(switchover),
             ..
@@ -218,48 +212,58 @@ impl OperationRunner<'_> {
             switchover.set_replica_settings_kept(kept_source.is_ok());
         }
 
-        if self
-            .record_and_promote(handle, &mut servers, plan, report_progress)
-            .await?
-        {
+        // Move the clients first: if the old primary starts again now, they do not reach it. Root
+        // can write on the new one from then on, so there is no way back.
+        let services = primary_move
+            .services_to_repoint(snapshot)
+            .map_err(|why| ChangeFailure::OutcomeUnknown(why.to_string()))?;
+        let steps = record_promotion(handle, plan).await?;
+        executor
+            .repoint_services(
+                snapshot,
+                &services,
+                primary_move.role_label.as_ref(),
+                (primary_move.from, primary_move.to),
+            )
+            .await?;
+
+        if self.promote(handle, &mut servers).await {
+            self.report_step_starts(handle, &steps, plan.steps.len() - 1, report_progress);
             // The next check shows which servers do not replicate yet.
             let _ = timeout(CATCH_UP_TIMEOUT, servers.repoint_replicas()).await;
-            servers
-                .connections
-                .into_values()
-                .for_each(SqlConnection::close);
+            servers.close();
         }
         Ok(ActionResults::default())
     }
 
-    /// Writes to the journal that the operation is now irreversible, and then promotes the new
-    /// primary. Returns whether the new primary accepts writes.
-    async fn record_and_promote(
+    /// Promotes the new primary, and returns whether it accepts writes.
+    async fn promote(
         &self,
-        handle: &mut JournalHandle<'_>,
+        handle: &JournalHandle<'_>,
         servers: &mut PrimaryMoveConnections,
-        plan: &Plan,
-        report_progress: &mut dyn FnMut(&OperationEvent<'_>),
-    ) -> Result<bool, OperationEnd> {
-        let steps = steps_up_to_promotion(plan);
-        let at = handle.now();
-        handle
-            .write(|journal| {
-                steps
-                    .iter()
-                    .for_each(|step| record_step_start(journal, step, at));
-            })
-            .await
-            .map_err(journal_error_to_operation_end)?;
-        // If the process was suspended since the write, another client may have taken over (safety
-        // E1).
-        if handle.time_since_write() > self.pace.lease || !servers.promote().await {
-            return Ok(false);
-        }
-
-        self.report_step_starts(handle, &steps, plan.steps.len() - 1, report_progress);
-        Ok(true)
+    ) -> bool {
+        // If the process was suspended since its last write, another client may have taken over
+        // (safety E1).
+        handle.time_since_write() <= self.pace.lease && servers.promote().await
     }
+}
+
+/// Writes to the journal that the operation is now irreversible, and returns the steps that begin.
+async fn record_promotion(
+    handle: &mut JournalHandle<'_>,
+    plan: &Plan,
+) -> Result<Vec<Step>, OperationEnd> {
+    let steps = steps_until_clients_write(plan);
+    let at = handle.now();
+    handle
+        .write(|journal| {
+            steps
+                .iter()
+                .for_each(|step| record_step_start(journal, step, at));
+        })
+        .await
+        .map_err(journal_error_to_operation_end)?;
+    Ok(steps)
 }
 
 async fn repoint_services(
@@ -291,17 +295,18 @@ fn accepted_loss_tokens<'a>(handle: &'a JournalHandle<'_>) -> &'a [DataLossToken
     }
 }
 
-/// Returns the steps of a plan up to and including the promotion of the new primary, without the
-/// first step.
-fn steps_up_to_promotion(plan: &Plan) -> Vec<Step> {
-    let promotion_index = plan
-        .steps
-        .iter()
-        .position(|step| matches!(step.action, Action::PromoteReplica { .. }))
-        .unwrap_or_default();
+/// Returns the steps of a plan up to the promotion and the move of the Services, without the first.
+fn steps_until_clients_write(plan: &Plan) -> Vec<Step> {
+    let lets_clients_write = |step: &Step| {
+        matches!(
+            step.action,
+            Action::PromoteReplica { .. } | Action::RepointServices { .. }
+        )
+    };
+    let last_index = plan.steps.iter().rposition(lets_clients_write);
     plan.steps
         .iter()
-        .take(promotion_index + 1)
+        .take(last_index.unwrap_or_default() + 1)
         .skip(1)
         .cloned()
         .collect()
@@ -364,8 +369,19 @@ impl PrimaryMoveConnections {
             unlogged_domain: unlogged_domain(snapshot, new_primary),
             connections,
             repoint_statements,
-            locked_primary_statements: None,
         })
+    }
+
+    fn connection(&mut self, ordinal: Ordinal) -> Result<&mut SqlConnection, ChangeFailure> {
+        self.connections
+            .get_mut(&ordinal)
+            .ok_or_else(|| ChangeFailure::OutcomeUnknown("there is no connection".to_owned()))
+    }
+
+    fn close(self) {
+        self.connections
+            .into_values()
+            .for_each(SqlConnection::close);
     }
 
     async fn execute_statements(
@@ -373,11 +389,7 @@ impl PrimaryMoveConnections {
         ordinal: Ordinal,
         statements: &[impl AsRef<str>],
     ) -> Result<(), ChangeFailure> {
-        let no_connection = || ChangeFailure::OutcomeUnknown("there is no connection".to_owned());
-        let connection = self
-            .connections
-            .get_mut(&ordinal)
-            .ok_or_else(no_connection)?;
+        let connection = self.connection(ordinal)?;
         for statement in statements {
             connection.execute(statement.as_ref()).await?;
         }
@@ -400,21 +412,9 @@ impl PrimaryMoveConnections {
         }
     }
 
-    /// Makes the old primary read-only. Clients that could still write there are disconnected, so
-    /// that they reconnect to the new primary.
-    async fn make_old_primary_read_only(&mut self) -> Result<(), ChangeFailure> {
-        let old = self.old_primary;
-        let making_read_only = async {
-            self.execute_statements(old, &[SHORT_LOCK_WAIT_SQL, "SET GLOBAL read_only = ON"])
-                .await?;
-            let Some(connection) = self.connections.get_mut(&old) else {
-                return Ok(());
-            };
-            disable_events(connection).await;
-            kill_client_connections(connection).await
-        };
-
-        match timeout(MAX_READ_ONLY_DELAY + CATCH_UP_TIMEOUT, making_read_only).await {
+    async fn stop_writes_on_old_primary(&mut self) -> Result<(), ChangeFailure> {
+        let stopping = stop_writes(self.connection(self.old_primary)?);
+        match timeout(2 * MAX_READ_ONLY_DELAY + CATCH_UP_TIMEOUT, stopping).await {
             Ok(result) => result,
             Err(_) => Err(ChangeFailure::OutcomeUnknown(
                 "no response to `SET GLOBAL read_only = ON`".to_owned(),
@@ -422,15 +422,11 @@ impl PrimaryMoveConnections {
         }
     }
 
-    /// Holds back every write on the old primary, until its clients have been disconnected or the
-    /// connection ends. The Services then move only after the promotion, so that no client writes on
-    /// a server that may stay a replica.
-    async fn lock_old_primary(&mut self) -> Result<(), ChangeFailure> {
-        let old = self.old_primary;
-        with_statements_timeout(self.execute_statements(old, &["FLUSH TABLES WITH READ LOCK"]))
-            .await?;
-        self.locked_primary_statements = self.repoint_statements.remove(&old);
-        Ok(())
+    async fn is_old_primary_locked(&mut self) -> bool {
+        match self.connection(self.old_primary) {
+            Ok(connection) => is_write_locked(connection).await.unwrap_or(false),
+            Err(_) => false,
+        }
     }
 
     /// Reads the GTID position at the end of the old primary's binary log. Returns `None` if it
@@ -441,15 +437,8 @@ impl PrimaryMoveConnections {
         Some(logged).filter(|logged| !logged.is_empty())
     }
 
-    /// Waits until the other servers have applied everything, then points the Services and all
-    /// servers, including the old primary, to the new primary. Returns whether all of that
-    /// succeeded.
-    async fn catch_up_and_repoint(
-        &mut self,
-        executor: &StepExecutor<'_>,
-        snapshot: &Snapshot,
-        primary_move: &PrimaryMove,
-    ) -> bool {
+    /// Waits until the other servers have applied everything, and returns whether they have.
+    async fn catch_up(&mut self, snapshot: &Snapshot, primary_move: &PrimaryMove) -> bool {
         let Some(final_position) = self.old_primary_position().await else {
             return false;
         };
@@ -457,41 +446,25 @@ impl PrimaryMoveConnections {
             "SELECT MASTER_GTID_WAIT('{final_position}', {})",
             CATCH_UP_TIMEOUT.as_secs()
         );
-        if !self
-            .query_matches_on_selected_servers(
-                |ordinal| primary_move.must_catch_up(snapshot, ordinal),
-                &wait_query,
-                "0",
-            )
-            .await
-        {
-            return false;
-        }
+        self.query_matches_on_selected_servers(
+            |ordinal| primary_move.must_catch_up(snapshot, ordinal),
+            &wait_query,
+            "0",
+        )
+        .await
+    }
 
-        let locked = (self.locked_primary_statements.as_ref()).map(|_| self.old_primary);
-        let repointing_services = async {
-            match locked {
-                Some(_) => Ok(()),
-                None => repoint_services(executor, snapshot, primary_move).await,
-            }
-        };
-        let is_repointed = if self
-            .repoint_statements
-            .values()
-            .any(ChangeSourceStatements::needs_repointed_service)
-        {
-            repointing_services.await.is_ok() && self.repoint_replicas().await.is_ok()
-        } else {
-            tokio::try_join!(self.repoint_replicas(), repointing_services).is_ok()
-        };
-        if !is_repointed {
+    /// Points all servers, including the old primary, to the new primary. Returns whether they
+    /// replicate from it.
+    async fn attach_replicas(&mut self, primary_move: &PrimaryMove) -> bool {
+        if self.repoint_replicas().await.is_err() {
             return false;
         }
 
         let deadline = Instant::now() + CATCH_UP_TIMEOUT;
         while !self
             .query_matches_on_selected_servers(
-                |ordinal| primary_move.is_future_replica(ordinal) && Some(ordinal) != locked,
+                |ordinal| primary_move.is_future_replica(ordinal),
                 SLAVE_RUNNING_QUERY,
                 "ON",
             )
@@ -500,12 +473,9 @@ impl PrimaryMoveConnections {
             if Instant::now() >= deadline {
                 return false;
             }
-            tokio::time::sleep(Duration::from_millis(10)).await;
+            sleep(Duration::from_millis(10)).await;
         }
-
-        // Some accounts can write on a read-only server, so make sure that the position has not
-        // moved.
-        self.old_primary_position().await == Some(final_position)
+        true
     }
 
     /// The GTID position that a replica has received. `None` if it is not known yet.
@@ -617,32 +587,5 @@ impl PrimaryMoveConnections {
             self.execute_statements(self.new_primary, &statements).await
         };
         matches!(timeout(CATCH_UP_TIMEOUT, promotion).await, Ok(Ok(())))
-    }
-
-    /// Closes the client connections to the old primary, so that clients do not stay on a read-only
-    /// server. It does this several times, because clients may reconnect there until every node
-    /// knows the Service's new endpoint.
-    async fn disconnect_old_clients(mut self) {
-        for round in 0..DISCONNECT_ROUNDS {
-            if round > 0 {
-                sleep(DISCONNECT_INTERVAL).await;
-            }
-            if let Some(connection) = self.connections.get_mut(&self.old_primary) {
-                let _ = timeout(CATCH_UP_TIMEOUT, kill_client_connections(connection)).await;
-            }
-        }
-        if let Some(statements) = &self.locked_primary_statements
-            && let Some(connection) = self.connections.get_mut(&self.old_primary)
-        {
-            // The next check shows whether it replicates.
-            let attaching = async {
-                connection.execute("UNLOCK TABLES").await?;
-                statements.execute(connection).await
-            };
-            let _ = timeout(CATCH_UP_TIMEOUT, attaching).await;
-        }
-        self.connections
-            .into_values()
-            .for_each(SqlConnection::close);
     }
 }

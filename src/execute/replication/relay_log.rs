@@ -6,12 +6,14 @@ use tokio::time::{Instant, sleep};
 
 use api::PodRef;
 use api::writes::ChangeFailure;
+use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 use model::replication::gtid::{GtidList, InvalidGtid};
 use model::replication::replica::ReplicationChannel;
 
 use super::replication_source::select_channel_statements;
+use super::write_lock::unlock_sql;
 use crate::executor::StepExecutor;
 use crate::executor::server::{SqlConnection, with_statements_timeout};
 
@@ -31,6 +33,12 @@ impl StepExecutor<'_> {
     ) -> Result<(), ChangeFailure> {
         with_statements_timeout(async {
             let mut connection = self.connect_to_channel(snapshot, ordinal).await?;
+            // The primary can fail before its predecessor is unlocked.
+            if responding_server(snapshot, ordinal)
+                .is_some_and(|server| server.client_access.is_write_locked)
+            {
+                connection.execute(&unlock_sql()).await?;
+            }
             apply_relay_log(&mut connection).await?;
             connection.close();
             Ok(())

@@ -33,6 +33,7 @@ use api::exec::in_pod::{self, run_script};
 
 use super::relay_log;
 use super::source_host::{PlannedReplicaLogin, ReplicationSourceHost};
+use super::write_lock::{is_write_locked, set_own_position, unlock_sql};
 use crate::executor::StepExecutor;
 use crate::executor::events::disable_events;
 use crate::executor::server::{SqlConnection, execute_idempotent, with_statements_timeout};
@@ -110,13 +111,12 @@ impl ChangeSourceStatements {
             )));
         }
 
-        if self.is_new_replica {
-            // `gtid_current_pos` would leave out what the server wrote under an earlier server id.
+        let mut has_stale_position = false;
+        if self.is_new_replica && is_write_locked(connection).await? {
             let (logged, applied) = read_gtid_positions(connection).await?;
-            let position = quote_string(&applied.max_per_domain(&logged).to_string());
-            connection
-                .execute(&format!("SET GLOBAL gtid_slave_pos = {position}"))
-                .await?;
+            has_stale_position = !applied.covers(&logged);
+        } else if self.is_new_replica {
+            set_own_position(connection).await?;
         }
         for statement in &self.statements {
             connection
@@ -124,6 +124,13 @@ impl ChangeSourceStatements {
                 .await
                 .map_err(|failure| self.redact_password(failure))?;
         }
+        if has_stale_position {
+            // The lock keeps `gtid_slave_pos` from being set. Its release changes this back.
+            connection
+                .execute("CHANGE MASTER TO MASTER_USE_GTID=current_pos")
+                .await?;
+        }
+        connection.execute("START SLAVE").await?;
 
         match self.awaited_server_id {
             Some(server_id) => self.reconnect_until_source_is(connection, server_id).await,
@@ -290,7 +297,6 @@ impl StepExecutor<'_> {
                     .ok_or_else(unreadable)?,
             );
         }
-        statements.push("START SLAVE".to_owned());
 
         let has_lost_source = upstream_channel(snapshot, ordinal).is_some_and(|channel| {
             let is_source_gone = !matches!(
@@ -566,7 +572,13 @@ pub(crate) fn promotion_statements(
              GLOBAL rpl_semi_sync_master_enabled = ON"
         )
     });
-    let mut statements = vec!["STOP SLAVE".to_owned(), "RESET SLAVE ALL".to_owned()];
+    let mut statements = Vec::new();
+    if responding_server(snapshot, ordinal)
+        .is_some_and(|server| server.client_access.is_write_locked)
+    {
+        statements.push(unlock_sql());
+    }
+    statements.extend(["STOP SLAVE".to_owned(), "RESET SLAVE ALL".to_owned()]);
     let with_empty_log = responding_server(snapshot, ordinal).filter(|server| {
         let gtids = &server.gtid_variables;
         server.binlog.is_enabled

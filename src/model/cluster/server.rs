@@ -460,6 +460,9 @@ pub struct ClientAccessSettings {
     /// Whether `copy --final` has set that, and has completed its copy.
     #[serde(skip)]
     pub has_moved: bool,
+    /// Whether a move of the primary holds the global read lock here, so that not even root can write.
+    #[serde(skip)]
+    pub is_write_locked: bool,
     /// Whether the server rejects unencrypted network connections (`@@require_secure_transport`).
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub require_secure_transport: bool,

@@ -33,6 +33,8 @@ pub const SLOW_STATEMENT_TIME: Duration = Duration::from_secs(2);
 
 /// The named lock by which a snapshot backup of this program marks its session.
 pub const BACKUP_LOCK_NAME: &str = "kubectl-mariadb backup";
+/// The user lock of the session that stops all writes on a primary while it loses its role.
+pub const WRITE_LOCK_NAME: &str = "kubectl-mariadb write lock";
 
 /// When a check reads the sessions of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

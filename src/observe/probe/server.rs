@@ -15,7 +15,7 @@ use model::cluster::server::{
     Binlog, ClientAccessSettings, ConnectionCounts, GaleraState, GtidVariables, ReplicaHost,
     SemiSync, Server,
 };
-use model::cluster::sessions::unread_sessions;
+use model::cluster::sessions::{WRITE_LOCK_NAME, unread_sessions};
 use model::galera::wsrep;
 use model::replication::replica::ReplicationChannel;
 
@@ -102,7 +102,8 @@ pub(crate) fn status_statements(mark: &str) -> String {
          WHERE variable_name LIKE 'wsrep%' OR variable_name IN ({});\n\
          SELECT 'accounts' AS `{mark}`;\n\
          SELECT IF(COUNT(DISTINCT grantee) > 1, MAX(BINARY TRIM('''' FROM SUBSTRING_INDEX(grantee, '@', -1)) \
-           NOT IN ('localhost', '127.0.0.1', '::1', @@hostname)), NULL) AS `remote`, {} AS `moved` \
+           NOT IN ('localhost', '127.0.0.1', '::1', @@hostname)), NULL) AS `remote`, {} AS `moved`, \
+           IS_USED_LOCK('{WRITE_LOCK_NAME}') AS `locked` \
          FROM information_schema.user_privileges;\n\
          SELECT 'replicas' AS `{mark}`;\n\
          SHOW ALL SLAVES STATUS;",
@@ -215,7 +216,11 @@ pub(crate) fn parse_server(
         },
         folders: parse_folders(&variables),
         working_folders: parse_working_folders(&variables),
-        client_access: parse_client_access_settings(&variables, access_value("moved").is_some())?,
+        client_access: ClientAccessSettings {
+            has_moved: access_value("moved").is_some(),
+            is_write_locked: access_value("locked").is_some(),
+            ..parse_client_access_settings(&variables)?
+        },
         buffer_pool_bytes: variables.required_number("innodb_buffer_pool_size").ok(),
         has_case_insensitive_names: variables
             .optional_value("lower_case_table_names")
@@ -228,14 +233,9 @@ pub(crate) fn parse_server(
     })
 }
 
-fn parse_client_access_settings(
-    variables: &ServerValues,
-    has_moved: bool,
-) -> anyhow::Result<ClientAccessSettings> {
+fn parse_client_access_settings(variables: &ServerValues) -> anyhow::Result<ClientAccessSettings> {
     let is_on = |name: &str| variables.optional_value(name).is_some_and(is_on);
     Ok(ClientAccessSettings {
-        has_moved,
-        refusing_address: None,
         skip_networking: is_on("skip_networking"),
         require_secure_transport: is_on("require_secure_transport"),
         bind_address: variables
@@ -249,6 +249,7 @@ fn parse_client_access_settings(
         innodb_read_only: is_on("innodb_read_only"),
         // The newer name of the same variable.
         tx_read_only: is_on("tx_read_only") || is_on("transaction_read_only"),
+        ..ClientAccessSettings::default()
     })
 }
 

@@ -411,27 +411,30 @@ impl ManualCommandList<'_> {
         }
     }
 
-    /// Adds the command that lets clients write again after an interrupted switchover.
+    /// Adds the commands that let clients write again after an interrupted switchover.
     fn push_command_to_restore_writes(&mut self, operation: &Operation) {
         let snapshot = self.snapshot;
         let name = snapshot.target.name.as_str();
-        if let Some(primary_move) = operation.task.primary_move()
-            && operation.blocked_writes_warning(snapshot).is_some()
-        {
-            let intended_primary = if primary_move.has_begun_promotion {
-                primary_move.to
-            } else {
-                primary_move.from
-            };
-            self.push_plugin_command(&[
-                "sql",
-                name,
-                "--on",
-                &snapshot.pod_name(intended_primary),
-                "--write",
-                "-e",
-                "SET GLOBAL read_only=OFF",
-            ]);
+        let Some(primary_move) = operation.task.primary_move() else {
+            return;
+        };
+        let is_promoting = primary_move.has_begun_promotion;
+        let pod = snapshot.pod_name(if is_promoting {
+            primary_move.to
+        } else {
+            primary_move.from
+        });
+        if operation.blocked_writes_warning(snapshot).is_some() {
+            let statements = "STOP SLAVE; RESET SLAVE ALL; SET GLOBAL read_only=OFF";
+            self.push_plugin_command(&["sql", name, "--on", &pod, "--write", "-e", statements]);
+        }
+        if is_promoting {
+            // This moves the Services, and only then unlocks the old primary.
+            let mut words = vec!["switchover", name, "--to", &pod];
+            if primary_move.primary_service_names.is_empty() {
+                words.extend(["--routing", "external"]);
+            }
+            self.push_plugin_command(&words);
         }
     }
 

@@ -606,7 +606,7 @@ impl Procedure for Upgrade {
             Some(_) if aborting => return Ok(()),
             // After the promotion, the stored formation no longer describes the servers.
             Some(primary_move) if primary_move.has_promotion_begun(second) => return Ok(()),
-            Some(primary_move) => primary_move.ensure_no_new_writes(first, second)?,
+            Some(_) => {}
             // Replicas may be unable to catch up until labels and roles are restored.
             None if self
                 .writable_replicas

@@ -84,7 +84,10 @@ impl ClusterEngine {
     pub fn start(&mut self, ordinal: u32) {
         match self {
             Self::Galera(galera) => galera.start(ordinal),
-            Self::Gtid(replication) => replication.server(ordinal).is_running = true,
+            Self::Gtid(replication) => {
+                let server = replication.server(ordinal);
+                (server.is_running, server.is_write_locked) = (true, false);
+            }
         }
     }
 }

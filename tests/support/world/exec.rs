@@ -95,6 +95,14 @@ impl SharedWorld {
         }
 
         let script: Vec<String> = script.split_terminator('\n').map(str::to_owned).collect();
+        if script.last().is_some_and(|line| line == "run_detached")
+            && script
+                .iter()
+                .any(|line| line.contains("write lock trigger"))
+        {
+            exec.write_stdout("kubectl-mariadb: done\n").await;
+            return exec.exit(0).await;
+        }
         if let Some(statement) = script.iter().find(|line| line.contains(" DO KILL ")) {
             let killed =
                 super::sessions::kill(self.lock().cluster(&cluster).member(ordinal), statement);

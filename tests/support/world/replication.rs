@@ -31,6 +31,8 @@ pub struct GtidServer {
     pub server_id: u32,
     pub is_running: bool,
     pub read_only: bool,
+    /// A session of the plugin holds the global read lock.
+    pub is_write_locked: bool,
     pub channel: Option<ReplicaChannel>,
     /// `rpl_semi_sync_master_timeout`, or `None` if the server has no such variable.
     pub semi_sync_timeout_ms: Option<u64>,
@@ -133,6 +135,7 @@ impl SimReplication {
                 server_id: default_server_id(ordinal),
                 is_running: true,
                 read_only: channel.is_some(),
+                is_write_locked: false,
                 channel,
                 semi_sync_timeout_ms: None,
                 binlog: BTreeMap::new(),
@@ -184,6 +187,10 @@ impl SimReplication {
             .is_some_and(|server| server.is_running)
     }
 
+    pub fn is_write_locked(&self, ordinal: u32) -> bool {
+        self.servers[&ordinal].is_write_locked
+    }
+
     /// Whether the server has a replication source.
     pub fn has_source(&self, ordinal: u32) -> bool {
         self.servers[&ordinal].channel.is_some()
@@ -219,6 +226,7 @@ impl SimReplication {
             server_id: default_server_id(ordinal),
             is_running: false,
             read_only: true,
+            is_write_locked: false,
             channel: donor.channel.clone().or(previous_channel),
             semi_sync_timeout_ms: donor.semi_sync_timeout_ms,
             first_logged: None,
@@ -251,6 +259,7 @@ impl SimReplication {
             is_running: false,
             server_id,
             read_only: false,
+            is_write_locked: false,
             channel: None,
             semi_sync_timeout_ms,
             binlog,

@@ -258,6 +258,7 @@ fn render_query_results(cluster: &SimCluster, ordinal: u32) -> String {
     status.insert("uptime".to_owned(), member.uptime.to_string());
     let host = |ordinal: u32| cluster.pod_host(ordinal);
     let mut view_result = String::new();
+    let mut locks_result = String::new();
 
     match &cluster.engine {
         ClusterEngine::Galera(galera) => {
@@ -303,6 +304,10 @@ fn render_query_results(cluster: &SimCluster, ordinal: u32) -> String {
         }
         ClusterEngine::Gtid(replication) => {
             variables.extend(replication.variables(ordinal));
+            if replication.is_write_locked(ordinal) {
+                locks_result =
+                    render_result_set("accounts", vec![vec![("locked", "7".to_owned())]]);
+            }
             status.insert(
                 "slaves_connected".to_owned(),
                 replication.connected_replica_count(ordinal).to_string(),
@@ -324,6 +329,7 @@ fn render_query_results(cluster: &SimCluster, ordinal: u32) -> String {
     [
         render_result_set("variables", object(&variables)),
         render_result_set("status", object(&status)),
+        locks_result,
         render_result_set("replicas", channels),
         view_result,
         render_result_set("end", vec![vec![("sentinel", "end".to_owned())]]),

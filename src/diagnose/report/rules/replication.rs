@@ -204,6 +204,16 @@ server, and the replica then needs a rebuild.
 Run the printed command, which sets `read_only` now. Also set `read_only=1` in its configuration, \
 or the next restart undoes it.";
 
+    WRITE_LOCKED = "MDB350", Warning, "A former primary is still locked",
+    "A switchover stops the writes of all accounts on the old primary with the global read lock, \
+because `read_only` does not stop `root`. That lock has not ended, so this replica applies nothing, \
+and its readers see old rows. The switchover was interrupted, or a client of such an account keeps \
+connecting there to write.
+
+Send that client to the primary. Then resume the operation or, if it was given up, run \
+`kubectl mariadb switchover NAME --to PRIMARY`. Do not kill the session with the lock: what that \
+client then writes reaches no other server.";
+
     RESTARTS_WRITABLE = "MDB343", Warning, "A replica would be writable after a restart",
     "The replica is read-only now, but its configuration does not set `read_only`. After a \
 restart, clients could write to it, and an old primary could return as a second one.

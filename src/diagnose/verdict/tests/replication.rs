@@ -236,6 +236,12 @@ pub(super) fn replication_cases() -> Vec<RuleCase> {
             near_miss: no_change,
         },
         RuleCase {
+            rule: &rule::WRITE_LOCKED,
+            base,
+            trigger: |snapshot| server_report_mut(snapshot, 2).client_access.is_write_locked = true,
+            near_miss: no_change,
+        },
+        RuleCase {
             rule: &rule::RESTARTS_WRITABLE,
             base,
             trigger: |snapshot| member_files_mut(snapshot, 2).starts_read_only = Some(false),

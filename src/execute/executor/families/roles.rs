@@ -36,6 +36,11 @@ impl StepExecutor<'_> {
                 ))
                 .await?;
             }
+            Action::ReleaseWriteLock { ordinal, primary } => {
+                // The events must not wait for a client that stays behind.
+                Box::pin(self.move_events(snapshot, Some(*ordinal), *primary)).await?;
+                Box::pin(self.unlock_former_primary(snapshot, *ordinal)).await?;
+            }
             Action::MakeReadOnly { ordinal } => {
                 Box::pin(demote_server(
                     self.api,

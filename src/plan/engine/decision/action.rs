@@ -292,10 +292,13 @@ pub enum Action {
     RecreatePod,
     /// Sets `spec.strategy` of a Deployment.
     SetDeploymentStrategy { strategy: serde_json::Value },
-    /// Makes a server read-only. Used for the old primary in a switchover, and for a replica that
-    /// mariadb-operator manages.
+    /// Makes a server read-only. The old primary of a switchover also gets the write lock, which
+    /// stops the accounts that `read_only` does not.
     #[serde(rename = "close")]
     MakeReadOnly { ordinal: Ordinal },
+    /// Moves the scheduled events of a former primary to `primary`, and ends its write lock once no
+    /// client comes there to write.
+    ReleaseWriteLock { ordinal: Ordinal, primary: Ordinal },
     /// Upgrades a server's system tables to the MariaDB version that the server runs.
     #[serde(rename = "convert")]
     UpgradeSystemTables { ordinal: Ordinal },

@@ -141,6 +141,7 @@ impl Action {
             // Work in a server that keeps running.
             | Self::SetReadOnly { read_only: false, .. }
             | Self::MakeWritable { .. }
+            | Self::ReleaseWriteLock { .. }
             | Self::DrainConnections { .. }
             | Self::ClearSafeToBootstrap { .. }
             | Self::UpgradeSystemTables { .. }

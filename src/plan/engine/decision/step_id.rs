@@ -136,6 +136,7 @@ step_ids! {
     Promote(member: Ordinal) = "promote {}",
     RaiseWeight(member: Ordinal) = "raise the weight of {}",
     ReadStateFilesOf(member: Ordinal) = "read the state files of {}",
+    ReleaseWriteLock(member: Ordinal) = "unlock {}",
     RecordPrimary(member: Ordinal) = "note {}",
     RemoveAgain(member: Ordinal) = "remove {} again",
     ReplaceDataOf(member: Ordinal) = "replace the data of {}",

@@ -200,6 +200,7 @@ fn is_visible(action: &Action, goal: Goal) -> bool {
         | Action::ExpandPvc { .. }
         | Action::SetOperatorReplicaCount { .. }
         | Action::SetReadOnly { .. }
+        | Action::ReleaseWriteLock { .. }
         | Action::DumpDatabases { .. }
         | Action::LoadDump { .. }
         | Action::StagedRestoreStep { .. }

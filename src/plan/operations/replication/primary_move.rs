@@ -1,11 +1,11 @@
 //! A switchover between the servers of a replication cluster, without losing a row (safety D3, F2,
 //! F6). mariadb-operator is suspended for it ([`operator`]).
 //!
-//! The old primary is made read-only first, and the next step comes when every replica has applied
-//! all of its transactions. The new primary keeps replicating from the old one until its promotion,
-//! even when other replicas already replicate from it, because accounts that `read_only` does not
-//! stop may still write on the old one. Each step is decided from what the servers report. An abort
-//! makes the old primary writable before anything else, because that depends on no other server.
+//! The old primary is made read-only and locked first, so that no account can write there. The next
+//! step comes when every replica has applied all of its transactions. The Services move after the
+//! promotion, because root could write on a replica. The lock ends when no client comes back to write.
+//! Each step is decided from what the servers report. An abort makes the old primary writable before
+//! anything else, because that depends on no other server.
 
 mod abort;
 pub(crate) mod broken_replica;
@@ -150,12 +150,12 @@ impl PrimaryMove {
         Ok(Self::new(from, to).with_services(snapshot, services))
     }
 
-    /// From 26.10 on, mariadb-operator enables semi-synchronous commits only on the primary, and it
-    /// is suspended during a failover. Without a replica that acknowledges them, they would stall.
-    pub(crate) fn with_declared_semi_sync(mut self, snapshot: &Snapshot) -> Self {
-        if declares_semi_sync(snapshot)
+    /// Lets the commits of the new primary wait for a replica, if it has acknowledged those of the
+    /// failed one, whose own settings cannot be read. Without such a replica, they would stall.
+    pub(crate) fn with_semi_sync_of_replicas(mut self, snapshot: &Snapshot) -> Self {
+        if let Some(new) = responding_server(snapshot, self.to)
+            && (new.semi_sync.is_enabled_as_replica || declares_semi_sync(snapshot))
             && self.keeps_semi_sync_replica(snapshot)
-            && let Some(new) = responding_server(snapshot, self.to)
             && !new.semi_sync.is_enabled_as_primary
         {
             self.semi_sync_to_copy = semi_sync_wait_settings(new);
@@ -234,11 +234,11 @@ impl PrimaryMove {
             })
             .collect();
 
-        let mut steps = Vec::new();
+        let mut steps = Vec::from_iter(self.repoint_services_step(snapshot)?);
         if !replicas_to_repoint.is_empty() {
             steps.push(self.repoint_replicas_step(snapshot, replicas_to_repoint));
         }
-        steps.extend(self.repoint_services_step(snapshot)?);
+        steps.extend(release_write_lock_step(snapshot, self.from, self.to));
         steps.push(record_new_primary_step(snapshot, self.to, self.from));
         Ok(steps)
     }
@@ -251,10 +251,10 @@ impl PrimaryMove {
         snapshot: &Snapshot,
     ) -> Result<Vec<Step>, PrimaryMoveWaitReason> {
         self.ensure_can_become_writable(snapshot, self.to)?;
-        Ok(vec![
-            self.promotion_step(snapshot, self.to),
-            record_new_primary_step(snapshot, self.to, self.from),
-        ])
+        let mut steps = vec![self.promotion_step(snapshot, self.to)];
+        steps.extend(self.repoint_services_step(snapshot).ok().flatten());
+        steps.push(record_new_primary_step(snapshot, self.to, self.from));
+        Ok(steps)
     }
 
     /// Checks that no other server is writable, so that `ordinal` may become writable.
@@ -349,6 +349,11 @@ impl PrimaryMove {
         if self.has_begun_promotion && !is_writable_primary(new) {
             return self.finish_promotion_steps(snapshot);
         }
+        let repoint_services = self.repoint_services_step(snapshot)?;
+        if is_writable_primary(new) && repoint_services.is_some() {
+            // No client can write until the Services have moved.
+            return self.steps_to_finish_without_waiting(snapshot);
+        }
 
         ensure_no_other_server_writable(snapshot, &[self.from, self.to], self.to)?;
         let old = require_responding_server(snapshot, self.from)?;
@@ -365,25 +370,25 @@ impl PrimaryMove {
                 });
             }
             (_, true) => {}
-            (_, false) if old.read_only => self.ensure_replicas_caught_up(snapshot, old)?,
+            (_, false) if old.read_only && old.client_access.is_write_locked => {
+                self.ensure_replicas_caught_up(snapshot, old)?;
+            }
             (_, false) => steps.push(make_read_only_step(snapshot, self.from)),
         }
 
-        let mut repoint_services = self.repoint_services_step(snapshot)?;
-        if let Some(step) = repoint_services.take_if(|_| self.replicates_through_service(snapshot))
-        {
-            steps.push(step);
-        }
         let (replicas_to_repoint, pending_reason) =
             self.unrepointed_replicas_and_wait_reason(snapshot)?;
-        if !replicas_to_repoint.is_empty() {
-            steps.push(self.repoint_replicas_step(snapshot, replicas_to_repoint));
-        } else if let Some(why) =
-            pending_reason.filter(|_| steps.is_empty() && !is_writable_primary(new))
-        {
-            return Err(why);
+        let mut repoint_replicas = (!replicas_to_repoint.is_empty())
+            .then(|| self.repoint_replicas_step(snapshot, replicas_to_repoint));
+        if !self.replicates_through_service(snapshot) {
+            steps.extend(repoint_replicas.take());
+            if let Some(why) = pending_reason
+                && steps.is_empty()
+                && !is_writable_primary(new)
+            {
+                return Err(why);
+            }
         }
-        steps.extend(repoint_services);
 
         if is_writable_primary(new) {
             if let Some(errant) = own_errant_transactions(old, new) {
@@ -395,6 +400,7 @@ impl PrimaryMove {
                     errant,
                 });
             }
+            steps.extend(release_write_lock_step(snapshot, self.from, self.to));
         } else if let Some(errant) = own_errant_transactions(new, old) {
             let old_primary = snapshot.pod_name(self.from);
             let new_primary = snapshot.pod_name(self.to);
@@ -405,6 +411,8 @@ impl PrimaryMove {
             });
         } else {
             steps.push(self.promotion_step(snapshot, self.to));
+            steps.extend(repoint_services);
+            steps.extend(repoint_replicas);
         }
 
         steps.push(record_new_primary_step(snapshot, self.to, self.from));
@@ -540,10 +548,7 @@ impl PrimaryMove {
         } else {
             self.client_routing_notes(snapshot)
         };
-        notes.extend([
-            events,
-            Note::detail("Accounts that may write on a read-only server must not write meanwhile."),
-        ]);
+        notes.push(events);
         notes
     }
 }
@@ -680,6 +685,25 @@ pub(crate) fn make_read_only_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step
         description,
         Action::MakeReadOnly { ordinal },
     )
+}
+
+/// The step that ends the write lock of a former primary, if it has one.
+pub(crate) fn release_write_lock_step(
+    snapshot: &Snapshot,
+    ordinal: Ordinal,
+    primary: Ordinal,
+) -> Option<Step> {
+    let is_locked = responding_server(snapshot, ordinal)?
+        .client_access
+        .is_write_locked;
+    let description = (
+        format!("unlock {}", snapshot.pod_name(ordinal)),
+        ", when no client comes there to write",
+    );
+    let action = Action::ReleaseWriteLock { ordinal, primary };
+    is_locked.then(|| {
+        Step::new(StepId::ReleaseWriteLock(ordinal), description, action).into_unconfirmed()
+    })
 }
 
 /// Returns the semi-sync settings to copy from the old primary `from` to the new primary `to`, so

@@ -427,21 +427,6 @@ impl Procedure for Switchover {
         plan_switchover_abort(snapshot, self, begun_steps)
     }
 
-    fn verify_stable_between_snapshots(
-        &self,
-        first: &Snapshot,
-        second: &Snapshot,
-        aborting: bool,
-    ) -> Result<(), WaitReason> {
-        match &self.primary_move {
-            Some(primary_move) if !aborting => {
-                Ok(primary_move.ensure_no_new_writes(first, second)?)
-            }
-            // The old primary has every transaction, and depends on no other server.
-            _ => Ok(()),
-        }
-    }
-
     fn revert_after_timeout(
         &self,
         snapshot: &Snapshot,

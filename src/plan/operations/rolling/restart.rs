@@ -444,12 +444,10 @@ impl Procedure for RestartProcedure {
         &self,
         first: &Snapshot,
         second: &Snapshot,
-        is_aborting: bool,
+        _is_aborting: bool,
     ) -> Result<(), WaitReason> {
-        match &self.primary_move {
-            Some(_) if is_aborting => return Ok(()),
-            Some(primary_move) => return Ok(primary_move.ensure_no_new_writes(first, second)?),
-            None => {}
+        if self.primary_move.is_some() {
+            return Ok(());
         }
         // Replicas may be unable to catch up until labels and roles are restored.
         if is_restarting_broken_primary(second, self)

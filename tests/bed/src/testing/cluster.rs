@@ -338,6 +338,12 @@ impl TestCluster {
         self.connect_as((address, port), WRITER_USER, &self.secrets.writer)
     }
 
+    /// # Errors
+    /// No server responds there.
+    pub fn connect_root_at(&self, address: &str, port: u16) -> Result<Conn> {
+        self.connect_as((address, port), "root", &self.secrets.root)
+    }
+
     fn connect_as(&self, (address, port): (&str, u16), user: &str, password: &str) -> Result<Conn> {
         let timeout = Some(Duration::from_secs(2));
         let options = OptsBuilder::new()

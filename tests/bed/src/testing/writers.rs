@@ -48,6 +48,9 @@ pub enum WriteTarget {
     Writable,
     /// The address of a Service, from a node of the cluster, as applications do.
     Service(String),
+    /// The same, but all writers except the first are a pool of root, which `read_only` does not
+    /// stop. Like Java's pools, it asks for writable transactions on each new connection.
+    ServiceWithRoot(String),
 }
 
 /// The IDs of the rows that a server acknowledged, by writer. Writer `w` has the table `w<w>`.
@@ -114,7 +117,7 @@ impl WriterRoute {
         Ok(match target {
             WriteTarget::Any | WriteTarget::Pod(_) => Self::ListPods,
             WriteTarget::Writable => Self::FixedPods(cluster.pods()?),
-            WriteTarget::Service(name) => {
+            WriteTarget::Service(name) | WriteTarget::ServiceWithRoot(name) => {
                 let spec = &cluster.get_object(&format!("service/{name}"))?["spec"];
                 let port = spec["ports"][0]["port"]
                     .as_u64()
@@ -142,7 +145,7 @@ fn create_tables(cluster: &TestCluster, target: &WriteTarget, count: usize) -> R
             let pod_name = cluster.pod_name(*ordinal)?;
             pods.iter().find(|pod| pod.name == pod_name)
         }
-        WriteTarget::Service(name) => {
+        WriteTarget::Service(name) | WriteTarget::ServiceWithRoot(name) => {
             let pod_name = pod_behind_service(cluster, name)?;
             pods.iter().find(|pod| pod.name == pod_name)
         }
@@ -272,12 +275,14 @@ impl Writers {
             longest_gap: Duration::ZERO,
         }));
         let log = Arc::new(Mutex::new(log));
+        let has_root = matches!(target, WriteTarget::ServiceWithRoot(_));
         let target = Arc::new(Mutex::new(target.clone()));
 
         let threads = (0..count)
             .map(|number| {
                 let writer = Writer {
                     number,
+                    is_root: has_root && number > 0,
                     cluster: cluster.clone(),
                     target: Arc::clone(&target),
                     route: route.clone(),
@@ -376,6 +381,7 @@ impl Drop for Writers {
 
 struct Writer {
     number: usize,
+    is_root: bool,
     cluster: TestCluster,
     target: Arc<Mutex<WriteTarget>>,
     route: WriterRoute,
@@ -459,6 +465,11 @@ impl Writer {
 
     fn connect(&self, attempt: usize) -> Result<Conn> {
         match &self.route {
+            WriterRoute::Service(address, port) if self.is_root => {
+                let mut server = self.cluster.connect_root_at(address, *port)?;
+                server.query_drop("SET SESSION TRANSACTION READ WRITE")?;
+                Ok(server)
+            }
             WriterRoute::Service(address, port) => self.cluster.connect_writer_at(address, *port),
             WriterRoute::FixedPods(pods) => self.cluster.connect_writer(
                 pods.get(attempt % pods.len().max(1))

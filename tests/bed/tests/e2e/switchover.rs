@@ -52,16 +52,22 @@ pub fn fifty_times(stage: &TestStage) -> Result<()> {
     switched(stage, 50)
 }
 
+/// Writers of root and of an application's account, through the Service of the primary.
+fn root_pool(stage: &TestStage) -> WriteTarget {
+    let is_operated = stage.cluster.shape.source == ManifestSource::Operator;
+    let service = if is_operated {
+        "db-primary"
+    } else {
+        CLIENT_SERVICE
+    };
+    WriteTarget::ServiceWithRoot(service.to_owned())
+}
+
 fn switched(stage: &TestStage, times: u32) -> Result<()> {
     let is_operated = stage.cluster.shape.source == ManifestSource::Operator;
-    let target = if is_operated {
-        WriteTarget::Service("db-primary".to_owned())
-    } else {
-        WriteTarget::Writable
-    };
     let writers = Writers::start_steady(
         &stage.cluster,
-        &target,
+        &root_pool(stage),
         3,
         REST,
         &stage.artifacts_folder.join("acknowledged"),
@@ -114,7 +120,7 @@ fn switched(stage: &TestStage, times: u32) -> Result<()> {
         ensure_primary_is(stage, times % 3)?;
     }
     stage.record_result(TrialRecord {
-        fault: format!("none: {times} switchovers, while writers write"),
+        fault: format!("none: {times} switchovers, while root and an application write"),
         plugin_actions: format!("moved the primary each time; {figures}"),
         duration: Some(took),
         acknowledged_rows: Some(written.acknowledged.row_count()),
@@ -301,7 +307,7 @@ pub fn two_at_once(stage: &TestStage) -> Result<()> {
 pub fn killed(stage: &TestStage) -> Result<()> {
     let writers = Writers::start_steady(
         &stage.cluster,
-        &WriteTarget::Writable,
+        &root_pool(stage),
         3,
         REST,
         &stage.artifacts_folder.join("killed"),

@@ -18,7 +18,7 @@ use crate::stage::{DEFAULT_WAIT_TIMEOUT, ExpectedStatus, TestStage};
 use crate::upgrade::{LONG_POD_TIMEOUT_FLAG, ensure_primary_is};
 
 fn writers(stage: &TestStage) -> Result<Writers> {
-    let service = WriteTarget::Service(CLIENT_SERVICE.to_owned());
+    let service = WriteTarget::ServiceWithRoot(CLIENT_SERVICE.to_owned());
     Writers::start_steady(
         &stage.cluster,
         &service,

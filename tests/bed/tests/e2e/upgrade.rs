@@ -35,7 +35,7 @@ pub fn run_under_load(stage: &TestStage, work: impl FnOnce() -> Result<()>) -> R
     let target = match stage.cluster.shape.kind {
         // The primary moves during an upgrade.
         ClusterKind::Replication if is_operated(stage) => {
-            WriteTarget::Service("db-primary".to_owned())
+            WriteTarget::ServiceWithRoot("db-primary".to_owned())
         }
         ClusterKind::Replication => WriteTarget::Pod(0),
         _ => WriteTarget::Any,

@@ -61,6 +61,9 @@ impl SimReplication {
             {
                 Err(SLAVE_RUNNING_ERROR)
             }
+            text if text.starts_with(SET_SLAVE_POS) && self.server(ordinal).is_write_locked => {
+                panic!("`{text}` would wait for the write lock")
+            }
             "SET GLOBAL gtid_slave_pos = @@GLOBAL.gtid_slave_pos" => {
                 let server = self.server(ordinal);
                 server.counter = server.newest_gtid().map_or(0, |(_, _, sequence)| sequence);
@@ -70,7 +73,15 @@ impl SimReplication {
                 self.server(ordinal).forgets_position = true;
                 Ok(())
             }
-            "FLUSH TABLES WITH READ LOCK" | "UNLOCK TABLES" if !self.logs_replica_updates => Ok(()),
+            text if text.contains("RELEASE_LOCK('kubectl-mariadb write lock trigger')") => {
+                let server = self.server(ordinal);
+                server.is_write_locked = server.read_only;
+                Ok(())
+            }
+            text if text.contains("IS_USED_LOCK('kubectl-mariadb write lock')") => {
+                self.server(ordinal).is_write_locked = false;
+                Ok(())
+            }
             "RESET MASTER" => {
                 self.reset_binary_log(ordinal);
                 Ok(())
@@ -181,6 +192,10 @@ impl SimReplication {
                 variables["gtid_slave_pos"].clone(),
             ]);
         }
+        if text == "SELECT IS_FREE_LOCK('kubectl-mariadb write lock')" {
+            let is_free = !self.servers[&ordinal].is_write_locked;
+            return Some(vec![u8::from(is_free).to_string()]);
+        }
         if text.starts_with("SELECT @@strict_password_validation") {
             return Some(vec!["0".to_owned()]);
         }
@@ -233,6 +248,7 @@ impl SimReplication {
 
     fn make_writable(&mut self, ordinal: u32) {
         self.server(ordinal).read_only = false;
+        self.server(ordinal).is_write_locked = false;
         let writable = self
             .servers
             .values()

@@ -196,6 +196,10 @@ impl Action {
             | Self::SetReadOnly {
                 read_only: false, ..
             } => WRITE_OUTAGE_ACTION_PROPERTIES,
+            Self::ReleaseWriteLock { .. } => ActionProperties {
+                required_snapshots: RequiredSnapshots::One,
+                ..SQL_ACTION_PROPERTIES
+            },
             Self::RouteClients { .. } | Self::SetDesync { .. } => ActionProperties {
                 required_snapshots: RequiredSnapshots::One,
                 ..WRITE_OUTAGE_ACTION_PROPERTIES

@@ -156,6 +156,10 @@ impl PrimaryMove {
                 steps.truncate(first_edit.map_or(steps.len(), |index| index.max(1)));
                 steps
             }
+            Ok(mut steps) if self.is_new_primary_writable(snapshot) => {
+                steps.retain(|step| matches!(step.action, Action::RepointServices { .. }));
+                steps
+            }
             _ => self.steps_to_make_old_primary_writable(snapshot, begun_steps),
         }
     }
@@ -211,6 +215,12 @@ impl PrimaryMove {
         if self.has_begun_promotion && !self.is_new_primary_writable(snapshot) {
             return Some(format!(
                 "{new} was not seen to be writable: no client can write until `operation resume` has promoted it"
+            ));
+        }
+
+        if self.has_begun_promotion && matches!(self.repoint_services_step(snapshot), Ok(Some(_))) {
+            return Some(format!(
+                "clients still reach {old}: none can write until `operation resume` has sent them to {new}"
             ));
         }
 

@@ -1,10 +1,9 @@
-//! The proof that no write is lost: the old primary has no new ones, and the replicas have all.
+//! The proof that no write is lost: the replicas have all that the locked old primary has.
 
 use model::cluster::member_lookup::responding_server;
 use model::cluster::server::Server;
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
-use model::replication::gtid::Gtid;
 
 use crate::engine::decision::action::PrimaryMove;
 
@@ -13,47 +12,6 @@ use super::wait::PrimaryMoveWaitReason;
 use super::require_responding_server;
 
 impl PrimaryMove {
-    /// Checks that the old primary, now read-only, logged no new transactions between two
-    /// snapshots. Privileged accounts can write despite `read_only`. The check is skipped once the
-    /// promotion has begun.
-    ///
-    /// # Errors
-    /// There are new transactions.
-    pub(crate) fn ensure_no_new_writes(
-        &self,
-        first: &Snapshot,
-        second: &Snapshot,
-    ) -> Result<(), PrimaryMoveWaitReason> {
-        if self.has_promotion_begun(second) {
-            return Ok(());
-        }
-
-        let own_gtids = |server: &Server| -> Vec<Gtid> {
-            server
-                .gtid_variables
-                .binlog_state
-                .0
-                .iter()
-                .copied()
-                .filter(|gtid| gtid.server == server.server_id)
-                .collect()
-        };
-        let gtids_if_read_only = |snapshot| {
-            responding_server(snapshot, self.from)
-                .filter(|server| server.read_only)
-                .map(own_gtids)
-        };
-
-        match (gtids_if_read_only(first), gtids_if_read_only(second)) {
-            (Some(before), Some(after)) if before != after => {
-                Err(PrimaryMoveWaitReason::WritesOnReadOnlyPrimary {
-                    old_primary: second.pod_name(self.from),
-                })
-            }
-            _ => Ok(()),
-        }
-    }
-
     /// Checks that every replica has applied all transactions in the binary log of the read-only
     /// old primary. Also fails if the old primary's GTID position is empty for no known reason,
     /// because a comparison with it would prove nothing (V38).

@@ -66,8 +66,8 @@ impl PrimaryMove {
     }
 
     /// Whether the replicas connect to the primary through one of the Services that the switchover
-    /// repoints. If so, the Service is repointed before the replicas are, because they may need it
-    /// to reach the new primary.
+    /// repoints. If so, they are repointed after the promotion and that Service, because they may
+    /// need it to reach the new primary.
     pub(super) fn replicates_through_service(&self, snapshot: &Snapshot) -> bool {
         upstream_channel(snapshot, self.to)
             .and_then(|channel| service_for_host(snapshot, &channel.source_host))

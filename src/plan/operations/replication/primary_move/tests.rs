@@ -53,11 +53,21 @@ pub(super) fn remaining_step_ids(
         .map(|steps| steps.into_iter().map(|step| step.id.to_string()).collect())
 }
 
+fn lock_server(snapshot: &mut Snapshot, number: u32) {
+    let server = server_report_mut(snapshot, number);
+    (server.read_only, server.client_access.is_write_locked) = (true, true);
+}
+
 /// Applies the effect of a step to the snapshot.
 fn simulate_step(snapshot: &mut Snapshot, step: &Step) {
     match &step.action {
         Action::MakeReadOnly { ordinal } => {
-            server_report_mut(snapshot, ordinal.number()).read_only = true;
+            lock_server(snapshot, ordinal.number());
+        }
+        Action::ReleaseWriteLock { ordinal, .. } => {
+            server_report_mut(snapshot, ordinal.number())
+                .client_access
+                .is_write_locked = false;
         }
         Action::RepointReplicas {
             ordinals, source, ..
@@ -85,6 +95,7 @@ fn simulate_step(snapshot: &mut Snapshot, step: &Step) {
         Action::PromoteReplica { ordinal, .. } => {
             let server = server_report_mut(snapshot, ordinal.number());
             (server.read_only, server.channels) = (false, Vec::new());
+            server.client_access.is_write_locked = false;
         }
         other => panic!("{other:?}"),
     }
@@ -96,11 +107,12 @@ fn begun_at_noon(step: &Step) -> StartedStep {
 
 #[test]
 fn each_step_leads_to_the_next_and_can_be_reverted_until_the_promotion() {
-    const ALL_STEP_IDS: [&str; 5] = [
+    const ALL_STEP_IDS: [&str; 6] = [
         "close db-0",
         "follow db-1",
-        "lead clients to db-1",
         "promote db-1",
+        "lead clients to db-1",
+        "unlock db-0",
         "note db-1",
     ];
     let mut snapshot = cluster_with_primary_service();
@@ -109,15 +121,19 @@ fn each_step_leads_to_the_next_and_can_be_reverted_until_the_promotion() {
 
     let mut begun_steps: Vec<StartedStep> = Vec::new();
     for number in 0..ALL_STEP_IDS.len() {
-        primary_move.has_begun_promotion = number == 4;
+        primary_move.has_begun_promotion = number > 2;
+        let mut expected = ALL_STEP_IDS[number..].to_vec();
+        if !primary_move.has_begun_promotion {
+            expected.retain(|id| *id != "unlock db-0");
+        }
         assert_eq!(
             remaining_step_ids(&primary_move, &snapshot).unwrap(),
-            ALL_STEP_IDS[number..]
+            expected
         );
         let mut abort_plan = primary_move.abort_steps(&snapshot, &begun_steps).unwrap();
         match number {
             0 => assert_eq!(abort_plan, []),
-            4 => assert_eq!(
+            3.. => assert_eq!(
                 abort_plan,
                 primary_move.remaining_steps(&snapshot).unwrap(),
                 "the old one must never become the primary again (F6)"
@@ -169,7 +185,7 @@ fn each_step_leads_to_the_next_and_can_be_reverted_until_the_promotion() {
 
         let step = primary_move.remaining_steps(&snapshot).unwrap().remove(0);
         begun_steps.push(begun_at_noon(&step));
-        if number < 4 {
+        if number < 5 {
             simulate_step(&mut snapshot, &step);
         }
     }
@@ -217,28 +233,12 @@ fn services_that_every_pod_has_are_left_alone() {
 
 /// Some accounts write on a server that is read-only.
 #[test]
-fn no_promotion_while_an_account_writes_or_the_old_primary_has_more() {
+fn no_promotion_until_the_old_primary_is_locked_and_has_nothing_more() {
     let mut snapshot = cluster_with_primary_service();
     let primary_move = move_to_db1(&snapshot).unwrap();
-    let mut later = snapshot.clone();
-    server_report_mut(&mut later, 0).gtid_variables.binlog_state = "0-10-3515".parse().unwrap();
-    assert_eq!(
-        primary_move.ensure_no_new_writes(&snapshot, &later),
-        Ok(()),
-        "it is writable"
-    );
-
-    for check in [&mut snapshot, &mut later] {
-        server_report_mut(check, 0).read_only = true;
-    }
-    assert!(
-        primary_move
-            .ensure_no_new_writes(&snapshot, &later)
-            .unwrap_err()
-            .to_string()
-            .contains("still writes on db-0")
-    );
-    assert_eq!(primary_move.ensure_no_new_writes(&later, &later), Ok(()));
+    server_report_mut(&mut snapshot, 0).read_only = true;
+    let steps = primary_move.remaining_steps(&snapshot).unwrap();
+    assert_eq!(steps[0].id, "close db-0");
 
     while let Some(step) = primary_move
         .remaining_steps(&snapshot)
@@ -264,7 +264,7 @@ fn no_promotion_while_an_account_writes_or_the_old_primary_has_more() {
 fn a_replica_that_lacks_anything_is_not_promoted() {
     let mut snapshot = cluster_with_primary_service();
     let primary_move = move_to_db1(&snapshot).unwrap();
-    server_report_mut(&mut snapshot, 0).read_only = true;
+    lock_server(&mut snapshot, 0);
     for position in ["0-10-3513", "0-11-3514", ""] {
         for ordinal in [1, 2] {
             let mut snapshot = snapshot.clone();
@@ -452,10 +452,8 @@ fn no_server_is_made_writable_while_another_one_is() {
 
     // The intended server is the primary: it stays so, and the others replicate from it.
     let intended_promoted = with_writable(1);
-    assert_eq!(
-        primary_move.steps_to_restore_writes(&intended_promoted, &begun_steps),
-        []
-    );
+    let restoring = primary_move.steps_to_restore_writes(&intended_promoted, &begun_steps);
+    assert!(matches!(&restoring[..], [step] if step.id == "lead clients to db-1"));
     for steps in [
         primary_move
             .abort_steps(&intended_promoted, &begun_steps)
@@ -463,7 +461,7 @@ fn no_server_is_made_writable_while_another_one_is() {
         primary_move.remaining_steps(&intended_promoted).unwrap(),
     ] {
         let ids: Vec<String> = steps.iter().map(|step| step.id.to_string()).collect();
-        assert_eq!(ids, ["follow db-1", "lead clients to db-1", "note db-1"]);
+        assert_eq!(ids, ["lead clients to db-1", "follow db-1", "note db-1"]);
     }
 
     let other_promoted = with_writable(2);
@@ -546,7 +544,7 @@ fn a_promotion_that_has_begun_waits_for_no_other_server() {
         make_unresponsive(&mut snapshot, gone);
         assert_eq!(
             remaining_step_ids(&primary_move, &snapshot).unwrap(),
-            ["promote db-1", "note db-1"]
+            ["promote db-1", "lead clients to db-1", "note db-1"]
         );
         assert!(
             primary_move
@@ -623,11 +621,12 @@ fn an_abort_makes_the_old_primary_writable_even_if_it_does_not_respond() {
 }
 
 #[test]
-fn a_failover_enables_declared_semi_sync_only_if_a_replica_acknowledges() {
+fn a_failover_enables_semi_sync_only_if_a_replica_acknowledges() {
     for (is_declared, has_replica, is_enabled) in [
         (true, true, true),
         (true, false, false),
-        (false, true, false),
+        (false, true, true),
+        (false, false, false),
     ] {
         let mut snapshot = model::testing::operator_managed_replication();
         model::testing::operator_view_mut(&mut snapshot)
@@ -639,8 +638,8 @@ fn a_failover_enables_declared_semi_sync_only_if_a_replica_acknowledges() {
             server.semi_sync.is_enabled_as_replica = number == 1 || has_replica;
             server.semi_sync_timeout_ms = Some(10_000);
         }
-        let failover =
-            PrimaryMove::new(Ordinal::new(0), Ordinal::new(1)).with_declared_semi_sync(&snapshot);
+        let failover = PrimaryMove::new(Ordinal::new(0), Ordinal::new(1))
+            .with_semi_sync_of_replicas(&snapshot);
         assert_eq!(failover.semi_sync_to_copy.is_some(), is_enabled);
     }
 }

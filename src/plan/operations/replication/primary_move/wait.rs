@@ -28,8 +28,6 @@ pub enum PrimaryMoveWaitReason {
         "{writable_pod} is writable, so {pod} must not be; this continues when {writable_pod} is read-only"
     )]
     OtherServerWritable { writable_pod: String, pod: String },
-    #[error("an account still writes on {old_primary} although it is read-only")]
-    WritesOnReadOnlyPrimary { old_primary: String },
     #[error(
         "{old_primary} has transactions that {new_primary} lacks ({errant}): an account wrote there although it was \
          read-only; after `operation abort`, which leaves {new_primary} the primary, `status` shows what \

@@ -192,7 +192,7 @@ pub(crate) fn begin_failover(
             replicas_with_accepted_loss,
             ..primary_move
         }
-        .with_declared_semi_sync(snapshot),
+        .with_semi_sync_of_replicas(snapshot),
         Err(PrimaryMoveError::ServicesUnknown(why)) => return Err(why),
         Err(PrimaryMoveError::Obstacle(obstacle)) => {
             return Ok(BeginDecision::Refuse(promotion_refusal(

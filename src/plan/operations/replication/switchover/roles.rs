@@ -27,7 +27,8 @@ use crate::engine::decision::{Decision, Note, Step, StepId};
 use crate::operations::replication::primary_move::broken_replica::describe_broken_replica;
 use crate::operations::replication::primary_move::routing::ensure_endpoints_updated;
 use crate::operations::replication::primary_move::{
-    PrimaryMoveWaitReason, ReplicationProgress, WRITE_OUTAGE_TIMEOUT, replication_progress,
+    PrimaryMoveWaitReason, ReplicationProgress, WRITE_OUTAGE_TIMEOUT, release_write_lock_step,
+    replication_progress,
 };
 
 use super::attach::{
@@ -55,7 +56,10 @@ pub(crate) fn begin_restoring_roles(
         return BeginDecision::Refuse(refusal);
     }
     let has_operator = manager::operator_manages_replication_roles(snapshot);
-    if has_operator && !has_operator_left_replica_behind(snapshot, primary) {
+    if has_operator
+        && !has_operator_left_replica_behind(snapshot, primary)
+        && unlocking_steps(snapshot, primary).is_empty()
+    {
         return nothing_to_do;
     }
 
@@ -146,7 +150,7 @@ pub(crate) fn decide_restoring_roles(snapshot: &Snapshot, switchover: &Switchove
 }
 
 /// The steps that are still needed, in this order: the other servers become read-only, the primary
-/// becomes writable, the Services move, and the other servers are attached.
+/// becomes writable, the Services move, and the other servers are attached and unlocked.
 fn remaining_steps(
     snapshot: &Snapshot,
     switchover: &Switchover,
@@ -182,7 +186,14 @@ fn remaining_steps(
         Err(why) if steps.is_empty() && !unattached.is_empty() => return Err(why),
         Err(_) => {}
     }
+    steps.extend(unlocking_steps(snapshot, primary));
     Ok(steps)
+}
+
+/// The steps for former primaries whose switchover was given up.
+fn unlocking_steps(snapshot: &Snapshot, primary: Ordinal) -> Vec<Step> {
+    let step = |other| release_write_lock_step(snapshot, other, primary);
+    others(snapshot, primary).filter_map(step).collect()
 }
 
 /// The step that makes the primary writable, if it is still needed. It is a promotion if the primary

@@ -338,8 +338,8 @@ fn a_replica_without_a_binary_log_is_promoted_only_by_name() {
         steps[1..],
         [
             "close db-0",
-            "lead clients to db-1",
             "promote db-1",
+            "lead clients to db-1",
             "note db-1"
         ]
     );

@@ -6,7 +6,7 @@ use model::kubernetes::{POD_INDEX_LABEL, POD_NAME_LABEL, RoleLabel};
 use model::replication::binary_log::BinlogStart;
 use model::testing::server_report_mut;
 
-use super::{cluster_with_primary_service, move_to_db1, remaining_step_ids};
+use super::{cluster_with_primary_service, lock_server, move_to_db1, remaining_step_ids};
 use crate::engine::checks::donor::{Recipient, choose_donor};
 use crate::operations::replication::primary_move::routing::{
     RoleLabelChange, pending_label_changes,
@@ -74,7 +74,7 @@ fn a_delayed_replica_is_not_waited_for_if_the_new_primary_has_what_it_needs() {
 
     server_report_mut(&mut snapshot, 1).binlog.start = log_start_after("0-10-100");
     let primary_move = move_to_db1(&snapshot).unwrap();
-    server_report_mut(&mut snapshot, 0).read_only = true;
+    lock_server(&mut snapshot, 0);
     assert_eq!(
         remaining_step_ids(&primary_move, &snapshot).unwrap()[0],
         "follow db-1"
@@ -275,7 +275,7 @@ fn file_positions_and_a_changed_server_id_do_not_prevent_a_switchover() {
     (old.server_id, old.gtid_variables.current_pos) = (777, "".parse().unwrap());
 
     let primary_move = move_to_db1(&snapshot).unwrap();
-    server_report_mut(&mut snapshot, 0).read_only = true;
+    lock_server(&mut snapshot, 0);
     assert_eq!(
         remaining_step_ids(&primary_move, &snapshot).unwrap()[0],
         "follow db-1"

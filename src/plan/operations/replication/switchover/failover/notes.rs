@@ -146,15 +146,9 @@ fn semi_sync_note(snapshot: &Snapshot, primary_move: &PrimaryMove) -> Option<Str
         {
             return None;
         }
-        return Some(if is_acknowledged {
-            format!(
-                "Commits on {pod} do not wait for a replica until you run `SET GLOBAL rpl_semi_sync_master_enabled = ON` there."
-            )
-        } else {
-            format!(
-                "{pod} has no semi-synchronous replica, so its commits are on no other server when they return."
-            )
-        });
+        return Some(format!(
+            "{pod} has no semi-synchronous replica, so its commits are on no other server when they return."
+        ));
     }
 
     let timeout = new_primary

@@ -239,7 +239,8 @@ fn a_replica_that_was_given_up_is_not_waited_for_when_the_old_primary_returns() 
         .as_mut()
         .unwrap()
         .uid = "new".to_owned();
-    server_report_mut(&mut returned, 0).read_only = true;
+    let old = server_report_mut(&mut returned, 0);
+    (old.read_only, old.client_access.is_write_locked) = (true, true);
     assert_eq!(describe_next(&failover, &returned), "follow db-1");
 }
 
