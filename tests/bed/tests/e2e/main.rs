@@ -61,6 +61,7 @@ mod replica;
 mod restore;
 mod restore_sessions;
 mod roles;
+mod safe_defaults;
 mod scale;
 mod sessions;
 mod sql;

@@ -20,6 +20,7 @@ use crate::operations;
 use crate::point_in_time;
 use crate::rebuild;
 use crate::recover;
+use crate::safe_defaults;
 use crate::scale;
 use crate::sessions;
 use crate::status::{galera, nodes, operator, outage};
@@ -72,6 +73,46 @@ pub(super) fn slow_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestG
                     instant::encrypted_save_and_orphans,
                 ),
                 ("instant::drawn_tables", SPOILS, instant::drawn_tables),
+            ],
+        ));
+        groups.push(group(
+            single(),
+            &[
+                (
+                    "safe_defaults::emptied_tables",
+                    KEEPS,
+                    safe_defaults::emptied_tables,
+                ),
+                (
+                    "safe_defaults::large_value",
+                    KEEPS,
+                    safe_defaults::large_value,
+                ),
+                (
+                    "safe_defaults::one_database",
+                    KEEPS,
+                    safe_defaults::one_database,
+                ),
+                (
+                    "safe_defaults::closed_terminal",
+                    KEEPS,
+                    safe_defaults::closed_terminal,
+                ),
+            ],
+        ));
+        groups.push(group(
+            ClusterShape::new(ClusterKind::Replication, version),
+            &[
+                (
+                    "safe_defaults::restore_on_replicas",
+                    KEEPS,
+                    safe_defaults::restore_on_replicas,
+                ),
+                (
+                    "safe_defaults::root_stays_behind",
+                    SPOILS,
+                    safe_defaults::root_stays_behind,
+                ),
             ],
         ));
         let galera = ClusterShape::new(ClusterKind::Galera, version);
