@@ -546,8 +546,8 @@ async fn it_may_be_cut_after_any_statement() {
     let server = serve(&world, &Fates::default()).await;
     played(&server, UPGRADE, 0).await;
     let all = world.lock().admin_statement_count;
-    // Read-only; the old primary and the other replica follow; promoted; writable again in the end.
-    assert_eq!(all, 1 + 3 + 3 + 3 + 1, "{:?}", world.lock().statements);
+    // Read-only and locked; both others follow; promoted; unlocked; writable again in the end.
+    assert_eq!(all, 3 + 2 + 3 + 3 + 1 + 1, "{:?}", world.lock().statements);
     for (dies, way) in [(true, RESUME), (true, ABORT), (false, RESUME)] {
         let cuts = interruption_points(all)
             .into_iter()

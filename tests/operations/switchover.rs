@@ -403,8 +403,8 @@ async fn it_may_be_cut_after_any_statement() {
     let server = serve(&world, &Fates::default()).await;
     played(&server, SWITCHOVER, 0).await;
     let all = world.lock().admin_statement_count;
-    // Read-only; the old primary and the other replica follow; promoted.
-    assert_eq!(all, 1 + 3 + 3 + 3, "{:?}", world.lock().statements);
+    // Read-only and locked; the old primary and the other replica follow; promoted; unlocked.
+    assert_eq!(all, 3 + 2 + 3 + 3 + 1, "{:?}", world.lock().statements);
     for (dies, way) in [(true, RESUME), (true, ABORT), (false, RESUME)] {
         stream::iter((1..=all).map(|number| cut_after(number, dies, way)))
             .buffer_unordered(CONCURRENT_RUNS)

@@ -211,7 +211,7 @@ and its readers see old rows. The switchover was interrupted, or a client of suc
 connecting there to write.
 
 Send that client to the primary. Then resume the operation or, if it was given up, run \
-`kubectl mariadb switchover NAME --to PRIMARY`. Do not kill the session with the lock: what that \
+`kubectl mariadb switchover NAME --to POD` with the primary's pod. Do not kill the session with the lock: what that \
 client then writes reaches no other server.";
 
     RESTARTS_WRITABLE = "MDB343", Warning, "A replica would be writable after a restart",

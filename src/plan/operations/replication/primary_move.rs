@@ -350,7 +350,9 @@ impl PrimaryMove {
             return self.finish_promotion_steps(snapshot);
         }
         let repoint_services = self.repoint_services_step(snapshot)?;
-        if is_writable_primary(new) && repoint_services.is_some() {
+        let is_old_writable =
+            responding_server(snapshot, self.from).is_some_and(is_writable_primary);
+        if is_writable_primary(new) && !is_old_writable && repoint_services.is_some() {
             // No client can write until the Services have moved.
             return self.steps_to_finish_without_waiting(snapshot);
         }

@@ -503,7 +503,7 @@ fn no_server_is_made_writable_while_another_one_is() {
         server_report_mut(&mut configured, ordinal).channels = vec![channel];
     }
     assert_eq!(
-        primary_move.abort_steps(&configured, &begun_steps).unwrap()[0].id,
+        primary_move.abort_steps(&configured, &begun_steps).unwrap()[1].id,
         "follow db-1"
     );
 
@@ -559,8 +559,11 @@ fn a_promotion_that_has_begun_waits_for_no_other_server() {
 
         // After the promotion, an abort waits neither for a server that does not respond, nor for
         // one with transactions of its own.
-        let promote = primary_move.remaining_steps(&snapshot).unwrap().remove(0);
-        simulate_step(&mut snapshot, &promote);
+        for id in ["promote db-1", "lead clients to db-1"] {
+            let step = primary_move.remaining_steps(&snapshot).unwrap().remove(0);
+            assert_eq!(step.id, id);
+            simulate_step(&mut snapshot, &step);
+        }
         assert!(
             remaining_step_ids(&primary_move, &snapshot).is_err(),
             "it continues only when all respond"
@@ -576,8 +579,9 @@ fn a_promotion_that_has_begun_waits_for_no_other_server() {
         );
     }
 
-    let promote = primary_move.remaining_steps(&snapshot).unwrap().remove(0);
-    simulate_step(&mut snapshot, &promote);
+    for step in &primary_move.remaining_steps(&snapshot).unwrap()[..2] {
+        simulate_step(&mut snapshot, step);
+    }
     server_report_mut(&mut snapshot, 0)
         .gtid_variables
         .binlog_state = "0-10-3515".parse().unwrap();
