@@ -39,7 +39,7 @@ fn beside<T>(mut client: impl FnMut() + Send, work: impl FnOnce() -> Result<T>) 
 /// Two tables are emptied all the time, and temporary ones come and go.
 pub fn emptied_tables(stage: &TestStage) -> Result<()> {
     const ROUND: &str = "TRUNCATE busy.stage; INSERT INTO busy.stage VALUES (1); TRUNCATE busy.z_cache; \
-        CREATE TEMPORARY TABLE busy.x SELECT SLEEP(1) AS a; DROP TEMPORARY TABLE busy.x";
+        CREATE TEMPORARY TABLE busy.x SELECT SLEEP(0.1) AS a; DROP TEMPORARY TABLE busy.x";
     let cluster = &stage.cluster;
     let tables = (0..300).map(|number| format!("CREATE TABLE a{number} (id INT PRIMARY KEY);"));
     cluster.sql(
