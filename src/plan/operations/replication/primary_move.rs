@@ -16,15 +16,17 @@ mod obstacle;
 pub(crate) mod operator;
 mod restart_forecast;
 pub mod routing;
+mod semi_sync;
 #[cfg(test)]
 mod tests;
 mod unlogged;
 mod wait;
+mod write_lock;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use diagnose::manager::{declares_semi_sync, operator_manages_replication_roles};
+use diagnose::manager::operator_manages_replication_roles;
 use diagnose::replication::primary_services::primary_services;
 
 use model::cluster::member_lookup::responding_server;
@@ -38,7 +40,7 @@ use model::replication::gtid::ErrantRange;
 use model::replication::replica::{IoThreadState, ReplicationChannel};
 
 use crate::engine::checks::writable_replicas::is_competing_writer;
-use crate::engine::decision::action::{Action, PrimaryMove, SemiSyncWaitSettings};
+use crate::engine::decision::action::{Action, PrimaryMove};
 use crate::engine::decision::{Note, Step, StepId};
 
 pub use obstacle::{
@@ -49,7 +51,9 @@ pub(crate) use obstacle::{
     why_data_may_differ,
 };
 pub(crate) use restart_forecast::restart_forecast_notes;
+pub use semi_sync::semi_sync_settings_to_copy;
 pub use wait::PrimaryMoveWaitReason;
+pub(crate) use write_lock::{make_read_only_step, release_write_lock_step};
 
 use obstacle::{find_promotion_obstacle, no_primary_service_obstacle};
 
@@ -148,28 +152,6 @@ impl PrimaryMove {
         }
 
         Ok(Self::new(from, to).with_services(snapshot, services))
-    }
-
-    /// Lets the commits of the new primary wait for a replica, if it has acknowledged those of the
-    /// failed one, whose own settings cannot be read. Without such a replica, they would stall.
-    pub(crate) fn with_semi_sync_of_replicas(mut self, snapshot: &Snapshot) -> Self {
-        if let Some(new) = responding_server(snapshot, self.to)
-            && (new.semi_sync.is_enabled_as_replica || declares_semi_sync(snapshot))
-            && self.keeps_semi_sync_replica(snapshot)
-            && !new.semi_sync.is_enabled_as_primary
-        {
-            self.semi_sync_to_copy = semi_sync_wait_settings(new);
-        }
-        self
-    }
-
-    /// Whether a replica other than the old primary will acknowledge the commits of the new one.
-    pub(crate) fn keeps_semi_sync_replica(&self, snapshot: &Snapshot) -> bool {
-        snapshot.servers_by_member().any(|(member, server)| {
-            member != self.from
-                && self.is_future_replica(member)
-                && server.semi_sync.is_enabled_as_replica
-        })
     }
 
     /// Returns the expected steps of a failover. The Services are pointed to the new primary first,
@@ -672,66 +654,6 @@ fn was_stopped_without_error(channel: &ReplicationChannel) -> bool {
 
 pub(crate) fn is_writable_primary(server: &Server) -> bool {
     !server.read_only && server.channels.is_empty()
-}
-
-/// The step that makes the old primary read-only.
-pub(crate) fn make_read_only_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step {
-    let pod = snapshot.pod_name(ordinal);
-    let description = (
-        format!("make {pod} read-only"),
-        ", and wait until every replica has applied everything; until the promotion no \
-         client can write",
-    );
-    Step::new(
-        StepId::MakeReadOnly(ordinal),
-        description,
-        Action::MakeReadOnly { ordinal },
-    )
-}
-
-/// The step that ends the write lock of a former primary, if it has one.
-pub(crate) fn release_write_lock_step(
-    snapshot: &Snapshot,
-    ordinal: Ordinal,
-    primary: Ordinal,
-) -> Option<Step> {
-    let is_locked = responding_server(snapshot, ordinal)?
-        .client_access
-        .is_write_locked;
-    let description = (
-        format!("unlock {}", snapshot.pod_name(ordinal)),
-        ", when no client comes there to write",
-    );
-    let action = Action::ReleaseWriteLock { ordinal, primary };
-    is_locked.then(|| {
-        Step::new(StepId::ReleaseWriteLock(ordinal), description, action).into_unconfirmed()
-    })
-}
-
-/// Returns the semi-sync settings to copy from the old primary `from` to the new primary `to`, so
-/// that commits still wait for a replica.
-///
-/// Returns `None` if `from` does not use semi-sync. Also returns `None` if `to` already has it
-/// enabled, because a later failover relies on its existing settings.
-#[must_use]
-pub fn semi_sync_settings_to_copy(
-    snapshot: &Snapshot,
-    from: Ordinal,
-    to: Ordinal,
-) -> Option<SemiSyncWaitSettings> {
-    let old = responding_server(snapshot, from)?;
-    let new = responding_server(snapshot, to)?;
-    if !old.semi_sync.is_enabled_as_primary || new.semi_sync.is_enabled_as_primary {
-        return None;
-    }
-    semi_sync_wait_settings(old)
-}
-
-fn semi_sync_wait_settings(server: &Server) -> Option<SemiSyncWaitSettings> {
-    Some(SemiSyncWaitSettings {
-        timeout_ms: server.semi_sync_timeout_ms?,
-        is_wait_point_after_sync: server.semi_sync.is_wait_point_after_sync,
-    })
 }
 
 pub(crate) fn record_new_primary_step(

@@ -8,6 +8,7 @@ use model::testing::server_report_mut;
 
 use super::{cluster_with_primary_service, lock_server, move_to_db1, remaining_step_ids};
 use crate::engine::checks::donor::{Recipient, choose_donor};
+use crate::engine::decision::action::SemiSyncWaitSettings;
 use crate::operations::replication::primary_move::routing::{
     RoleLabelChange, pending_label_changes,
 };
