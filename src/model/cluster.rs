@@ -17,6 +17,7 @@ pub mod outside;
 pub mod peer_sets;
 pub mod pending_start;
 pub mod programs;
+pub mod replica_option;
 pub mod replication_source;
 pub mod revisions;
 pub mod server;

@@ -348,6 +348,7 @@ pub fn snapshot_from_servers(servers: impl IntoIterator<Item = Server>) -> Snaps
         },
         objects: ClusterObjects {
             workloads: Workloads::only(test_stateful_set(replicas)),
+            primary_option_file: None,
             claims: Fact::Known((0..replicas).map(bound_claim).collect()),
             services: Fact::Known(vec![Service {
                 name: TEST_SET_NAME.to_owned(),

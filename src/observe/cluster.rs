@@ -9,4 +9,5 @@ pub(crate) mod local_tables;
 pub mod members;
 pub(crate) mod outside;
 pub(crate) mod peer_sets;
+pub(crate) mod replica_option;
 pub(crate) mod witnesses;

@@ -410,5 +410,11 @@ async fn observe_target(
         limit,
     ))
     .await;
+    Box::pin(cluster::replica_option::add_primary_option_file(
+        api,
+        &mut snapshot,
+        limit,
+    ))
+    .await;
     Ok(ObservedTarget::Cluster(Box::new(snapshot)))
 }

@@ -94,6 +94,8 @@ pub struct ClusterObjects {
     pub last_scheduled_backup: Option<Box<LastBackup>>,
     /// The CronJobs of `backup schedule`. Operations and `wait` do not depend on them, and get none.
     pub schedules: Vec<BackupCronJob>,
+    /// `None` unless the primary has a StatefulSet of its own, with an option file that can be edited.
+    pub primary_option_file: Option<super::replica_option::PrimaryOptionFile>,
 }
 
 /// One member of a cluster: its pod, what its server reported, and the state of its data directory.

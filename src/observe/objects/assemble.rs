@@ -52,6 +52,7 @@ pub(crate) fn initial_snapshot(set: Workload, pods: Vec<Pod>, taken_at: Timestam
             last_promoted_member: None,
             last_scheduled_backup: None,
             schedules: Vec::new(),
+            primary_option_file: None,
             removed_replicas: Vec::new(),
             recorded_peers: RecordedPeers::default(),
             workloads: Workloads::only(set),

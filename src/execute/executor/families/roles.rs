@@ -35,8 +35,10 @@ impl StepExecutor<'_> {
                     &PodRef::for_member(snapshot, *ordinal),
                 ))
                 .await?;
+                Box::pin(self.align_option_file(snapshot, *ordinal)).await;
             }
             Action::ReleaseWriteLock { ordinal, primary } => {
+                Box::pin(self.align_option_file(snapshot, *primary)).await;
                 // The events must not wait for a client that stays behind.
                 Box::pin(self.move_events(snapshot, Some(*ordinal), *primary)).await?;
                 Box::pin(self.unlock_former_primary(snapshot, *ordinal)).await?;
@@ -61,6 +63,7 @@ impl StepExecutor<'_> {
                 Box::pin(self.repoint_replicas(snapshot, ordinals, *source)).await?;
             }
             Action::FinishPrimaryMove { ordinal, from } => {
+                Box::pin(self.align_option_file(snapshot, *ordinal)).await;
                 Box::pin(self.move_events(snapshot, *from, *ordinal)).await?;
                 Box::pin(self.restore_declared_sources(snapshot, *ordinal)).await?;
             }
@@ -69,6 +72,7 @@ impl StepExecutor<'_> {
                 semi_sync_to_apply,
             } => {
                 Box::pin(self.promote_server(snapshot, *ordinal, *semi_sync_to_apply)).await?;
+                Box::pin(self.align_option_file(snapshot, *ordinal)).await;
             }
             Action::ApplyRelayLog { ordinal } => {
                 Box::pin(self.apply_member_relay_log(snapshot, *ordinal)).await?;

@@ -50,7 +50,9 @@ pub(crate) use obstacle::{
     find_down_replicas, replica_repair_commands, why_cannot_attach, why_cannot_replicate_from,
     why_data_may_differ,
 };
-pub(crate) use restart_forecast::restart_forecast_notes;
+pub(crate) use restart_forecast::{
+    file_for_replica_lines, replica_lines_note, restart_forecast_notes,
+};
 pub use semi_sync::semi_sync_settings_to_copy;
 pub use wait::PrimaryMoveWaitReason;
 pub(crate) use write_lock::{make_read_only_step, release_write_lock_step};

@@ -42,8 +42,8 @@ use diagnose::replication::binary_log_setup::lacks_binary_log;
 use super::primary_move::broken_replica::broken_replica_refusal;
 use super::primary_move::declared_source::declared_source_note;
 use super::primary_move::{
-    PrimaryMoveError, WRITE_OUTAGE_TIMEOUT, down_replicas_note, own_errant_transactions,
-    restart_forecast_notes, routing,
+    PrimaryMoveError, WRITE_OUTAGE_TIMEOUT, down_replicas_note, file_for_replica_lines,
+    own_errant_transactions, restart_forecast_notes, routing,
 };
 use crate::engine::checks::expected_topology::{ExpectedTopology, verify_still_primary};
 use crate::engine::decision::action::{Action, PrimaryMove};
@@ -492,7 +492,9 @@ impl Procedure for Switchover {
         } else if self.is_promotion_done_or_requested
             && matches!(self.method, SwitchoverMethod::ReconfigureServers { .. })
         {
-            lines.extend(restart_forecast_notes(snapshot, self.to));
+            let edited =
+                file_for_replica_lines(snapshot, self.to).filter(|file| file.has_replica_lines);
+            lines.extend(restart_forecast_notes(snapshot, self.to, edited));
         }
         lines.extend(self.unattached_server_notes(snapshot));
         if self.method == SwitchoverMethod::AttachReplicas {
@@ -632,7 +634,11 @@ fn decide_switchover(snapshot: &Snapshot, switchover: &Switchover) -> Result<Dec
     let warnings = (down_replicas_note(snapshot, from, to, &primary_move.down_replicas)
         .into_iter())
     .chain(failover::missing_binary_log_note(snapshot, to))
-    .chain(restart_forecast_notes(snapshot, to));
+    .chain(restart_forecast_notes(
+        snapshot,
+        to,
+        file_for_replica_lines(snapshot, to),
+    ));
     notes.extend(warnings.map(Note::warning));
     notes.extend(change_to_gtid_note(snapshot, &primary_move).map(Note::warning));
     notes.extend(declared_source_note(snapshot, to).map(Note::detail));

@@ -11,6 +11,7 @@ use model::names::Ordinal;
 use crate::engine::checks::writable_replicas::starts_writable;
 use crate::engine::decision::Note;
 use crate::engine::decision::action::PrimaryMove;
+use crate::operations::replication::primary_move::{file_for_replica_lines, replica_lines_note};
 
 const MAX_LISTED_EVENTS: usize = 5;
 
@@ -61,6 +62,14 @@ pub(super) fn old_primary_return_note(snapshot: &Snapshot, primary_move: &Primar
     let name = &snapshot.target.name;
     let old = snapshot.pod_name(primary_move.from);
     let new = snapshot.pod_name(primary_move.to);
+    if let Some(file) = file_for_replica_lines(snapshot, primary_move.to)
+        && file.member == primary_move.from
+    {
+        return Note::warning(format!(
+            "Afterwards {} If it is back sooner, run `kubectl mariadb switchover {name} --to {new}`.",
+            replica_lines_note(snapshot, file)
+        ));
+    }
     let prediction = match mode_at_return(snapshot, primary_move.from) {
         ModeAtReturn::ReadOnly => {
             return Note::detail(format!("{old} will be read-only when it is back."));
