@@ -119,10 +119,16 @@ impl OperationRunner<'_> {
             let _ = timeout(2 * CATCH_UP_TIMEOUT, servers.repoint_replicas()).await;
         }
         let old_primary = servers.connection(primary_move.from)?;
-        let releasing = release_write_lock(old_primary, &old_pod.name, Watch::AFTER_SERVICES_MOVED);
-        let _ = self
-            .run_with_heartbeat(handle, Box::pin(with_statements_timeout(releasing)))
-            .await?;
+        if primary_move.primary_service_names.is_empty() {
+            // The clients still have this address, so a later step watches for them longer.
+            let _ = timeout(CATCH_UP_TIMEOUT, kill_client_connections(old_primary)).await;
+        } else {
+            let watch = Watch::AFTER_SERVICES_MOVED;
+            let releasing = release_write_lock(old_primary, &old_pod.name, watch);
+            let _ = self
+                .run_with_heartbeat(handle, Box::pin(with_statements_timeout(releasing)))
+                .await?;
+        }
         servers.close();
         Ok(ActionResults {
             write_downtime: Some(write_downtime),
