@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use api::sql::NamedRow;
 use diagnose::copy::pause::PERMANENT;
-use model::cluster::folders::FolderContents;
+use model::cluster::folders::{FolderContents, is_within_folder};
 use model::cluster::server::{
     Binlog, ClientAccessSettings, ConnectionCounts, GaleraState, GtidVariables, ReplicaHost,
     SemiSync, Server,
@@ -26,6 +26,7 @@ const VARIABLE_NAMES: &[&str] = &[
     "binlog_storage_engine",
     "datadir",
     "event_scheduler",
+    "file_key_management_filename",
     "gtid_binlog_pos",
     "gtid_binlog_state",
     "gtid_current_pos",
@@ -216,6 +217,7 @@ pub(crate) fn parse_server(
         },
         folders: parse_folders(&variables),
         working_folders: parse_working_folders(&variables),
+        key_file_in_datadir: parse_key_file_in_datadir(&variables),
         client_access: ClientAccessSettings {
             has_moved: access_value("moved").is_some(),
             is_write_locked: access_value("locked").is_some(),
@@ -276,6 +278,13 @@ fn parse_folders(variables: &ServerValues) -> BTreeMap<FolderContents, String> {
         .chain(logs)
         .filter(|(_, path)| !path.is_empty())
         .collect()
+}
+
+fn parse_key_file_in_datadir(variables: &ServerValues) -> Option<String> {
+    let file = variables.optional_value("file_key_management_filename")?;
+    let datadir = variables.optional_value("datadir")?;
+    let is_relative = !file.starts_with('/') && !["", "null"].contains(&file);
+    (is_relative || is_within_folder(file, datadir)).then(|| file.to_owned())
 }
 
 /// Returns the directories of a server's relay logs, gcache and temporary files.

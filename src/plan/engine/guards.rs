@@ -213,6 +213,12 @@ const GUARDS: &[Guard] = &[
         waivers: &[],
     },
     Guard {
+        name: "keys",
+        promise: "No member gets a new volume, or is marked for an SST, if the encryption keys are in the data directory.",
+        check: Check::Plan(volumes::keep_encryption_keys),
+        waivers: &[CLUSTER_IS_DOWN, (&[Goal::MovePvc], "it copies all files")],
+    },
+    Guard {
         name: "room",
         promise: "The volume of a running replica has room for a copy beside its data.",
         check: Check::Plan(volumes::require_room),

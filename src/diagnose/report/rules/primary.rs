@@ -101,6 +101,14 @@ other server.
 The printed command lets that Service select only the primary. Or set `read_only=ON` in the \
 option file of the replicas. Then run the command again.";
 
+    KEYS_IN_DATADIR = "MDB818", Error, "A member would be left without its encryption keys",
+    "`file_key_management_filename` names a file in the data directory. A copy of the data does not \
+bring that file to a new volume, and an SST deletes it. The member could then not read its tables.
+
+Copy the file into a Secret, mount that in the pods outside of the data directory, and let the option \
+name it there. When the servers have restarted, run the command again. Keep a copy of the keys elsewhere, \
+too: no backup has them.";
+
     TARGET_WRITABLE = "MDB811", Error, "A server that accepts writes is not rebuilt",
     "`read_only` is OFF on this server, so a rebuild could delete rows that clients are writing \
 there. No flag overrides this. Only a replica that starts writable, and that no Service for writers \

@@ -225,6 +225,19 @@ fn a_reserved_volume_allows_a_new_pod_but_no_helper() {
 }
 
 #[test]
+fn no_member_is_added_whose_keys_would_be_missing() {
+    let mut snapshot = healthy_galera();
+    let objections = |snapshot: &Snapshot, effect| {
+        volumes::keep_encryption_keys(&impact(snapshot, &[effect])).unwrap()
+    };
+    assert_eq!(objections(&snapshot, Starts(db(3))), None);
+
+    server_report_mut(&mut snapshot, 0).key_file_in_datadir = Some("keys.txt".to_owned());
+    assert!(objections(&snapshot, Starts(db(3))).is_some());
+    assert_eq!(objections(&snapshot, Replaces(db(2))), None);
+}
+
+#[test]
 fn a_replica_does_not_start_writable_behind_the_only_service() {
     let mut snapshot = healthy_replication();
     member_files_mut(&mut snapshot, 2).starts_read_only = Some(false);

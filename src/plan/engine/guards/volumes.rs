@@ -6,7 +6,7 @@ use diagnose::report::command::NextCommand;
 use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::operations::NO_CLAIM;
-use diagnose::report::rules::primary::CANNOT_REBUILD_REPLICA;
+use diagnose::report::rules::primary::{CANNOT_REBUILD_REPLICA, KEYS_IN_DATADIR};
 use diagnose::volumes::pod_loss::{
     doomed_claims, doomed_claims_refusal, ephemeral_data_refusal, returns_with_next_pod,
 };
@@ -17,6 +17,7 @@ use model::fact::Why;
 use model::names::Ordinal;
 
 use crate::engine::checks::donor::bytes_needed_for_copy;
+use crate::engine::decision::action::Action;
 use crate::engine::decision::effect::Effect;
 
 use super::{Impact, Objection};
@@ -125,6 +126,40 @@ pub(super) fn require_sound_donor(impact: &Impact<'_>) -> Result<Option<Objectio
             "{} cannot be copied: {flaw}",
             snapshot.pod_name(donor)
         )))
+    }))
+}
+
+pub(super) fn keep_encryption_keys(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
+    let snapshot = impact.snapshot;
+    let mut servers = snapshot.servers();
+    let Some(file) = servers.find_map(|server| server.key_file_in_datadir.as_ref()) else {
+        return Ok(None);
+    };
+
+    let added = impact.effects.iter().find_map(|effect| match *effect {
+        Effect::Starts(member) if !snapshot.is_desired(member) => Some(member),
+        _ => None,
+    });
+    let emptied = snapshot.desired_ordinals().find(|member| {
+        let set = snapshot.workload_of(*member);
+        let is_marked = |action: &Action| {
+            matches!(action, Action::InvalidateGaleraPosition { ordinal, .. } if ordinal == member)
+        };
+        let loses_volume = snapshot.known_claims().any(|claim| {
+            set.ordinal_with_data_in(claim) == Some(*member) && impact.deletes_pvc(&claim.uid)
+        });
+        loses_volume || impact.actions().any(is_marked)
+    });
+    Ok(added.or(emptied).map(|member| {
+        let summary = format!(
+            "{} would be left without the encryption keys, which are in the data directory",
+            snapshot.pod_name(member)
+        );
+        Objection::Refusal(Refusal::new(&KEYS_IN_DATADIR, summary).with_evidence([
+            format!("file_key_management_filename: {file}"),
+            "mount that file from a Secret, let the option name it there, and repeat this command"
+                .to_owned(),
+        ]))
     }))
 }
 

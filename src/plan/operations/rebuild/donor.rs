@@ -64,7 +64,7 @@ impl DonorComponent {
 
         let deleted_files = match method {
             "mariabackup" => {
-                " The SST deletes all other files in its data directory, even keys, unless `cpat` in the option group [sst] matches them (by default *.pem, *.err and *.log)."
+                " The SST deletes all other files in its data directory, unless `cpat` in the option group [sst] matches them (by default *.pem, *.err and *.log)."
             }
             "rsync" => {
                 " The SST replaces all folders in its data directory by those of the donor, even if they are no databases."
