@@ -19,6 +19,8 @@ pub struct MembersOutsideStatefulSet {
     pub other_stateful_sets: Vec<OtherStatefulSet>,
     /// The hosts in `wsrep_cluster_address` that could not be matched to any StatefulSet.
     pub unknown_hosts: BTreeSet<String>,
+    /// The members of the target StatefulSet that `wsrep_cluster_address` names, whether or not they exist.
+    pub addressed_members: BTreeSet<Ordinal>,
     /// The number of arbitrators (garbd): members with a vote and without data.
     pub arbitrator_count: usize,
     /// `KIND/NAME` of the arbitrators that name this cluster, and can be scaled.
@@ -160,6 +162,7 @@ pub struct DiscoveredClusterPeers {
     /// target's governing Service. See [`OtherStatefulSet::is_membership_presumed`].
     pub presumed_stateful_sets: BTreeSet<Target>,
     pub unknown_hosts: BTreeSet<String>,
+    pub addressed_members: BTreeSet<Ordinal>,
     pub arbitrator_count: usize,
     /// `KIND/NAME` of the arbitrators that name this cluster, and can be scaled.
     pub arbitrator_paths: Vec<String>,
@@ -200,6 +203,8 @@ impl NamespaceObjects {
 
         let mut named_arbitrators = 0;
         for host in &home_workload.cluster_address.hosts {
+            let pod = host.split('.').next().unwrap_or_default();
+            (links.addressed_members).extend(Ordinal::from_pod_name(&home.name, pod));
             match self.owner_of_host(host, home, home_workload) {
                 HostOwner::StatefulSets(sets) => {
                     for set in sets.into_iter().filter(|set| set != home) {

@@ -45,6 +45,7 @@ pub async fn observe_members_outside_stateful_set(
     let mut outside = MembersOutsideStatefulSet {
         other_stateful_sets: Vec::new(),
         unknown_hosts: links.unknown_hosts.clone(),
+        addressed_members: links.addressed_members.clone(),
         arbitrator_count: links.arbitrator_count,
         addressed_arbitrator_pods: links.addressed_arbitrator_pods.clone(),
         arbitrator_paths: links.arbitrator_paths.clone(),

@@ -20,6 +20,7 @@ use diagnose::manager;
 use super::chosen_bootstrap_node::{RecoveryRequest, pod_not_in_stateful_set_refusal};
 use super::progress::RecoveryProgress;
 use crate::engine::checks::preflight::ORDINAL_LIMIT;
+use crate::engine::decision::Note;
 use crate::engine::decision::begin_decision::BeginDecision;
 use crate::engine::decision::memo::Memo;
 use crate::engine::decision::waiting::SHUTDOWN_TIMEOUT;
@@ -147,6 +148,26 @@ fn begin_with_range(
             None => memo,
         }
     })
+}
+
+/// For a recovery whose number of members the user has given. A member above it has no PVC, so
+/// nothing else would show that it has existed.
+pub(crate) fn member_without_pvc_note(snapshot: &Snapshot, range: OrdinalRange) -> Note {
+    let addressed = snapshot
+        .members_outside_stateful_set
+        .addressed_members
+        .iter();
+    let absent = Vec::from_iter(addressed.filter(|member| member.number() >= range.end()));
+    if absent.is_empty() {
+        return Note::detail(format!(
+            "Only {} members are compared and started. Rows that only a further one had, whose PVC is gone, are missing.",
+            range.replicas
+        ));
+    }
+    Note::warning(format!(
+        "Not compared, and not started: {}, which wsrep_cluster_address names, but no PVC holds. Rows that were only there are missing.",
+        snapshot.pod_list(absent)
+    ))
 }
 
 fn check_pods_and_choice(

@@ -22,6 +22,7 @@ use crate::operations::galera::chosen_bootstrap_node::{
 };
 use crate::operations::galera::outside_members::ExternalMembersComparison;
 use crate::operations::galera::progress::{BootstrapChoice, BootstrapProgress};
+use crate::operations::galera::scaled_to_zero::member_without_pvc_note;
 use crate::operations::galera::trial_start;
 
 use super::compare_with_external_members;
@@ -84,6 +85,7 @@ pub(super) fn plan_bootstrap_of_chosen_member(
     let positions = describe_positions(snapshot, choice.ordinal, &election);
     let mut notes = vec![Note::data(format!("{positions}."))];
     notes.extend(outside.iter().flat_map(ExternalMembersComparison::notes));
+    notes.extend(bootstrap_notes(snapshot, memo, progress));
     let description = format!("use {} as the bootstrap node", choice.ordinal.name());
     let mut steps = vec![record_election_step(bootstrap_node, description)];
     steps.extend(steps_after_election(
@@ -175,11 +177,26 @@ pub(super) fn plan_bootstrap_of_elected_member(
 
     let mut notes = outside.notes();
     notes.push(Note::data(evidence + "."));
+    notes.extend(bootstrap_notes(snapshot, memo, progress));
     notes.push(Note::warning(
         "If innodb_flush_log_at_trx_commit was not 1, a server that was killed may lack up to one \
          second of the transactions that it acknowledged. No file shows that.",
     ));
     Ok(Decision::take_with_notes(steps, notes))
+}
+
+/// What every bootstrap may miss or change, whichever member it starts.
+fn bootstrap_notes(snapshot: &Snapshot, memo: &Memo, progress: &BootstrapProgress) -> Vec<Note> {
+    let mut notes = vec![Note::detail(
+        "If the data rejects the root password of the pods, a further plan adds their passwords to its accounts.",
+    )];
+    if progress.recovery.member_count_from_user.is_some() {
+        notes.push(member_without_pvc_note(
+            snapshot,
+            memo.original_ordinal_range,
+        ));
+    }
+    notes
 }
 
 /// The writes that members may have accepted alone, which an SST from `bootstrap_node` erases.
