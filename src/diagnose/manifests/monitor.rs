@@ -6,6 +6,7 @@ mod operator;
 mod prometheus;
 #[cfg(test)]
 mod tests;
+mod trust;
 
 use std::collections::BTreeMap;
 

@@ -23,10 +23,8 @@ has_kept() {
   echo "$done"
 }
 
-# Saves a new account as the server would write it: 33 lines, then the named settings. Set by the caller: source_host, source_port,
-# source_user, source_password and source_tls.
+# Saves a new account. Set by the caller: source_text.
 keep_new() {
   umask 077
-  printf '%s\n' 33 '' 4 "$source_host" "$source_user" "$source_password" "$source_port" 10 "$source_tls" '' '' '' '' '' 0 30.000 '' 0 '' 0 \
-    '' '' '' '' '' '' '' '' '' '' '' '' '' using_gtid=2 END_MARKER >"$kept.new" && mv "$kept.new" "$kept" && echo "$done"
+  printf %s "$source_text" >"$kept.new" && mv "$kept.new" "$kept" && echo "$done"
 }

@@ -214,6 +214,9 @@ pub struct CertificateAuthority {
     /// Whether one of them has signed the server's certificate or its chain. `None` if the algorithm
     /// is not supported.
     pub has_signed: Option<bool>,
+    /// The DNS names in the server's certificate, which may begin with `*.`.
+    #[serde(skip)]
+    pub server_names: Vec<String>,
 }
 
 /// The script of a state transfer (SST) on a donor or a joiner, as seen in the container's process

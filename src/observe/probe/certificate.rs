@@ -48,7 +48,14 @@ fn parse_authority(text: &str, chain: &[Vec<u8>]) -> Option<CertificateAuthority
         path: path.to_owned(),
         digest: STANDARD.encode(&Sha256::digest(issuers.concat())[..9]),
         has_signed: (is_signed || !results.contains(&None)).then_some(is_signed),
+        server_names: parse_dns_names(chain.first()?),
     })
+}
+
+fn parse_dns_names(der: &[u8]) -> Vec<String> {
+    webpki::EndEntityCert::try_from(&der.into())
+        .map(|certificate| certificate.valid_dns_names().map(str::to_owned).collect())
+        .unwrap_or_default()
 }
 
 /// The name alone proves nothing: a replaced CA often keeps it.

@@ -301,19 +301,19 @@ impl SharedWorld {
         ordinal: u32,
         script: &[String],
     ) {
-        let variable = |name: &str| script.iter().find_map(|line| line.strip_prefix(name));
+        let file = script
+            .iter()
+            .position(|line| line.starts_with("source_text="));
         let is_saved = {
             let mut world = self.lock();
-            if let Some(password) = variable("source_password=") {
-                let hash =
-                    model::passwords::SecretText::new(password.trim_matches('\'')).native_hash();
+            if let Some([_, _, _, host, _, password, ..]) = file.map(|start| &script[start..]) {
+                let hash = model::passwords::SecretText::new(password).native_hash();
                 let mut statements = world.statements.iter();
                 assert!(
                     statements.any(|(pod, text)| *pod == format!("{set}-{ordinal}")
                         && text.contains(hash.reveal()))
                 );
                 let cluster = world.cluster(set);
-                let host = variable("source_host=").unwrap().trim_matches('\'');
                 let file = master_info_with_host(cluster, host);
                 cluster.seeding.saved_master_info.insert(ordinal, file);
             }

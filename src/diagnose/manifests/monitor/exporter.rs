@@ -8,6 +8,7 @@ use model::kubernetes::json::items;
 use model::monitor::{EXPORTER_CONFIG_KEY, EXPORTER_USER, MONITOR_LABEL, monitor_object_name};
 use model::names::Ordinal;
 
+use super::trust::{CA_FILE, ServerTrust};
 use super::{ExporterKind, Exporters, Labels, MetricsEndpoint, MonitorFacts, MonitorRequest};
 use crate::manifests::helper::HelperBuilder;
 use crate::manifests::helper::admission::add_metadata;
@@ -25,6 +26,7 @@ pub(super) const DISABLED_COLLECTORS: [&str; 3] = [
 /// The label with the member's name, on the pod of its exporter.
 const MEMBER_LABEL: &str = "kubectl-mariadb/metrics-of";
 const CONFIG_FOLDER: &str = "/etc/mysqld-exporter";
+const CA_FOLDER: &str = "/etc/mysqld-exporter-ca";
 /// The user `nobody` of the image.
 const IMAGE_UID: u64 = 65534;
 
@@ -84,10 +86,7 @@ impl MonitorFacts<'_> {
             .unwrap_or(DEFAULT_EXPORTER_IMAGE);
 
         let mut exporters = Exporters::new(ExporterKind::Own);
-        let config = format!("[client]\nuser = {EXPORTER_USER}\ntls = preferred\n");
-        exporters
-            .settings
-            .insert(EXPORTER_CONFIG_KEY.to_owned(), config);
+        let mut servers = Vec::new();
         for set in self.snapshot.workloads() {
             let service = match find_service(self.snapshot, set, self.sql_port) {
                 Some(service) => service.to_owned(),
@@ -101,11 +100,34 @@ impl MonitorFacts<'_> {
                     (true, true) => (member.name(), service.clone()),
                     (false, _) => (set.name.clone(), service.clone()),
                 };
-                exporters
-                    .objects
-                    .push(self.exporter_deployment(set, &subject, &host, image));
-                exporters.endpoints.push(own_endpoint(member, &subject));
+                servers.push((member, subject, host));
             }
+        }
+
+        // The exporters share one configuration, so all verify or none.
+        let trusts = servers
+            .iter()
+            .map(|(member, _, host)| self.find_trust(*member, host));
+        let trusts: Vec<ServerTrust> = trusts.collect::<Option<_>>().unwrap_or_default();
+        let tls = if trusts.is_empty() {
+            "tls = preferred".to_owned()
+        } else {
+            format!("ssl-ca = {CA_FOLDER}/{CA_FILE}")
+        };
+        let config = format!("[client]\nuser = {EXPORTER_USER}\n{tls}\n");
+        (exporters.settings).insert(EXPORTER_CONFIG_KEY.to_owned(), config);
+        if trusts.is_empty() && servers.iter().any(|(member, ..)| self.has_ca(*member)) {
+            exporters.notes.push(format!(
+                "The exporter does not verify the server's certificate. That requires a valid one with a name such as {}, and its CA in a Secret or ConfigMap.",
+                servers[0].2
+            ));
+        }
+        for (index, (member, subject, host)) in servers.iter().enumerate() {
+            let set = self.snapshot.workload_of(*member);
+            let deployment =
+                self.exporter_deployment(set, subject, (host, trusts.get(index)), image);
+            exporters.objects.push(deployment);
+            exporters.endpoints.push(own_endpoint(*member, subject));
         }
         let selector = json!({MONITOR_LABEL: cluster});
         exporters
@@ -130,7 +152,14 @@ impl MonitorFacts<'_> {
         Ok(name)
     }
 
-    fn exporter_deployment(&self, set: &Workload, subject: &str, host: &str, image: &str) -> Value {
+    fn exporter_deployment(
+        &self,
+        set: &Workload,
+        subject: &str,
+        (host, trust): (&str, Option<&ServerTrust>),
+        image: &str,
+    ) -> Value {
+        let host = trust.map_or(host, |trust| &trust.host);
         let cluster = &self.snapshot.target.name;
         let settings = monitor_object_name(cluster);
         let builder = HelperBuilder {
@@ -163,6 +192,13 @@ impl MonitorFacts<'_> {
             format!("--mysqld.address={host}:{}", self.sql_port),
         ];
         args.extend(DISABLED_COLLECTORS.map(str::to_owned));
+        let mut mounts =
+            vec![json!({"name": "config", "mountPath": CONFIG_FOLDER, "readOnly": true})];
+        let mut volumes = vec![json!({"name": "config", "configMap": {"name": settings}})];
+        if let Some(trust) = trust {
+            mounts.push(json!({"name": "ca", "mountPath": CA_FOLDER, "readOnly": true}));
+            volumes.push(json!({"name": "ca", "projected": {"sources": [trust.ca_source]}}));
+        }
         let probe = json!({"httpGet": {"path": "/", "port": "metrics"}, "timeoutSeconds": 5});
         pod["containers"] = json!([{
             "name": "exporter",
@@ -174,9 +210,9 @@ impl MonitorFacts<'_> {
             "livenessProbe": probe,
             "resources": {"requests": {"cpu": "10m", "memory": "32Mi"}, "limits": {"cpu": "250m", "memory": "128Mi"}},
             "securityContext": {"allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": {"drop": ["ALL"]}},
-            "volumeMounts": [{"name": "config", "mountPath": CONFIG_FOLDER, "readOnly": true}],
+            "volumeMounts": mounts,
         }]);
-        pod["volumes"] = json!([{"name": "config", "configMap": {"name": settings}}]);
+        pod["volumes"] = volumes.into();
 
         let selector = json!({MONITOR_LABEL: cluster, MEMBER_LABEL: subject});
         let mut metadata = json!({"labels": selector});

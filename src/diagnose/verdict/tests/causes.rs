@@ -91,6 +91,7 @@ fn galera_with_new_certificate() -> Snapshot {
                 path: "/tls/ca.crt".to_owned(),
                 digest: "new".to_owned(),
                 has_signed: Some(true),
+                server_names: Vec::new(),
             })),
         });
     }

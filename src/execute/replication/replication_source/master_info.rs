@@ -15,7 +15,34 @@ use super::MASTER_INFO_TIMEOUT;
 /// password, so it is never shown or logged.
 pub struct MasterInfo(pub(super) Vec<u8>);
 
+/// How a new replication account connects.
+#[derive(Clone, Copy)]
+pub(super) enum SourceTls<'a> {
+    Off,
+    Unverified,
+    VerifiedBy { ca_file: &'a str },
+}
+
 impl MasterInfo {
+    /// As the server would write it: 33 lines, then the named settings.
+    pub(super) fn of_new_account(
+        (host, port): (&str, &str),
+        (user, password): (&str, &str),
+        tls: SourceTls<'_>,
+    ) -> Self {
+        let (has_tls, ca_file, verifies) = match tls {
+            SourceTls::Off => (0, "", 0),
+            SourceTls::Unverified => (1, "", 0),
+            SourceTls::VerifiedBy { ca_file } => (1, ca_file, 1),
+        };
+        let text = format!(
+            "33\n\n4\n{host}\n{user}\n{password}\n{port}\n10\n{has_tls}\n{ca_file}\n\n\n\n\n{verifies}\n\
+             30.000\n\n0\n\n0\n{}using_gtid=2\nEND_MARKER\n",
+            "\n".repeat(13)
+        );
+        Self(text.into_bytes())
+    }
+
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }

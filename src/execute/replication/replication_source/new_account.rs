@@ -8,13 +8,16 @@ use model::cluster::writer_service::{selected_pod, writer_services};
 use model::names::Ordinal;
 use model::passwords::SecretText;
 use model::replication::replica_login::NEW_REPLICATION_USER;
+use plan::operations::replication::primary_move::logins::pod_host_names;
 use plan::operations::replication::primary_move::replication_source_host_name;
 
+use super::master_info::{MasterInfo, SourceTls};
 use super::{MASTER_INFO_SCRIPT, MASTER_INFO_TIMEOUT, master_info_script};
 use crate::executor::StepExecutor;
 use crate::executor::server::{SqlConnection, with_statements_timeout};
 use crate::passwords::own_account::replace_own_account;
 use crate::passwords::random_password::generate_password;
+use crate::replication::source_host::PlannedReplicaLogin;
 use crate::require_datadir;
 
 impl StepExecutor<'_> {
@@ -46,24 +49,41 @@ impl StepExecutor<'_> {
             let (user, secret) = (NEW_REPLICATION_USER, SecretText::new(&password));
             replace_own_account(&mut connection, user, &secret, "REPLICATION SLAVE").await?;
             settings = connection
-                .execute("SELECT @@port, @@have_ssl = 'YES'")
+                .execute("SELECT @@port, @@have_ssl = 'YES', NULLIF(@@ssl_ca, '')")
                 .await?
                 .concat();
             connection.close();
             Ok(())
         })
         .await?;
-        let [Some(port), Some(has_tls)] = &settings[..] else {
+        let [Some(port), Some(has_tls), ca_file] = &settings[..] else {
             return Err(rejected("no port was reported"));
         };
 
+        let login = (NEW_REPLICATION_USER, password.as_str());
+        let tls = if has_tls == "1" {
+            SourceTls::Unverified
+        } else {
+            SourceTls::Off
+        };
+        let mut account = MasterInfo::of_new_account((&host, port), login, tls);
+        if let (Some(ca_file), SourceTls::Unverified) = (ca_file, tls) {
+            let verifying = |host: &str| {
+                MasterInfo::of_new_account((host, port), login, SourceTls::VerifiedBy { ca_file })
+            };
+            match self.find_certified_host(snapshot, primary, &verifying(&host)).await {
+                Some(host) => account = verifying(&host),
+                None => self.api.log_notice(&format!(
+                    "replicas will not verify the certificate of {}: {ca_file} proves none of its names",
+                    pod.name
+                )),
+            }
+        }
+
+        let text = String::from_utf8_lossy(account.as_bytes());
         let variables = [
             ("home", require_datadir(snapshot, primary)?),
-            ("source_host", &host),
-            ("source_port", port),
-            ("source_user", NEW_REPLICATION_USER),
-            ("source_password", &password),
-            ("source_tls", has_tls),
+            ("source_text", &text),
         ];
         run(build_sql_script(
             self.api,
@@ -75,12 +95,45 @@ impl StepExecutor<'_> {
         .await
         .map(drop)
     }
+
+    /// The first name of the primary under which `account` can log in. It is tried from the primary's
+    /// own pod, because the replica may not exist yet.
+    async fn find_certified_host(
+        &self,
+        snapshot: &Snapshot,
+        primary: Ordinal,
+        account: &MasterInfo,
+    ) -> Option<String> {
+        let login = PlannedReplicaLogin {
+            api: self.api,
+            snapshot,
+            replica: primary,
+            source: primary,
+            account,
+        };
+        let namespace = &snapshot.target.namespace;
+        let mut hosts = pod_host_names(snapshot, "", primary);
+        if let Some(service) = service_of(snapshot, primary) {
+            hosts.push(service.to_owned());
+            let domains = ["", ".svc", ".svc.cluster.local"];
+            hosts.extend(domains.map(|domain| format!("{service}.{namespace}{domain}")));
+        }
+        for host in hosts {
+            if login.log_in_to_source(&host, true).await.is_ok() {
+                return Some(host);
+            }
+        }
+        None
+    }
 }
 
 fn host_of(snapshot: &Snapshot, primary: Ordinal) -> Option<String> {
-    replication_source_host_name(snapshot, "", primary).or_else(|| {
-        let mut services = writer_services(snapshot).into_iter();
-        let service = services.find(|it| selected_pod(snapshot, it) == Some(primary))?;
-        Some(service.name.clone())
-    })
+    replication_source_host_name(snapshot, "", primary)
+        .or_else(|| service_of(snapshot, primary).map(str::to_owned))
+}
+
+fn service_of(snapshot: &Snapshot, primary: Ordinal) -> Option<&str> {
+    let mut services = writer_services(snapshot).into_iter();
+    let service = services.find(|service| selected_pod(snapshot, service) == Some(primary))?;
+    Some(&service.name)
 }

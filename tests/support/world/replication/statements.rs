@@ -200,7 +200,7 @@ impl SimReplication {
             return Some(vec!["0".to_owned()]);
         }
         if text.starts_with("SELECT @@port, @@have_ssl") {
-            return Some(vec!["3306".to_owned(), "0".to_owned()]);
+            return Some(vec!["3306".to_owned(), "0".to_owned(), "NULL".to_owned()]);
         }
         if text.contains("VARIABLE_NAME = 'SLAVE_RUNNING'") {
             let channel = self.servers[&ordinal].channel.as_ref();
