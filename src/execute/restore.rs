@@ -53,7 +53,7 @@ use crate::executor::StepExecutor;
 use crate::executor::server::execute_idempotent;
 
 use crate::backup::loader::{InputEncoding, LoadError, load_statements};
-use crate::backup::reader::{dump_size_and_sha256, read_dump};
+use crate::backup::reader::{dump_size_and_sha256, read_dump_with};
 use crate::backup::run_in_thread;
 use session::RestoreSession;
 
@@ -348,8 +348,7 @@ impl Restorer<'_> {
         (site, encoding): (&ClientSite, InputEncoding),
         epilogue: Vec<OutgoingStatement>,
     ) -> Result<(), LoadError> {
-        let statements =
-            read_dump(Path::new(&self.job.dump_path))?.with_options(&self.job.read_options);
+        let statements = read_dump_with(Path::new(&self.job.dump_path), &self.job.read_options)?;
         let script = self
             .loader_prologue()
             .into_iter()
@@ -474,7 +473,7 @@ pub async fn scan_dump(
     file: &Path,
     options: &DumpReadOptions,
 ) -> Result<(Arc<DumpInventory>, BackupFileInfo), DumpError> {
-    let reader = read_dump(file)?.with_options(options);
+    let reader = read_dump_with(file, options)?;
     let file = file.to_owned();
     let checksum_task = run_in_thread(move || dump_size_and_sha256(&file));
     let (inventory, checksum_result) =

@@ -177,6 +177,8 @@ fn redact_secrets(value: &mut Value) {
             }
         }
         Value::Array(items) => items.iter_mut().for_each(redact_secrets),
+        // The journal of a `copy` has the key of its temporary file.
+        Value::String(text) if text.contains("AGE-SECRET-KEY-") => *value = REDACTED.into(),
         _ => {}
     }
 }

@@ -12,7 +12,7 @@ use encoding_rs_io::DecodeReaderBytesBuilder;
 use zip::ZipArchive;
 
 use model::backup::encryption::EncryptionFormat;
-use sql::dump::{DumpChunks, DumpError, DumpReader};
+use sql::dump::{DumpChunks, DumpError, DumpReadOptions, DumpReader};
 
 pub(crate) use archive::{dump_size_and_sha256, is_tar_of_dumps};
 
@@ -125,6 +125,27 @@ pub fn read_dump(path: &Path) -> Result<DumpReader, DumpError> {
         })));
     }
     Ok(read_sql_file(path)?.with_final_delimiter_required())
+}
+
+/// Reads the dump of a restore, which is encrypted if `copy` has made it.
+pub(crate) fn read_dump_with(
+    path: &Path,
+    options: &DumpReadOptions,
+) -> Result<DumpReader, DumpError> {
+    let reader = match &options.file_secret {
+        Some(secret) => {
+            read_dump_stream(open_encrypted(path, secret).map_err(unreadable_dump_error)?)
+        }
+        None => read_dump(path),
+    };
+    Ok(reader?.with_options(options))
+}
+
+fn open_encrypted(path: &Path, secret: &str) -> io::Result<ByteStream> {
+    let identity: age::pq::Identity = secret.parse().map_err(io::Error::other)?;
+    let clear = age::Decryptor::new_buffered(BufReader::new(File::open(path)?))
+        .and_then(|file| file.decrypt(std::iter::once(&identity as &dyn age::Identity)));
+    Ok(Box::new(clear.map_err(io::Error::other)?))
 }
 
 /// Reads the statements of an SQL file or a tar archive from a stream.

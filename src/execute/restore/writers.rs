@@ -25,7 +25,7 @@ use sql::quote::quote_string;
 use sql::statement::session::end_sessions_sql;
 
 use crate::backup::loader::LoadError;
-use crate::backup::reader::read_dump;
+use crate::backup::reader::read_dump_with;
 use crate::backup::run_in_thread;
 
 use super::session::{RestoreSession, unreadable_result_error};
@@ -110,9 +110,8 @@ pub async fn find_endangered_clients(
     };
     let unreadable = |why: DumpError| Failure::refused(format!("{}: {why}", inputs.dump_path));
     let translator = inputs.predict_translator(&RestoreJob::new(inputs, snapshot, server));
-    let file = read_dump(Path::new(&inputs.dump_path))
-        .map_err(unreadable)?
-        .with_options(&inputs.read_options);
+    let file =
+        read_dump_with(Path::new(&inputs.dump_path), &inputs.read_options).map_err(unreadable)?;
     let found = run_in_thread(move || translator.find_unprotected_statement(file)).await;
     let Some(statement) = found.map_err(unreadable)? else {
         return Ok(None);

@@ -20,6 +20,7 @@ use diagnose::backup::source::CatchUpTarget;
 use diagnose::copy::CopyRequest;
 use diagnose::copy::catch_up::CatchUpObstacle;
 use diagnose::manager::maintenance::explain_drained_dump;
+use execute::backup::storage::encryption::BackupKey;
 use execute::backup::storage::local::remove_local_backup;
 use execute::backup::{BackupTask, read_server_contents};
 use execute::client_site::{ClientTarget, NoClientSite};
@@ -143,6 +144,7 @@ struct CopyRun<'a> {
     obstacle: Option<CatchUpObstacle>,
     restore_args: RestoreArgs,
     files: LocalRestoreFiles,
+    dump_key: BackupKey,
     messages: CopyMessages,
 }
 
@@ -243,7 +245,10 @@ impl<'a> CopyRun<'a> {
                 write: args.write,
             },
         };
-        let files = LocalRestoreFiles::from_args(&restore_args, process)?;
+        let mut files = LocalRestoreFiles::from_args(&restore_args, process)?;
+        let (dump_key, secret) = BackupKey::for_one_file();
+        files.dump_secret = Some(secret);
+        files.dump_path.as_mut_os_string().push(".age");
         restore_args.from =
             BackupLocation::Local(format!("the dump of {}", source.cluster.target.name).into());
         let messages = CopyMessages::new(
@@ -262,6 +267,7 @@ impl<'a> CopyRun<'a> {
             obstacle: None,
             restore_args,
             files,
+            dump_key,
             messages,
         };
         if args.is_move() && !args.no_catch_up {
@@ -461,7 +467,8 @@ impl<'a> CopyRun<'a> {
         let file = &self.files.dump_path;
         let limits = Limits::of(context);
         let dumping = async {
-            let task = self.backup_task().await?;
+            let mut task = self.backup_task().await?;
+            task.key = Some(self.dump_key.clone());
             let report_bytes = context
                 .printer
                 .transfer_progress_reporter(ExpectedSize::Uncompressed(task.contents.data_bytes()));
@@ -501,7 +508,10 @@ impl<'a> CopyRun<'a> {
         {
             remove_local_backup(file);
         } else {
-            super::restore::announce_kept_file(&file.display(), context.printer);
+            context.printer.print_progress(&format!(
+                "{0} stays for `operation resume`; delete {0}* afterwards",
+                file.display()
+            ));
         }
         match output? {
             OperationOutput::Ended(report) if is_done => {

@@ -258,7 +258,7 @@ async fn ensure_binlogs_cover_time(
     Ok(())
 }
 
-pub(super) fn announce_kept_file(file: &dyn std::fmt::Display, printer: &mut Printer) {
+fn announce_kept_file(file: &dyn std::fmt::Display, printer: &mut Printer) {
     printer.print_progress(&format!(
         "{file} stays for `operation resume`, and is not encrypted; delete {file}* afterwards"
     ));

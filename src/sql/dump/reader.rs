@@ -65,6 +65,9 @@ pub struct DumpReadOptions {
     pub has_case_insensitive_names: bool,
     #[serde(default, skip_serializing_if = "Substitutions::is_empty")]
     pub substitutions: Substitutions,
+    /// Opens the temporary file of one `copy`, and nothing else.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file_secret: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

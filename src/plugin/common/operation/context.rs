@@ -445,8 +445,6 @@ fn announce_leftover_file(task: &Task, printer: &mut Printer) {
         return;
     };
     if [".copy-", ".dump-"].iter().any(|it| file.contains(it)) && Path::new(file).exists() {
-        printer.print_progress(&format!(
-            "the temporary files {file}* are not encrypted, and can be deleted now"
-        ));
+        printer.print_progress(&format!("the temporary files {file}* can be deleted now"));
     }
 }

@@ -101,7 +101,10 @@ impl CopyMessages {
             ),
             CopyStep::Dump => (
                 "dump the source",
-                format!("dump {source} to the temporary file {}", self.dump_file),
+                format!(
+                    "dump {source} to the encrypted temporary file {}",
+                    self.dump_file
+                ),
             ),
             CopyStep::CatchUp => (
                 "catch up",

@@ -102,6 +102,8 @@ pub struct LocalRestoreFiles {
     pre_restore_backup_path: PathBuf,
     /// The path for a local dump file, if the backup must first be converted or downloaded.
     pub dump_path: PathBuf,
+    /// Opens that file, if it is encrypted.
+    pub dump_secret: Option<String>,
 }
 
 impl LocalRestoreFiles {
@@ -146,6 +148,7 @@ impl LocalRestoreFiles {
         Ok(Self {
             pre_restore_backup_path,
             dump_path,
+            dump_secret: None,
         })
     }
 }
@@ -509,6 +512,7 @@ impl LogicalRestorePreparation<'_> {
         let read_options = DumpReadOptions {
             default_database: selection.default_database().to_owned(),
             has_case_insensitive_names,
+            file_secret: self.files.dump_secret.clone(),
             ..DumpReadOptions::default()
         };
 

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::Read as _;
 
+use age::secrecy::ExposeSecret as _;
 use age::{pq, x25519};
 
 use api::Api;
@@ -83,6 +84,20 @@ impl BackupKey {
             source,
             lines: lines.into_iter().map(SecretText::new).collect(),
         })
+    }
+
+    /// A new key for one temporary file, and its text for [`DumpReadOptions::file_secret`].
+    ///
+    /// [`DumpReadOptions::file_secret`]: sql::dump::DumpReadOptions::file_secret
+    #[must_use]
+    pub fn for_one_file() -> (Self, String) {
+        let identity = pq::Identity::generate();
+        let public = identity.to_public().to_string();
+        let key = Self {
+            lines: vec![SecretText::new(&public)],
+            source: KeySource::PublicKey(public),
+        };
+        (key, identity.to_string().expose_secret().to_owned())
     }
 
     pub fn ensure_strong(&self) -> Result<(), Failure> {
