@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::os::fd::AsFd;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::sync::{Mutex, PoisonError};
 use std::thread;
@@ -20,11 +20,14 @@ use mysql::prelude::Queryable;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use super::installation::APPLICATION;
-use super::site::{START_TIMEOUT, Site, connect, execute_all, is_terminating};
+use super::site::{
+    AUDITOR, AUDITOR_PASSWORD, START_TIMEOUT, Site, connect, execute_all, is_terminating,
+};
 use super::{name_of, text};
 
 const VISIT_INTERVAL: Duration = Duration::from_millis(100);
 const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
+const POOL_INTERVAL: Duration = Duration::from_millis(20);
 const ROWS_PER_INSERT: u32 = 5000;
 
 pub struct Application<'a> {
@@ -96,6 +99,31 @@ impl<'a> Application<'a> {
         }
     }
 
+    /// Runs `work` beside a pool that has all of root's privileges, and reconnects at once. Its
+    /// account is that of the checks, whose password no event of a life changes.
+    pub fn beside_pool_of_root<T>(&self, work: impl FnOnce() -> Result<T>) -> Result<T> {
+        let route = self.route()?;
+        let has_ended = AtomicBool::new(false);
+        let write = || {
+            let mut server = route.connect(AUDITOR, AUDITOR_PASSWORD)?;
+            while !has_ended.load(Ordering::Relaxed) {
+                self.visit(&mut server)?;
+                thread::sleep(POOL_INTERVAL);
+            }
+            anyhow::Ok(())
+        };
+        thread::scope(|scope| {
+            scope.spawn(|| {
+                while write().is_err() && !has_ended.load(Ordering::Relaxed) {
+                    thread::sleep(POOL_INTERVAL);
+                }
+            });
+            let result = work();
+            has_ended.store(true, Ordering::Relaxed);
+            result
+        })
+    }
+
     /// The visits that were acknowledged since the last call.
     pub fn take_acknowledged(&self) -> BTreeSet<u64> {
         let visits = self.acknowledged_visits.lock();
@@ -134,22 +162,22 @@ impl<'a> Application<'a> {
 
     /// Returns a connection, and the process of the container that it belongs to.
     fn connect(&self) -> Result<(Conn, Process)> {
+        let route = self.route()?;
+        Ok((route.connect(WRITER_USER, &route.password)?, route.process))
+    }
+
+    fn route(&self) -> Result<Route> {
         let process = self.container_process()?;
         let environment = fs::read_to_string(format!("/proc/{}/environ", process.pid))?;
         let (host, password) =
             host_and_password(&environment).context("the application has no settings")?;
         let service = self.site.cluster.get_object(&format!("service/{host}"))?;
-        let network = File::open(format!("/proc/{}/ns/net", process.pid))?;
-
-        // A socket stays in the network of the thread that has opened it.
-        let open = || {
-            move_into_link_name_space(network.as_fd(), Some(LinkNameSpaceType::Network))?;
-            connect(text(&service["spec"]["clusterIP"]), WRITER_USER, password)
-        };
-        let mut server = thread::scope(|scope| scope.spawn(open).join())
-            .map_err(|_| anyhow!("the client has panicked"))??;
-        server.select_db(WRITER_DATABASE)?;
-        Ok((server, process))
+        Ok(Route {
+            network: File::open(format!("/proc/{}/ns/net", process.pid))?,
+            address: text(&service["spec"]["clusterIP"]).to_owned(),
+            password: password.to_owned(),
+            process,
+        })
     }
 
     fn container_process(&self) -> Result<Process> {
@@ -163,6 +191,28 @@ impl<'a> Application<'a> {
         let pod = cluster.pod_named(name_of(newest))?;
         let mut processes = FaultInjector::new(&cluster.bed).find_processes(&pod, "sleep")?;
         processes.pop().context("the application does not run")
+    }
+}
+
+/// How the running container of the application reaches its database.
+struct Route {
+    process: Process,
+    network: File,
+    address: String,
+    password: String,
+}
+
+impl Route {
+    fn connect(&self, user: &str, password: &str) -> Result<Conn> {
+        // A socket stays in the network of the thread that has opened it.
+        let open = || {
+            move_into_link_name_space(self.network.as_fd(), Some(LinkNameSpaceType::Network))?;
+            connect(&self.address, user, password)
+        };
+        let mut server = thread::scope(|scope| scope.spawn(open).join())
+            .map_err(|_| anyhow!("the client has panicked"))??;
+        server.select_db(WRITER_DATABASE)?;
+        Ok(server)
     }
 }
 

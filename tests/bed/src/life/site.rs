@@ -27,8 +27,8 @@ use bed::testing::cluster::IS_READ_ONLY_SQL;
 /// The label of a life's namespace. Its value is the ID of the process that plays it.
 const OWNER_LABEL: &str = "bed.local/life";
 /// The administrator as whom the checks read. The plugin never learns its password.
-const AUDITOR: &str = "auditor";
-const AUDITOR_PASSWORD: &str = "auditor-of-a-life";
+pub const AUDITOR: &str = "auditor";
+pub const AUDITOR_PASSWORD: &str = "auditor-of-a-life";
 
 /// For a first start, or a Job, on a busy machine.
 pub const START_TIMEOUT: Duration = Duration::from_secs(300);

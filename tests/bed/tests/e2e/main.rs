@@ -171,7 +171,7 @@ fn run() -> Result<ExitCode> {
         let _ =
             bed::components::ensure_minio(&bed::cache::Cache::open()?, &ProgressReporter::new());
     }
-    if has_trial("monitor::") {
+    if has_trial("monitor::") || has_trial("certificates_are_verified") {
         // Without them only those trials fail, and say why.
         let _ = monitor::ensure_programs();
     }

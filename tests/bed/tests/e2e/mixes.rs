@@ -141,7 +141,7 @@ fn form(stage: &TestStage) -> Result<Form> {
 
 fn write(stage: &TestStage) -> Result<AcknowledgedRows> {
     let target = match stage.cluster.shape.kind {
-        ClusterKind::Replication => WriteTarget::Service(CLIENT_SERVICE.to_owned()),
+        ClusterKind::Replication => WriteTarget::ServiceWithRoot(CLIENT_SERVICE.to_owned()),
         _ => WriteTarget::Any,
     };
     let writers = Writers::start(

@@ -231,7 +231,7 @@ pub fn holds_an_update_up(stage: &TestStage) -> Result<()> {
 /// keeps running meanwhile.
 pub fn follows_the_wrong_server(stage: &TestStage) -> Result<()> {
     let (leader, pod) = astray(stage)?;
-    let clients = WriteTarget::Service("db-primary".to_owned());
+    let clients = WriteTarget::ServiceWithRoot("db-primary".to_owned());
     let writers = Writers::start_with_delay(
         &stage.cluster,
         &clients,
@@ -289,7 +289,7 @@ fn held_up(stage: &TestStage, change: &Value) -> Result<()> {
     let cluster = &stage.cluster;
     let (leader, pod) = astray(stage)?;
     let old = format!("db-{leader}");
-    let clients = WriteTarget::Service("db-primary".to_owned());
+    let clients = WriteTarget::ServiceWithRoot("db-primary".to_owned());
     let writers = Writers::start_with_delay(
         cluster,
         &clients,

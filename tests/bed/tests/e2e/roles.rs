@@ -19,7 +19,7 @@ use crate::switchover_habits::wait_for_endpoints;
 use crate::upgrade::{LONG_POD_TIMEOUT_FLAG, ensure_primary_is};
 
 fn start_writers(stage: &TestStage) -> Result<Writers> {
-    let service = WriteTarget::Service(CLIENT_SERVICE.to_owned());
+    let service = WriteTarget::ServiceWithRoot(CLIENT_SERVICE.to_owned());
     let log = stage.artifacts_folder.join("acknowledged");
     Writers::start_steady(&stage.cluster, &service, 2, Duration::from_millis(50), &log)
 }

@@ -1,5 +1,8 @@
 //! With default settings, a backup comes and loads, and no row is lost.
 
+pub mod roles;
+pub mod secrets;
+
 use std::collections::BTreeSet;
 use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -521,7 +521,7 @@ fn kill_in_seeding(stage: &TestStage) -> Result<()> {
 /// exclude every node but one.
 pub fn operated(stage: &TestStage) -> Result<()> {
     model_of_backups(stage)?;
-    let clients = WriteTarget::Service("db-primary".to_owned());
+    let clients = WriteTarget::ServiceWithRoot("db-primary".to_owned());
     let uids = || {
         (0..3)
             .map(|ordinal| Ok(stage.cluster.pod(ordinal)?.uid))

@@ -54,17 +54,16 @@ pub fn fifty_times(stage: &TestStage) -> Result<()> {
 
 /// Writers of root and of an application's account, through the Service of the primary.
 fn root_pool(stage: &TestStage) -> WriteTarget {
-    let is_operated = stage.cluster.shape.source == ManifestSource::Operator;
-    let service = if is_operated {
-        "db-primary"
-    } else {
-        CLIENT_SERVICE
+    let service = match stage.cluster.shape.source {
+        ManifestSource::Operator | ManifestSource::TwoSets => "db-primary",
+        _ => CLIENT_SERVICE,
     };
     WriteTarget::ServiceWithRoot(service.to_owned())
 }
 
 fn switched(stage: &TestStage, times: u32) -> Result<()> {
-    let is_operated = stage.cluster.shape.source == ManifestSource::Operator;
+    let shape = &stage.cluster.shape;
+    let target = shape.target();
     let writers = Writers::start_steady(
         &stage.cluster,
         &root_pool(stage),
@@ -75,12 +74,12 @@ fn switched(stage: &TestStage, times: u32) -> Result<()> {
     let mut gaps = Vec::new();
     let began = Instant::now();
     for number in 1..=times {
-        let to = format!("db-{}", number % 3);
+        let to = shape.pod_name(number % 3);
         std::thread::sleep(Duration::from_secs(1));
         let _ = writers.longest_gap();
         let args = [
             "switchover",
-            "db",
+            &target,
             "--to",
             &to,
             "--yes",
@@ -116,7 +115,7 @@ fn switched(stage: &TestStage, times: u32) -> Result<()> {
         "         {times} switchovers, {:.1} s each; {figures}",
         took.as_secs_f32()
     );
-    if !is_operated {
+    if ![ManifestSource::Operator, ManifestSource::TwoSets].contains(&shape.source) {
         ensure_primary_is(stage, times % 3)?;
     }
     stage.record_result(TrialRecord {

@@ -248,7 +248,7 @@ pub fn primary_elsewhere(stage: &TestStage) -> Result<()> {
     let mut took = 0.0;
     // No client can write until the replicas have applied all earlier writes: they must not be far
     // behind.
-    let clients = WriteTarget::Service(CLIENT_SERVICE.to_owned());
+    let clients = WriteTarget::ServiceWithRoot(CLIENT_SERVICE.to_owned());
     let rest = Duration::from_millis(4);
     let written = run_under_load_on(stage, &clients, rest, || {
         let (seconds, ended) = measure_seconds(|| {
@@ -320,7 +320,7 @@ pub fn interrupted_switchover(stage: &TestStage) -> Result<()> {
     };
     let began = Instant::now();
     let mut went_back = false;
-    let clients = WriteTarget::Service(CLIENT_SERVICE.to_owned());
+    let clients = WriteTarget::ServiceWithRoot(CLIENT_SERVICE.to_owned());
     let rest = Duration::from_millis(4);
     let written = run_under_load_on(stage, &clients, rest, || {
         run_and_kill_on_cluster_state(stage, &upgrade, is_closed)?;

@@ -18,6 +18,8 @@ use crate::life::{items, name_of, text};
 
 /// Until restored events have run, and the kubelet has reported a killed container.
 const AFTERMATH: Duration = Duration::from_secs(3);
+const COMMANDS_THAT_MOVE_WRITERS: [&str; 5] =
+    ["switchover", "restart", "upgrade", "scale", "rebuild"];
 
 impl Player<'_> {
     pub(super) fn play_command(
@@ -114,7 +116,13 @@ impl Player<'_> {
         self.expect_acknowledged_visits();
         let earlier_kills = self.memory_kills()?;
         self.prepare_command(&args)?;
-        let result = command::run(self.site, &args, interruption)?;
+        let run = || command::run(self.site, &args, interruption);
+        // In a faulty cluster, a Service may lead to a replica, where nothing could stop root.
+        let result = if self.is_sound() && COMMANDS_THAT_MOVE_WRITERS.contains(&args[0].as_str()) {
+            self.application.beside_pool_of_root(run)?
+        } else {
+            run()?
+        };
         self.judge_series_of_command(&args, &result);
         let has_restored = is_restore || self.has_unfinished_restore;
         if !result.is_refusal() && (has_restored || !result.is_success()) {

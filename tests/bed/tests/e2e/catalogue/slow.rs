@@ -61,6 +61,7 @@ pub(super) fn slow_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestG
             exactness::unreplicated_rows,
         )],
     ));
+    groups.extend(safe_default_groups(one, other));
     for version in [MariadbSeries::V10_11, MariadbSeries::V11_8] {
         let single = || ClusterShape::new(ClusterKind::Single, version);
         groups.push(group(
@@ -671,4 +672,42 @@ fn others(version: MariadbSeries) -> Vec<TestGroup> {
         ..group(shape, &lost)
     }));
     groups
+}
+
+fn safe_default_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
+    use safe_defaults::{roles, secrets};
+    let of_kind = |kind| ClusterShape::new(kind, other);
+    let trials: [(ClusterShape, &str, Body); 6] = [
+        (
+            ClusterShape::two_sets(one),
+            "safe_defaults::restart_of_former_primary",
+            roles::restart_of_former_primary,
+        ),
+        (
+            ClusterShape::two_sets(other),
+            "switchover::fifty_times",
+            crate::switchover::fifty_times,
+        ),
+        (
+            of_kind(ClusterKind::Galera),
+            "safe_defaults::last_pvc_is_gone",
+            roles::last_pvc_is_gone,
+        ),
+        (
+            of_kind(ClusterKind::Single),
+            "safe_defaults::copy_is_encrypted",
+            secrets::copy_is_encrypted,
+        ),
+        (
+            of_kind(ClusterKind::Galera),
+            "safe_defaults::keys_in_datadir",
+            secrets::keys_in_datadir,
+        ),
+        (
+            of_kind(ClusterKind::Replication),
+            "safe_defaults::certificates_are_verified",
+            secrets::certificates_are_verified,
+        ),
+    ];
+    Vec::from(trials.map(|(shape, name, body)| group(shape, &[(name, SPOILS, body)])))
 }

@@ -54,7 +54,7 @@ impl<'a> Cell<'a> {
     /// Starts the writers, and waits for their first row.
     pub fn begin(stage: &'a mut TestStage) -> Result<Self> {
         let target = match client_service(&stage.cluster) {
-            Some(service) => WriteTarget::Service(service.to_owned()),
+            Some(service) => WriteTarget::ServiceWithRoot(service.to_owned()),
             None => WriteTarget::Pod(writable_ordinal(&stage.cluster)?),
         };
         let log = stage.artifacts_folder.join("acknowledged");
