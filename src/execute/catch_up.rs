@@ -1,5 +1,5 @@
 //! Applies the changes of a move's source to its target. They pass through this machine, as the dump
-//! does, so neither server gets an account, a setting or a replication channel.
+//! does, so neither server gets an account or a replication channel.
 
 use std::io::{Read as _, Write as _};
 use std::mem::take;
@@ -18,13 +18,14 @@ use api::{Api, PodRef};
 use diagnose::copy::catch_up::{
     CREATE_POSITION_SQL, POSITION_DATABASE, READ_POSITION_SQL, store_position_sql,
 };
-use diagnose::copy::log_rewriter::{LogRewriter, OtherChanges, UnusableLog};
+use diagnose::copy::log_rewriter::{LogPart, LogRewriter, OtherChanges, UnprovenRows, UnusableLog};
 use model::fact::Why;
 use model::replication::log_event::LogPosition;
 use observe::backup::provenance::read_values;
 use sql::quote::quote_string;
 use sql::statement::values::error_without_values;
 
+use crate::executor::drain::end_present_sessions;
 use crate::executor::events::{alter_events_statement, has_event_scheduler};
 
 const SCRIPTS: [&str; 2] = [
@@ -39,6 +40,8 @@ const HEAD_BYTES: u64 = 1024;
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
 /// An `ALTER TABLE` takes as long as it did on the source.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
+/// How long an open transaction may hold up the change to rows.
+const SESSION_GRACE: Duration = Duration::from_secs(20);
 /// Errors of the target's state, not of the change: a full disk, a shutdown, a lock, a lost connection.
 const PASSING_ERRORS: [u32; 14] = [
     1021, 1047, 1053, 1114, 1153, 1180, 1205, 1213, 1290, 1317, 1927, 2002, 2006, 2013,
@@ -123,6 +126,18 @@ pub async fn end_earlier_catch_up(target: &mut SqlConnection) -> Result<(), Chan
     target.execute(&wait).await.map(drop)
 }
 
+/// Makes the source log rows. A session keeps the format with which it began, so each is closed
+/// between two transactions.
+pub async fn log_rows(source: &mut SqlConnection) -> Result<(), ChangeFailure> {
+    set_log_format(source, "ROW").await?;
+    end_present_sessions(source, SESSION_GRACE).await
+}
+
+pub async fn set_log_format(source: &mut SqlConnection, format: &str) -> Result<(), ChangeFailure> {
+    let statement = format!("SET GLOBAL binlog_format = {}", quote_string(format));
+    source.execute(&statement).await.map(drop)
+}
+
 /// Keeps the events of `databases` from running, also after a restart.
 pub async fn hold_events(
     target: &mut SqlConnection,
@@ -172,6 +187,8 @@ pub struct LogFollower {
     pods: [String; 2],
     rewriter: LogRewriter,
     has_open_file: bool,
+    /// Whether the target awaits the rest of a transaction.
+    is_log_continued: bool,
 }
 
 impl LogFollower {
@@ -200,8 +217,9 @@ impl LogFollower {
             pods: [source.1.name.clone(), target.1.name.clone()],
             rewriter,
             has_open_file: false,
+            is_log_continued: false,
         };
-        follower.apply(&[]).await?;
+        follower.apply(&LogPart::default()).await?;
         Ok(follower)
     }
 
@@ -218,6 +236,11 @@ impl LogFollower {
     /// What has been read since the last call, besides changes of rows.
     pub fn take_other_changes(&mut self) -> OtherChanges {
         take(&mut self.rewriter.other_changes)
+    }
+
+    /// The rows that statements have changed since the last call.
+    pub fn take_unproven_rows(&mut self) -> UnprovenRows {
+        take(&mut self.rewriter.unproven)
     }
 
     /// Applies all that the source has logged so far, or up to a file and an offset. `report` gets the
@@ -243,6 +266,9 @@ impl LogFollower {
         for (name, size) in logs {
             let last = end.filter(|it| it.0 == name);
             if name != first || !self.has_open_file {
+                if self.is_log_continued {
+                    self.apply(&LogPart::default()).await?;
+                }
                 let head = self.read(name, 0, HEAD_BYTES.min(size)).await?;
                 self.rewriter.open_file(name, &head)?;
                 self.has_open_file = true;
@@ -282,22 +308,28 @@ impl LogFollower {
         }
     }
 
-    async fn apply(&mut self, log: &[u8]) -> Result<(), CatchUpError> {
-        let mut packed = Vec::new();
+    async fn apply(&mut self, part: &LogPart) -> Result<(), CatchUpError> {
+        let (log, mut packed) = (&part.bytes, Vec::new());
         if !log.is_empty() {
             let mut packer = GzEncoder::new(&mut packed, Compression::fast());
             let packing = packer.write_all(log).and_then(|()| packer.try_finish());
             packing.map_err(|it| CatchUpError::Interrupted(it.to_string()))?;
         }
-        let request = [format!("{}\n", packed.len()).into_bytes(), packed].concat();
+        self.is_log_continued = part.is_continued;
+        let (word, expected) = if part.is_continued {
+            ("more", "received")
+        } else {
+            ("last", "applied")
+        };
+        let request = [format!("{} {word}\n", packed.len()).into_bytes(), packed].concat();
         let answer = self.target.request(&request, APPLY_TIMEOUT).await;
         let answer = answer.map_err(|why: Why| lost(&self.pods[1], &why))?;
         let answer = String::from_utf8_lossy(&answer);
-        if answer.lines().last() == Some("applied") {
+        let error = answer.lines().rfind(|it| it.starts_with("ERROR"));
+        if error.is_none() && answer.lines().last() == Some(expected) {
             return Ok(());
         }
 
-        let error = answer.lines().rfind(|it| it.starts_with("ERROR"));
         let code = error.and_then(|it| it.split([' ', ':']).nth(1)?.parse().ok());
         let text = error
             .or(answer.lines().last())

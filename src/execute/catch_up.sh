@@ -15,7 +15,7 @@ serve_logs() {
   done
 }
 
-# A request is the size of a binary log in gzip, and then that log. One session applies all, so that temporary tables last.
+# A request is a line `SIZE more` or `SIZE last`, and then that part of a binary log in gzip. One session applies all.
 # Set by the caller: setup, its first statements.
 apply_logs() {
   find_server
@@ -24,6 +24,8 @@ apply_logs() {
   find_tool mariadb-binlog mysqlbinlog
   TMPDIR=$(ask 'SELECT @@tmpdir' | cut -d : -f 1)
   export TMPDIR
+  # A changed row is logged twice, and sent in base64. A session keeps the limit with which it has connected.
+  packet=$(ask 'SELECT @@GLOBAL.max_allowed_packet') && ask 'SET GLOBAL max_allowed_packet = 1073741824' || fail "max_allowed_packet cannot be set"
   { { print_statements | {
     query --binary-mode --comments --unbuffered --max-allowed-packet=1G --skip-reconnect --skip-force --loose-skip-print-query-on-error
     echo "$done"
@@ -33,11 +35,19 @@ apply_logs() {
 
 # After a failure, the rest of the request is still read: the plugin sends all of it before it reads the answer.
 print_statements() {
-  printf '%s;\n' "$setup"
-  while read -r size; do
-    [ "$size" = 0 ] || head -c "$size" | gzip -dc | "$tool" --no-defaults --verify-binlog-checksum - || break
+  printf 'SET GLOBAL max_allowed_packet = %s; %s;\n' "$packet" "$setup"
+  while read -r size part; do
+    [ "$size" = 0 ] || print_log | "$tool" --no-defaults --verify-binlog-checksum - || break
     echo "SELECT 'applied' UNION ALL SELECT '$done';"
   done
   exec >&-
   cat >/dev/null
+}
+
+# One mariadb-binlog gets all parts of a log, because it ends with a ROLLBACK.
+print_log() {
+  while { [ "$size" = 0 ] || head -c "$size" | gzip -dc; } && [ "$part" = more ]; do
+    printf 'received\n%s\n' "$done" >&3
+    read -r size part || return
+  done
 }

@@ -87,6 +87,8 @@ impl ComparedServer {
     /// Begins a snapshot, and returns its file and offset in the binary log.
     pub async fn begin_snapshot(&mut self) -> Result<(String, u64), ChangeFailure> {
         for statement in [
+            // Otherwise a return to the savepoint keeps the locks of the tables that were read.
+            "SET SESSION sql_log_bin = 0",
             "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ",
             "START TRANSACTION WITH CONSISTENT SNAPSHOT",
             "SAVEPOINT km_no_locks",
@@ -327,6 +329,21 @@ impl ComparedServer {
             .collect())
     }
 
+    /// The privileges of this server that `other` does not know, in capitals.
+    pub async fn privileges_unknown_to(
+        &mut self,
+        other: &mut Self,
+    ) -> Result<BTreeSet<String>, ChangeFailure> {
+        let names = async |server: &mut Self| {
+            let rows = server.select("SHOW PRIVILEGES").await?.into_iter();
+            Ok::<_, ChangeFailure>(BTreeSet::from_iter(
+                rows.map(|[name, _, _]| name.to_uppercase()),
+            ))
+        };
+        let (own, of_other) = tokio::try_join!(names(self), names(other))?;
+        Ok(&own - &of_other)
+    }
+
     /// The plugins with which accounts log in, each with its library.
     pub async fn read_login_plugins(
         &mut self,
@@ -373,7 +390,12 @@ fn sql_list(databases: &[Database]) -> String {
 /// The name of a table's rows in [`Contents`].
 #[must_use]
 pub fn rows_key(table: &ComparableTable) -> String {
-    format!("the rows of {}.{}", table.database, table.name)
+    rows_key_of_name(&format!("{}.{}", table.database, table.name))
+}
+
+#[must_use]
+pub fn rows_key_of_name(table: &str) -> String {
+    format!("the rows of {table}")
 }
 
 /// The domain below which a pod finds Services, such as `svc.cluster.local`.

@@ -33,13 +33,11 @@ pub fn store_position_sql(position: &LogPosition) -> String {
 
 /// What a snapshot does not tell about the binary log of a source.
 pub struct LogFacts {
-    pub format: String,
     pub is_encrypted: bool,
     /// `binlog_row_event_fragment_threshold`, from 12.3 on. A larger row is logged in pieces.
     pub fragment_size: Option<u64>,
     /// `binlog_do_db` or `binlog_ignore_db` leaves out a database that is moved.
     pub is_filtered: bool,
-    pub has_same_time_zone: bool,
     /// Versions differ in how their logs mark a current row.
     pub has_versioned_tables: bool,
     pub has_other_engines: bool,
@@ -57,7 +55,6 @@ pub struct CatchUpObstacle {
 pub fn find_catch_up_obstacle(source: &Server, log: &LogFacts) -> Option<CatchUpObstacle> {
     let is_galera = source.galera.is_some();
     let has_sources = is_galera || !source.channels.is_empty();
-    let needs_rows = log.format == "STATEMENT" || log.format == "MIXED" && !log.has_same_time_zone;
     let mut options = Vec::new();
     if !source.binlog.is_enabled {
         options.extend(["log_bin=ON", "log_bin_trust_function_creators=ON"]);
@@ -65,7 +62,6 @@ pub fn find_catch_up_obstacle(source: &Server, log: &LogFacts) -> Option<CatchUp
     options.extend(
         (has_sources && !source.binlog.logs_replica_updates).then_some("log_slave_updates=ON"),
     );
-    options.extend(needs_rows.then_some("binlog_format=ROW"));
     let has_fragments = log.fragment_size.is_some_and(|size| size < 1 << 30);
     options.extend(has_fragments.then_some("binlog_row_event_fragment_threshold=1G"));
 
@@ -81,11 +77,6 @@ pub fn find_catch_up_obstacle(source: &Server, log: &LogFacts) -> Option<CatchUp
         ("has no binary log", options)
     } else if !source.logs_all_changes() {
         ("does not log what it gets from other servers", options)
-    } else if needs_rows {
-        (
-            "logs statements that may have other results on the target",
-            options,
-        )
     } else if has_fragments {
         ("logs large rows in pieces", options)
     } else {

@@ -1,8 +1,10 @@
 //! Turns the binary log of a move's source into one that an ordinary client replays on its target.
 //!
 //! The result has no GTIDs or server ids, so the target logs and replicates the changes as its own.
-//! Small transactions are merged, and each commit also stores how far the target has come.
+//! Small transactions are merged, large ones are passed on in parts, and each commit also stores how
+//! far the target has come.
 
+use std::collections::BTreeSet;
 use std::mem::take;
 
 use model::replication::gtid::Gtid;
@@ -10,7 +12,7 @@ use model::replication::log_event::{
     BINLOG_MAGIC, DamagedEvent, EVENT_HEADER_LENGTH, EventKind, LogEvent, LogPosition,
     LoggedStatement, encode_statement, event_length,
 };
-use sql::dump::meaning::{ObjectName, StatementMeaning, classify_statement};
+use sql::dump::meaning::{ObjectKind, ObjectName, StatementMeaning, classify_statement};
 use sql::dump::tokens::Tokens;
 use sql::statement::Quoting;
 use sql::statement::database_name::is_builtin_database;
@@ -19,6 +21,8 @@ use super::catch_up::store_position_sql;
 
 /// The row events of a statement become one packet, which `max_allowed_packet` limits.
 const MAX_STATEMENT_BYTES: usize = 256 << 10;
+/// A transaction of this size is passed on before its end is read.
+const MAX_HELD_BYTES: usize = 4 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnusableLog {
@@ -28,8 +32,6 @@ pub enum UnusableLog {
     Incident,
     #[error("it has an XA transaction")]
     Xa,
-    #[error("a client still logs statements, whose results depend on the time zone of the source")]
-    Statement,
 }
 
 impl From<DamagedEvent> for UnusableLog {
@@ -46,9 +48,29 @@ pub struct OtherChanges {
     pub has_accounts: bool,
 }
 
+/// The rows that replayed statements have changed. A statement can have another result on the target,
+/// so these must be compared again (safety O3).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct UnprovenRows {
+    /// Each as `DATABASE.TABLE`.
+    pub altered_tables: BTreeSet<String>,
+    /// Through triggers and functions, a statement that changes rows can reach any table.
+    pub is_anywhere: bool,
+}
+
+/// The next bytes of the log for the target.
+#[derive(Debug, Default)]
+pub struct LogPart {
+    pub bytes: Vec<u8>,
+    /// Whether it ends within a transaction, so that the next part belongs to the same log.
+    pub is_continued: bool,
+}
+
 /// The transaction whose end has not been read yet.
 #[derive(Default)]
 struct Transaction {
+    /// Whether the target has got a part of it.
+    is_passed_on: bool,
     gtid: Option<Gtid>,
     is_standalone: bool,
     is_ddl: bool,
@@ -64,8 +86,8 @@ pub struct LogRewriter {
     /// The end of the last complete transaction.
     pub position: LogPosition,
     pub other_changes: OtherChanges,
+    pub unproven: UnprovenRows,
     left_out_databases: Vec<String>,
-    accepts_statements: bool,
     /// The first event of the present file.
     format: Vec<u8>,
     has_checksums: bool,
@@ -79,17 +101,13 @@ pub struct LogRewriter {
 
 impl LogRewriter {
     #[must_use]
-    pub fn new(
-        position: LogPosition,
-        left_out_databases: Vec<String>,
-        accepts_statements: bool,
-    ) -> Self {
+    pub fn new(position: LogPosition, left_out_databases: Vec<String>) -> Self {
         Self {
             read_offset: position.offset,
             position,
             other_changes: OtherChanges::default(),
             left_out_databases,
-            accepts_statements,
+            unproven: UnprovenRows::default(),
             format: Vec::new(),
             has_checksums: false,
             unread: Vec::new(),
@@ -106,7 +124,8 @@ impl LogRewriter {
     }
 
     /// Continues in the file of the position, or at the start of a later one. `head` is its beginning.
-    /// What a crash has cut short in the former file was never committed.
+    /// What a crash has cut short in the former file was never committed. If the target has got a
+    /// part of that, the caller ends its log, which rolls it back.
     pub fn open_file(&mut self, name: &str, head: &[u8]) -> Result<(), UnusableLog> {
         let events = head.strip_prefix(&BINLOG_MAGIC).ok_or(DamagedEvent)?;
         let format = LogEvent::new(first_event(events)?.ok_or(DamagedEvent)?, false)?;
@@ -119,11 +138,13 @@ impl LogRewriter {
         self.read_offset = self.position.offset;
         self.unread.clear();
         self.transaction = Transaction::default();
+        self.has_begun = false;
         Ok(())
     }
 
-    /// Returns a log with the transactions that `bytes` complete. It is empty if there are none.
-    pub fn rewrite(&mut self, bytes: &[u8]) -> Result<Vec<u8>, UnusableLog> {
+    /// Returns the transactions that `bytes` complete, and what they have of a large one.
+    pub fn rewrite(&mut self, bytes: &[u8]) -> Result<LogPart, UnusableLog> {
+        let continues_log = self.transaction.is_passed_on;
         let mut input = take(&mut self.unread);
         input.extend_from_slice(bytes);
         let (mut rest, start) = (&input[..], self.position.offset);
@@ -136,16 +157,36 @@ impl LogRewriter {
         input.drain(..used);
         self.unread = input;
 
-        if self.position.offset == start {
-            return Ok(Vec::new());
+        if self.position.offset != start {
+            self.commit();
         }
-        self.commit();
-        Ok([&BINLOG_MAGIC[..], &self.format, &take(&mut self.output)].concat())
+        if self.transaction.is_passed_on || self.transaction.events.len() >= MAX_HELD_BYTES {
+            self.pass_on_transaction();
+        }
+        let mut bytes = take(&mut self.output);
+        if !continues_log && !bytes.is_empty() {
+            bytes = [&BINLOG_MAGIC[..], &self.format, &bytes].concat();
+        }
+        Ok(LogPart {
+            bytes,
+            is_continued: self.transaction.is_passed_on,
+        })
+    }
+
+    fn pass_on_transaction(&mut self) {
+        if !self.transaction.is_standalone && !self.has_begun {
+            self.push_statement("BEGIN");
+            self.has_begun = true;
+        }
+        self.output.append(&mut self.transaction.events);
+        self.transaction.is_passed_on = true;
     }
 
     fn add_event(&mut self, event: LogEvent) -> Result<(), UnusableLog> {
         match event.kind() {
             EventKind::Gtid if event.is_xa_phase() => return Err(UnusableLog::Xa),
+            // A crash ends the file, so no transaction begins within another.
+            EventKind::Gtid if self.transaction.is_passed_on => return Err(UnusableLog::Damaged),
             EventKind::Gtid => {
                 self.transaction = Transaction {
                     gtid: Some(event.transaction()?.gtid),
@@ -183,19 +224,11 @@ impl LogRewriter {
             return Ok(());
         }
 
-        let is_definition = self.transaction.is_ddl || self.transaction.is_standalone;
-        let mut words = Tokens::new(&statement.text, Quoting::default());
-        if self.is_about_server(&statement) {
+        let meaning = classify_statement(&statement.text, Quoting::default());
+        if self.is_about_server(&statement, &meaning) {
             self.other_changes.has_accounts = true;
         } else {
-            if is_definition {
-                let is_temporary = words.take(4).any(|it| it.is_keyword_or_symbol("TEMPORARY"));
-                self.other_changes.has_definitions |= !is_temporary;
-            } else if !self.accepts_statements
-                && !words.consume_if_one_of(&["SAVEPOINT", "ROLLBACK", "RELEASE"])
-            {
-                return Err(UnusableLog::Statement);
-            }
+            self.note_effects(&statement, &meaning);
             self.transaction.events.extend(event.bytes);
         }
         if self.transaction.is_standalone {
@@ -204,13 +237,41 @@ impl LogRewriter {
         Ok(())
     }
 
+    fn note_effects(&mut self, statement: &LoggedStatement, meaning: &StatementMeaning) {
+        let words = || Tokens::new(&statement.text, Quoting::default());
+        let unproven = &mut self.unproven;
+        if !self.transaction.is_ddl && !self.transaction.is_standalone {
+            unproven.is_anywhere |=
+                !words().consume_if_one_of(&["SAVEPOINT", "ROLLBACK", "RELEASE"]);
+            return;
+        }
+
+        let is_temporary = (words().take(4)).any(|word| word.is_keyword_or_symbol("TEMPORARY"));
+        self.other_changes.has_definitions |= !is_temporary;
+        match meaning {
+            StatementMeaning::AlterTable(table) if words().consume_if_next(&["ALTER"]) => {
+                let default = String::from_utf8_lossy(statement.database);
+                let database = table.database.as_deref().unwrap_or(&default);
+                (unproven.altered_tables).insert(format!("{database}.{}", table.name));
+            }
+            StatementMeaning::Create(creation) if creation.kind == ObjectKind::Table => {
+                unproven.is_anywhere |= words().any(|word| word.is_keyword_or_symbol("SELECT"));
+            }
+            // An altered table may get the name of one that was compared.
+            _ if words().consume_if_next(&["RENAME"]) => {
+                unproven.is_anywhere |= !unproven.altered_tables.is_empty();
+            }
+            _ => {}
+        }
+    }
+
     /// Whether a statement changes accounts, the server, or a database that is not moved.
-    fn is_about_server(&self, statement: &LoggedStatement) -> bool {
+    fn is_about_server(&self, statement: &LoggedStatement, meaning: &StatementMeaning) -> bool {
         let is_left_out = |object: &ObjectName| {
             let named = object.database.as_ref().map(String::as_bytes);
             self.is_left_out(named.unwrap_or(statement.database))
         };
-        match classify_statement(&statement.text, Quoting::default()) {
+        match meaning {
             StatementMeaning::ChangeAccounts { .. } | StatementMeaning::Administration => true,
             // The server logs these with their database as the default one.
             StatementMeaning::CreateDatabase { .. }
@@ -219,7 +280,7 @@ impl LogRewriter {
             StatementMeaning::Create(creation) => is_left_out(&creation.name),
             StatementMeaning::Drop { names, .. } => names.iter().all(is_left_out),
             StatementMeaning::AlterTable(table) | StatementMeaning::ChangeRows { table, .. } => {
-                is_left_out(&table)
+                is_left_out(table)
             }
             _ => Tokens::new(&statement.text, Quoting::default())
                 .consume_if_next(&["RENAME", "USER"]),
@@ -233,16 +294,12 @@ impl LogRewriter {
 
     /// A transaction that is rolled back has changed a table without transactions, too.
     fn end_transaction(&mut self, is_rolled_back: bool) {
-        let transaction = take(&mut self.transaction);
-        let is_alone = transaction.is_standalone || transaction.is_ddl || is_rolled_back;
-        if is_alone && self.has_begun {
+        let is_alone = self.transaction.is_standalone || self.transaction.is_ddl || is_rolled_back;
+        if is_alone && self.has_begun && !self.transaction.is_passed_on {
             self.commit();
         }
-        if !transaction.is_standalone && !self.has_begun {
-            self.push_statement("BEGIN");
-            self.has_begun = true;
-        }
-        self.output.extend(transaction.events);
+        self.pass_on_transaction();
+        let transaction = take(&mut self.transaction);
         if is_rolled_back {
             self.push_statement("ROLLBACK");
         }

@@ -9,6 +9,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::cluster::settings::{ServerSettings, Variable, canonical_name};
+use model::cluster::snapshot::Snapshot;
 
 /// The prefixes of variables that describe a role or a passing state. The operator, Galera, backup
 /// programs and this plugin set them, and they must not be put into an option file.
@@ -151,7 +152,10 @@ fn describe_values(present: &str, next: &str) -> String {
 
 /// The values that `SET GLOBAL` has set, and that the next start does not set again.
 #[must_use]
-pub fn lost_settings(settings: &ServerSettings, has_operator: bool) -> Vec<SettingChange> {
+pub fn lost_settings(settings: &ServerSettings, snapshot: &Snapshot) -> Vec<SettingChange> {
+    let has_operator = snapshot.operator().is_some();
+    let logs_rows_for_move =
+        (snapshot.outgoing_move()).is_some_and(|open| open.earlier_log_format.is_some());
     // Before a restart, this plugin briefly raises the capacity to write dirty pages.
     let is_flushing = settings
         .variables
@@ -161,6 +165,7 @@ pub fn lost_settings(settings: &ServerSettings, has_operator: bool) -> Vec<Setti
         !(RUNTIME_STATE_PREFIXES.iter().any(|it| name.starts_with(it))
             || settings.names_in_init_file.contains(name)
             || is_flushing && name == "innodb_io_capacity"
+            || logs_rows_for_move && name == "binlog_format"
             || has_operator && name == OPERATOR_VARIABLE)
     };
     let variables = settings.variables.iter();

@@ -26,9 +26,11 @@ fn for_each_client(condition: &str, action: &str) -> String {
 
 /// Builds the statement that kills the connections between two transactions. Each is checked again
 /// just before its turn, because it may have begun a transaction while the others were killed.
-fn kill_idle_clients_statement() -> String {
+fn kill_idle_clients_statement(condition: &str) -> String {
     for_each_client(
-        " AND COMMAND = 'Sleep' AND ID NOT IN (SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX)",
+        &format!(
+            "{condition} AND COMMAND = 'Sleep' AND ID NOT IN (SELECT trx_mysql_thread_id FROM information_schema.INNODB_TRX)"
+        ),
         "IF EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = km_client.ID AND \
          QUERY_ID = km_client.QUERY_ID) THEN KILL km_client.ID; END IF",
     )
@@ -54,22 +56,39 @@ pub(crate) async fn drain_connections(
     grace_period: Duration,
 ) -> Result<(), ChangeFailure> {
     let mut connection = SqlConnection::open(api, pod).await?;
-    let deadline = Instant::now() + grace_period;
-    let kill_idle_clients = kill_idle_clients_statement();
-    let list_clients = format!("SELECT ID FROM {CLIENT_CONNECTIONS_SQL}");
+    if !end_idle_clients(&mut connection, "", grace_period).await? {
+        kill_client_connections(&mut connection).await?;
+    }
+    connection.close();
+    Ok(())
+}
 
-    loop {
-        if Instant::now() >= deadline {
-            kill_client_connections(&mut connection).await?;
-            break;
-        }
+/// Closes the client connections that exist now, each as soon as it has no open transaction. Those
+/// that are busy for all of `patience` stay.
+pub(crate) async fn end_present_sessions(
+    connection: &mut SqlConnection,
+    patience: Duration,
+) -> Result<(), ChangeFailure> {
+    let newest = "SELECT MAX(ID) INTO @km_newest FROM information_schema.PROCESSLIST";
+    connection.execute(newest).await?;
+    (end_idle_clients(connection, " AND ID <= @km_newest", patience).await).map(drop)
+}
+
+/// Returns whether all clients for which `condition` holds were gone in time.
+async fn end_idle_clients(
+    connection: &mut SqlConnection,
+    condition: &str,
+    patience: Duration,
+) -> Result<bool, ChangeFailure> {
+    let deadline = Instant::now() + patience;
+    let kill_idle_clients = kill_idle_clients_statement(condition);
+    let list_clients = format!("SELECT ID FROM {CLIENT_CONNECTIONS_SQL}{condition}");
+    while Instant::now() < deadline {
         connection.execute(&kill_idle_clients).await?;
         if connection.execute(&list_clients).await?.is_empty() {
-            break;
+            return Ok(true);
         }
         sleep(DRAIN_POLL_INTERVAL).await;
     }
-
-    connection.close();
-    Ok(())
+    Ok(false)
 }

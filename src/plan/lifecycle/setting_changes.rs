@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use diagnose::manager::has_operator;
 use diagnose::manifests::config::values::setting_key;
 use diagnose::servers::next_start::{
     SettingChange, changed_defaults, lost_settings, noticeable_changes,
@@ -117,7 +116,7 @@ fn predict_changes(
         .zip(series_from_image_tag(image))
         .filter(|(from, to)| from < to)
         .map(|(from, to)| changed_defaults(settings, from, to));
-    let mut lost = lost_settings(settings, has_operator(snapshot));
+    let mut lost = lost_settings(settings, snapshot);
     lost.retain(|change| !is_requested(prepared, change));
 
     [

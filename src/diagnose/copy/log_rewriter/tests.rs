@@ -37,13 +37,13 @@ fn rows(id: u8, size: usize, is_last: bool) -> Vec<u8> {
     )
 }
 
-fn rewriter(accepts_statements: bool) -> LogRewriter {
+fn rewriter() -> LogRewriter {
     let position = LogPosition {
         file: "b.1".to_owned(),
         offset: 1000,
         gtids: "0-1-1".parse().unwrap(),
     };
-    let mut rewriter = LogRewriter::new(position, vec!["test".to_owned()], accepts_statements);
+    let mut rewriter = LogRewriter::new(position, vec!["test".to_owned()]);
     rewriter.open_file("b.1", &head()).unwrap();
     rewriter
 }
@@ -53,8 +53,9 @@ fn head() -> Vec<u8> {
 }
 
 /// A word for each event after the head.
-fn outline(log: &[u8]) -> String {
-    let (mut rest, mut words) = (log.get(head().len()..).unwrap_or_default(), Vec::new());
+fn outline(part: &LogPart) -> String {
+    let log = &part.bytes[..];
+    let (mut rest, mut words) = (log.strip_prefix(&head()[..]).unwrap_or(log), Vec::new());
     while let Some(bytes) = first_event(rest).unwrap() {
         rest = &rest[bytes.len()..];
         let event = LogEvent::new(bytes, false).unwrap();
@@ -90,7 +91,7 @@ fn transactions_commit_with_their_position_and_definitions_stand_alone() {
         .concat(),
     ]
     .concat();
-    let mut rewriter = rewriter(true);
+    let mut rewriter = rewriter();
     assert_eq!(
         outline(&rewriter.rewrite(&log).unwrap()),
         "BEGIN INSERT DELETE position COMMIT TRUNCATE position \
@@ -108,8 +109,8 @@ fn no_part_of_a_transaction_is_applied_wherever_the_log_is_cut() {
         &[statement("INSERT t VALUES (1)"), statement("DELETE FROM t")],
     );
     for length in 0..log.len() {
-        let mut rewriter = rewriter(true);
-        assert!(rewriter.rewrite(&log[..length]).unwrap().is_empty());
+        let mut rewriter = rewriter();
+        assert!(rewriter.rewrite(&log[..length]).unwrap().bytes.is_empty());
         assert_eq!(rewriter.next_offset(), 1000 + length as u64);
         let rest = rewriter.rewrite(&log[length..]).unwrap();
         assert_eq!(outline(&rest), "BEGIN INSERT DELETE position COMMIT");
@@ -134,7 +135,7 @@ fn accounts_and_other_databases_of_the_target_stay_as_they_are() {
         "DELETE FROM mysql.global_priv WHERE User = ''",
         "CREATE TABLE test.t (n INT)",
     ] {
-        let mut rewriter = rewriter(true);
+        let mut rewriter = rewriter();
         let log = rewriter.rewrite(&[gtid(2, STANDALONE_DDL), statement(text)].concat());
         assert!(
             outline(&log.unwrap()).split(' ').all(|it| it == "position"),
@@ -149,7 +150,7 @@ fn accounts_and_other_databases_of_the_target_stay_as_they_are() {
         rows(1, 9, false),
         rows(2, 9, true),
     ];
-    let log = rewriter(false).rewrite(&transaction(2, &events)).unwrap();
+    let log = rewriter().rewrite(&transaction(2, &events)).unwrap();
     assert_eq!(outline(&log), "BEGIN TableMap Rows! position COMMIT");
 }
 
@@ -157,7 +158,7 @@ fn accounts_and_other_databases_of_the_target_stay_as_they_are() {
 fn a_large_statement_is_split_within_its_transaction() {
     let half = || rows(1, MAX_STATEMENT_BYTES / 2, false);
     let events = [table_map(1, "shop"), half(), half(), rows(1, 9, true)];
-    let log = rewriter(false).rewrite(&transaction(2, &events)).unwrap();
+    let log = rewriter().rewrite(&transaction(2, &events)).unwrap();
     assert_eq!(
         outline(&log),
         "BEGIN TableMap Rows Rows! TableMap Rows! position COMMIT"
@@ -166,16 +167,74 @@ fn a_large_statement_is_split_within_its_transaction() {
 
 #[test]
 fn what_cannot_be_replayed_exactly_ends_the_catch_up() {
-    let rewrite = |log: Vec<u8>| rewriter(false).rewrite(&log).map(drop);
+    let rewrite = |log: Vec<u8>| rewriter().rewrite(&log).map(drop);
     assert_eq!(rewrite(gtid(2, 0x40)), Err(UnusableLog::Xa));
     assert_eq!(rewrite(event(26, &[])), Err(UnusableLog::Incident));
-    let insert = statement("INSERT t VALUES (NOW())");
+}
+
+#[test]
+fn rows_that_a_statement_has_changed_are_unproven() {
+    let unproven = |log: Vec<u8>| {
+        let mut rewriter = rewriter();
+        rewriter.rewrite(&log).unwrap();
+        rewriter.unproven
+    };
+    let definition = |text| [gtid(2, STANDALONE_DDL), statement(text)].concat();
+    let alter = || definition("ALTER TABLE shop.t ADD n INT DEFAULT (RAND())");
+
     assert_eq!(
-        rewrite(transaction(2, &[insert])),
-        Err(UnusableLog::Statement)
+        unproven(alter()).altered_tables,
+        ["shop.t".to_owned()].into()
     );
-    assert_eq!(
-        rewrite(transaction(2, &[statement("SAVEPOINT `a`")])),
-        Ok(())
-    );
+    assert!(!unproven(alter()).is_anywhere);
+    for log in [
+        transaction(2, &[statement("INSERT t VALUES (@d)")]),
+        definition("CREATE TABLE u SELECT @d"),
+        [alter(), definition("RENAME TABLE t TO u")].concat(),
+    ] {
+        assert!(unproven(log).is_anywhere);
+    }
+    for log in [
+        transaction(2, &[statement("SAVEPOINT `a`")]),
+        definition("TRUNCATE TABLE t"),
+        definition("CREATE VIEW v AS SELECT 1"),
+        definition("RENAME TABLE t TO u"),
+    ] {
+        assert_eq!(unproven(log), UnprovenRows::default());
+    }
+}
+
+#[test]
+fn a_large_transaction_is_passed_on_in_parts_and_commits_once() {
+    let large = [table_map(1, "shop"), rows(1, MAX_HELD_BYTES, true)].concat();
+    let beginning = [
+        transaction(2, &[statement("DO 1")]),
+        gtid(3, 0),
+        large.clone(),
+    ]
+    .concat();
+    let begun = || {
+        let mut rewriter = rewriter();
+        let part = rewriter.rewrite(&beginning).unwrap();
+        assert_eq!(
+            outline(&part),
+            "BEGIN DO position COMMIT BEGIN TableMap Rows!"
+        );
+        assert!(part.is_continued && part.bytes.starts_with(&head()));
+        rewriter
+    };
+
+    let last = begun()
+        .rewrite(&[large, event(16, &[0; 8])].concat())
+        .unwrap();
+    assert_eq!(outline(&last), "TableMap Rows! position COMMIT");
+    assert!(!last.is_continued && !last.bytes.starts_with(&head()));
+
+    let mut crashed = begun();
+    crashed.open_file("b.2", &head()).unwrap();
+    let next = crashed
+        .rewrite(&transaction(3, &[statement("DO 2")]))
+        .unwrap();
+    assert_eq!(outline(&next), "BEGIN DO position COMMIT");
+    assert!(next.bytes.starts_with(&head()));
 }

@@ -1,3 +1,5 @@
+use model::testing::{healthy_galera, operator_managed_galera};
+
 use super::*;
 
 /// A server on which `SET GLOBAL` has set one variable.
@@ -55,9 +57,12 @@ fn a_set_global_is_lost_until_an_option_has_its_value_in_any_spelling() {
             "--optimizer-switch=b=off",
         ),
     ] {
-        let printed = options(lost_settings(&server(variable, ""), false));
+        let printed = options(lost_settings(&server(variable, ""), &healthy_galera()));
         for option in [option, &format!("--{}", printed[0])] {
-            assert_eq!(lost_settings(&server(variable, option), false), []);
+            assert_eq!(
+                lost_settings(&server(variable, option), &healthy_galera()),
+                []
+            );
         }
     }
 }
@@ -72,7 +77,7 @@ fn roles_restored_defaults_and_the_init_file_raise_no_alarm() {
     ] {
         let mut settings = server(variable, "");
         settings.names_in_init_file.push("wait_timeout".to_owned());
-        assert_eq!(lost_settings(&settings, true), []);
+        assert_eq!(lost_settings(&settings, &operator_managed_galera()), []);
     }
 }
 
@@ -82,7 +87,7 @@ fn free_text_is_not_shown() {
         ["init_connect", "VARCHAR", "", "hunter2"],
         "--init-connect=hunter1",
     );
-    let lost = lost_settings(&settings, false);
+    let lost = lost_settings(&settings, &healthy_galera());
     assert_eq!(lost.len(), 1);
     assert!(!format!("{lost:?} {settings:?}").contains("hunter"));
 }
@@ -134,7 +139,7 @@ fn only_the_changed_flags_are_printed() {
         ("--optimizer-switch=c=off", "optimizer_switch=b=off,c=on"),
     ] {
         assert_eq!(
-            options(lost_settings(&server(variable, option), false)),
+            options(lost_settings(&server(variable, option), &healthy_galera())),
             [line]
         );
     }
@@ -143,7 +148,7 @@ fn only_the_changed_flags_are_printed() {
 #[test]
 fn the_capacity_is_not_the_users_while_pages_are_written_for_a_restart() {
     let mut settings = server(["innodb_io_capacity", "INT", "200", "2000"], "");
-    assert_eq!(lost_settings(&settings, false).len(), 1);
+    assert_eq!(lost_settings(&settings, &healthy_galera()).len(), 1);
     settings.variables.extend(
         server(
             ["innodb_max_dirty_pages_pct", "DOUBLE", "90", "0.000000"],
@@ -151,5 +156,5 @@ fn the_capacity_is_not_the_users_while_pages_are_written_for_a_restart() {
         )
         .variables,
     );
-    assert_eq!(lost_settings(&settings, false), []);
+    assert_eq!(lost_settings(&settings, &healthy_galera()), []);
 }

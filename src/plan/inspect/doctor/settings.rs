@@ -159,10 +159,9 @@ fn difference_finding(
 
 pub(super) fn check_lost_settings(context: &AuditContext) -> Result<CheckOutcome, Why> {
     context.variables()?;
-    let has_operator = context.snapshot.objects.manager.operator().is_some();
     let mut servers_by_changes: BTreeMap<Vec<SettingChange>, Vec<Ordinal>> = BTreeMap::new();
     for (ordinal, settings) in &context.facts.settings {
-        let changes = lost_settings(settings.required()?, has_operator);
+        let changes = lost_settings(settings.required()?, context.snapshot);
         if !changes.is_empty() {
             servers_by_changes
                 .entry(changes)

@@ -14,7 +14,7 @@ use diagnose::copy::log_rewriter::LogRewriter;
 use execute::backup::read_enabled_events;
 use execute::backup::storage::local::remove_local_backup;
 use execute::catch_up::{
-    CatchUpError, LogFollower, end_earlier_catch_up, hold_events, read_position,
+    CatchUpError, LogFollower, end_earlier_catch_up, hold_events, log_rows, read_position,
     read_usable_position, release_events, reset_position,
 };
 use execute::lease::Lease;
@@ -26,7 +26,7 @@ use model::failure::{Failure, FailureKind};
 use model::names::Ordinal;
 use model::replication::log_event::LogPosition;
 use observe::backup::provenance::read_server_settings;
-use observe::copy::rows_key;
+use observe::copy::{rows_key, rows_key_of_name};
 use plan::operations::restore::choose_restore_server;
 use sql::quote::quote_qualified_name;
 
@@ -45,12 +45,15 @@ const LEVEL_TIME: Duration = Duration::from_secs(1);
 const MAX_LOST_ROUNDS: u32 = 5;
 /// How often tables are compared whose definitions keep changing.
 const MAX_COMPARISONS: u32 = 5;
+/// How often the target catches up to find that no statement has changed rows since the comparison.
+const MAX_REPETITIONS: u32 = 4;
 
 pub(super) struct CatchUpPlan {
     /// Where an earlier command has left the target. Without it, the move begins with a dump.
     pub position: Option<LogPosition>,
     left_out_databases: Vec<String>,
-    has_same_time_zone: bool,
+    /// The `binlog_format` of the source now.
+    pub log_format: String,
     assignments: Vec<String>,
 }
 
@@ -76,7 +79,6 @@ impl CatchUpPlan {
             )?;
             let settings = of_source.zip(of_target);
             let log = LogFacts {
-                format: old.read_variable("binlog_format").await?,
                 is_encrypted: old.read_variable("encrypt_binlog").await? == "ON",
                 fragment_size: (old
                     .read_variable("binlog_row_event_fragment_threshold")
@@ -84,8 +86,6 @@ impl CatchUpPlan {
                     .parse()
                     .ok(),
                 is_filtered: old.has_log_filter(selected).await?,
-                has_same_time_zone: (settings.as_ref())
-                    .is_some_and(|(old, new)| old.time_zone() == new.time_zone()),
                 has_versioned_tables: old.has_versioned_tables(selected).await?,
                 has_other_engines: !old.list_other_engines(selected).await?.is_empty(),
             };
@@ -108,7 +108,7 @@ impl CatchUpPlan {
                 left_out_databases: (left_out.map(|it| it.name.clone()))
                     .chain([POSITION_DATABASE.to_owned()])
                     .collect(),
-                has_same_time_zone: log.has_same_time_zone,
+                log_format: old.read_variable("binlog_format").await?,
                 assignments: settings
                     .map_or_else(Vec::new, |(old, new)| old.assignments_to_apply(&new)),
             }))
@@ -165,13 +165,13 @@ pub(super) async fn catch_up(
     let mut open = new_open_move(run);
     end_earlier_catch_up(&mut new.0).await.map_err(unread)?;
     let mut report = if plan.position.is_some() {
-        store_open_move(run, Some(&open)).await?;
+        record_and_log_rows(run, plan, &open, context).await?;
         run.messages.continued(&relocation.expected)
     } else {
         (open.started_at, open.level) = (context.process.clock.now(), None);
         note_load(&mut open, &relocation.expected, &mut new).await?;
         reset_position(&mut new.0, None).await.map_err(unread)?;
-        store_open_move(run, Some(&open)).await?;
+        record_and_log_rows(run, plan, &open, context).await?;
         let dump = Box::pin(run.dump(context)).await.map_err(|failure| {
             let way =
                 "if clients keep disturbing the dump, --final --no-catch-up pauses them for it";
@@ -220,6 +220,25 @@ pub(super) async fn catch_up(
     .into())
 }
 
+/// The record comes first, so that an abort knows the format to put back.
+async fn record_and_log_rows(
+    run: &CopyRun<'_>,
+    plan: &CatchUpPlan,
+    open: &OpenMove,
+    context: &OperationContext<'_>,
+) -> Result<(), Failure> {
+    store_open_move(run, Some(open)).await?;
+    if plan.log_format == "ROW" {
+        return Ok(());
+    }
+    let changing = async {
+        let mut old = run.source.connect(run.server).await.map_err(unread)?;
+        log_rows(&mut old.0).await.map_err(unread)
+    };
+    (Limits::of(context).apply(changing).await)
+        .map_err(|failure| run.messages.with_way_to_continue(failure))
+}
+
 struct Follower<'a> {
     relocation: &'a Relocation<'a>,
     target_server: Ordinal,
@@ -232,6 +251,10 @@ struct Follower<'a> {
     events: Vec<(String, String)>,
     /// They have no snapshot, and one row each: so they are compared in the pause.
     sequences: Vec<ComparableTable>,
+    /// The tables that were equal, and that only row images have changed since.
+    proven_rows: BTreeSet<String>,
+    /// Whether a statement has changed rows that the last comparison has not read afterwards.
+    has_unproven_rows: bool,
 }
 
 impl<'a> Follower<'a> {
@@ -263,7 +286,6 @@ impl<'a> Follower<'a> {
             LogRewriter::new(
                 position,
                 [&plan.left_out_databases[..], &own_databases].concat(),
-                plan.has_same_time_zone,
             ),
         );
         Ok(Self {
@@ -275,6 +297,8 @@ impl<'a> Follower<'a> {
             own_databases,
             events: Vec::new(),
             sequences: Vec::new(),
+            proven_rows: BTreeSet::new(),
+            has_unproven_rows: false,
         })
     }
 
@@ -303,8 +327,7 @@ impl<'a> Follower<'a> {
             &mut discarded
         };
         self.relocation.add_checks(checked, &differences).await?;
-        self.reach_level(context).await?;
-        self.compare_other_changes().await?;
+        self.prove_later_changes(context).await?;
         if !run.args.is_final {
             return Ok(Instant::now());
         }
@@ -323,7 +346,7 @@ impl<'a> Follower<'a> {
             Ok::<_, Setback>(self.log.apply_until(None, &mut |_| {}).await?)
         };
         self.sides.old = tokio::try_join!(reconnecting, applying)?.0;
-        self.prove_arrival().await?;
+        self.prove_arrival(context).await?;
         try_join_all(of_source.iter().map(Lease::make_permanent)).await?;
         release_events(&mut self.sides.new.0, &self.events).await?;
         Ok(paused_at)
@@ -396,7 +419,6 @@ impl<'a> Follower<'a> {
         &mut self,
         context: &mut OperationContext<'_>,
     ) -> Result<Differences, Setback> {
-        let mut same_rows = BTreeSet::new();
         let mut attempts = 0;
         loop {
             attempts += 1;
@@ -404,7 +426,7 @@ impl<'a> Follower<'a> {
             if changes.has_accounts || changes.has_definitions {
                 self.renew_catalog().await?;
             }
-            let mut differences = Box::pin(self.compare_snapshot(&mut same_rows)).await?;
+            let mut differences = Box::pin(self.compare_snapshot()).await?;
             if differences.faults.is_empty() {
                 differences.faults = self.sides.complete_accounts().await?;
             }
@@ -418,13 +440,55 @@ impl<'a> Follower<'a> {
         }
     }
 
-    /// Compares a snapshot of the source with the target at the same position. `same_rows` has the
-    /// tables that are known to be equal.
-    async fn compare_snapshot(
+    /// Takes the tables that statements have changed out of the proven ones. Returns whether that
+    /// may be any table.
+    fn note_unproven_rows(&mut self) -> bool {
+        let unproven = self.log.take_unproven_rows();
+        if unproven.is_anywhere {
+            self.proven_rows.clear();
+        }
+        for table in &unproven.altered_tables {
+            // The server may ignore the case of names.
+            let key = rows_key_of_name(table).to_lowercase();
+            self.proven_rows
+                .retain(|proven| proven.to_lowercase() != key);
+        }
+        self.has_unproven_rows |= unproven.is_anywhere || !unproven.altered_tables.is_empty();
+        unproven.is_anywhere
+    }
+
+    /// Catches up, and compares again until no statement has changed rows since.
+    async fn prove_later_changes(
         &mut self,
-        same_rows: &mut BTreeSet<String>,
-    ) -> Result<Differences, Setback> {
+        context: &mut OperationContext<'_>,
+    ) -> Result<(), Setback> {
+        for _ in 0..MAX_REPETITIONS {
+            self.reach_level(context).await?;
+            if self.note_unproven_rows() {
+                // A session was busy when the format changed, or has its own.
+                log_rows(&mut self.sides.old.0).await?;
+            }
+            if !self.has_unproven_rows {
+                return self.compare_other_changes().await;
+            }
+            self.compare_again(context).await?;
+        }
+        Err(Failure::other("clients keep changing rows by statements, which may have other results on the target")
+            .with_hint("stop the client that sets its own binlog_format or alters tables, and repeat the command; or add --no-catch-up")
+            .into())
+    }
+
+    async fn compare_again(&mut self, context: &mut OperationContext<'_>) -> Result<(), Setback> {
+        let differences = Box::pin(self.compare(context)).await?;
+        let messages = &self.relocation.run.messages;
+        messages.ensure_same(&differences).map_err(Setback::Spoiled)
+    }
+
+    /// Compares a snapshot of the source with the target at the same position, except for the proven rows.
+    async fn compare_snapshot(&mut self) -> Result<Differences, Setback> {
+        self.note_unproven_rows();
         let Self {
+            proven_rows: same_rows,
             sides,
             log,
             relocation,
@@ -492,9 +556,14 @@ impl<'a> Follower<'a> {
             Ok(contents)
         };
         let (original, copy) = tokio::try_join!(reading_source, reading_target)?;
+
+        // The statements up to the snapshot matter only for the tables that were left out.
+        let left_out = self.proven_rows.len();
+        self.note_unproven_rows();
+        self.has_unproven_rows = self.proven_rows.len() < left_out;
         let keys = locked.iter().chain(&tables).map(|it| rows_key(it));
-        same_rows.extend(keys.filter(|it| original.get(it) == copy.get(it)));
-        Ok(without_counters(sides.between(original, &copy).await?))
+        (self.proven_rows).extend(keys.filter(|it| original.get(it) == copy.get(it)));
+        Ok(without_counters(self.sides.between(original, &copy).await?))
     }
 
     /// Renews what the log does not bring, if it has changed since the comparison.
@@ -516,7 +585,11 @@ impl<'a> Follower<'a> {
     }
 
     /// The source is sealed, and its log has been applied to its end.
-    async fn prove_arrival(&mut self) -> Result<(), Setback> {
+    async fn prove_arrival(&mut self, context: &mut OperationContext<'_>) -> Result<(), Setback> {
+        self.note_unproven_rows();
+        if self.has_unproven_rows {
+            self.compare_again(context).await?;
+        }
         self.compare_other_changes().await?;
         let Comparison { old, new, .. } = &mut self.sides;
         if read_position(&mut new.0).await?.as_ref() != Some(self.log.position()) {

@@ -87,6 +87,9 @@ impl Comparison {
         wanted.retain(|it| {
             !is_public(&it.grantee) || !["test", r"test\_%"].contains(&it.database.as_str())
         });
+        // The plan has named those that an older server lacks.
+        let unknown = self.old.privileges_unknown_to(&mut self.new).await?;
+        wanted.retain(|grant| grant.kind == "ROLE" || !unknown.contains(&grant.privilege));
         self.new.complete_grants(&grantees, &wanted).await
     }
 

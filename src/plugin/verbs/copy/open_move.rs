@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::Api;
-use execute::catch_up::{end_earlier_catch_up, reset_position};
+use execute::catch_up::{end_earlier_catch_up, reset_position, set_log_format};
 use execute::lease::Lease;
 use execute::operation::journal::{JournalHandle, record_open_move};
 use model::backup::BackupDescription;
@@ -70,10 +70,19 @@ pub(super) fn new_open_move(run: &CopyRun<'_>) -> OpenMove {
         level: None,
         databases: BTreeMap::new(),
         accounts: BTreeSet::new(),
+        earlier_log_format: None,
     };
     if let Some(earlier) = run.target.snapshot.open_move().cloned() {
         (open.started_at, open.level) = (earlier.started_at, earlier.level);
         (open.databases, open.accounts) = (earlier.databases, earlier.accounts);
+        open.earlier_log_format = earlier.earlier_log_format;
+    }
+    if let Some(plan) = run
+        .catch_up
+        .as_ref()
+        .filter(|plan| plan.log_format != "ROW")
+    {
+        open.earlier_log_format = Some(plan.log_format.clone());
     }
 
     open
@@ -219,6 +228,7 @@ async fn abort_move(
         if let Some(plan) = confirm_abort(context, own, open, &kept).await? {
             return Ok(plan);
         }
+        restore_log_format(source.as_ref(), open).await?;
         store_in(own, None).await?;
         return Ok(aborted(own, open, kept));
     };
@@ -293,10 +303,30 @@ async fn abort_move(
         Ok(())
     };
     removing.await.map_err(unread)?;
+    restore_log_format(source.as_ref(), open).await?;
     for side in source.iter().chain([&target]) {
         store_in(&side.cluster, None).await?;
     }
     Ok(aborted(own, open, fate))
+}
+
+/// A source that is down has lost the setting of the move anyway.
+pub(super) async fn restore_log_format(
+    source: Option<&Side<'_>>,
+    open: &OpenMove,
+) -> Result<(), Failure> {
+    let Some((source, format)) = source.zip(open.earlier_log_format.as_ref()) else {
+        return Ok(());
+    };
+    // A replica has a format of its own.
+    let servers = source.snapshot.servers_by_member();
+    for (member, _) in servers.filter(|(_, server)| !server.read_only) {
+        let mut server = source.connect(member).await.map_err(unread)?;
+        set_log_format(&mut server.0, format)
+            .await
+            .map_err(unread)?;
+    }
+    Ok(())
 }
 
 fn describe_removal(open: &OpenMove) -> String {

@@ -17,6 +17,7 @@ use execute::database::hand_over_accounts;
 use execute::lease::Lease;
 use execute::operation::journal::record_move;
 use execute::restore::other_members::describe_unshared_rows;
+use execute::time_zones::copy_time_zones;
 use model::backup::BackupDescription;
 use model::backup::catalog::QualifiedName;
 use model::client_access::settings::SettingField;
@@ -36,7 +37,7 @@ use super::clients::{
     FoundClients, disconnect_late_clients, find_clients, plan_services, switch_services,
 };
 use super::comparison::Comparison;
-use super::open_move::store_open_move;
+use super::open_move::{new_open_move, restore_log_format, store_open_move};
 use super::screen::CopyStep;
 use super::screen::move_plan::MoveOutline;
 use super::screen::move_result::SourceEnd;
@@ -110,6 +111,8 @@ impl<'a> Relocation<'a> {
         let outline = MoveOutline {
             dump: expected,
             catches_up: run.catch_up.is_some(),
+            changes_log_format: (run.catch_up.as_ref())
+                .is_some_and(|plan| plan.log_format != "ROW"),
             obstacle: run.obstacle.as_ref(),
             services: &relocation.services,
             other_clients: &relocation.other_clients,
@@ -204,6 +207,10 @@ impl<'a> Relocation<'a> {
         if let Some((old, new)) = settings.0.known().zip(settings.1.known()) {
             self.result_notes = messages.missing_settings(old, new);
         }
+
+        let unknown = old.privileges_unknown_to(&mut new).await.map_err(unread)?;
+        self.notes
+            .extend(messages.unknown_privileges(unknown).map(Note::warning));
 
         let (used, loaded) =
             tokio::try_join!(old.read_login_plugins(true), new.read_login_plugins(false))
@@ -365,6 +372,8 @@ impl<'a> Relocation<'a> {
         for lease in of_target {
             lease.begin().await.map_err(unread)?;
         }
+        let copying = async { Box::pin(self.copy_time_zones()).await.map_err(unread) };
+        Limits::of(context).apply(copying).await?;
         let (mut report, paused_at) = match &self.run.catch_up {
             Some(plan) => Box::pin(catch_up(self, plan, context, of_source)).await?,
             None => Box::pin(self.copy_paused(context, of_source)).await?,
@@ -403,6 +412,15 @@ impl<'a> Relocation<'a> {
         Ok(report)
     }
 
+    async fn copy_time_zones(&self) -> Result<(), ChangeFailure> {
+        let run = self.run;
+        let mut old = run.source.connect(run.server).await?;
+        for (member, _) in run.target.snapshot.servers_by_member() {
+            copy_time_zones(&mut old.0, &mut run.target.connect(member).await?.0).await?;
+        }
+        Ok(())
+    }
+
     async fn store_record(&self, record: Option<&MoveRecord>) -> Result<(), ChangeFailure> {
         let source = &self.run.source.cluster;
         record_move(&source.api, &source.target, &source.stateful_set, record).await
@@ -439,9 +457,17 @@ impl<'a> Relocation<'a> {
         if self.run.catch_up.is_none() && target.snapshot.open_move().is_none() {
             return Ok(());
         }
-        store_open_move(self.run, None).await?;
-        let mut new = target.connect(self.target_server).await.map_err(unread)?;
-        reset_position(&mut new.0, None).await.map_err(unread)
+        let open = new_open_move(self.run);
+        let forgetting = async {
+            store_open_move(self.run, None).await?;
+            let mut new = target.connect(self.target_server).await.map_err(unread)?;
+            reset_position(&mut new.0, None).await.map_err(unread)
+        };
+        let (forgotten, restored) = tokio::join!(
+            forgetting,
+            restore_log_format(Some(&self.run.source), &open)
+        );
+        forgotten.and(restored)
     }
 
     /// Copies and compares within one pause, which it makes permanent. Returns when that began.

@@ -4,6 +4,7 @@
 pub mod move_plan;
 pub mod move_result;
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use diagnose::client_access::service_switch::ServiceSwitch;
@@ -208,6 +209,18 @@ impl CopyMessages {
             "{} stays in service, and its later writes are not copied. To move, add --final.",
             self.source_name
         )
+    }
+
+    #[must_use]
+    pub fn unknown_privileges(&self, privileges: BTreeSet<String>) -> Option<String> {
+        let names = Vec::from_iter(privileges);
+        (!names.is_empty()).then(|| {
+            format!(
+                "{} is older and does not know {}, so no account gets that.",
+                self.target_name,
+                list(&names, ", ")
+            )
+        })
     }
 
     #[must_use]

@@ -21,6 +21,7 @@ use super::{CopyMessages, CopyStep, PUBLIC_GRANTS, list, phase, service_names};
 pub struct MoveOutline<'a> {
     pub dump: &'a BackupDescription,
     pub catches_up: bool,
+    pub changes_log_format: bool,
     pub obstacle: Option<&'a CatchUpObstacle>,
     pub services: &'a [ServiceSwitch],
     /// The clients that those do not switch.
@@ -44,8 +45,14 @@ impl CopyMessages {
         plan.steps.extend(steps);
     }
 
-    fn add_comparison(&self, plan: &mut PlanOutput, catches_up: bool) {
-        if catches_up {
+    fn add_comparison(&self, plan: &mut PlanOutput, outline: &MoveOutline) {
+        if outline.changes_log_format {
+            plan.notes.push(Note::warning(format!(
+                "{} logs rows until the move ends. For that, each connection is closed once, between two transactions.",
+                self.source_name
+            )));
+        }
+        if outline.catches_up {
             self.add_phase(
                 plan,
                 "apply what clients have written since",
@@ -86,7 +93,7 @@ impl CopyMessages {
             "Prepare the move FROM {} TO {}",
             self.source_name, self.target_name
         );
-        self.add_comparison(plan, true);
+        self.add_comparison(plan, outline);
         plan.clients = format!(
             "They keep working. A later --final pauses writes for seconds. {}",
             self.describe_switch(outline)
@@ -126,7 +133,7 @@ impl CopyMessages {
     ) {
         let source = &self.source_name;
         plan.title = format!("Move FROM {source} TO {}", self.target_name);
-        self.add_comparison(plan, outline.catches_up);
+        self.add_comparison(plan, outline);
         let pause = if outline.catches_up {
             self.add_phase(plan, "stop all writes, and apply the rest", CopyStep::Pause);
             "They keep working, except for a pause of a few seconds.".to_owned()

@@ -75,8 +75,7 @@ impl CopyMessages {
     #[must_use]
     pub fn with_way_to_copy_anew(&self, failure: Failure) -> Failure {
         failure.with_hint(format!(
-            "stop any client of {}; if clients keep temporary tables, set binlog_format=ROW on the source, and restart them; \
-             then repeat the command, which copies anew. --final --no-catch-up needs no binary log",
+            "stop any client of {}, and repeat the command, which copies anew. --final --no-catch-up needs no binary log",
             self.target_name
         ))
     }

@@ -167,6 +167,7 @@ pub(super) fn manual_groups() -> Vec<TestGroup> {
             &ClusterShape::new(ClusterKind::Single, V11_8),
             new_volume::ended_pod_cancels_rename,
         ),
+        trial("move::exact", &deployment, moving::exact::values_stay),
         trial("move::accounts", &deployment, moving::accounts_and_defaults),
         trial("move::interrupted", &deployment, moving::interrupted),
         trial(

@@ -1,6 +1,7 @@
 //! `docs/runbooks/move.md`: the cluster moves to mariadb-operator, with an application that writes.
 
 pub mod catch_up;
+pub mod exact;
 
 use std::collections::BTreeSet;
 use std::thread::{self, JoinHandle};
