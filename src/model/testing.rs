@@ -510,7 +510,7 @@ pub fn writable_server(ordinal: u32) -> Server {
         },
         folders: BTreeMap::new(),
         working_folders: Vec::new(),
-        key_file_in_datadir: None,
+        key_file: None,
         client_access: ClientAccessSettings::default(),
         buffer_pool_bytes: None,
         has_case_insensitive_names: false,

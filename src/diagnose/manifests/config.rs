@@ -46,3 +46,10 @@ impl<'a> ClusterConfig<'a> {
         }
     }
 }
+
+/// Whether Reloader restarts the pods of a workload when one of their ConfigMaps changes.
+#[must_use]
+pub fn has_reloader(workload: &serde_json::Value) -> bool {
+    let annotations = workload["metadata"]["annotations"].as_object();
+    (annotations.into_iter().flatten()).any(|(name, _)| name.contains("reloader.stakater.com/"))
+}

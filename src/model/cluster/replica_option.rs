@@ -8,7 +8,7 @@ use crate::names::Ordinal;
 
 /// A pod keeps the old copy of a file that is mounted by `subPath`. The check of a pod does not know
 /// the prefix `loose_`, so only the ConfigMap tells whether these lines count.
-const REPLICA_LINES: &str = "\n# kubectl mariadb: this server is a replica. A switchover to it removes these lines.\n\
+const REPLICA_LINES: &str = "\n# kubectl mariadb: only while this server is a replica. A switchover to it removes this option.\n\
                              [mysqld]\nloose_read_only=ON\n";
 
 /// The option file of the member that its StatefulSet starts as the primary.
@@ -28,7 +28,12 @@ pub fn has_replica_lines(text: &str) -> bool {
 /// The text of an option file, for a replica or for the primary.
 #[must_use]
 pub fn text_for_role(text: &str, is_replica: bool) -> String {
-    let own_text = text.replace(REPLICA_LINES, "");
+    let own_text = match text.split_once(REPLICA_LINES) {
+        None => text.to_owned(),
+        Some((before, "")) => before.to_owned(),
+        // Options that were added since keep their group.
+        Some((before, after)) => format!("{before}\n[mysqld]\n{after}"),
+    };
     if is_replica {
         own_text + REPLICA_LINES
     } else {
@@ -69,5 +74,9 @@ mod tests {
             assert_eq!(text_for_role(&of_replica, true), of_replica);
             assert_eq!(text_for_role(&of_replica, false), own);
         }
+
+        let extended = text_for_role("[client]\n", true) + "max_connections=333\n";
+        let of_primary = text_for_role(&extended, false);
+        assert_eq!(of_primary, "[client]\n\n[mysqld]\nmax_connections=333\n");
     }
 }

@@ -80,9 +80,9 @@ pub struct Server {
     /// The other directories that the server writes to. The database survives their loss.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub working_folders: Vec<(FolderContents, String)>,
-    /// The file with the keys of encryption at rest, if it is in the data directory.
+    /// The path of the file with the keys of encryption at rest.
     #[serde(skip)]
-    pub key_file_in_datadir: Option<String>,
+    pub key_file: Option<String>,
     #[serde(default)]
     #[serde(rename = "access")]
     pub client_access: ClientAccessSettings,

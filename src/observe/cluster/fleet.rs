@@ -201,9 +201,14 @@ async fn join_peers(
 ) -> Vec<Snapshot> {
     let mut joined = group_into_clusters(possible_peers);
     joined.retain(is_selected);
-    let inquiries = joined
-        .iter_mut()
-        .map(|it| witnesses::add_testimonies(api, it, observe_options, Some(permits)));
+    let inquiries = joined.iter_mut().map(async |snapshot| {
+        witnesses::add_testimonies(api, snapshot, observe_options, Some(permits)).await;
+        let limit = observe_options.pod_timeout;
+        Box::pin(super::replica_option::add_primary_option_file(
+            api, snapshot, limit,
+        ))
+        .await;
+    });
     join_all(inquiries).await;
     joined
 }

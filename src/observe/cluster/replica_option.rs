@@ -1,5 +1,6 @@
 //! Reads whether the option file of a former primary makes it restart read-only.
 
+use std::path::Path;
 use std::time::Duration;
 
 use tokio::time::timeout;
@@ -26,7 +27,10 @@ pub(crate) async fn add_primary_option_file(api: &Api, snapshot: &mut Snapshot, 
 
 async fn read_primary_option_file(api: &Api, snapshot: &Snapshot) -> Option<PrimaryOptionFile> {
     let member = declared_primary(snapshot)?;
-    let mounted = snapshot.layout_of(member).option_files.first()?;
+    // Certificates are mounted among the option files, too.
+    let is_option_file = |key: &str| Path::new(key).extension().is_some_and(|end| end == "cnf");
+    let mut mounts = snapshot.layout_of(member).option_files.iter();
+    let mounted = mounts.find(|files| files.key.as_deref().is_none_or(is_option_file))?;
     let (namespace, name) = (&snapshot.target.namespace, &mounted.config_map);
     let object = (read_object(api, ResourceKind::ConfigMaps, namespace, name).await).ok()?;
     let has_controller = (items(&object["metadata"]["ownerReferences"]).iter())

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use api::sql::NamedRow;
 use diagnose::copy::pause::PERMANENT;
-use model::cluster::folders::{FolderContents, is_within_folder};
+use model::cluster::folders::FolderContents;
 use model::cluster::server::{
     Binlog, ClientAccessSettings, ConnectionCounts, GaleraState, GtidVariables, ReplicaHost,
     SemiSync, Server,
@@ -217,7 +217,7 @@ pub(crate) fn parse_server(
         },
         folders: parse_folders(&variables),
         working_folders: parse_working_folders(&variables),
-        key_file_in_datadir: parse_key_file_in_datadir(&variables),
+        key_file: parse_key_file(&variables),
         client_access: ClientAccessSettings {
             has_moved: access_value("moved").is_some(),
             is_write_locked: access_value("locked").is_some(),
@@ -280,11 +280,14 @@ fn parse_folders(variables: &ServerValues) -> BTreeMap<FolderContents, String> {
         .collect()
 }
 
-fn parse_key_file_in_datadir(variables: &ServerValues) -> Option<String> {
+fn parse_key_file(variables: &ServerValues) -> Option<String> {
     let file = variables.optional_value("file_key_management_filename")?;
     let datadir = variables.optional_value("datadir")?;
-    let is_relative = !file.starts_with('/') && !["", "null"].contains(&file);
-    (is_relative || is_within_folder(file, datadir)).then(|| file.to_owned())
+    match file {
+        "" | "null" => None,
+        _ if file.starts_with('/') => Some(file.to_owned()),
+        _ => Some(format!("{}/{file}", datadir.trim_end_matches('/'))),
+    }
 }
 
 /// Returns the directories of a server's relay logs, gcache and temporary files.

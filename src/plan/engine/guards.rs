@@ -214,7 +214,7 @@ const GUARDS: &[Guard] = &[
     },
     Guard {
         name: "keys",
-        promise: "No member gets a new volume, or is marked for an SST, if the encryption keys are in the data directory.",
+        promise: "No member gets a new volume, or is marked for an SST, if that leaves it without its encryption keys.",
         check: Check::Plan(volumes::keep_encryption_keys),
         waivers: &[CLUSTER_IS_DOWN, (&[Goal::MovePvc], "it copies all files")],
     },

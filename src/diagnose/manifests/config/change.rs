@@ -455,14 +455,11 @@ impl ClusterConfig<'_> {
     }
 
     fn warn_of_reloader(&self, change: &ConfigChange) -> Option<String> {
-        let sources = self
+        let mut sources = self
             .members
             .values()
             .filter_map(|config| Some(config.objects.as_ref()?.sources));
-        let mut annotations = sources
-            .filter_map(|sources| sources.workload["metadata"]["annotations"].as_object())
-            .flatten();
-        let has_reloader = annotations.any(|(name, _)| name.contains("reloader.stakater.com/"));
+        let has_reloader = sources.any(|sources| super::has_reloader(&sources.workload));
         (has_reloader && !change.edits.is_empty())
             .then(|| "Reloader may restart the pods when their ConfigMap changes.".to_owned())
     }

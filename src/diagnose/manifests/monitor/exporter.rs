@@ -118,9 +118,14 @@ impl MonitorFacts<'_> {
         (exporters.settings).insert(EXPORTER_CONFIG_KEY.to_owned(), config);
         if trusts.is_empty() && servers.iter().any(|(member, ..)| self.has_ca(*member)) {
             exporters.notes.push(format!(
-                "The exporter does not verify the server's certificate. That requires a valid one with a name such as {}, and its CA in a Secret or ConfigMap.",
+                "The exporter does not verify the server's certificate. That requires that it serves a valid one with a name such as {}, and its CA in a Secret or ConfigMap.",
                 servers[0].2
             ));
+        }
+        if !trusts.is_empty() {
+            exporters.notes.push(
+                "The exporter verifies the server's certificate. When the CA changes, run FLUSH SSL on the servers, or they count as down.".to_owned(),
+            );
         }
         for (index, (member, subject, host)) in servers.iter().enumerate() {
             let set = self.snapshot.workload_of(*member);

@@ -3,9 +3,10 @@
 use serde_json::{Value, json};
 
 use model::cluster::folders::find_mount;
-use model::cluster::member_lookup::member_datadir_state;
+use model::cluster::member_lookup::{member_datadir_state, responding_server};
 use model::kubernetes::json::items;
 use model::names::Ordinal;
+use model::volumes::disk::Certificate;
 
 use super::MonitorFacts;
 
@@ -20,18 +21,29 @@ pub(super) struct ServerTrust {
 }
 
 impl MonitorFacts<'_> {
+    /// A member that is down is taken to have the certificate of another one.
+    fn certificate_of(&self, member: Ordinal) -> Option<&Certificate> {
+        let mut members = std::iter::once(member).chain(self.snapshot.desired_ordinals());
+        let running = members.find(|member| responding_server(self.snapshot, *member).is_some())?;
+        member_datadir_state(self.snapshot, running)?
+            .certificate
+            .as_ref()
+    }
+
     pub(super) fn has_ca(&self, member: Ordinal) -> bool {
-        member_datadir_state(self.snapshot, member)
-            .and_then(|files| files.certificate.as_ref()?.authority.as_ref())
-            .is_some()
+        (self.certificate_of(member)).is_some_and(|certificate| certificate.authority.is_some())
     }
 
     /// `None` unless the server's CA is in a Secret or ConfigMap, and proves a form of `host`.
     pub(super) fn find_trust(&self, member: Ordinal, host: &str) -> Option<ServerTrust> {
-        let files = member_datadir_state(self.snapshot, member)?;
-        let certificate = files.certificate.as_ref()?;
+        let certificate = self.certificate_of(member)?;
         let authority = certificate.authority.as_ref()?;
-        if authority.has_signed != Some(true) || certificate.not_after < self.snapshot.taken_at {
+        let is_loaded =
+            (certificate.loaded_not_after).is_none_or(|end| end == certificate.not_after);
+        if authority.has_signed != Some(true)
+            || !is_loaded
+            || certificate.not_after < self.snapshot.taken_at
+        {
             return None;
         }
 

@@ -102,8 +102,8 @@ The printed command lets that Service select only the primary. Or set `read_only
 option file of the replicas. Then run the command again.";
 
     KEYS_IN_DATADIR = "MDB818", Error, "A member would be left without its encryption keys",
-    "`file_key_management_filename` names a file in the data directory. A copy of the data does not \
-bring that file to a new volume, and an SST deletes it. The member could then not read its tables.
+    "`file_key_management_filename` names a file on the volume of each server. A copy of the data does not \
+bring that file to a new volume, and an SST deletes it from the data directory. The member could then not read its tables.
 
 Copy the file into a Secret, mount that in the pods outside of the data directory, and let the option \
 name it there. When the servers have restarted, run the command again. Keep a copy of the keys elsewhere, \

@@ -3,8 +3,10 @@
 use api::PodRef;
 use api::exec::in_pod::{build_sql_script, run_script};
 use api::writes::ChangeFailure;
+use model::cluster::folders::find_mount;
 use model::cluster::snapshot::Snapshot;
 use model::cluster::writer_service::{selected_pod, writer_services};
+use model::kubernetes::Workload;
 use model::names::Ordinal;
 use model::passwords::SecretText;
 use model::replication::replica_login::NEW_REPLICATION_USER;
@@ -71,10 +73,10 @@ impl StepExecutor<'_> {
             let verifying = |host: &str| {
                 MasterInfo::of_new_account((host, port), login, SourceTls::VerifiedBy { ca_file })
             };
-            match self.find_certified_host(snapshot, primary, &verifying(&host)).await {
+            match self.find_certified_host(snapshot, primary, (&verifying(&host), ca_file)).await {
                 Some(host) => account = verifying(&host),
                 None => self.api.log_notice(&format!(
-                    "replicas will not verify the certificate of {}: {ca_file} proves none of its names",
+                    "replicas will not verify the certificate of {}: that requires {ca_file} in each pod, and a name of the server in the certificate",
                     pod.name
                 )),
             }
@@ -97,13 +99,20 @@ impl StepExecutor<'_> {
     }
 
     /// The first name of the primary under which `account` can log in. It is tried from the primary's
-    /// own pod, because the replica may not exist yet.
+    /// own pod, because the replica may not exist yet; so all pods must get `ca_file` alike.
     async fn find_certified_host(
         &self,
         snapshot: &Snapshot,
         primary: Ordinal,
-        account: &MasterInfo,
+        (account, ca_file): (&MasterInfo, &str),
     ) -> Option<String> {
+        let mount_in =
+            |set: &'_ Workload| find_mount(&set.pod_layout.mounts, ca_file, None).cloned();
+        let of_primary = mount_in(snapshot.workload_of(primary));
+        if snapshot.workloads().any(|set| mount_in(set) != of_primary) {
+            return None;
+        }
+
         let login = PlannedReplicaLogin {
             api: self.api,
             snapshot,

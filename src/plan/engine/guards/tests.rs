@@ -232,7 +232,7 @@ fn no_member_is_added_whose_keys_would_be_missing() {
     };
     assert_eq!(objections(&snapshot, Starts(db(3))), None);
 
-    server_report_mut(&mut snapshot, 0).key_file_in_datadir = Some("keys.txt".to_owned());
+    server_report_mut(&mut snapshot, 0).key_file = Some("/var/lib/mysql/keys.txt".to_owned());
     assert!(objections(&snapshot, Starts(db(3))).is_some());
     assert_eq!(objections(&snapshot, Replaces(db(2))), None);
 }

@@ -10,10 +10,11 @@ use diagnose::report::rules::primary::{CANNOT_REBUILD_REPLICA, KEYS_IN_DATADIR};
 use diagnose::volumes::pod_loss::{
     doomed_claims, doomed_claims_refusal, ephemeral_data_refusal, returns_with_next_pod,
 };
-use model::cluster::folders::StorageMedium;
+use model::cluster::folders::{FolderContents, StorageMedium, find_mount, is_within_folder};
 use model::cluster::member_lookup::{member_datadir_state, member_pod, responding_server};
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
+use model::kubernetes::VolumeSource;
 use model::names::Ordinal;
 
 use crate::engine::checks::donor::bytes_needed_for_copy;
@@ -131,8 +132,18 @@ pub(super) fn require_sound_donor(impact: &Impact<'_>) -> Result<Option<Objectio
 
 pub(super) fn keep_encryption_keys(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
     let snapshot = impact.snapshot;
-    let mut servers = snapshot.servers();
-    let Some(file) = servers.find_map(|server| server.key_file_in_datadir.as_ref()) else {
+    let Some((file, is_in_datadir)) = snapshot.servers_by_member().find_map(|(member, server)| {
+        let file = server.key_file.as_ref()?;
+        let mount = find_mount(&snapshot.layout_of(member).mounts, file, None)?;
+        let is_own_volume = mount.source == VolumeSource::Claim && mount.shared_pvc_name.is_none();
+        let datadir = server.folders.get(&FolderContents::Data);
+        is_own_volume.then(|| {
+            (
+                file,
+                datadir.is_some_and(|datadir| is_within_folder(file, datadir)),
+            )
+        })
+    }) else {
         return Ok(None);
     };
 
@@ -148,11 +159,11 @@ pub(super) fn keep_encryption_keys(impact: &Impact<'_>) -> Result<Option<Objecti
         let loses_volume = snapshot.known_claims().any(|claim| {
             set.ordinal_with_data_in(claim) == Some(*member) && impact.deletes_pvc(&claim.uid)
         });
-        loses_volume || impact.actions().any(is_marked)
+        loses_volume || (is_in_datadir && impact.actions().any(is_marked))
     });
     Ok(added.or(emptied).map(|member| {
         let summary = format!(
-            "{} would be left without the encryption keys, which are in the data directory",
+            "{} would be left without the encryption keys, which are on the volumes of the servers",
             snapshot.pod_name(member)
         );
         Objection::Refusal(Refusal::new(&KEYS_IN_DATADIR, summary).with_evidence([

@@ -17,8 +17,12 @@ use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
 pub fn restart_of_former_primary(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     let options = || Ok::<_, anyhow::Error>(cluster.get_object("configmap/db")?["data"].take());
-    let is_read_only_after_restart = || {
-        cluster.kubectl(&["delete", "pod", "db-primary-0"])?;
+    let is_read_only_after_restart = |keeps_pod: bool| {
+        if keeps_pod {
+            cluster.sql(0, "SHUTDOWN")?;
+        } else {
+            cluster.kubectl(&["delete", "pod", "db-primary-0"])?;
+        }
         let mut answer = String::new();
         wait_until("db-primary-0 is back", 3 * DEFAULT_WAIT_TIMEOUT, || {
             answer = cluster.sql(0, IS_READ_ONLY_SQL)?;
@@ -32,13 +36,18 @@ pub fn restart_of_former_primary(stage: &TestStage) -> Result<()> {
     let service = WriteTarget::ServiceWithRoot(PRIMARY_SET.to_owned());
     let log = stage.artifacts_folder.join("acknowledged");
     let writers = Writers::start_steady(cluster, &service, 2, Duration::from_millis(50), &log)?;
-    for _ in 0..2 {
+    for keeps_pod in [false, true] {
         run_command_line(stage, "switchover db-primary --to db-secondary-0 --yes")?;
-        ensure!(is_read_only_after_restart()?, "two servers are writable");
+        ensure!(
+            is_read_only_after_restart(keeps_pod)?,
+            "two servers are writable"
+        );
+        let status = describe_output(&run_command_line(stage, "status")?);
+        ensure!(!status.contains("MDB343"), "{status}");
         run_command_line(stage, "switchover db-primary --to db-primary-0 --yes")?;
         ensure!(options()? == owners_options, "{}", options()?);
     }
-    ensure!(!is_read_only_after_restart()?, "no server is writable");
+    ensure!(!is_read_only_after_restart(true)?, "no server is writable");
 
     oracle::check_final_state(cluster, &writers.stop()?.acknowledged)?;
     stage.record_message(

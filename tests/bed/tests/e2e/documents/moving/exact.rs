@@ -69,7 +69,10 @@ fn write_drawn_values(
 pub fn values_stay(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     let run = |script: &str| run_in_shell(stage, script, &[0]);
-    cluster.sql(0, &format!("SET GLOBAL binlog_format = MIXED; {ZONE}; USE {WRITER_DATABASE}; {TABLES}"))?;
+    cluster.sql(
+        0,
+        &format!("SET GLOBAL binlog_format = MIXED; {ZONE}; USE {WRITER_DATABASE}; {TABLES}"),
+    )?;
     create_plain_server(stage, "new")?;
     let log_format = || run_sql(stage, "db", "SELECT @@global.binlog_format");
     let owners_format = log_format()?;
