@@ -445,6 +445,14 @@ fn announce_leftover_file(task: &Task, printer: &mut Printer) {
         return;
     };
     if [".copy-", ".dump-"].iter().any(|it| file.contains(it)) && Path::new(file).exists() {
-        printer.print_progress(&format!("the temporary files {file}* can be deleted now"));
+        let is_encrypted = Path::new(file).extension().is_some_and(|end| end == "age");
+        let warning = if is_encrypted {
+            ""
+        } else {
+            "are not encrypted, and "
+        };
+        printer.print_progress(&format!(
+            "the temporary files {file}* {warning}can be deleted now"
+        ));
     }
 }
