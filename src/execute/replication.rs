@@ -6,4 +6,5 @@ pub(crate) mod replication_source;
 mod routing;
 pub(crate) mod seed;
 mod source_host;
+mod start_mark;
 pub(crate) mod write_lock;

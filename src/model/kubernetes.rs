@@ -24,8 +24,8 @@ use serde::Serialize;
 use gitops::GitOpsOwner;
 
 pub use pod::{
-    BLOCK_REPLACEMENT_FINALIZER, Container, ContainerState, ContainerTermination, LabelledRole,
-    Pod, RoleLabel,
+    BLOCK_REPLACEMENT_FINALIZER, Container, ContainerState, ContainerTermination,
+    FAILED_PRIMARY_LABEL, LabelledRole, Pod, RoleLabel,
 };
 pub use pod_layout::{
     Chart, ChartKind, Mount, OptionFiles, PodLayout, Probe, ProbeHandler, SecretMount,

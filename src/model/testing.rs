@@ -618,6 +618,7 @@ pub fn running_server_disk(galera: Option<&GaleraState>) -> DataDirState {
             },
         },
         starts_read_only: Some(galera.is_none()),
+        has_start_mark: false,
         bootstrap_settings: Vec::new(),
         switch_file_origins: crate::galera::bootstrap_switch::SwitchFileOrigins::default(),
         certificate: None,

@@ -491,6 +491,7 @@ fn parse_disk(sections: &ProbeSections<'_>, requested_at: Timestamp) -> Result<D
         is_killed_on_pod_stop: has_process_flag("deaf"),
         is_waiting_to_open_databases: has_process_flag("unopened"),
         starts_read_only: parse_read_only(sections.text("read-only").trim()),
+        has_start_mark: has_process_flag("marked"),
         bootstrap_settings: sections.nonempty_lines("switches"),
         switch_file_origins: parse_switch_origins(&sections.nonempty_lines("switch-origins")),
         certificate: certificate::parse_certificate(

@@ -65,6 +65,8 @@ pub use trial::BootstrapTestResult;
 /// Shell functions for helper scripts. They distinguish databases from other folders, and find the
 /// option file of a Helm chart.
 pub const SHARED_SHELL_FUNCTIONS: &str = include_str!("helper/folders.sh");
+/// The shell functions that add and remove the option file with which a server starts read-only.
+pub const START_MARK_SHELL_FUNCTIONS: &str = include_str!("helper/start_mark.sh");
 /// The same, and those that work on the files in a data directory.
 pub const DATADIR_FILE_SHELL_FUNCTIONS: &str = concat!(
     include_str!("helper/folders.sh"),

@@ -8,6 +8,7 @@ mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::cluster::replica_option::leftover_replica_lines;
 use model::cluster::replication_source::{
     ReplicationSource, external_replica_count, resolve_channel_source,
 };
@@ -519,7 +520,8 @@ fn role_mismatch_findings(context: &VerdictContext, roles: &ReplicationRoles) ->
     }
 
     let is_locked_replica = |(ordinal, server): &(Ordinal, &Server)| {
-        server.client_access.is_write_locked && roles.primary != Some(*ordinal)
+        let access = &server.client_access;
+        access.is_write_locked && !access.awaits_move_of_clients && roles.primary != Some(*ordinal)
     };
     let locked_replicas = finding_for_servers(
         context,
@@ -566,6 +568,19 @@ fn role_mismatch_findings(context: &VerdictContext, roles: &ReplicationRoles) ->
             )
         },
     ));
+
+    if let Some(primary) = roles.primary
+        && let Some(file) = leftover_replica_lines(context.snapshot, primary)
+    {
+        let pod = context.pod_name(primary);
+        let summary = format!("{pod} is the primary, but would restart read-only");
+        let mut finding = Finding::new(&rule::REPLICA_OPTION_LEFT, summary).with_evidence(
+            format!("configmap/{}", file.config_map),
+            "read_only for a replica",
+        );
+        finding.next_commands = restore_roles_commands(context, primary);
+        findings.push(finding.with_pods([pod]));
+    }
 
     let primary = roles.primary_server(context).into_iter();
     let starts_writable = primary

@@ -26,6 +26,7 @@ impl StepExecutor<'_> {
         if self.api.is_dry_run() && !action.properties().supports_dry_run {
             return Ok(ActionResults::default());
         }
+        Box::pin(self.mark_replicas_stopped_by(action, snapshot)).await;
         match action {
             Action::SetOrdinalRange { .. }
             | Action::RestoreCurrentRevision { .. }

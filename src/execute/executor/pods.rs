@@ -11,12 +11,13 @@ use api::writes::{
 };
 use model::cluster::member_lookup::member_pod;
 use model::cluster::snapshot::Snapshot;
-use model::kubernetes::{BLOCK_REPLACEMENT_FINALIZER, Pod};
+use model::kubernetes::{BLOCK_REPLACEMENT_FINALIZER, FAILED_PRIMARY_LABEL, Pod};
 use model::names::Ordinal;
 use plan::engine::checks::gates::{
     SHORT_GRACE_SECONDS, deletion_grace_seconds, pods_without_open_databases,
 };
 use plan::operations::rebuild::replica_pod::build_member_pod;
+use plan::operations::replication::switchover::failover::must_be_fenced;
 
 use super::StepExecutor;
 
@@ -43,21 +44,24 @@ impl StepExecutor<'_> {
             else {
                 continue;
             };
-            match delete_with_grace_period(
-                self.api,
-                ResourceKind::Pods,
-                &snapshot.target.namespace,
-                &pod.name,
-                &pod.uid,
-                grace,
-            )
-            .await
-            {
-                Ok(()) | Err(ChangeFailure::NotFound) => {}
-                Err(failure) => return Err(failure),
-            }
+            self.delete_pod(snapshot, pod, grace).await?;
         }
         Ok(())
+    }
+
+    /// `grace` is in seconds; `None` keeps the pod's own period.
+    async fn delete_pod(
+        &self,
+        snapshot: &Snapshot,
+        pod: &Pod,
+        grace: Option<u32>,
+    ) -> Result<(), ChangeFailure> {
+        let (kind, namespace) = (ResourceKind::Pods, &snapshot.target.namespace);
+        match delete_with_grace_period(self.api, kind, namespace, &pod.name, &pod.uid, grace).await
+        {
+            Err(ChangeFailure::NotFound) => Ok(()),
+            deleted => deleted,
+        }
     }
 
     /// Deletes the pods that have no open databases, with a short grace period. It has to come
@@ -83,8 +87,22 @@ impl StepExecutor<'_> {
         &self,
         snapshot: &Snapshot,
         ordinal: Ordinal,
+        holds: bool,
     ) -> Result<(), ChangeFailure> {
         let pod = member_pod(snapshot, ordinal).ok_or(ChangeFailure::NotFound)?;
+        self.mark_start_read_only(snapshot, [ordinal]).await;
+        if holds && !pod.has_replacement_blocking_finalizer {
+            let label = [(FAILED_PRIMARY_LABEL.to_owned(), "true".to_owned())];
+            self.add_labels(snapshot, ordinal, &label.into()).await?;
+            self.edit_finalizers(snapshot, pod, |names| {
+                names.push(json!(BLOCK_REPLACEMENT_FINALIZER));
+            })
+            .await?;
+        }
+        if !must_be_fenced(snapshot, ordinal) {
+            // There may be no node that could confirm anything.
+            return self.delete_pod(snapshot, pod, Some(1)).await;
+        }
 
         // The next check shows whether the node has become NotReady meanwhile.
         let unconfirmed = |_| {
@@ -215,8 +233,7 @@ impl StepExecutor<'_> {
         .map(drop)
     }
 
-    /// Deletes a pod, and waits until its node reports that its server has ended. `grace` is in
-    /// seconds; `None` keeps the pod's own period.
+    /// Deletes a pod, and waits until its node reports that its server has ended.
     async fn delete_and_wait(
         &self,
         snapshot: &Snapshot,
@@ -224,20 +241,7 @@ impl StepExecutor<'_> {
         grace: Option<u32>,
     ) -> Result<(), ChangeFailure> {
         let namespace = &snapshot.target.namespace;
-        match delete_with_grace_period(
-            self.api,
-            ResourceKind::Pods,
-            namespace,
-            &pod.name,
-            &pod.uid,
-            grace,
-        )
-        .await
-        {
-            Ok(()) | Err(ChangeFailure::NotFound) => {}
-            Err(failure) => return Err(failure),
-        }
-
+        self.delete_pod(snapshot, pod, grace).await?;
         if self.api.is_dry_run() {
             return Ok(());
         }

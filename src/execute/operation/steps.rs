@@ -451,6 +451,9 @@ impl OperationRunner<'_> {
             helpers.wait_until_helper_pods_gone(&self.target.name).await;
         }
 
+        let executor = self.step_executor(handle);
+        Box::pin(executor.remove_start_marks(&snapshot, |_| true)).await;
+
         let failure = handle
             .current_or_last_operation()
             .and_then(|operation| operation.task.failure_message());

@@ -3,6 +3,9 @@
 //! `read_only` does not stop root, and a pool may override `tx_read_only`. So a session in the pod
 //! holds the global read lock, and disconnects each client that waits for it. That session outlives
 //! the plugin. It ends when it is killed, or when the server is no longer `read_only`.
+//!
+//! Where the user moves the clients, a second session ends it once there is something to apply. Until
+//! then the lock delays nothing, and no client is known to have moved.
 
 use std::time::Duration;
 
@@ -11,7 +14,7 @@ use tokio::time::timeout;
 use api::sql::connection::SqlConnection;
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
-use model::cluster::sessions::WRITE_LOCK_NAME;
+use model::cluster::sessions::{CLIENT_WATCH_LOCK_NAME, WRITE_LOCK_NAME};
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 use sql::quote::quote_string;
@@ -28,6 +31,8 @@ use crate::lease::run_detached;
 /// The session takes the global read lock when the plugin releases this one, or dies.
 const TRIGGER_LOCK_NAME: &str = "kubectl-mariadb write lock trigger";
 const IS_WAITING_WRITER_SQL: &str = "STATE = 'Waiting for backup lock' AND USER <> 'system user'";
+const IS_APPLIER_WAITING_SQL: &str = "EXISTS (SELECT 1 FROM information_schema.PROCESSLIST \
+     WHERE STATE = 'Waiting for backup lock' AND USER = 'system user')";
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How the old primary is watched before its lock ends, in rounds of 25 ms.
@@ -37,6 +42,8 @@ pub(crate) struct Watch {
     settling_rounds: u32,
     /// In these, no client that `read_only` would not stop may come to write.
     quiet_rounds: u32,
+    /// Whether the lock also stays until a client has written on the new primary.
+    awaits_clients: bool,
 }
 
 impl Watch {
@@ -44,11 +51,13 @@ impl Watch {
     pub(crate) const AFTER_SERVICES_MOVED: Self = Self {
         settling_rounds: 60,
         quiet_rounds: 60,
+        awaits_clients: false,
     };
     /// For a lock that has stayed, maybe because of a client that pauses between its attempts.
     const PATIENT: Self = Self {
         settling_rounds: 0,
         quiet_rounds: 400,
+        awaits_clients: false,
     };
 }
 
@@ -130,14 +139,47 @@ impl StepExecutor<'_> {
         &self,
         snapshot: &Snapshot,
         ordinal: Ordinal,
+        awaits_clients: bool,
     ) -> Result<(), ChangeFailure> {
+        let watch = Watch {
+            awaits_clients,
+            ..Watch::PATIENT
+        };
         let releasing = async {
             let mut connection = self.connect_to_channel(snapshot, ordinal).await?;
-            release_write_lock(&mut connection, &snapshot.pod_name(ordinal), Watch::PATIENT).await
+            let pod = PodRef::for_member(snapshot, ordinal);
+            release_write_lock(self.api, &pod, &mut connection, watch).await
         };
         (timeout(RELEASE_TIMEOUT, releasing).await)
             .unwrap_or_else(|_| Err(ChangeFailure::OutcomeUnknown("no response".to_owned())))
     }
+}
+
+/// The query for a client that waits to write, and that `read_only` would not stop.
+fn privileged_writer_sql() -> String {
+    // The bits are SUPER and READ_ONLY ADMIN. A role has no host, and anybody may have it.
+    format!(
+        "SELECT CONCAT(km_s.USER, '@', REGEXP_REPLACE(km_s.HOST, ':[0-9]+$', '')) \
+         FROM (SELECT USER, HOST FROM information_schema.PROCESSLIST WHERE {IS_WAITING_WRITER_SQL}) km_s \
+         JOIN mysql.global_priv km_p ON BINARY km_p.User = km_s.USER OR km_p.Host = '' \
+         WHERE CAST(JSON_VALUE(km_p.Priv, '$.access') AS UNSIGNED) & (1 << 15 | 1 << 33) LIMIT 1"
+    )
+}
+
+/// The session that continues a watch which has seen no writer, for as long as the lock lasts.
+fn watcher_sql(quiet_rounds: u32) -> String {
+    let (find_writer, disconnect, unlock) =
+        (privileged_writer_sql(), kill_clients_block(), unlock_sql());
+    let watching = format!(
+        "BEGIN NOT ATOMIC DECLARE km_quiet INT DEFAULT {quiet_rounds}; \
+         DECLARE km_holder BIGINT DEFAULT IS_USED_LOCK('{WRITE_LOCK_NAME}'); \
+         IF GET_LOCK('{CLIENT_WATCH_LOCK_NAME}', 0) THEN WHILE IS_USED_LOCK('{WRITE_LOCK_NAME}') = km_holder DO \
+         SET km_quiet = IF(({find_writer}) IS NULL, LEAST(km_quiet + 1, {quiet_rounds}), 0); \
+         IF {IS_APPLIER_WAITING_SQL} THEN DO RELEASE_LOCK('{CLIENT_WATCH_LOCK_NAME}'); \
+         IF km_quiet = {quiet_rounds} THEN {disconnect}; {unlock}; END IF; END IF; \
+         DO SLEEP(0.025); END WHILE; END IF; END"
+    );
+    format!("EXECUTE IMMEDIATE {}", quote_string(&watching))
 }
 
 /// Disconnects the clients of a former primary, and ends its lock unless one comes back to write.
@@ -145,37 +187,35 @@ impl StepExecutor<'_> {
 /// # Errors
 /// [`ChangeFailure::Busy`] names a client that `read_only` would not stop. The lock then stays.
 pub(crate) async fn release_write_lock(
+    api: &Api,
+    pod: &PodRef,
     connection: &mut SqlConnection,
-    pod: &str,
     Watch {
         settling_rounds,
         quiet_rounds,
+        awaits_clients,
     }: Watch,
 ) -> Result<(), ChangeFailure> {
-    // The bits are SUPER and READ_ONLY ADMIN. A role has no host, and anybody may have it.
-    let find_writer = format!(
-        "SELECT CONCAT(km_s.USER, '@', REGEXP_REPLACE(km_s.HOST, ':[0-9]+$', '')) \
-         FROM (SELECT USER, HOST FROM information_schema.PROCESSLIST WHERE {IS_WAITING_WRITER_SQL}) km_s \
-         JOIN mysql.global_priv km_p ON BINARY km_p.User = km_s.USER OR km_p.Host = '' \
-         WHERE CAST(JSON_VALUE(km_p.Priv, '$.access') AS UNSIGNED) & (1 << 15 | 1 << 33) LIMIT 1"
-    );
-    let (disconnect, unlock) = (kill_clients_block(), unlock_sql());
+    let (find_writer, disconnect, unlock) =
+        (privileged_writer_sql(), kill_clients_block(), unlock_sql());
     // It is one statement, so that no writer comes and goes between two looks.
     let releasing = format!(
-        "BEGIN NOT ATOMIC DECLARE km_writer TEXT; DECLARE km_round INT DEFAULT 0; \
+        "BEGIN NOT ATOMIC DECLARE km_writer TEXT; DECLARE km_stays INT; DECLARE km_round INT DEFAULT 0; \
          WHILE km_writer IS NULL AND km_round < {settling_rounds} + {quiet_rounds} DO \
          IF km_round >= {settling_rounds} THEN SET km_writer = ({find_writer}); \
          ELSEIF km_round % 20 = 0 THEN {disconnect}; END IF; \
          SET km_round = km_round + 1; DO SLEEP(0.025); END WHILE; \
-         IF km_writer IS NULL THEN {disconnect}; {unlock}; END IF; SELECT km_writer; END"
+         IF {awaits_clients} AND NOT {IS_APPLIER_WAITING_SQL} THEN SET km_stays = 1; \
+         ELSEIF km_writer IS NULL THEN {disconnect}; {unlock}; END IF; SELECT km_writer, km_stays; END"
     );
-    let rows = connection.execute(&releasing).await?;
-    match rows.into_iter().flatten().flatten().next() {
-        None => return_to_slave_pos(connection).await,
-        Some(writer) => Err(ChangeFailure::Busy(format!(
-            "{writer} still connects to {pod} to write, and read_only would not stop that account: \
-             send that client to the new primary"
+    match &connection.execute(&releasing).await?.concat()[..] {
+        [Some(writer), ..] => Err(ChangeFailure::Busy(format!(
+            "{writer} still connects to {} to write, and read_only would not stop that account: \
+             send that client to the new primary",
+            pod.name
         ))),
+        [None, Some(_)] => run_detached(api, pod, &watcher_sql(quiet_rounds), "").await,
+        _ => return_to_slave_pos(connection).await,
     }
 }
 

@@ -49,6 +49,13 @@ pub fn declared_primary(snapshot: &Snapshot) -> Option<Ordinal> {
     set.desired_ordinals().next()
 }
 
+/// The file that still has the lines although its member is the primary, as after a promotion by hand.
+#[must_use]
+pub fn leftover_replica_lines(snapshot: &Snapshot, primary: Ordinal) -> Option<&PrimaryOptionFile> {
+    let file = snapshot.objects.primary_option_file.as_ref();
+    file.filter(|file| file.member == primary && file.has_replica_lines)
+}
+
 impl PrimaryOptionFile {
     /// Whether the file may get the lines: they would change the start of no other member.
     #[must_use]

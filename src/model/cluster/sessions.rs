@@ -35,6 +35,8 @@ pub const SLOW_STATEMENT_TIME: Duration = Duration::from_secs(2);
 pub const BACKUP_LOCK_NAME: &str = "kubectl-mariadb backup";
 /// The user lock of the session that stops all writes on a primary while it loses its role.
 pub const WRITE_LOCK_NAME: &str = "kubectl-mariadb write lock";
+/// The user lock of the session that ends that lock later. It is held while there is nothing to apply.
+pub const CLIENT_WATCH_LOCK_NAME: &str = "kubectl-mariadb client watch";
 
 /// When a check reads the sessions of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -9,6 +9,8 @@ use serde::{Deserialize, Serialize};
 /// The finalizer that parks a pod: the Pod object remains after its server has stopped, which keeps
 /// the StatefulSet from creating a replacement.
 pub const BLOCK_REPLACEMENT_FINALIZER: &str = "kubectl-mariadb/parked";
+/// The label of a pod that a failover has parked. Unlike other parked pods, it has all its data.
+pub const FAILED_PRIMARY_LABEL: &str = "kubectl-mariadb/failed-primary";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Pod {
@@ -105,6 +107,12 @@ impl Pod {
         self.has_replacement_blocking_finalizer
             && self.deletion_timestamp.is_some()
             && self.has_ended(container)
+    }
+
+    /// Whether a failover keeps its server stopped until the clients have moved.
+    #[must_use]
+    pub fn is_held_by_failover(&self) -> bool {
+        self.has_replacement_blocking_finalizer && self.labels.contains_key(FAILED_PRIMARY_LABEL)
     }
 }
 

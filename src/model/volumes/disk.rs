@@ -130,6 +130,9 @@ pub struct DataDirState {
     /// The value of `read_only` at the next start, according to the server's configuration files
     /// and command line. `None` if no server runs or its options cannot be read.
     pub starts_read_only: Option<bool>,
+    /// Whether an operation has left an option file here, with which the server starts read-only.
+    #[serde(skip)]
+    pub has_start_mark: bool,
     /// The settings (flags, configuration file entries, environment variables) of this
     /// container that bootstrap a new cluster. `PodSwitches` tells which of them a later start uses.
     #[serde(rename = "bootstrapSwitches")]

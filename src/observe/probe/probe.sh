@@ -97,6 +97,7 @@ look_at_process() {
     is_preparing && echo preparing
     is_deaf && echo deaf
     has_opened_nothing && echo unopened
+    [ -e "$datadir/.my.cnf" ] && grep -qs '^# kubectl mariadb:' "$datadir/.my.cnf" && echo marked
   }
   # The fourth field is the state; 0A is LISTEN.
   listeners=$(grep -hs ' 0A ' "/proc/$pid/net/tcp" "/proc/$pid/net/tcp6")

@@ -15,7 +15,7 @@ use model::cluster::server::{
     Binlog, ClientAccessSettings, ConnectionCounts, GaleraState, GtidVariables, ReplicaHost,
     SemiSync, Server,
 };
-use model::cluster::sessions::{WRITE_LOCK_NAME, unread_sessions};
+use model::cluster::sessions::{CLIENT_WATCH_LOCK_NAME, WRITE_LOCK_NAME, unread_sessions};
 use model::galera::wsrep;
 use model::replication::replica::ReplicationChannel;
 
@@ -104,7 +104,7 @@ pub(crate) fn status_statements(mark: &str) -> String {
          SELECT 'accounts' AS `{mark}`;\n\
          SELECT IF(COUNT(DISTINCT grantee) > 1, MAX(BINARY TRIM('''' FROM SUBSTRING_INDEX(grantee, '@', -1)) \
            NOT IN ('localhost', '127.0.0.1', '::1', @@hostname)), NULL) AS `remote`, {} AS `moved`, \
-           IS_USED_LOCK('{WRITE_LOCK_NAME}') AS `locked` \
+           IS_USED_LOCK('{WRITE_LOCK_NAME}') AS `locked`, IS_USED_LOCK('{CLIENT_WATCH_LOCK_NAME}') AS `watched` \
          FROM information_schema.user_privileges;\n\
          SELECT 'replicas' AS `{mark}`;\n\
          SHOW ALL SLAVES STATUS;",
@@ -221,6 +221,7 @@ pub(crate) fn parse_server(
         client_access: ClientAccessSettings {
             has_moved: access_value("moved").is_some(),
             is_write_locked: access_value("locked").is_some(),
+            awaits_move_of_clients: access_value("watched").is_some(),
             ..parse_client_access_settings(&variables)?
         },
         buffer_pool_bytes: variables.required_number("innodb_buffer_pool_size").ok(),

@@ -4,7 +4,7 @@
 pub mod action;
 pub mod action_results;
 pub mod begin_decision;
-pub(crate) mod effect;
+pub mod effect;
 pub mod maintenance;
 pub mod memo;
 mod note;

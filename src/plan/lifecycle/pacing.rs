@@ -361,7 +361,7 @@ impl Operation {
         }
         let primary_move = self.task.primary_move()?;
         let begins_write_downtime = match step.action {
-            Action::MakeReadOnly { ordinal } | Action::FencePod { ordinal } => {
+            Action::MakeReadOnly { ordinal } | Action::FencePod { ordinal, .. } => {
                 ordinal == primary_move.from
             }
             // An interrupted promotion may have ended the replication already, so it is only

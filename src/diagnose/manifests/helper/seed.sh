@@ -1,6 +1,6 @@
 # Receives a copy of another server's data. `new`: to an empty volume. `copy`: beside the old data, on which a server may still run.
 # `place` replaces the old data by the copy, when no server runs on it. `discard` deletes the copy, and `erase` the data.
-# After folders.sh, files.sh and launch.sh.
+# After folders.sh, files.sh, launch.sh and start_mark.sh.
 datadir=$1 task=$2 mark=$3 donor=$4
 seed=$datadir/.kubectl-mariadb-seed moving=$datadir/.kubectl-mariadb-moving seeded=$datadir/.kubectl-mariadb-seeded
 # This file names the operation whose copy is complete.
@@ -84,6 +84,7 @@ move_in() {
   mv "$1" "$datadir/"
 }
 place() {
+  add_start_mark || refuse "$datadir cannot be written"
   # The mysql schema is moved last: without it, no server takes an incomplete copy for a database.
   for file in "$seed"/* "$seed"/.[!.]*; do
     [ -e "$file" ] && [ "$file" != "$seed/mysql" ] || continue

@@ -20,6 +20,7 @@ const DATA_COPY_SCRIPT: &str = concat!(
     include_str!("folders.sh"),
     include_str!("files.sh"),
     include_str!("launch.sh"),
+    include_str!("start_mark.sh"),
     include_str!("seed.sh")
 );
 

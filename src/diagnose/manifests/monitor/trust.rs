@@ -51,8 +51,12 @@ impl MonitorFacts<'_> {
         let longer =
             ["", ".svc", ".svc.cluster.local"].map(|domain| format!("{host}.{namespace}{domain}"));
         let mut hosts = std::iter::once(host.to_owned()).chain(longer);
-        let host =
-            hosts.find(|host| authority.server_names.iter().any(|name| covers(name, host)))?;
+        let host = hosts.find(|host| {
+            authority
+                .server_names
+                .iter()
+                .any(|name| is_valid_for(name, host))
+        })?;
         let ca_source = self.find_source_of(member, &authority.path)?;
         Some(ServerTrust { host, ca_source })
     }
@@ -84,7 +88,7 @@ impl MonitorFacts<'_> {
 }
 
 /// Whether a name in a certificate is valid for `host`.
-fn covers(name: &str, host: &str) -> bool {
+fn is_valid_for(name: &str, host: &str) -> bool {
     match (name.strip_prefix("*."), host.split_once('.')) {
         (Some(domain), Some((_, of_host))) => domain.eq_ignore_ascii_case(of_host),
         _ => name.eq_ignore_ascii_case(host),

@@ -3,7 +3,8 @@
 use crate::evidence::start_fault::{StartFault, outdated_system_tables, system_tables_version};
 use crate::manifests::limits::Limits;
 use crate::replication::errant::find_replication_primary;
-use crate::report::command::Verb;
+use crate::replication::roles::restore_roles_arguments;
+use crate::report::command::{NextCommand, Verb};
 use crate::volumes::pod_loss::commands_to_save_files;
 use jiff::Timestamp;
 use model::cluster::member_lookup::responding_server;
@@ -11,13 +12,16 @@ use model::version::{Version, image_with_version};
 use model::volumes::disk::ServerProcess;
 
 use model::fact::Why;
-use model::kubernetes::{Container, ContainerState, ContainerTermination, Pod};
+use model::kubernetes::{
+    BLOCK_REPLACEMENT_FINALIZER, Container, ContainerState, ContainerTermination, Pod,
+};
 use model::names::Ordinal;
 
 use crate::evidence::exit::ServerAvailability;
 use crate::report::age::{format_age, format_seconds, seconds_since};
 use crate::report::finding::{Finding, Rule};
 use crate::report::rules::kubernetes as rule;
+use crate::report::rules::replication::HELD_BY_FAILOVER;
 use crate::verdict::context::{VerdictContext, describe_process};
 use crate::verdict::storage;
 
@@ -37,6 +41,24 @@ pub(super) fn check_pod(context: &VerdictContext, ordinal: Ordinal, pod: &Pod) -
     let name = &pod.name;
     let describe = format!("describe pod {name}");
 
+    if pod.is_held_by_failover() {
+        let summary = format!("{name} is kept stopped until its clients have moved");
+        let mut finding = Finding::new(&HELD_BY_FAILOVER, summary).with_evidence(
+            format!("finalizer of pod/{name}"),
+            BLOCK_REPLACEMENT_FINALIZER,
+        );
+        let primary = find_replication_primary(context.snapshot).filter(|it| *it != ordinal);
+        finding.next_commands.push(match primary {
+            Some(primary) => {
+                NextCommand::plugin(&restore_roles_arguments(context.snapshot, primary))
+            }
+            None => Verb::Failover.command(&format!(
+                "{} --routing external",
+                context.snapshot.target.name
+            )),
+        });
+        return Some(finding.with_pods([name]));
+    }
     if let Some(deadline) = pod.deletion_timestamp {
         let overdue_secs = seconds_since(taken, deadline);
         let (rule, summary) = if overdue_secs > KUBELET_TOLERANCE_SECS {

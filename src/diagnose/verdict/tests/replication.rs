@@ -1,5 +1,7 @@
 use crate::report::rules::replication as rule;
 use crate::verdict::ClusterState;
+use model::cluster::replica_option::PrimaryOptionFile;
+use model::kubernetes::FAILED_PRIMARY_LABEL;
 use std::collections::BTreeMap;
 
 use model::cluster::server::Server;
@@ -239,7 +241,27 @@ pub(super) fn replication_cases() -> Vec<RuleCase> {
             rule: &rule::WRITE_LOCKED,
             base,
             trigger: |snapshot| server_report_mut(snapshot, 2).client_access.is_write_locked = true,
-            near_miss: no_change,
+            near_miss: |snapshot| {
+                let access = &mut server_report_mut(snapshot, 2).client_access;
+                (access.is_write_locked, access.awaits_move_of_clients) = (true, true);
+            },
+        },
+        RuleCase {
+            rule: &rule::HELD_BY_FAILOVER,
+            base,
+            trigger: |snapshot| {
+                let pod = pod_of(snapshot, 2);
+                pod.has_replacement_blocking_finalizer = true;
+                pod.labels
+                    .insert(FAILED_PRIMARY_LABEL.to_owned(), "true".to_owned());
+            },
+            near_miss: |snapshot| pod_of(snapshot, 2).has_replacement_blocking_finalizer = true,
+        },
+        RuleCase {
+            rule: &rule::REPLICA_OPTION_LEFT,
+            base,
+            trigger: |snapshot| add_replica_lines(snapshot, 0),
+            near_miss: |snapshot| add_replica_lines(snapshot, 2),
         },
         RuleCase {
             rule: &rule::RESTARTS_WRITABLE,
@@ -642,4 +664,13 @@ fn the_same_error_on_two_replicas_is_one_finding() {
         "db-1 no longer applies: error 1062; likewise db-2"
     );
     assert_eq!(result.findings[0].pods, ["db-1", "db-2"]);
+}
+
+fn add_replica_lines(snapshot: &mut Snapshot, member: u32) {
+    snapshot.objects.primary_option_file = Some(PrimaryOptionFile {
+        member: Ordinal::new(member),
+        config_map: "db".to_owned(),
+        key: "my.cnf".to_owned(),
+        has_replica_lines: true,
+    });
 }

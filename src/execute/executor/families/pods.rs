@@ -20,8 +20,8 @@ impl StepExecutor<'_> {
                 self.delete_pods(snapshot, ordinals).await?;
             }
             Action::EvictPod { ordinal } => self.evict_member(snapshot, *ordinal).await?,
-            Action::FencePod { ordinal } => {
-                Box::pin(self.fence_pod(snapshot, *ordinal)).await?;
+            Action::FencePod { ordinal, holds } => {
+                Box::pin(self.fence_pod(snapshot, *ordinal, *holds)).await?;
             }
             Action::StopServerAndHoldPod { ordinal } => {
                 Box::pin(self.stop_and_hold_pod(snapshot, *ordinal)).await?;

@@ -37,11 +37,15 @@ impl StepExecutor<'_> {
                 .await?;
                 Box::pin(self.align_option_file(snapshot, *ordinal)).await;
             }
-            Action::ReleaseWriteLock { ordinal, primary } => {
+            Action::ReleaseWriteLock {
+                ordinal,
+                primary,
+                awaits_clients,
+            } => {
                 Box::pin(self.align_option_file(snapshot, *primary)).await;
                 // The events must not wait for a client that stays behind.
                 Box::pin(self.move_events(snapshot, Some(*ordinal), *primary)).await?;
-                Box::pin(self.unlock_former_primary(snapshot, *ordinal)).await?;
+                Box::pin(self.unlock_former_primary(snapshot, *ordinal, *awaits_clients)).await?;
             }
             Action::MakeReadOnly { ordinal } => {
                 Box::pin(demote_server(
@@ -64,6 +68,7 @@ impl StepExecutor<'_> {
             }
             Action::FinishPrimaryMove { ordinal, from } => {
                 Box::pin(self.align_option_file(snapshot, *ordinal)).await;
+                Box::pin(self.remove_start_marks(snapshot, |member| member == *ordinal)).await;
                 Box::pin(self.move_events(snapshot, *from, *ordinal)).await?;
                 Box::pin(self.restore_declared_sources(snapshot, *ordinal)).await?;
             }

@@ -298,7 +298,13 @@ pub enum Action {
     MakeReadOnly { ordinal: Ordinal },
     /// Moves the scheduled events of a former primary to `primary`, and ends its write lock once no
     /// client comes there to write.
-    ReleaseWriteLock { ordinal: Ordinal, primary: Ordinal },
+    ReleaseWriteLock {
+        ordinal: Ordinal,
+        primary: Ordinal,
+        /// Whether the lock may outlast the step, until a client has written on `primary`.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        awaits_clients: bool,
+    },
     /// Upgrades a server's system tables to the MariaDB version that the server runs.
     #[serde(rename = "convert")]
     UpgradeSystemTables { ordinal: Ordinal },
@@ -361,9 +367,14 @@ pub enum Action {
         semi_sync_to_apply: Option<SemiSyncWaitSettings>,
     },
     /// Deletes the pod of a server that does not respond, with a grace period of 1 s, and waits
-    /// until it is gone.
+    /// until that server has ended.
     #[serde(rename = "fence")]
-    FencePod { ordinal: Ordinal },
+    FencePod {
+        ordinal: Ordinal,
+        /// Whether a finalizer then keeps the server stopped, beyond the operation.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        holds: bool,
+    },
     /// Copies the data of `donor` to a replica's volume, next to the replica's own data.
     #[serde(rename = "copy")]
     CopyFromDonor {

@@ -67,7 +67,7 @@ impl Action {
                 vec![Effect::ResumesOperator]
             }
             Self::DeletePods { ordinals } => ordinals.iter().copied().map(Replaces).collect(),
-            Self::EvictPod { ordinal } | Self::FencePod { ordinal } => vec![Replaces(*ordinal)],
+            Self::EvictPod { ordinal } | Self::FencePod { ordinal, .. } => vec![Replaces(*ordinal)],
             Self::RecreatePod => vec![Replaces(range.first)],
             Self::EditObject { ordinal, edit, .. }
                 if edit.object == EditedObject::Workload && !snapshot.workload_of(*ordinal).is_stateful_set() =>

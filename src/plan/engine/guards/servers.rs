@@ -149,8 +149,8 @@ pub(super) fn wait_until_removable(impact: &Impact<'_>) -> Result<Option<Objecti
     Ok((!reasons.is_empty()).then(|| Objection::Wait(reasons.join("; "))))
 }
 
-/// A replica whose configuration lacks `read_only` accepts writes from its start until the operation
-/// corrects that. No other server gets those rows.
+/// A replica whose configuration lacks `read_only` starts with an option file of the operation. If its
+/// image does not read that, it accepts writes for a moment. No other server gets those rows.
 pub(super) fn keep_writers_off_replicas(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
     let snapshot = impact.snapshot;
     let is_alone = Topology::from_snapshot(snapshot) == Topology::SingleServer;
@@ -206,10 +206,9 @@ pub(super) fn keep_writers_off_replicas(impact: &Impact<'_>) -> Result<Option<Ob
 
     let pods = Vec::from_iter(replicas.iter().map(|it| snapshot.pod_name(*it))).join(", ");
     let Some(service) = shared else {
-        return Ok(Some(Objection::Warning(Note::warning(format!(
-            "Where the configuration of {pods} does not set read_only, the plugin sets it after the start. \
-             Until then, clients must write to {} only.",
-            snapshot.pod_name(primary)
+        return Ok(Some(Objection::Warning(Note::detail(format!(
+            "Where the configuration of {pods} does not set read_only, a file .my.cnf in the data \
+             directory does, until this operation ends."
         )))));
     };
     let summary = format!(

@@ -55,7 +55,7 @@ pub(crate) use restart_forecast::{
 };
 pub use semi_sync::semi_sync_settings_to_copy;
 pub use wait::PrimaryMoveWaitReason;
-pub(crate) use write_lock::{make_read_only_step, release_write_lock_step};
+pub(crate) use write_lock::{awaited_clients_remark, make_read_only_step, release_write_lock_step};
 
 use obstacle::{find_promotion_obstacle, no_primary_service_obstacle};
 
@@ -222,7 +222,7 @@ impl PrimaryMove {
         if !replicas_to_repoint.is_empty() {
             steps.push(self.repoint_replicas_step(snapshot, replicas_to_repoint));
         }
-        steps.extend(release_write_lock_step(snapshot, self.from, self.to));
+        steps.extend(self.unlock_old_primary_step(snapshot));
         steps.push(record_new_primary_step(snapshot, self.to, self.from));
         Ok(steps)
     }
@@ -386,7 +386,7 @@ impl PrimaryMove {
                     errant,
                 });
             }
-            steps.extend(release_write_lock_step(snapshot, self.from, self.to));
+            steps.extend(self.unlock_old_primary_step(snapshot));
         } else if let Some(errant) = own_errant_transactions(new, old) {
             let old_primary = snapshot.pod_name(self.from);
             let new_primary = snapshot.pod_name(self.to);

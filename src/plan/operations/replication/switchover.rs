@@ -42,8 +42,8 @@ use diagnose::replication::binary_log_setup::lacks_binary_log;
 use super::primary_move::broken_replica::broken_replica_refusal;
 use super::primary_move::declared_source::declared_source_note;
 use super::primary_move::{
-    PrimaryMoveError, WRITE_OUTAGE_TIMEOUT, down_replicas_note, file_for_replica_lines,
-    own_errant_transactions, restart_forecast_notes, routing,
+    PrimaryMoveError, WRITE_OUTAGE_TIMEOUT, awaited_clients_remark, down_replicas_note,
+    file_for_replica_lines, own_errant_transactions, restart_forecast_notes, routing,
 };
 use crate::engine::checks::expected_topology::{ExpectedTopology, verify_still_primary};
 use crate::engine::decision::action::{Action, PrimaryMove};
@@ -143,6 +143,9 @@ pub struct Switchover {
     /// external`).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub keeps_services: bool,
+    /// The failed primary that this switchover has let start again, and when.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub released_member: Option<(Ordinal, Timestamp)>,
 }
 
 /// The state of closing the client connections to the Galera member that received the writes before
@@ -252,6 +255,7 @@ impl Switchover {
             connection_drain: None,
             resolves_primary_conflict: false,
             keeps_services: false,
+            released_member: None,
         }
     }
 
@@ -495,7 +499,9 @@ impl Procedure for Switchover {
             let edited =
                 file_for_replica_lines(snapshot, self.to).filter(|file| file.has_replica_lines);
             lines.extend(restart_forecast_notes(snapshot, self.to, edited));
+            lines.extend(awaited_clients_remark(snapshot, self.from, self.to));
         }
+        lines.extend(failover::hold::released_remark(snapshot, self));
         lines.extend(self.unattached_server_notes(snapshot));
         if self.method == SwitchoverMethod::AttachReplicas {
             lines.extend(roles::direct_write_notes(snapshot, self.to));
@@ -509,6 +515,9 @@ impl Procedure for Switchover {
         {
             failed.operator_suspended_at.get_or_insert(at);
             failed.has_resumed_operator |= step.id == StepId::ResumeOperator;
+        }
+        if let Action::ReleaseHeldPod { ordinal } = step.action {
+            self.released_member = Some((ordinal, at));
         }
         if let Action::PromoteReplica { ordinal, .. } = step.action {
             if let Some(primary_move) = &mut self.primary_move {
@@ -699,6 +708,10 @@ fn plan_switchover_abort(
     let Some(primary_move) = &switchover.primary_move else {
         return Decision::Done;
     };
+    let releases = failover::hold::release_steps(snapshot);
+    if switchover.is_failover_before_promotion() && !releases.is_empty() {
+        return Decision::take(releases);
+    }
     match primary_move.abort_steps(snapshot, begun_steps) {
         Err(why) => wait_decision(why, WRITE_OUTAGE_TIMEOUT),
         Ok(steps) if steps.is_empty() => Decision::Done,

@@ -22,7 +22,7 @@ pub(crate) fn file_for_replica_lines(
 
 pub(crate) fn replica_lines_note(snapshot: &Snapshot, file: &PrimaryOptionFile) -> String {
     format!(
-        "{} restarts read-only by an option in configmap/{}, until it is the primary again.",
+        "{} restarts read-only by an option in configmap/{}, until a switchover back to it.",
         snapshot.pod_name(file.member),
         file.config_map
     )

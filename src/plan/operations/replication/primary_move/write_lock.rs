@@ -4,7 +4,7 @@ use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 
-use crate::engine::decision::action::Action;
+use crate::engine::decision::action::{Action, PrimaryMove};
 use crate::engine::decision::{Step, StepId};
 
 /// The step that makes the old primary read-only.
@@ -27,16 +27,48 @@ pub(crate) fn release_write_lock_step(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     primary: Ordinal,
+    awaits_clients: bool,
 ) -> Option<Step> {
-    let is_locked = responding_server(snapshot, ordinal)?
-        .client_access
-        .is_write_locked;
-    let description = (
-        format!("unlock {}", snapshot.pod_name(ordinal)),
-        ", when no client comes there to write",
-    );
-    let action = Action::ReleaseWriteLock { ordinal, primary };
-    is_locked.then(|| {
+    let access = &responding_server(snapshot, ordinal)?.client_access;
+    let is_needed = access.is_write_locked && !(awaits_clients && access.awaits_move_of_clients);
+    let pod = snapshot.pod_name(ordinal);
+    let description = if awaits_clients {
+        (format!("watch {pod}"), " for clients that come to write")
+    } else {
+        (
+            format!("unlock {pod}"),
+            ", when no client comes there to write",
+        )
+    };
+    let action = Action::ReleaseWriteLock {
+        ordinal,
+        primary,
+        awaits_clients,
+    };
+    is_needed.then(|| {
         Step::new(StepId::ReleaseWriteLock(ordinal), description, action).into_unconfirmed()
+    })
+}
+
+impl PrimaryMove {
+    /// Where no Service has moved, the clients still have the address of the old primary.
+    pub(super) fn unlock_old_primary_step(&self, snapshot: &Snapshot) -> Option<Step> {
+        let awaits_clients = self.primary_service_names.is_empty();
+        release_write_lock_step(snapshot, self.from, self.to, awaits_clients)
+    }
+}
+
+/// Says that the lock of `from` has outlasted the switchover, if it has.
+pub(crate) fn awaited_clients_remark(
+    snapshot: &Snapshot,
+    from: Ordinal,
+    to: Ordinal,
+) -> Option<String> {
+    let access = &responding_server(snapshot, from)?.client_access;
+    access.awaits_move_of_clients.then(|| {
+        let [old, new] = [from, to].map(|it| snapshot.pod_name(it));
+        format!(
+            "Move the clients now. {old} rejects even root's writes until one has written on {new}."
+        )
     })
 }

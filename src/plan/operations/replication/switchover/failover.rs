@@ -8,6 +8,7 @@
 mod accepted_losses;
 mod election;
 mod fencing;
+pub(super) mod hold;
 mod liveness;
 mod notes;
 mod old_primary;
@@ -27,6 +28,7 @@ use diagnose::report::rules::operations::UNSUPPORTED_TOPOLOGY;
 use diagnose::report::rules::primary::{
     NO_PROMOTABLE_REPLICA, PRIMARY_RESPONDS, PROMOTION_MAY_LOSE,
 };
+use diagnose::volumes::pod_loss::loss_with_pod;
 use model::cluster::member_lookup::{member_pod, responding_server};
 use model::cluster::replication_source::{
     position_after_relay_log, service_for_host, upstream_channel,
@@ -58,9 +60,9 @@ use election::{
 };
 pub(crate) use election::{last_direct_write_on_replica, why_unfit_for_failover};
 pub use election::{transactions_received_after_position, writable_replicas};
-pub use fencing::refuse_if_any_node_unresponsive;
 use fencing::{fence_old_primary_step, is_primary_isolated, refuse_if_primary_node_unresponsive};
-pub(crate) use fencing::{has_run_in_current_pod, must_be_fenced, refuse_if_primary_maybe_running};
+pub(crate) use fencing::{has_run_in_current_pod, refuse_if_primary_maybe_running};
+pub use fencing::{must_be_fenced, refuse_if_any_node_unresponsive};
 use liveness::{
     position_if_commits_hang, refuse_if_primary_may_work, sign_of_life, why_primary_may_work,
 };
@@ -362,7 +364,19 @@ pub(crate) fn decide_failover(
     }
 
     let position = position_after_relay_log(snapshot, to, new_primary);
-    if is_same_pod && must_be_fenced(snapshot, from) {
+    let hold = hold::hold_step(snapshot, switchover);
+    let is_held = hold.is_some() || hold::hold_remark(snapshot, switchover).is_some();
+    if let Some(step) = hold {
+        // The confirmation also covers a pod that has replaced the failed one meanwhile.
+        steps.insert(
+            0,
+            if is_same_pod {
+                step
+            } else {
+                step.into_unconfirmed()
+            },
+        );
+    } else if is_same_pod && must_be_fenced(snapshot, from) {
         steps.insert(0, fence_old_primary_step(snapshot, from));
     } else if let Some(replica) = replicas_with_unknown_backlog(snapshot, from).find(is_compared) {
         steps.insert(0, apply_relay_log_step(snapshot, replica));
@@ -390,7 +404,7 @@ pub(crate) fn decide_failover(
         ));
     }
 
-    let mut notes = failover_notes(snapshot, primary_move, &position);
+    let mut notes = failover_notes(snapshot, primary_move, &position, is_held);
     notes.extend(snapshot.why_peers_unknown.as_ref().map(|why| {
         Note::warning(format!(
             "Replicas in other StatefulSets were not compared, because {why}."
@@ -574,6 +588,12 @@ fn decide_after_promotion(
     let from = switchover.from;
     let to = switchover.to;
     if responding_server(snapshot, from).is_none() {
+        // A pod that was gone, or being deleted, could not be held before the promotion.
+        if let Some(step) = hold::hold_step(snapshot, switchover)
+            && loss_with_pod(snapshot, from).is_none()
+        {
+            return decide_to_run_without_confirmation(Ok(vec![step]));
+        }
         let since_promotion = switchover
             .promotion_started_at
             .and_then(|at| Duration::try_from(snapshot.taken_at.duration_since(at)).ok());

@@ -12,6 +12,7 @@ use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::primary::{PRIMARY_UNWRITABLE, SERVER_DIVERGED};
 use model::cluster::member_lookup::responding_server;
+use model::cluster::replica_option::leftover_replica_lines;
 use model::cluster::replication_source::{
     ReplicationSource, resolve_channel_source, upstream_channel,
 };
@@ -35,6 +36,7 @@ use super::attach::{
     demotion_step, ensure_repointed_servers_replicate, find_unattached_servers,
     steps_to_attach_replicas,
 };
+use super::failover::hold::{await_released, release_steps};
 use super::failover::missing_binary_log_note;
 use super::{Switchover, SwitchoverMethod, SwitchoverRequest};
 
@@ -127,6 +129,9 @@ pub(crate) fn decide_restoring_roles(snapshot: &Snapshot, switchover: &Switchove
         Err(why) => return wait_decision(why, WRITE_OUTAGE_TIMEOUT),
     };
     if steps.is_empty() {
+        if let Some(waiting) = await_released(snapshot, switchover) {
+            return waiting;
+        }
         // A replica tries to reconnect to a restarted primary only once a minute by default.
         return ensure_repointed_servers_replicate(snapshot, primary)
             .and_then(|()| ensure_endpoints_updated(snapshot, primary))
@@ -150,7 +155,8 @@ pub(crate) fn decide_restoring_roles(snapshot: &Snapshot, switchover: &Switchove
 }
 
 /// The steps that are still needed, in this order: the other servers become read-only, the primary
-/// becomes writable, the Services move, and the other servers are attached and unlocked.
+/// becomes writable, the Services move, and the other servers are attached, unlocked and
+/// started.
 fn remaining_steps(
     snapshot: &Snapshot,
     switchover: &Switchover,
@@ -187,12 +193,13 @@ fn remaining_steps(
         Err(_) => {}
     }
     steps.extend(unlocking_steps(snapshot, primary));
+    steps.extend(release_steps(snapshot));
     Ok(steps)
 }
 
-/// The steps for former primaries whose switchover was given up.
+/// The steps for former primaries whose lock has outlasted their switchover.
 fn unlocking_steps(snapshot: &Snapshot, primary: Ordinal) -> Vec<Step> {
-    let step = |other| release_write_lock_step(snapshot, other, primary);
+    let step = |other| release_write_lock_step(snapshot, other, primary, false);
     others(snapshot, primary).filter_map(step).collect()
 }
 
@@ -223,13 +230,20 @@ fn make_writable_step(snapshot: &Snapshot, switchover: &Switchover) -> Option<St
         return Some(Step::new(StepId::Promote(ordinal), description, action).into_irreversible());
     }
 
-    is_read_only.then(|| {
-        Step::new(
-            StepId::MakeWritable(ordinal),
-            (format!("make {pod} writable"), ": it is the primary"),
-            Action::MakeWritable { ordinal },
+    let summary = if is_read_only {
+        format!("make {pod} writable")
+    } else {
+        let file = leftover_replica_lines(snapshot, ordinal)?;
+        format!(
+            "remove read_only for {pod} from configmap/{}",
+            file.config_map
         )
-    })
+    };
+    Some(Step::new(
+        StepId::MakeWritable(ordinal),
+        (summary, ": it is the primary"),
+        Action::MakeWritable { ordinal },
+    ))
 }
 
 pub fn source_in_cluster(snapshot: &Snapshot, ordinal: Ordinal) -> Option<Ordinal> {

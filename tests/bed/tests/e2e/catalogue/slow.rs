@@ -677,7 +677,22 @@ fn others(version: MariadbSeries) -> Vec<TestGroup> {
 fn safe_default_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
     use safe_defaults::{roles, secrets};
     let of_kind = |kind| ClusterShape::new(kind, other);
-    let trials: [(ClusterShape, &str, Body); 6] = [
+    let trials: [(ClusterShape, &str, Body); 9] = [
+        (
+            of_kind(ClusterKind::Replication),
+            "safe_defaults::silent_root",
+            roles::silent_root,
+        ),
+        (
+            of_kind(ClusterKind::Replication),
+            "safe_defaults::failed_primary_stays_stopped",
+            roles::failed_primary_stays_stopped,
+        ),
+        (
+            ClusterShape::new(ClusterKind::Replication, one),
+            "safe_defaults::replicas_start_read_only",
+            roles::replicas_start_read_only,
+        ),
         (
             ClusterShape::two_sets(one),
             "safe_defaults::restart_of_former_primary",

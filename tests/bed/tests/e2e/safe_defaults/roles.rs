@@ -1,17 +1,24 @@
 //! With default settings, no restart brings a second writable server, and no member goes unnoticed.
 
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
+use std::thread;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use bed::testing::cluster::IS_READ_ONLY_SQL;
 use bed::testing::oracle;
 use bed::testing::run::wait_until;
-use bed::testing::shape::PRIMARY_SET;
+use bed::testing::shape::{PRIMARY_SET, WRITER_DATABASE};
 use bed::testing::writers::{WriteTarget, Writers};
+use mysql::prelude::Queryable as _;
+use serde_json::json;
 
+use super::beside;
 use crate::copies::run_command_line;
 use crate::operations::describe_output;
-use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
+use crate::stage::{DEFAULT_WAIT_TIMEOUT, ExpectedStatus, TestStage};
+use crate::upgrade::ensure_primary_is;
 
 /// The primary of Bitnami's chart restarts in the role that it has at that time.
 pub fn restart_of_former_primary(stage: &TestStage) -> Result<()> {
@@ -36,8 +43,10 @@ pub fn restart_of_former_primary(stage: &TestStage) -> Result<()> {
     let service = WriteTarget::ServiceWithRoot(PRIMARY_SET.to_owned());
     let log = stage.artifacts_folder.join("acknowledged");
     let writers = Writers::start_steady(cluster, &service, 2, Duration::from_millis(50), &log)?;
+    let mut replicas_options = json!(null);
     for keeps_pod in [false, true] {
         run_command_line(stage, "switchover db-primary --to db-secondary-0 --yes")?;
+        replicas_options = options()?;
         ensure!(
             is_read_only_after_restart(keeps_pod)?,
             "two servers are writable"
@@ -47,12 +56,114 @@ pub fn restart_of_former_primary(stage: &TestStage) -> Result<()> {
         run_command_line(stage, "switchover db-primary --to db-primary-0 --yes")?;
         ensure!(options()? == owners_options, "{}", options()?);
     }
+
+    // As after a promotion by hand.
+    let patch = json!({"data": replicas_options}).to_string();
+    cluster.kubectl(&["patch", "configmap/db", "-p", &patch])?;
+    stage.expect_status(&ExpectedStatus {
+        required_codes: &["MDB359"],
+        ..ExpectedStatus::default()
+    })?;
+    run_command_line(stage, "switchover db-primary --to db-primary-0 --yes")?;
+    ensure!(options()? == owners_options, "{}", options()?);
     ensure!(!is_read_only_after_restart(true)?, "no server is writable");
 
     oracle::check_final_state(cluster, &writers.stop()?.acknowledged)?;
     stage.record_message(
         "the first primary of Bitnami's chart restarts after a switchover, and after the way back",
         "had made it restart read-only, and then writable again",
+    )
+}
+
+/// The user moves the clients, and root's is silent until long after the switchover.
+pub fn silent_root(stage: &TestStage) -> Result<()> {
+    let cluster = &stage.cluster;
+    let table = format!("{WRITER_DATABASE}.moved");
+    cluster.sql(0, &format!("CREATE TABLE {table} (id INT PRIMARY KEY)"))?;
+    let insert_on = |ordinal: u32| {
+        let mut server = cluster.connect(&cluster.pod(ordinal)?)?;
+        Ok(server.query_drop(format!("INSERT INTO {table} VALUES ({ordinal})"))?)
+    };
+
+    run_command_line(stage, "switchover db --to db-1 --routing external --yes")?;
+    stage.expect_status(&ExpectedStatus {
+        forbidden_codes: &["MDB350"],
+        ..ExpectedStatus::default()
+    })?;
+    let late_write: Result<()> = insert_on(0);
+    ensure!(late_write.is_err(), "db-0 has acknowledged a row");
+
+    insert_on(1)?;
+    wait_until("db-0 applies again", DEFAULT_WAIT_TIMEOUT, || {
+        let ids = cluster.sql(0, &format!("SELECT id FROM {table}"))?;
+        ensure!(ids == "1", "it has the rows {ids:?}");
+        Ok(())
+    })?;
+    stage.record_message(
+        "with `--routing external`, root writes to the old primary's address after the switchover",
+        "had left that server locked until a client wrote on the new one",
+    )
+}
+
+/// The user moves the clients, and the old primary could start again before that.
+pub fn failed_primary_stays_stopped(stage: &TestStage) -> Result<()> {
+    let cluster = &stage.cluster;
+    let volume = (stage.faults).host_path(cluster.pod(0)?.node()?, &cluster.volume_path(0)?)?;
+    let set_mode = |mode| fs::set_permissions(volume.join("ibdata1"), Permissions::from_mode(mode));
+    set_mode(0o000)?;
+    cluster.sql(0, "SHUTDOWN WAIT FOR ALL SLAVES")?;
+    wait_until("db-0 is crash-looping", 2 * DEFAULT_WAIT_TIMEOUT, || {
+        let pod = cluster.get_object("pod/db-0")?.to_string();
+        ensure!(pod.contains("CrashLoopBackOff"), "it still starts");
+        Ok(())
+    })?;
+
+    run_command_line(stage, "failover db --to db-1 --routing external --yes")?;
+    set_mode(0o660)?;
+    cluster.kubectl(&["delete", "pod", "db-0", "--wait=false"])?;
+    thread::sleep(Duration::from_secs(30));
+    ensure!(cluster.sql(0, "DO 0").is_err(), "db-0 runs again");
+    let status = crate::operations::run_expecting_exit(stage, &["status", "db"], 3)?;
+    let screen = describe_output(&status);
+    ensure!(
+        screen.contains("MDB358") && screen.contains("switchover db --to db-1"),
+        "{screen}"
+    );
+
+    run_command_line(stage, "switchover db --to db-1 --yes")?;
+    cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
+    ensure_primary_is(stage, 1)?;
+    stage.record_message(
+        "with `--routing external`, the old primary could start again after a failover",
+        "kept it stopped until `switchover --to` made it a replica",
+    )
+}
+
+/// The configuration lacks `read_only`.
+pub fn replicas_start_read_only(stage: &TestStage) -> Result<()> {
+    let cluster = &stage.cluster;
+    let data = cluster.get_object("configmap/db")?["data"].to_string();
+    let patch = format!(r#"{{"data": {}}}"#, data.replace("read_only=ON", ""));
+    cluster.kubectl(&["patch", "configmap/db", "-p", &patch])?;
+    // From now on, its pod shows that configuration.
+    run_command_line(stage, "restart db --pod db-2 --yes")?;
+
+    for (ordinal, command) in [(2, "restart db --pod db-2"), (3, "scale db --replicas 4")] {
+        let mut was_writable = false;
+        let ask = || {
+            let server = cluster.pod(ordinal).and_then(|pod| cluster.connect(&pod));
+            let answer = server.and_then(|mut it| Ok(it.query_first::<u8, _>(IS_READ_ONLY_SQL)?));
+            was_writable |= answer.is_ok_and(|it| it == Some(0));
+            thread::sleep(Duration::from_millis(20));
+        };
+        beside(ask, || run_command_line(stage, &format!("{command} --yes")))?;
+        ensure!(!was_writable, "`{command}` has started a writable replica");
+        let files = cluster.exec(ordinal, "ls -A /var/lib/mysql", "")?.stdout;
+        ensure!(!files.contains(".my.cnf"), "{files}");
+    }
+    stage.record_message(
+        "`restart` and `scale` start replicas whose configuration lacks `read_only`",
+        "started them read-only, and left no file",
     )
 }
 

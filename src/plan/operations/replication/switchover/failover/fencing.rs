@@ -156,7 +156,8 @@ pub(crate) fn has_run_in_current_pod(snapshot: &Snapshot, from: Ordinal) -> bool
 
 /// Whether the old primary's pod has to be deleted before another server is promoted: its container
 /// runs, and may accept writes at any moment.
-pub(crate) fn must_be_fenced(snapshot: &Snapshot, from: Ordinal) -> bool {
+#[must_use]
+pub fn must_be_fenced(snapshot: &Snapshot, from: Ordinal) -> bool {
     find_server_down_proof(snapshot, from).is_none()
         && !matches!(
             server_availability(snapshot, from),
@@ -173,7 +174,10 @@ pub(crate) fn fence_old_primary_step(snapshot: &Snapshot, from: Ordinal) -> Step
     Step::new(
         StepId::Fence(from),
         description,
-        Action::FencePod { ordinal: from },
+        Action::FencePod {
+            ordinal: from,
+            holds: false,
+        },
     )
     .into_irreversible()
 }

@@ -19,6 +19,7 @@ use crate::operations::replication::switchover::{FailedPrimary, Switchover};
 
 use super::InterruptedOperation;
 use super::election::writable_replicas;
+use super::hold::{hold_note, hold_remark};
 use super::old_primary::{old_primary_return_note, starts_read_only};
 
 /// The notes for the plan of a failover. `position` is what the new primary will have applied.
@@ -26,6 +27,7 @@ pub(crate) fn failover_notes(
     snapshot: &Snapshot,
     primary_move: &PrimaryMove,
     position: &GtidList,
+    is_held: bool,
 ) -> Vec<Note> {
     let old = snapshot.pod_name(primary_move.from);
     let new = snapshot.pod_name(primary_move.to);
@@ -44,7 +46,11 @@ pub(crate) fn failover_notes(
     // mariadb-operator keeps the Services and the roles as its object says.
     if mariadb_object(snapshot).is_none() {
         all_notes.extend(primary_move.client_routing_notes(snapshot));
-        all_notes.push(old_primary_return_note(snapshot, primary_move));
+        all_notes.push(if is_held {
+            Note::warning(hold_note(snapshot, primary_move.from, primary_move.to))
+        } else {
+            old_primary_return_note(snapshot, primary_move)
+        });
     }
     all_notes.extend(writable_replicas_note(snapshot, primary_move.from).map(Note::detail));
 
@@ -182,10 +188,15 @@ pub(crate) fn failover_remarks(
     switchover: &Switchover,
     failed_primary: &FailedPrimary,
 ) -> Vec<String> {
-    let mut remarks = match missing_binary_log_note(snapshot, switchover.to) {
-        Some(note) => vec![note],
-        None => unattached_server_remarks(snapshot, switchover, failed_primary),
-    };
+    let mut remarks = Vec::from_iter(hold_remark(snapshot, switchover));
+    match missing_binary_log_note(snapshot, switchover.to) {
+        Some(note) => remarks.push(note),
+        None => remarks.extend(unattached_server_remarks(
+            snapshot,
+            switchover,
+            failed_primary,
+        )),
+    }
 
     if starts_writable(snapshot, switchover.from) && mariadb_object(snapshot).is_none() {
         remarks.push(format!(
@@ -204,10 +215,12 @@ fn unattached_server_remarks(
 ) -> Vec<String> {
     let new = snapshot.pod_name(switchover.to);
     let name = &snapshot.target.name;
+    let is_taken_care_of =
+        is_operator_active(snapshot) || hold_remark(snapshot, switchover).is_some();
     let absent = snapshot.desired_ordinals().filter(|ordinal| {
         *ordinal != switchover.to
             && responding_server(snapshot, *ordinal).is_none()
-            && !(*ordinal == switchover.from && is_operator_active(snapshot))
+            && !(*ordinal == switchover.from && is_taken_care_of)
     });
     let absent_remarks = absent.map(|ordinal| {
         let pod = snapshot.pod_name(ordinal);
