@@ -160,6 +160,12 @@ pub fn servers_to_pause(snapshot: &Snapshot, primary: Ordinal) -> Vec<Ordinal> {
         .collect()
 }
 
+/// Whether a move has closed these servers until they restart, which it does once its copy is complete.
+#[must_use]
+pub fn is_closed_by_move(snapshot: &Snapshot) -> bool {
+    snapshot.servers().any(|it| it.client_access.has_moved)
+}
+
 /// The least and the most seconds for which a move is expected to stop writes.
 #[must_use]
 pub fn estimate_pause(databases: &[Database]) -> [u64; 2] {

@@ -194,7 +194,10 @@ fn check_client_access(
             format!("{name} accepts no writes ({unwritable})"),
         );
         // With the record, clients may have written to the copy: MDB424 has the way on.
-        if server.client_access.has_moved && context.snapshot.move_record().is_none() {
+        // The finding of an open move has it, too.
+        let is_recorded =
+            context.snapshot.move_record().is_some() || context.snapshot.outgoing_move().is_some();
+        if server.client_access.has_moved && !is_recorded {
             finding.summary.push_str(
                 ": `copy --final` has moved its data. Switch the clients to the copy; \
                  or, if none has written there, go back",

@@ -3,6 +3,7 @@
 use model::cluster::journal_summary::MoveRecord;
 use model::cluster::snapshot::Snapshot;
 
+use crate::copy::is_closed_by_move;
 use crate::report::age::format_age;
 use crate::report::command::Verb;
 use crate::report::finding::Finding;
@@ -65,7 +66,9 @@ pub(super) fn check_open_move(snapshot: &Snapshot) -> Option<Finding> {
     let open = snapshot.open_move()?;
     let is_source = snapshot.outgoing_move().is_some();
     let (source, target) = (&open.source, &open.target);
+    let is_closed = is_source && is_closed_by_move(snapshot);
     let lag = match &open.level {
+        _ if open.is_complete || is_closed => "the copy is complete".to_owned(),
         None => "not caught up yet".to_owned(),
         Some((at, position)) => {
             let missing = snapshot.servers_by_member().map(|(_, server)| {
@@ -93,7 +96,14 @@ pub(super) fn check_open_move(snapshot: &Snapshot) -> Option<Finding> {
     let (name, namespace) = (&target.name, &target.namespace);
     let flags = ["--final", "-n", namespace].map(str::to_owned);
     let abort = format!("`kubectl mariadb operation abort {name} -n {namespace}`");
+    let arguments = format!("{name} -n {namespace}");
+    if open.is_complete && is_source && !is_closed && snapshot.servers().next().is_some() {
+        return Some(finding.suggest(Verb::Abort, &arguments));
+    }
     let mut finding = finding.with_evidence("to give it up", abort);
+    if open.is_complete || is_closed {
+        return Some(finding.suggest(Verb::Resume, &arguments));
+    }
     let command = Verb::Copy.with_arguments(open.arguments.iter().cloned().chain(flags));
     finding.next_commands.push(command);
     Some(finding)

@@ -4,12 +4,14 @@ pub mod args;
 mod catch_up;
 mod clients;
 mod comparison;
+mod ending;
 pub mod open_move;
 mod relocation;
 mod screen;
 
 use std::time::Duration;
 
+use api::lookup::workloads::get_workload;
 use api::process::deadline::Deadline;
 use api::process::presence::outlive_terminal;
 use api::process::{Process, run_until_interrupted};
@@ -17,8 +19,8 @@ use api::writes::ChangeFailure;
 use api::{Api, PodRef};
 use diagnose::backup::databases::select_databases;
 use diagnose::backup::source::CatchUpTarget;
-use diagnose::copy::CopyRequest;
 use diagnose::copy::catch_up::CatchUpObstacle;
+use diagnose::copy::{CopyRequest, is_closed_by_move};
 use diagnose::manager::maintenance::explain_drained_dump;
 use execute::backup::storage::encryption::BackupKey;
 use execute::backup::storage::local::remove_local_backup;
@@ -85,6 +87,9 @@ async fn copy(
     let run = run_until_interrupted(process.signals, preparing)
         .await
         .map_err(add_nothing_changed_note)?;
+    if args.is_move() && is_closed_by_move(&run.source.snapshot) {
+        return Box::pin(ending::resume_ending(&run, context)).await;
+    }
     match Box::pin(run.run(context)).await {
         Ok(output) => Ok(output),
         Err(EarlyEnd::Output(output)) => Ok(*output),
@@ -270,7 +275,11 @@ impl<'a> CopyRun<'a> {
             dump_key,
             messages,
         };
-        if args.is_move() && !args.no_catch_up {
+        let is_closed = is_closed_by_move(&run.source.snapshot);
+        if args.is_move() {
+            open_move::ensure_fits_source(&run, is_closed)?;
+        }
+        if args.is_move() && !args.no_catch_up && !is_closed {
             match Box::pin(CatchUpPlan::prepare(&run, &all, &selected)).await? {
                 Ok(plan) => run.catch_up = Some(plan),
                 Err(obstacle) if args.catch_up => {
@@ -372,6 +381,15 @@ impl<'a> CopyRun<'a> {
             plan.notes.extend(conversion_note(names).map(Note::warning));
         }
         Ok(plan)
+    }
+
+    async fn shares_kubernetes(&self) -> bool {
+        let Self { source, target, .. } = self;
+        self.args.source_context.is_none() || {
+            let Target { namespace, name } = &target.cluster.target;
+            let read = get_workload(&source.cluster.api, namespace, name).await;
+            read.is_ok_and(|seen| target.snapshot.workloads().any(|it| it.uid == seen.uid))
+        }
     }
 
     async fn backup_task(&self) -> Result<BackupTask<'_>, Failure> {

@@ -105,7 +105,11 @@ source is in service. The target gets its changes only while such a command runs
 write to the target, and keep the source's binary logs.
 
 `copy SOURCE TARGET --final` applies the rest and switches; with `--catch-up` instead, it only \
-applies and compares. `operation abort TARGET` removes the copy.";
+applies and compares. `operation abort TARGET` removes the copy.
+
+Once the copy is complete, the source accepts no writes. `operation resume TARGET` then switches the \
+Services and stops it. `operation abort TARGET` makes it writable again, unless clients may have \
+written to the target.";
 
     FLUSH_NOT_ONE = "MDB431", Info, "Acknowledged rows can be lost in a power failure",
     "`innodb_flush_log_at_trx_commit` is not 1, so commits are acknowledged before they are on \

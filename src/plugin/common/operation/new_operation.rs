@@ -9,6 +9,7 @@ use api::Api;
 use api::process::run_until_interrupted;
 use api::writes::ChangeFailure;
 use diagnose::operation::goal::Goal;
+use execute::lease::end_permanent_pauses;
 use execute::operation::application::find_working_logins;
 use execute::operation::journal::JournalHandle;
 use execute::operation::peer_sets::{ReplaceableOperation, refuse_if_peer_is_locked};
@@ -157,6 +158,14 @@ async fn validate_plan<'a>(
         .await?;
         let preview =
             prepare_when_ready(context, &mut preparation, &workload_json, &handle).await?;
+        if matches!(
+            preview,
+            OperationPreview::NothingToDo(_) | OperationPreview::GoalAlreadyReached { .. }
+        ) && (messages.goal, dry_run) == (Goal::Start, DryRun::None)
+            && (handle.journal.move_record.is_some() || handle.journal.open_move.is_some())
+        {
+            Box::pin(reopen_source_of_move(context, api, target)).await?;
+        }
         let prepared = match preview {
             OperationPreview::ReadyToConfirm(prepared) => prepared,
             OperationPreview::Wait { why, limit, .. } if dry_run != DryRun::None => {
@@ -358,6 +367,19 @@ fn move_to_forget(
     let moved = handle.journal.move_record.as_ref()?;
     let is_same_workload = workload_json["metadata"]["uid"] == moved.workload_uid;
     (goal.kind().starts_stopped_cluster && is_same_workload).then(|| moved.clone())
+}
+
+/// A move that was killed before its stop has left the source running, but closed.
+async fn reopen_source_of_move(
+    context: &mut OperationContext<'_>,
+    api: &Api,
+    target: &Target,
+) -> Result<(), Failure> {
+    let snapshot = observe_cluster(api, target, context.observe_options).await?;
+    for remark in end_permanent_pauses(api, &snapshot).await {
+        context.printer.print_progress(&remark);
+    }
+    Ok(())
 }
 
 /// `start` of a server that runs already: the user has gone back to the source of a move.

@@ -77,6 +77,9 @@ pub struct CopyArgs {
     pub gitops_paused: bool,
     #[command(flatten)]
     pub write: ChangeFlags,
+    /// Whether this resumes a move whose copy is complete, and so must not copy anew.
+    #[arg(skip)]
+    pub only_ends_move: bool,
 }
 
 impl CopyArgs {
@@ -129,7 +132,11 @@ impl CopyArgs {
         let args = matches.and_then(|it| Self::from_arg_matches(&it));
         let args =
             args.map_err(|_| Failure::other("the journal's record of the move is not understood"))?;
-        Ok(Self { write, ..args })
+        Ok(Self {
+            write,
+            only_ends_move: open.is_complete,
+            ..args
+        })
     }
 
     /// The command line with the connection to the source. Credentials for one context never go to another.

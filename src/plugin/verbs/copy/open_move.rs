@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::Api;
+use diagnose::copy::is_closed_by_move;
+use diagnose::operation::goal::Goal;
 use execute::catch_up::{end_earlier_catch_up, reset_position, set_log_format};
-use execute::lease::Lease;
+use execute::lease::{Lease, end_permanent_pauses};
 use execute::operation::journal::{JournalHandle, record_open_move};
 use model::backup::BackupDescription;
 use model::cluster::journal_summary::{EarlierDatabase, MoveSide, OpenMove};
@@ -22,7 +24,9 @@ use super::{CopyRun, Side, copy, unread};
 use crate::common::backup::cluster::ClusterHandle;
 use crate::common::confirm::ensure_confirmed;
 use crate::common::operation::context::{OperationContext, present_plan};
+use crate::common::operation::resume::{Resumption, resume_operation};
 use crate::flags::write::DryRun;
+use crate::output::command_line::InheritedFlags;
 use crate::output::operation::{OperationOutput, OperationReport};
 
 fn side_of(cluster: &ClusterHandle<'_>) -> MoveSide {
@@ -53,6 +57,23 @@ pub(super) fn ensure_no_other_move(source: &Side<'_>, target: &Side<'_>) -> Resu
     })
 }
 
+/// A source that a move has closed allows only the end of that move, and no other source allows that alone.
+pub(super) fn ensure_fits_source(run: &CopyRun<'_>, is_closed: bool) -> Result<(), Failure> {
+    let (source, messages) = (&run.source.snapshot, &run.messages);
+    let is_to_this_target = source.outgoing_move().is_some_and(|open| {
+        open.is_final && open.target.workload_uid == run.target.cluster.stateful_set.uid
+    });
+    if is_closed && !is_to_this_target {
+        Err(messages.has_moved_elsewhere())
+    } else if is_closed && !run.args.is_final {
+        Err(messages.nothing_to_catch_up())
+    } else if !is_closed && run.args.only_ends_move {
+        Err(messages.source_is_open_again())
+    } else {
+        Ok(())
+    }
+}
+
 /// The record for this command. It keeps what earlier ones have added to the target.
 pub(super) fn new_open_move(run: &CopyRun<'_>) -> OpenMove {
     let sides = [&run.source, &run.target].map(|it| side_of(&it.cluster));
@@ -71,6 +92,7 @@ pub(super) fn new_open_move(run: &CopyRun<'_>) -> OpenMove {
         databases: BTreeMap::new(),
         accounts: BTreeSet::new(),
         earlier_log_format: None,
+        is_complete: false,
     };
     if let Some(earlier) = run.target.snapshot.open_move().cloned() {
         (open.started_at, open.level) = (earlier.started_at, earlier.level);
@@ -157,9 +179,11 @@ pub async fn continue_move(
     let OperationOutput::Ended(report) = &output else {
         return Ok(output);
     };
-    let was_load =
-        report.command_name == "restore" && matches!(&*report.outcome, "done" | "aborted");
-    if !was_load && report.outcome != "nothingToDo" {
+    let has_ended = |goal: Goal| {
+        report.command_name == goal.command_name() && matches!(&*report.outcome, "done" | "aborted")
+    };
+    let (was_load, was_stop) = (has_ended(Goal::LogicalRestore), has_ended(Goal::Stop));
+    if !was_load && !was_stop && report.outcome != "nothingToDo" {
         return Ok(output);
     }
     let (process, holder) = (context.process, context.own_lock_identity.clone());
@@ -170,7 +194,7 @@ pub async fn continue_move(
     };
     let own = ClusterHandle::new(api.clone(), named.clone(), process).await?;
     let is_target = own.stateful_set.uid == open.target.workload_uid;
-    if was_load && !is_target {
+    if (was_load && !is_target) || (was_stop && (is_target || !open.is_complete)) {
         return Ok(output);
     }
     if was_load {
@@ -186,10 +210,16 @@ pub async fn continue_move(
         name: open.target.name.clone(),
     };
     let reaches_target = is_target || open.source_context.is_none();
-    if should_abort {
+    if should_abort || was_stop {
         let found = ClusterHandle::new(api.clone(), target, process).await.ok();
         let found =
             found.filter(|it| reaches_target && it.stateful_set.uid == open.target.workload_uid);
+        if was_stop {
+            for cluster in found.iter().chain([&own]) {
+                store_in(cluster, None).await?;
+            }
+            return Ok(output);
+        }
         return Box::pin(abort_move(context, &own, found, &open, &args)).await;
     }
     if !reaches_target {
@@ -199,8 +229,44 @@ pub async fn continue_move(
         );
         return Err(Failure::refused(message).with_hint("resume it there"));
     }
+    if open.is_complete {
+        let target = ClusterHandle::new(api.clone(), target.clone(), process).await?;
+        if let Some(output) = Box::pin(resume_stop(context, &args, &target)).await? {
+            return Ok(output);
+        }
+    }
     context.is_resuming = false;
     Box::pin(copy(&args, context, api, &target)).await
+}
+
+/// Ends a complete move that was killed during the stop of its source, or after it.
+async fn resume_stop(
+    context: &mut OperationContext<'_>,
+    args: &CopyArgs,
+    target: &ClusterHandle<'_>,
+) -> Result<Option<OperationOutput>, Failure> {
+    let line = args.source_line(context.global);
+    let source = ClusterHandle::find(&line, Some(&args.source), None, context.process).await?;
+    let snapshot = source.observe(line.pod_timeout).await?;
+    let journal = snapshot.objects.journal_summary.known();
+    let unfinished = journal.and_then(|it| it.unfinished_operation.as_ref());
+    let output = match unfinished {
+        Some(operation) if operation.name == Goal::Stop.command_name() => {
+            context.flags = InheritedFlags::of(&line, false);
+            resume_operation(context, &source.api, &source.target, Resumption::default()).await?
+        }
+        None if snapshot.is_scaled_to_zero() => {
+            let [old, new] = [&source, target].map(side_of);
+            let message = format!("Moved {old} to {new}. {old} is stopped.");
+            let report = OperationReport::new(&target.target, "copy", "done", Exit::Ok, message);
+            OperationOutput::Ended(report)
+        }
+        _ => return Ok(None),
+    };
+    if matches!(&output, OperationOutput::Ended(report) if report.outcome == "done") {
+        tokio::try_join!(store_in(&source, None), store_in(target, None))?;
+    }
+    Ok(Some(output))
 }
 
 /// `target` is `None` if it is gone or out of reach.
@@ -249,17 +315,27 @@ async fn abort_move(
             .map(|it| it.user.clone()),
     );
     let clients = find_clients(&target, &mut new, &users, global.pod_timeout).await?;
-    let serves = |it: &Side<'_>| {
-        let mut servers = it.snapshot.servers().peekable();
-        servers.peek().is_some() && servers.all(|server| !server.client_access.has_moved)
-    };
-    let why_kept = if !source.as_ref().is_some_and(serves) {
+    let closed = source.as_ref().filter(|it| is_closed_by_move(&it.snapshot));
+    if let Some(source) = closed
+        && (source.snapshot.move_record().is_some() || !clients.clients.is_empty())
+    {
+        let Target { namespace, name } = &target.cluster.target;
+        let message = format!(
+            "clients may have written to {}, so the move cannot be aborted",
+            open.target
+        );
+        return Err(Failure::refused(message).with_hint(format!(
+            "`kubectl mariadb operation resume {name} -n {namespace}` ends it, and prints the way back"
+        )));
+    }
+    let responds = |it: &Side<'_>| it.snapshot.servers().next().is_some();
+    let why_kept = if !source.as_ref().is_some_and(responds) {
         Some(format!("{} is not seen in service", open.source))
     } else {
         (!clients.clients.is_empty())
             .then(|| format!("it is in use by {}", clients.names().join(", ")))
     };
-    let fate = why_kept.as_ref().map_or_else(
+    let mut fate = why_kept.as_ref().map_or_else(
         || describe_removal(open),
         |why| {
             format!(
@@ -268,8 +344,19 @@ async fn abort_move(
             )
         },
     );
+    if open.is_complete {
+        fate = format!("{} keeps its complete copy.", open.target);
+    }
+    if closed.is_some() {
+        fate = format!("{} accepts writes again. {fate}", open.source);
+    }
     if let Some(plan) = confirm_abort(context, own, open, &fate).await? {
         return Ok(plan);
+    }
+    if let Some(source) = closed {
+        for remark in Box::pin(end_permanent_pauses(&source.cluster.api, &source.snapshot)).await {
+            context.printer.print_progress(&remark);
+        }
     }
 
     let removing = async {

@@ -1,50 +1,39 @@
-//! What a move adds to a copy: the pause of the source, the checks, the switch of the clients, and the stop.
+//! What a move adds to a copy: the pause of the source, and the checks.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
 
 use futures::future::join_all;
 
-use api::lookup::workloads::get_workload;
 use api::writes::ChangeFailure;
-use diagnose::client_access::service_switch::{ServiceSwitch, follows_services};
+use diagnose::client_access::service_switch::follows_services;
 use diagnose::client_access::switch::{ClientSwitch, plan_switch};
-use diagnose::copy::catch_up::POSITION_DATABASE;
 use diagnose::copy::contents::Differences;
 use diagnose::copy::servers_to_pause;
-use execute::catch_up::reset_position;
-use execute::database::hand_over_accounts;
 use execute::lease::Lease;
-use execute::operation::journal::record_move;
 use execute::restore::other_members::describe_unshared_rows;
 use execute::time_zones::copy_time_zones;
 use model::backup::BackupDescription;
 use model::backup::catalog::QualifiedName;
 use model::client_access::settings::SettingField;
-use model::cluster::journal_summary::MoveRecord;
-use model::failure::{Exit, Failure, FailureKind};
-use model::names::{Ordinal, Target};
+use model::failure::Failure;
+use model::names::Ordinal;
 use observe::copy::ComparedServer;
 use observe::inspect::client_access::application::redirect_client;
 use observe::next_start::read_server_settings;
 use plan::engine::decision::{Note, StepId};
-use plan::lifecycle::intent::Intent;
-use plan::operations::restore::choose_restore_server;
 use sql::quote::{quote_string, shell_quote_if_needed};
 
 use super::catch_up::catch_up;
-use super::clients::{
-    FoundClients, disconnect_late_clients, find_clients, plan_services, switch_services,
-};
+use super::clients::{FoundClients, disconnect_late_clients, find_clients};
 use super::comparison::Comparison;
-use super::open_move::{new_open_move, restore_log_format, store_open_move};
+use super::ending::{Ending, end_leases};
+use super::open_move::{new_open_move, store_open_move};
 use super::screen::CopyStep;
 use super::screen::move_plan::MoveOutline;
-use super::screen::move_result::SourceEnd;
 use super::{CopyRun, EarlyEnd, Limits, unread};
 use crate::common::operation::context::OperationContext;
-use crate::output::operation::{OperationOutput, OperationReport, PlanOutput};
-use crate::output::style::TextStyle;
+use crate::output::operation::{OperationReport, PlanOutput};
 
 pub(super) struct Relocation<'a> {
     pub run: &'a CopyRun<'a>,
@@ -53,15 +42,14 @@ pub(super) struct Relocation<'a> {
     databases: Vec<String>,
     broken_views: Vec<QualifiedName>,
     found: FoundClients,
-    services: Vec<ServiceSwitch>,
-    /// The clients that these Services do not switch.
+    ending: Ending<'a>,
+    /// The clients that its Services do not switch.
     other_clients: Vec<String>,
     /// Warnings that ask for an action, for the plan and the result.
     notes: Vec<Note>,
     plan_notes: Vec<Note>,
     /// What the source has had and the target lacks.
     result_notes: Vec<String>,
-    can_stop: bool,
 }
 
 impl<'a> Relocation<'a> {
@@ -72,11 +60,11 @@ impl<'a> Relocation<'a> {
         (expected, broken_views): (&BackupDescription, Vec<QualifiedName>),
         plan: &mut PlanOutput,
     ) -> Result<Self, Failure> {
-        let target_server = choose_restore_server(&run.target.snapshot)
-            .map_err(|it| Failure::refused(it.summary))?;
+        let (ending, outlook) = Box::pin(Ending::prepare(run, context)).await?;
         let mut relocation = Self {
             run,
-            target_server,
+            target_server: ending.target_server,
+            ending,
             expected: expected.clone(),
             broken_views,
             databases: expected
@@ -86,12 +74,10 @@ impl<'a> Relocation<'a> {
                 .map(|it| it.name.clone())
                 .collect(),
             found: FoundClients::default(),
-            services: Vec::new(),
             other_clients: Vec::new(),
             notes: Vec::new(),
             plan_notes: Vec::new(),
             result_notes: Vec::new(),
-            can_stop: false,
         };
         let saving = [StepId::SaveReplacedTables, StepId::SaveDatabases].map(|it| it.to_string());
         let replaces_tables =
@@ -99,31 +85,23 @@ impl<'a> Relocation<'a> {
         Limits::of(context)
             .apply(relocation.survey(expected, replaces_tables))
             .await?;
-        let stop_steps = match run
-            .preview(context, &run.source.cluster, &Intent::Stop)
-            .await
-        {
-            Ok(OperationOutput::Planned(stop)) => Ok(stop.steps),
-            Err(failure) if failure.kind == FailureKind::Interrupted => return Err(failure),
-            other => Err(reason_of(other)),
-        };
-        relocation.can_stop = stop_steps.is_ok();
         let outline = MoveOutline {
             dump: expected,
             catches_up: run.catch_up.is_some(),
             changes_log_format: (run.catch_up.as_ref())
                 .is_some_and(|plan| plan.log_format != "ROW"),
             obstacle: run.obstacle.as_ref(),
-            services: &relocation.services,
+            services: &relocation.ending.services,
             other_clients: &relocation.other_clients,
         };
         if run.args.is_final {
-            run.messages.add_move(plan, &outline, stop_steps);
+            run.messages.add_move(plan, &outline, outlook.stop_steps);
         } else {
             run.messages.add_catch_up(plan, &outline);
         }
         plan.notes.extend_from_slice(&relocation.notes);
         plan.notes.append(&mut relocation.plan_notes);
+        plan.notes.extend(outlook.unswitched);
         Ok(relocation)
     }
 
@@ -246,23 +224,17 @@ impl<'a> Relocation<'a> {
 
         self.notes.extend(self.found.gaps.iter().map(Note::warning));
 
-        if !self.run.args.keep_services && self.shares_kubernetes().await {
-            let (switches, refusals) = Box::pin(plan_services(self.run, self.target_server)).await;
-            self.services = switches;
-            self.plan_notes
-                .extend(refusals.into_iter().map(Note::warning));
-        }
         for (facts, _) in &self.found.clients {
             let settings = facts.settings.known().filter(|it| it.address().is_ok());
             let user = settings.and_then(|it| it.text(SettingField::User).ok());
-            if settings.is_none() && !self.services.is_empty() {
+            if settings.is_none() && !self.ending.services.is_empty() {
                 let text = format!(
                     "The host of {} could not be read: switch it yourself unless it uses a switched Service.",
                     facts.name
                 );
                 self.plan_notes.push(Note::warning(text));
             } else if changed.iter().any(|it| user == Some(&*it.user))
-                || !follows_services(&source.snapshot, facts, &self.services)
+                || !follows_services(&source.snapshot, facts, &self.ending.services)
             {
                 self.other_clients.push(facts.name.to_string());
             }
@@ -321,46 +293,7 @@ impl<'a> Relocation<'a> {
             return Ok(messages.caught_up(report, self.run.args, &source.cluster.target));
         }
         report.notes.extend_from_slice(&self.result_notes);
-        let new = &target.cluster;
-        // The Secrets of the accounts stay where they are.
-        if self.run.args.source_context.is_none()
-            && source.cluster.target.namespace == new.target.namespace
-            && let Err(why) =
-                hand_over_accounts(&new.api, &source.cluster.target, &new.target).await
-        {
-            report.notes.push(format!(
-                "`password rotate` will not know the accounts of `database create`: {why}."
-            ));
-        }
-        if target.snapshot.move_record().is_some()
-            && let Err(why) = record_move(&new.api, &new.target, &new.stateful_set, None).await
-        {
-            let note = format!("The target keeps the record of an earlier move: {why}.");
-            report.notes.push(note);
-        }
-
-        if self.services.is_empty() {
-            report.notes.extend(self.record_move(context).await);
-        }
-
-        let pods = Vec::from_iter(of_source.iter().map(|it| it.pod.name.clone()));
-        let end = if self.can_stop {
-            match self.stop_source(context).await {
-                Ok(end) => end,
-                // Clients write to the target already.
-                Err(failure) if !self.services.is_empty() => SourceEnd::NotStopped(failure.message),
-                Err(failure) => {
-                    let mut problems = end_leases(of_source).await;
-                    problems.extend(self.store_record(None).await.err().map(|why| {
-                        format!("the source still has the record of a move, which `start` removes: {why}")
-                    }));
-                    return Err(failure.with_detail(&messages.not_moved(&problems)).into());
-                }
-            }
-        } else {
-            SourceEnd::ReadOnly
-        };
-        Ok(messages.moved(report, end, &pods, &self.services))
+        Ok(Box::pin(self.ending.finish(context, report, of_source)).await?)
     }
 
     async fn copy_and_switch(
@@ -379,32 +312,8 @@ impl<'a> Relocation<'a> {
             None => Box::pin(self.copy_paused(context, of_source)).await?,
         };
         if self.run.args.is_final {
-            let messages = &self.run.messages;
-            if self.can_stop {
-                let note = messages.complete_copy(&report, &self.services);
-                (context.printer)
-                    .print_to_stderr(|out| out.push_note(Vec::new(), TextStyle::Plain, &note));
-            }
-            // From the first write to the target on, nothing may take it for a mere copy.
-            let recording = async {
-                if self.services.is_empty() {
-                    None
-                } else {
-                    self.record_move(context).await
-                }
-            };
-            let (left, unrecorded) = tokio::join!(self.forget_open_move(), recording);
-            report.notes.extend(unrecorded);
-            report.notes.extend(left.err().map(|why| {
-                format!(
-                    "The record of the move, or the database {POSITION_DATABASE}, is left: {}.",
-                    why.message
-                )
-            }));
-            if !self.services.is_empty() {
-                self.run.announce(context, CopyStep::Switch);
-                let failures = switch_services(&self.run.source.cluster, &self.services).await;
-                messages.add_switch(&mut report, &self.services, &failures, paused_at.elapsed());
+            Box::pin(self.ending.switch(context, &mut report, Some(paused_at))).await;
+            if !self.ending.services.is_empty() {
                 disconnect_late_clients(of_source).await;
             }
         }
@@ -419,55 +328,6 @@ impl<'a> Relocation<'a> {
             copy_time_zones(&mut old.0, &mut run.target.connect(member).await?.0).await?;
         }
         Ok(())
-    }
-
-    async fn store_record(&self, record: Option<&MoveRecord>) -> Result<(), ChangeFailure> {
-        let source = &self.run.source.cluster;
-        record_move(&source.api, &source.target, &source.stateful_set, record).await
-    }
-
-    /// Returns a note if that fails. A source that stays read-only shows the move itself, until the user releases it.
-    async fn record_move(&self, context: &OperationContext<'_>) -> Option<String> {
-        let CopyRun {
-            source,
-            target,
-            messages,
-            args,
-            ..
-        } = self.run;
-        let record = MoveRecord {
-            workload_uid: source.cluster.stateful_set.uid.clone(),
-            at: context.process.clock.now(),
-            namespace: target.cluster.target.namespace.clone(),
-            name: target.cluster.target.name.clone(),
-            description: messages.target_name.clone(),
-            is_in_same_context: args.source_context.is_none(),
-        };
-        if !self.can_stop {
-            return None;
-        }
-        let why = self.store_record(Some(&record)).await.err()?;
-        Some(format!(
-            "`status` of the source will not know of the move: {why}."
-        ))
-    }
-
-    async fn forget_open_move(&self) -> Result<(), Failure> {
-        let target = &self.run.target;
-        if self.run.catch_up.is_none() && target.snapshot.open_move().is_none() {
-            return Ok(());
-        }
-        let open = new_open_move(self.run);
-        let forgetting = async {
-            store_open_move(self.run, None).await?;
-            let mut new = target.connect(self.target_server).await.map_err(unread)?;
-            reset_position(&mut new.0, None).await.map_err(unread)
-        };
-        let (forgotten, restored) = tokio::join!(
-            forgetting,
-            restore_log_format(Some(&self.run.source), &open)
-        );
-        forgotten.and(restored)
     }
 
     /// Copies and compares within one pause, which it makes permanent. Returns when that began.
@@ -522,6 +382,8 @@ impl<'a> Relocation<'a> {
                 )
                 .with_hint("stop that client, and repeat the command"));
             }
+            // With this record, `operation resume` finds the target of a closed source.
+            store_open_move(self.run, Some(&new_open_move(self.run))).await?;
             for lease in of_source {
                 lease.make_permanent().await.map_err(unread)?;
             }
@@ -548,20 +410,11 @@ impl<'a> Relocation<'a> {
         (self.run.messages).add_checks(report, differences, switches, self.run.args.ignore_clients)
     }
 
-    async fn shares_kubernetes(&self) -> bool {
-        let CopyRun { source, target, .. } = self.run;
-        self.run.args.source_context.is_none() || {
-            let Target { namespace, name } = &target.cluster.target;
-            let read = get_workload(&source.cluster.api, namespace, name).await;
-            read.is_ok_and(|seen| target.snapshot.workloads().any(|it| it.uid == seen.uid))
-        }
-    }
-
     async fn check_clients(&self) -> Vec<ClientSwitch> {
         let CopyRun { target, global, .. } = self.run;
-        let is_same_kubernetes = self.shares_kubernetes().await;
+        let is_same_kubernetes = self.run.shares_kubernetes().await;
         join_all(self.found.clients.iter().map(async |(facts, on_source)| {
-            let follows = follows_services(&self.run.source.snapshot, facts, &self.services);
+            let follows = follows_services(&self.run.source.snapshot, facts, &self.ending.services);
             let facts = Box::pin(redirect_client(
                 &target.cluster.api,
                 &target.snapshot,
@@ -577,37 +430,6 @@ impl<'a> Relocation<'a> {
             )
         }))
         .await
-    }
-
-    /// A restart would make the source writable for the clients that have not been switched. Fails if the stop has not begun.
-    async fn stop_source(&self, context: &mut OperationContext<'_>) -> Result<SourceEnd, Failure> {
-        context.change_flags.yes = true;
-        context.flags = self.run.messages.source_flags.clone();
-        let (source, step_before) = (&self.run.source.cluster, context.last_step_number);
-        match self.run.operate(context, source, &Intent::Stop).await {
-            Ok(OperationOutput::Ended(report)) if report.exit == Exit::Ok => {
-                Ok(SourceEnd::Stopped(report.gitops))
-            }
-            other
-                if context.last_step_number == step_before
-                    && source
-                        .is_known_to_be_idle(self.run.global.pod_timeout)
-                        .await =>
-            {
-                let kind = other
-                    .as_ref()
-                    .err()
-                    .map_or(FailureKind::Other, |it| it.kind);
-                Err(Failure::new(
-                    kind,
-                    format!(
-                        "the source was not stopped: {}",
-                        reason_of(other).trim_end_matches("; nothing was changed")
-                    ),
-                ))
-            }
-            other => Ok(SourceEnd::StopUnfinished(reason_of(other))),
-        }
     }
 }
 
@@ -631,35 +453,11 @@ fn ensure_no_rows_stay(parts: &[String]) -> Result<(), Failure> {
     })
 }
 
-/// Returns a sentence for each server that was not seen to work as before.
-async fn end_leases(leases: Vec<Lease<'_>>) -> Vec<String> {
-    let endings = leases.into_iter().map(async |lease| {
-        let pod = lease.pod.name.clone();
-        lease
-            .end()
-            .await
-            .err()
-            .map(|_| format!("{pod} could not be checked; any pause there ends by itself within a minute, or with its pod"))
-    });
-    join_all(endings).await.into_iter().flatten().collect()
-}
-
 fn with_state(end: EarlyEnd, state: &str) -> EarlyEnd {
     match end {
         EarlyEnd::Failure(failure) => failure.with_detail(state).into(),
         EarlyEnd::Output(output) => EarlyEnd::Output(Box::new(output.with_final_state_note(Some(
             &format!("Repeat `copy --final` once the restore has ended: {state}"),
         )))),
-    }
-}
-
-fn reason_of(output: Result<OperationOutput, Failure>) -> String {
-    match output {
-        Ok(OperationOutput::Refused(refusal)) => refusal.message,
-        Ok(OperationOutput::Ended(report)) => report.message.trim_end_matches('.').to_owned(),
-        Ok(OperationOutput::Planned(_) | OperationOutput::VolumeChange(_)) => {
-            "the API server would reject a step".to_owned()
-        }
-        Err(failure) => failure.message,
     }
 }

@@ -149,10 +149,6 @@ impl CopyMessages {
                 estimate_pause(&outline.dump.contents.databases).map(format_duration);
             format!("They cannot write for about {least} to {most}.")
         };
-        if !outline.services.is_empty() {
-            let title = format!("switch {}", service_names(outline.services));
-            self.add_phase(plan, &title, CopyStep::Switch);
-        }
         plan.clients = format!("{pause} {}", self.describe_switch(outline));
         plan.notes.extend(outline.obstacle.map(|obstacle| {
             let (reason, line) = self.describe_obstacle(obstacle);
@@ -165,12 +161,48 @@ impl CopyMessages {
                 None => text,
             })
         }));
+        self.add_ending(
+            plan,
+            outline.services,
+            stop,
+            " If the copy fails, it stays in service.",
+        );
+    }
+
+    /// The plan for what a killed command has left of a move whose source is closed.
+    #[must_use]
+    pub fn plan_of_ending(
+        &self,
+        services: &[ServiceSwitch],
+        stop: Result<Vec<PlannedStep>, String>,
+    ) -> PlanOutput {
+        let (source, target) = (&self.source_name, &self.target_name);
+        let data = format!("{target} has the complete copy, and {source} accepts no writes.");
+        let mut plan = empty_plan(&self.target, Note::data(data));
+        plan.title = format!("End the move FROM {source} TO {target}");
+        plan.clients = format!("They can write once they reach {target}.");
+        self.add_ending(&mut plan, services, stop, "");
+        plan
+    }
+
+    fn add_ending(
+        &self,
+        plan: &mut PlanOutput,
+        services: &[ServiceSwitch],
+        stop: Result<Vec<PlannedStep>, String>,
+        if_copy_fails: &str,
+    ) {
+        let source = &self.source_name;
+        if !services.is_empty() {
+            let title = format!("switch {}", service_names(services));
+            self.add_phase(plan, &title, CopyStep::Switch);
+        }
         let way_back = if stop.is_ok() {
             format!("Start {source} again, which keeps its data.")
         } else {
             format!("The result has a command that lets {source} accept writes again.")
         };
-        plan.undo = format!("{way_back} If the copy fails, it stays in service.");
+        plan.undo = way_back + if_copy_fails;
         plan.notes
             .extend([Note::clients(&plan.clients), Note::undo(&plan.undo)]);
         match stop {

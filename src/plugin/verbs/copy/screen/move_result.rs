@@ -97,7 +97,7 @@ impl CopyMessages {
         report: &mut OperationReport,
         services: &[ServiceSwitch],
         failures: &[String],
-        pause: Duration,
+        pause: Option<Duration>,
     ) {
         if !failures.is_empty() {
             set_unhealthy(report);
@@ -105,9 +105,10 @@ impl CopyMessages {
             return;
         }
         let (names, target) = (service_names(services), &self.target_name);
-        let seconds = pause.as_secs_f64();
+        let pause = pause.map(|it| format!(", after a pause of {:.1} s", it.as_secs_f64()));
+        let pause = pause.unwrap_or_default();
         report.notes.insert(0, format!(
-            "Clients of {names} reach {target}, after a pause of {seconds:.1} s. Applying or deleting its manifest or release can end that."
+            "Clients of {names} reach {target}{pause}. Applying or deleting its manifest or release can end that."
         ));
     }
 
@@ -175,30 +176,56 @@ impl CopyMessages {
         }
     }
 
-    /// What the user has to know if the command is killed while it stops the source.
+    /// What the user has to know if the command is killed before it has stopped the source.
     #[must_use]
-    pub fn complete_copy(&self, report: &OperationReport, services: &[ServiceSwitch]) -> String {
-        let Target { namespace, name } = &self.source;
-        let status = self
-            .source_flags
-            .format_command(&Verb::Status.command(name), namespace);
-        let colon = if report.next_commands.is_empty() {
-            '.'
-        } else {
-            ':'
-        };
+    pub fn complete_copy(&self, report: &OperationReport) -> String {
         let (source, target) = (&self.source_name, &self.target_name);
-        let choice = if services.is_empty() {
-            format!("go back as `{status}` says, or")
+        let resume = self.on_target(Verb::Resume, []);
+        let switch = if report.next_commands.is_empty() {
+            String::new()
         } else {
-            format!("do as `{status}` says, and")
+            format!(" Then switch the clients to {target}:")
         };
         note_with_lines(
             &format!(
-                "The copy is complete. If this command is killed now, {source} stays closed: {choice} switch the clients to {target}{colon}"
+                "The copy is complete. If this command is killed now, {source} stays closed, and `{resume}` ends the move.{switch}"
             ),
             &lines_of(&report.next_commands),
         )
+    }
+
+    /// The beginning of the result of a move whose copy an earlier command has completed.
+    #[must_use]
+    pub fn copied_earlier(&self) -> OperationReport {
+        let message = format!("Copied {} to {}.", self.source_name, self.target_name);
+        OperationReport::new(&self.target, "copy", "done", Exit::Ok, message)
+    }
+
+    #[must_use]
+    pub fn has_moved_elsewhere(&self) -> Failure {
+        let Target { namespace, name } = &self.source;
+        let status = (self.source_flags).format_command(&Verb::Status.command(name), namespace);
+        let message = format!("{} is closed, because its data has moved", self.source_name);
+        Failure::refused(message).with_hint(format!("{status} has the ways on"))
+    }
+
+    #[must_use]
+    pub fn nothing_to_catch_up(&self) -> Failure {
+        let message = format!("{} has the complete copy already", self.target_name);
+        let resume = self.on_target(Verb::Resume, []);
+        Failure::refused(message).with_hint(format!("`{resume}` ends the move"))
+    }
+
+    #[must_use]
+    pub fn source_is_open_again(&self) -> Failure {
+        let (source, target) = (&self.source_name, &self.target_name);
+        let abort = self.on_target(Verb::Abort, []);
+        Failure::refused(format!(
+            "{source} accepts writes again, so it may have rows that {target} lacks"
+        ))
+        .with_hint(format!(
+            "`{abort}` ends the move, and keeps the data of both"
+        ))
     }
 
     /// `pods` are the paused servers of the source.

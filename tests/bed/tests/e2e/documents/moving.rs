@@ -364,15 +364,25 @@ pub fn killed_after_comparison(stage: &TestStage) -> Result<()> {
     prepare(stage)?;
     let mut logs = vec![follow_application(stage)?];
     run_in_shell(stage, KILLED_MOVE, &[0])?;
-    follow(
-        &run_in_shell(stage, "kubectl mariadb status db", &[3])?.stdout,
-        "  → ",
-    )?;
-    wait_until("the source is writable", DEFAULT_WAIT_TIMEOUT, || {
-        run_sql(stage, "db", "DELETE FROM `old orders` LIMIT 1").map(drop)
-    })?;
+    run_in_shell(stage, "kubectl mariadb copy db new --catch-up", &[5])?;
+    let delete_a_row = || run_sql(stage, "db", "DELETE FROM `old orders` LIMIT 1");
+    ensure!(delete_a_row().is_err(), "the source accepts writes");
+    run_in_shell(stage, "kubectl mariadb start db", &[0])?;
+    delete_a_row()?;
+    run_in_shell(stage, "kubectl mariadb operation resume new", &[5])?;
+    run_in_shell(stage, "kubectl mariadb operation abort new", &[0])?;
+
+    run_in_shell(stage, KILLED_MOVE, &[0])?;
+    run_in_shell(stage, "kubectl mariadb operation abort new", &[0])?;
+    delete_a_row()?;
 
     let said = run_in_shell(stage, KILLED_MOVE, &[0])?.stdout;
+    run_in_shell(stage, "kubectl mariadb operation resume new", &[0])?;
+    let status = run_in_shell(stage, "kubectl mariadb status db", &[3])?.stdout;
+    ensure!(
+        status.contains("is stopped") && !status.contains("MDB426"),
+        "{status}"
+    );
     follow(
         said.split_once("The copy is complete")
             .context("not said")?

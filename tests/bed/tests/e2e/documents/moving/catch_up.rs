@@ -6,7 +6,7 @@ use bed::testing::shape::{ClusterKind, WRITER_DATABASE};
 
 use super::{
     PAGE, Page, check_rows, create_application, create_operator_cluster, create_plain_server,
-    follow_application, parse_ids, run_arrows, run_in_shell, run_sql,
+    follow_application, parse_ids, run_in_shell, run_sql,
 };
 use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
 
@@ -92,13 +92,13 @@ pub fn killed_after_switch_and_back(stage: &TestStage) -> Result<()> {
         until grep -q '] point the' said; do kill -0 $! || { cat said; exit 1; }; sleep 0.05; done
         sleep 0.5; kill -9 $!"#;
     run_in_shell(stage, script, &[0])?;
-    run_in_shell(stage, "kubectl mariadb operation abort new", &[0])?;
+    run_in_shell(stage, "kubectl mariadb operation abort new", &[5])?;
     let status = run_in_shell(stage, "kubectl mariadb status db", &[3])?.stdout;
     ensure!(
         status.contains("MDB424") && !status.contains("KILL"),
         "{status}"
     );
-    run_arrows(stage, &status)?;
+    run_in_shell(stage, "kubectl mariadb operation resume new", &[0])?;
 
     Page::read(PAGE)?.follow(stage, &["Go back"])?;
     await_writes(stage, "db")?;

@@ -1,0 +1,317 @@
+//! The end of a move whose source is closed: the switch of the Services, and the stop. A killed command
+//! leaves this part to `operation resume`.
+
+use std::time::Instant;
+
+use futures::future::join_all;
+
+use api::writes::ChangeFailure;
+use diagnose::client_access::service_switch::ServiceSwitch;
+use diagnose::copy::catch_up::POSITION_DATABASE;
+use diagnose::copy::servers_to_pause;
+use execute::backup::read_enabled_events;
+use execute::catch_up::{release_events, reset_position};
+use execute::database::hand_over_accounts;
+use execute::lease::Lease;
+use execute::operation::journal::record_move;
+use model::cluster::journal_summary::MoveRecord;
+use model::failure::{Exit, Failure, FailureKind};
+use model::names::Ordinal;
+use plan::engine::decision::Note;
+use plan::lifecycle::intent::Intent;
+use plan::operations::restore::choose_restore_server;
+
+use super::clients::{plan_services, switch_services};
+use super::open_move::{new_open_move, restore_log_format, store_open_move};
+use super::screen::CopyStep;
+use super::screen::move_result::SourceEnd;
+use super::{CopyRun, Limits, unread};
+use crate::common::confirm::ensure_confirmed;
+use crate::common::operation::context::{OperationContext, present_plan};
+use crate::flags::write::DryRun;
+use crate::output::operation::{OperationOutput, OperationReport, PlannedStep};
+use crate::output::style::TextStyle;
+
+pub(super) struct Ending<'a> {
+    run: &'a CopyRun<'a>,
+    pub target_server: Ordinal,
+    pub services: Vec<ServiceSwitch>,
+    can_stop: bool,
+}
+
+/// What a plan says of the end.
+pub(super) struct EndingOutlook {
+    /// The steps that stop the source, or why it cannot be stopped.
+    pub stop_steps: Result<Vec<PlannedStep>, String>,
+    /// A warning for each Service of the clients that is not switched.
+    pub unswitched: Vec<Note>,
+}
+
+/// Ends the move of a command that was killed after it had closed the source.
+pub(super) async fn resume_ending(
+    run: &CopyRun<'_>,
+    context: &mut OperationContext<'_>,
+) -> Result<OperationOutput, Failure> {
+    let (ending, outlook) = Box::pin(Ending::prepare(run, context)).await?;
+    let mut plan = (run.messages).plan_of_ending(&ending.services, outlook.stop_steps);
+    plan.notes.extend(outlook.unswitched);
+    if run.args.write.dry_run != DryRun::None {
+        return Ok(OperationOutput::Planned(plan));
+    }
+    let question = run.messages.question(true);
+    ensure_confirmed(present_plan(context, &plan, (&question, None)).await?)?;
+    context.enclosing_steps = plan.steps.into_iter().map(|it| it.id).collect();
+
+    let CopyRun { source, target, .. } = run;
+    // This fails while the move is running.
+    let _lease = Lease::reserve(&target.cluster.api, target.pod(ending.target_server), false)
+        .await
+        .map_err(|it| Failure::refused(it.to_string()))?;
+    let events = read_enabled_events(&source.cluster.api, &source.snapshot).await;
+    let mut new = target.connect(ending.target_server).await.map_err(unread)?;
+    release_events(&mut new.0, &events).await.map_err(unread)?;
+
+    let mut report = run.messages.copied_earlier();
+    Box::pin(ending.switch(context, &mut report, None)).await;
+    let finishing = ending.finish(context, report, Vec::new());
+    Box::pin(finishing).await.map(OperationOutput::Ended)
+}
+
+impl<'a> Ending<'a> {
+    pub async fn prepare(
+        run: &'a CopyRun<'a>,
+        context: &mut OperationContext<'_>,
+    ) -> Result<(Self, EndingOutlook), Failure> {
+        let target_server = choose_restore_server(&run.target.snapshot)
+            .map_err(|it| Failure::refused(it.summary))?;
+        let planning = async {
+            Ok(
+                if !run.args.keep_services && run.shares_kubernetes().await {
+                    Box::pin(plan_services(run, target_server)).await
+                } else {
+                    Default::default()
+                },
+            )
+        };
+        let (services, refusals) = Limits::of(context).apply(planning).await?;
+        let stop = run.preview(context, &run.source.cluster, &Intent::Stop);
+        let stop_steps = match stop.await {
+            Ok(OperationOutput::Planned(stop)) => Ok(stop.steps),
+            Err(failure) if failure.kind == FailureKind::Interrupted => return Err(failure),
+            other => Err(reason_of(other)),
+        };
+        let ending = Self {
+            run,
+            target_server,
+            services,
+            can_stop: stop_steps.is_ok(),
+        };
+        let outlook = EndingOutlook {
+            stop_steps,
+            unswitched: refusals.into_iter().map(Note::warning).collect(),
+        };
+        Ok((ending, outlook))
+    }
+
+    /// Lets the clients reach the target. `paused_at` is when this command has stopped their writes.
+    pub async fn switch(
+        &self,
+        context: &mut OperationContext<'_>,
+        report: &mut OperationReport,
+        paused_at: Option<Instant>,
+    ) {
+        let messages = &self.run.messages;
+        // From the first write to the target on, nothing may take it for a mere copy.
+        let recording = async {
+            if self.services.is_empty() {
+                None
+            } else {
+                self.record_move(context).await
+            }
+        };
+        let (left, unrecorded) = tokio::join!(self.record_completion(), recording);
+        if paused_at.is_some() {
+            let note = messages.complete_copy(report);
+            (context.printer)
+                .print_to_stderr(|out| out.push_note(Vec::new(), TextStyle::Plain, &note));
+        }
+        report.notes.extend(unrecorded);
+        report.notes.extend(left.err().map(|why| {
+            format!(
+                "The database {POSITION_DATABASE}, or the source's binlog_format, may be left: {}.",
+                why.message
+            )
+        }));
+        if !self.services.is_empty() {
+            self.run.announce(context, CopyStep::Switch);
+            let failures = switch_services(&self.run.source.cluster, &self.services).await;
+            let pause = paused_at.map(|at| at.elapsed());
+            messages.add_switch(report, &self.services, &failures, pause);
+        }
+    }
+
+    /// Hands over what belongs to the data, and stops the source. `of_source` are this command's pauses.
+    pub async fn finish(
+        &self,
+        context: &mut OperationContext<'_>,
+        mut report: OperationReport,
+        of_source: Vec<Lease<'_>>,
+    ) -> Result<OperationReport, Failure> {
+        let CopyRun {
+            source,
+            target,
+            messages,
+            ..
+        } = self.run;
+        let new = &target.cluster;
+        // The Secrets of the accounts stay where they are.
+        if self.run.args.source_context.is_none()
+            && source.cluster.target.namespace == new.target.namespace
+            && let Err(why) =
+                hand_over_accounts(&new.api, &source.cluster.target, &new.target).await
+        {
+            report.notes.push(format!(
+                "`password rotate` will not know the accounts of `database create`: {why}."
+            ));
+        }
+        if target.snapshot.move_record().is_some()
+            && let Err(why) = record_move(&new.api, &new.target, &new.stateful_set, None).await
+        {
+            let note = format!("The target keeps the record of an earlier move: {why}.");
+            report.notes.push(note);
+        }
+        if self.services.is_empty() {
+            report.notes.extend(self.record_move(context).await);
+        }
+
+        let end = if self.can_stop {
+            self.stop_source(context).await
+        } else {
+            Ok(SourceEnd::ReadOnly)
+        };
+        if let Err(why) = store_open_move(self.run, None).await {
+            let note = format!("The record of the move is left: {}.", why.message);
+            report.notes.push(note);
+        }
+        let end = match end {
+            Ok(end) => end,
+            // Clients may write to the target already.
+            Err(failure) if !self.services.is_empty() || of_source.is_empty() => {
+                SourceEnd::NotStopped(failure.message)
+            }
+            Err(failure) => {
+                let mut problems = end_leases(of_source).await;
+                problems.extend(self.store_record(None).await.err().map(|why| {
+                    format!(
+                        "the source still has the record of a move, which `start` removes: {why}"
+                    )
+                }));
+                return Err(failure.with_detail(&messages.not_moved(&problems)));
+            }
+        };
+        let pods = (source.snapshot).pod_names(servers_to_pause(&source.snapshot, self.run.server));
+        Ok(messages.moved(report, end, &pods, &self.services))
+    }
+
+    async fn store_record(&self, record: Option<&MoveRecord>) -> Result<(), ChangeFailure> {
+        let source = &self.run.source.cluster;
+        record_move(&source.api, &source.target, &source.stateful_set, record).await
+    }
+
+    /// Returns a note if that fails. A source that stays read-only shows the move itself, until the user releases it.
+    async fn record_move(&self, context: &OperationContext<'_>) -> Option<String> {
+        let CopyRun {
+            source,
+            target,
+            messages,
+            args,
+            ..
+        } = self.run;
+        let record = MoveRecord {
+            workload_uid: source.cluster.stateful_set.uid.clone(),
+            at: context.process.clock.now(),
+            namespace: target.cluster.target.namespace.clone(),
+            name: target.cluster.target.name.clone(),
+            description: messages.target_name.clone(),
+            is_in_same_context: args.source_context.is_none(),
+        };
+        if !self.can_stop {
+            return None;
+        }
+        let why = self.store_record(Some(&record)).await.err()?;
+        Some(format!(
+            "`status` of the source will not know of the move: {why}."
+        ))
+    }
+
+    /// Leaves nothing that an abort would remove from the target, or from which a catch-up would continue.
+    async fn record_completion(&self) -> Result<(), Failure> {
+        let mut open = new_open_move(self.run);
+        open.is_complete = true;
+        open.databases.clear();
+        open.accounts.clear();
+        let recording = async {
+            store_open_move(self.run, Some(&open)).await?;
+            let mut new = (self.run.target.connect(self.target_server).await).map_err(unread)?;
+            reset_position(&mut new.0, None).await.map_err(unread)
+        };
+        let (recorded, restored) =
+            tokio::join!(recording, restore_log_format(Some(&self.run.source), &open));
+        recorded.and(restored)
+    }
+
+    /// A restart would make the source writable for the clients that have not been switched. Fails if the stop has not begun.
+    async fn stop_source(&self, context: &mut OperationContext<'_>) -> Result<SourceEnd, Failure> {
+        context.change_flags.yes = true;
+        context.flags = self.run.messages.source_flags.clone();
+        let (source, step_before) = (&self.run.source.cluster, context.last_step_number);
+        match self.run.operate(context, source, &Intent::Stop).await {
+            Ok(OperationOutput::Ended(report)) if report.exit == Exit::Ok => {
+                Ok(SourceEnd::Stopped(report.gitops))
+            }
+            other
+                if context.last_step_number == step_before
+                    && source
+                        .is_known_to_be_idle(self.run.global.pod_timeout)
+                        .await =>
+            {
+                let kind = other
+                    .as_ref()
+                    .err()
+                    .map_or(FailureKind::Other, |it| it.kind);
+                Err(Failure::new(
+                    kind,
+                    format!(
+                        "the source was not stopped: {}",
+                        reason_of(other).trim_end_matches("; nothing was changed")
+                    ),
+                ))
+            }
+            other => Ok(SourceEnd::StopUnfinished(reason_of(other))),
+        }
+    }
+}
+
+/// Returns a sentence for each server that was not seen to work as before.
+pub(super) async fn end_leases(leases: Vec<Lease<'_>>) -> Vec<String> {
+    let endings = leases.into_iter().map(async |lease| {
+        let pod = lease.pod.name.clone();
+        lease
+            .end()
+            .await
+            .err()
+            .map(|_| format!("{pod} could not be checked; any pause there ends by itself within a minute, or with its pod"))
+    });
+    join_all(endings).await.into_iter().flatten().collect()
+}
+
+fn reason_of(output: Result<OperationOutput, Failure>) -> String {
+    match output {
+        Ok(OperationOutput::Refused(refusal)) => refusal.message,
+        Ok(OperationOutput::Ended(report)) => report.message.trim_end_matches('.').to_owned(),
+        Ok(OperationOutput::Planned(_) | OperationOutput::VolumeChange(_)) => {
+            "the API server would reject a step".to_owned()
+        }
+        Err(failure) => failure.message,
+    }
+}
