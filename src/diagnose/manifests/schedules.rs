@@ -6,6 +6,7 @@ mod cron_job;
 mod encryption;
 mod health;
 mod login;
+mod objects;
 pub mod on_demand;
 mod operator;
 mod plan;
@@ -13,6 +14,7 @@ mod pool_room;
 mod refresh;
 mod request;
 mod restore_test;
+mod scripts;
 pub mod source;
 mod stored_login;
 #[cfg(test)]
@@ -28,14 +30,12 @@ pub use on_demand::manual_job_name;
 pub use operator::operator_manifests;
 pub(crate) use operator::{common_job_spec, existing_pvc_storage_spec};
 pub use plan::{ScheduleManifests, SchedulePlan, plan_changes, plan_pvc};
-pub use refresh::{OutdatedSchedule, plan_refresh, script_files};
+pub use refresh::{OutdatedSchedule, plan_refresh};
 pub(crate) use request::OWN_SERVICE_PREFIX;
 pub use request::{
-    CronOrNone, NewPvcSpec, S3BucketAccess, ScheduleError, ScheduleName, ScheduleRequest,
-    ScheduleStorage, StorageAddress,
+    CronOrNone, NewPvcSpec, RestoreTestRequest, S3BucketAccess, ScheduleEncryption, ScheduleError,
+    ScheduleName, ScheduleRequest, ScheduleStorage, StorageAddress,
 };
-pub use restore_test::RestoreTestRequest;
-
-pub use encryption::ScheduleEncryption;
+pub use scripts::script_files;
 pub use stored_login::LoginRenewal;
 pub(crate) use stored_login::denied_schedule_findings;

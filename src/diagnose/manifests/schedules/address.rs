@@ -10,7 +10,7 @@ use model::cluster::snapshot::Snapshot;
 use model::cluster::writer_service::{selected_pod, writer_services};
 use model::kubernetes::{Service, Workload, WorkloadKind};
 
-use super::plan::object_metadata;
+use super::objects::object_metadata;
 use super::request::{OWN_SERVICE_PREFIX, ScheduleError, ScheduleName};
 
 pub const DEFAULT_SQL_PORT: u16 = 3306;

@@ -3,9 +3,7 @@
 
 use serde_json::{Value, json};
 
-use super::cron_job::copy_fields;
-use super::login::literal_env_variable;
-use super::plan::backup_pvc_spec;
+use super::objects::{backup_pvc_spec, copy_fields, extend_pod, literal_env_variable};
 use super::request::{NewPvcSpec, S3BucketAccess};
 use crate::manifests::helper::variables::array_items;
 
@@ -59,23 +57,6 @@ pub(super) fn add_rclone(pod: &mut Value, image: Option<&str>, server_pod: Optio
         vec![mount],
         vec![json!({"name": "rclone", "emptyDir": {}})],
     );
-}
-
-pub(super) fn extend_pod(
-    pod: &mut Value,
-    env: Vec<Value>,
-    mounts: Vec<Value>,
-    volumes: Vec<Value>,
-) {
-    for (path, added) in [
-        ("/containers/0/env", env),
-        ("/containers/0/volumeMounts", mounts),
-        ("/volumes", volumes),
-    ] {
-        if let Some(list) = pod.pointer_mut(path).and_then(Value::as_array_mut) {
-            list.extend(added);
-        }
-    }
 }
 
 /// Adds rclone and its settings for `folder`, which is `BUCKET/PREFIX/`.

@@ -16,13 +16,14 @@ use model::schedules::{
 
 use super::address::{DEFAULT_SQL_PORT, ServerAddresses};
 use super::bucket::{add_uploader, bucket_notes, stage_on_pvc};
-use super::encryption::ScheduleEncryption;
-use super::login::{BackupJobCredentials, CredentialSources, ServerAccess, literal_env_variable};
-use super::plan::{ScheduleManifests, object_metadata, schedule_labels};
+use super::login::{BackupJobCredentials, CredentialSources, ServerAccess};
+use super::objects::{copy_fields, literal_env_variable, object_metadata, schedule_labels};
+use super::plan::ScheduleManifests;
 use super::pool_room::changed_pool_room;
 use super::refresh::{refresh_cron_job, script_config_map};
 use super::request::{
-    BinlogCopyObstacle, CronOrNone, ScheduleError, ScheduleRequest, ScheduleStorage,
+    BinlogCopyObstacle, CronOrNone, ScheduleEncryption, ScheduleError, ScheduleRequest,
+    ScheduleStorage,
 };
 use crate::manifests::helper::variables::array_items;
 use crate::manifests::helper::{BACKUPS_MOUNT_PATH, HelperBuilder, metadata_without_sidecars};
@@ -364,15 +365,6 @@ fn build_job_pod_spec(
     }
 
     pod
-}
-
-/// Copies each of `fields` from the JSON object `from` to `to`, if it is present.
-pub(super) fn copy_fields(from: &Value, to: &mut Value, fields: &[&str]) {
-    for field in fields {
-        if let Some(value) = from.get(field) {
-            to[field] = value.clone();
-        }
-    }
 }
 
 /// Returns the environment variables of `backup.sh` that a refresh keeps.

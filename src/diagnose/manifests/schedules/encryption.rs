@@ -5,14 +5,10 @@ use serde_json::{Value, json};
 use model::backup::encryption::KEEP_KEY_NOTE;
 use model::names::secret_key::SecretKey;
 
-use super::bucket::{add_rclone, extend_pod};
-use super::login::{job_variable, literal_env_variable};
-
-#[derive(Clone, Debug)]
-pub struct ScheduleEncryption {
-    pub key: SecretKey,
-    pub rclone_image: Option<String>,
-}
+use super::bucket::add_rclone;
+use super::objects::{extend_pod, job_variable, literal_env_variable};
+use super::request::ScheduleEncryption;
+use super::scripts::script_items;
 
 impl ScheduleEncryption {
     /// The Secret with which an existing CronJob encrypts.
@@ -38,7 +34,7 @@ impl ScheduleEncryption {
             .flatten()
             .filter(|it| it["name"] == "backup-script")
         {
-            volume["configMap"]["items"] = super::refresh::script_items();
+            volume["configMap"]["items"] = script_items();
         }
     }
 

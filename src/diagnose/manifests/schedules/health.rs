@@ -7,7 +7,7 @@ use model::fact::Fact;
 use model::operator::{BackupKind, MariaDbObject, OperatorBackup};
 use model::schedules::{BackupCronJob, SCHEDULE_LABEL, ScheduledWork, is_overdue};
 
-use crate::manifests::schedules::OutdatedSchedule;
+use super::refresh::OutdatedSchedule;
 use crate::report::age::format_age;
 use crate::report::command::NextCommand;
 use crate::report::finding::Finding;

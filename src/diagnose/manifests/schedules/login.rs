@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use model::names::Target;
 
-use super::plan::object_metadata;
+use super::objects::{find_env_variables, job_variable, literal_env_variable, object_metadata};
 use super::request::{ScheduleError, ScheduleName, ScheduleRequest};
 use crate::manifests::helper::variables::array_items;
 
@@ -225,25 +225,6 @@ fn password_from_secret(variable: &str, secret: &str, key: &str) -> BackupJobCre
 #[must_use]
 pub fn uses_own_account(object: &Value, schedule: &ScheduleName) -> bool {
     job_variable(object, USER_VARIABLES[0]) == Some(&schedule.account_name())
-}
-
-/// The literal value of an environment variable of a CronJob.
-pub(super) fn job_variable<'a>(cron_job: &'a Value, name: &str) -> Option<&'a str> {
-    let container = &cron_job["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"][0];
-    find_env_variables(container, &[name]).next()?["value"].as_str()
-}
-
-/// Builds an environment variable whose value Kubernetes does not expand.
-pub(super) fn literal_env_variable(name: &str, value: &str) -> Value {
-    json!({"name": name, "value": value.replace('$', "$$")})
-}
-
-fn find_env_variables<'a>(server: &'a Value, names: &[&str]) -> impl Iterator<Item = &'a Value> {
-    names.iter().filter_map(|name| {
-        array_items(&server["env"])
-            .filter(|variable| variable["name"] == *name)
-            .last()
-    })
 }
 
 /// Finds the mount and the volume that provide the file `path`, if another pod can mount them too.

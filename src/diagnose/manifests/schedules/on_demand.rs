@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use model::operator::BackupKind;
 
-use super::cron_job::copy_fields;
+use super::objects::copy_fields;
 use super::operator::{build_backup_object, existing_pvc_storage_spec};
 
 /// The label on a temporary copy of a backup object. Its value is the name of the original.

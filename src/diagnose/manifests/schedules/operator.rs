@@ -6,8 +6,8 @@ use model::names::Target;
 use model::operator::BackupKind;
 use model::schedules::retention::Retention;
 
-use super::cron_job::copy_fields;
-use super::plan::{ScheduleManifests, object_metadata};
+use super::objects::{copy_fields, object_metadata};
+use super::plan::ScheduleManifests;
 use super::request::{CronOrNone, S3BucketAccess, ScheduleError, ScheduleRequest, ScheduleStorage};
 
 const AWS_ENDPOINT: &str = "s3.amazonaws.com";
@@ -176,31 +176,4 @@ fn s3_storage_spec(bucket: &str, prefix: &str, access: &S3BucketAccess) -> Value
     }
 
     s3
-}
-
-/// Whether `existing` must be replaced to become `wanted`: the webhook of the operator rejects some
-/// changes.
-pub(super) fn changes_immutable_field(existing: &Value, wanted: &Value) -> bool {
-    let immutable = match wanted["kind"].as_str() {
-        Some("Backup") => "/spec/maxRetention",
-        Some("PhysicalBackup") => "/spec/schedule/cron",
-        // A patch would show the password in the log of requests.
-        Some("Secret") => "/data",
-        _ => return false,
-    };
-    let storage = |object: &Value| without_empty_strings(&object["spec"]["storage"]);
-    existing.pointer(immutable) != wanted.pointer(immutable) || storage(existing) != storage(wanted)
-}
-
-/// Removes fields that are empty strings, because the operator may write unset optional fields back
-/// that way.
-fn without_empty_strings(value: &Value) -> Value {
-    let Some(fields) = value.as_object() else {
-        return value.clone();
-    };
-    fields
-        .iter()
-        .filter(|(_, field)| *field != "")
-        .map(|(name, field)| (name.clone(), without_empty_strings(field)))
-        .collect()
 }

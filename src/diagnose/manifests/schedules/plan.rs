@@ -1,11 +1,6 @@
 //! The changes that create, change or remove a schedule.
 
-use std::collections::BTreeMap;
-
-use k8s_openapi::api::core::v1::{
-    PersistentVolumeClaim, PersistentVolumeClaimSpec, VolumeResourceRequirements,
-};
-use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
@@ -17,8 +12,10 @@ use model::schedules::{
 };
 
 use super::login::ScheduleAccount;
-use super::operator::changes_immutable_field;
-use super::request::{NewPvcSpec, ScheduleError, ScheduleName, ScheduleRequest, ScheduleStorage};
+use super::objects::backup_pvc_spec;
+use super::request::{
+    NewPvcSpec, ScheduleEncryption, ScheduleError, ScheduleName, ScheduleRequest, ScheduleStorage,
+};
 use crate::manifests::object_change::{ObjectChange, object_reference};
 
 /// The manifests of the Kubernetes objects that make up a backup schedule. The PVC for the backups
@@ -76,7 +73,7 @@ impl SchedulePlan {
                 && ScheduledWork::of(change.object()) == ScheduledWork::Backup
         };
         let change = self.changes.iter().find(makes_backups)?;
-        let key_of = super::ScheduleEncryption::key_of;
+        let key_of = ScheduleEncryption::key_of;
         let is_new = matches!(change, ObjectChange::Create(_))
             || matches!(change, ObjectChange::Update { existing, wanted } if key_of(existing) != key_of(wanted))
             || self
@@ -140,16 +137,6 @@ fn place_of(object: &Value) -> Option<String> {
     annotated.map(str::to_owned).or_else(pvc).or_else(bucket)
 }
 
-pub(super) fn schedule_labels(
-    schedule: &ScheduleName,
-    target: &Target,
-) -> BTreeMap<String, String> {
-    BTreeMap::from([
-        (SCHEDULE_LABEL.to_owned(), schedule.as_str().to_owned()),
-        (CLUSTER_LABEL.to_owned(), target.name.clone()),
-    ])
-}
-
 pub(super) fn is_object_of_schedule(
     object: &Value,
     schedule: &ScheduleName,
@@ -157,15 +144,6 @@ pub(super) fn is_object_of_schedule(
 ) -> bool {
     let labels = &object["metadata"]["labels"];
     labels[SCHEDULE_LABEL] == schedule.as_str() && labels[CLUSTER_LABEL] == *target.name
-}
-
-pub(super) fn object_metadata(name: &str, schedule: &ScheduleName, target: &Target) -> ObjectMeta {
-    ObjectMeta {
-        name: Some(name.to_owned()),
-        namespace: Some(target.namespace.clone()),
-        labels: Some(schedule_labels(schedule, target)),
-        ..Default::default()
-    }
 }
 
 /// Builds the manifest of a PVC for backups. It has no owner and no schedule label, so that it
@@ -181,18 +159,6 @@ pub(crate) fn backup_pvc_manifest(namespace: &str, name: &str, new_pvc: &NewPvcS
         spec: Some(backup_pvc_spec(new_pvc)),
         status: None
     })
-}
-
-pub(super) fn backup_pvc_spec(new_pvc: &NewPvcSpec) -> PersistentVolumeClaimSpec {
-    PersistentVolumeClaimSpec {
-        access_modes: Some(vec!["ReadWriteOnce".to_owned()]),
-        resources: Some(VolumeResourceRequirements {
-            requests: Some([("storage".to_owned(), Quantity(new_pvc.size.to_string()))].into()),
-            limits: None,
-        }),
-        storage_class_name: new_pvc.storage_class.clone(),
-        ..Default::default()
-    }
 }
 
 /// Returns the manifest of a schedule's PVC, if the user has given a size.
@@ -288,4 +254,31 @@ pub fn plan_changes(
     }
 
     Ok(changes)
+}
+
+/// Whether `existing` must be replaced to become `wanted`: the webhook of the operator rejects some
+/// changes.
+fn changes_immutable_field(existing: &Value, wanted: &Value) -> bool {
+    let immutable = match wanted["kind"].as_str() {
+        Some("Backup") => "/spec/maxRetention",
+        Some("PhysicalBackup") => "/spec/schedule/cron",
+        // A patch would show the password in the log of requests.
+        Some("Secret") => "/data",
+        _ => return false,
+    };
+    let storage = |object: &Value| without_empty_strings(&object["spec"]["storage"]);
+    existing.pointer(immutable) != wanted.pointer(immutable) || storage(existing) != storage(wanted)
+}
+
+/// Removes fields that are empty strings, because the operator may write unset optional fields back
+/// that way.
+fn without_empty_strings(value: &Value) -> Value {
+    let Some(fields) = value.as_object() else {
+        return value.clone();
+    };
+    fields
+        .iter()
+        .filter(|(_, field)| *field != "")
+        .map(|(name, field)| (name.clone(), without_empty_strings(field)))
+        .collect()
 }

@@ -3,26 +3,21 @@
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use serde_json::{Value, json};
-use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
 
-use model::backup::recipe::{DUMP_SCRIPT, SQL_FILES};
-use model::backup::settings::SETTINGS_QUERY;
 use model::cluster::applications::pods::claim_names;
 use model::cluster::journal_summary::journal_name;
 use model::cluster::snapshot::Snapshot;
 use model::kubernetes::Workload;
 use model::schedules::{BackupCronJob, SCRIPT_DIGEST_ANNOTATION};
-use sql::quote::to_hex;
 use sql::statement::session::SESSION_SETUP_SQL;
 
 use super::address::{DEFAULT_SQL_PORT, ServerAddresses};
-use super::cron_job::copy_fields;
-use super::login::{job_variable, literal_env_variable};
-use super::plan::{SchedulePlan, is_object_of_schedule, object_metadata, plan_changes};
+use super::objects::{copy_fields, job_variable, literal_env_variable, object_metadata};
+use super::plan::{SchedulePlan, is_object_of_schedule, plan_changes};
 use super::pool_room::{POOL_ROOM_VARIABLE, changed_pool_room};
 use super::request::{ScheduleError, ScheduleName};
-use super::restore_test::LOAD_SCRIPT;
+use super::scripts::{script_digest, script_files, script_items};
 use crate::manager::managed_users;
 use crate::manifests::helper::admission::{adapt_job, add_metadata, has_chosen_metadata};
 use crate::manifests::helper::variables::array_items;
@@ -30,18 +25,6 @@ use crate::manifests::helper::{place_with_other_pvc_users, remove_disk_limit};
 use crate::report::finding::Finding;
 use crate::report::rules::audit::SCHEDULE_OUTDATED;
 
-const JOB_FILES: [(&str, &str); 10] = [
-    ("backup.sh", include_str!("backup.sh")),
-    ("bucket.sh", include_str!("bucket.sh")),
-    ("create.sh", include_str!("create.sh")),
-    ("dump.sh", DUMP_SCRIPT),
-    ("encryption.sh", include_str!("encryption.sh")),
-    ("logs.sh", include_str!("logs.sh")),
-    ("retention.sh", include_str!("retention.sh")),
-    ("servers.sh", include_str!("servers.sh")),
-    ("settings.sql", SETTINGS_QUERY),
-    ("test.sh", include_str!("test.sh")),
-];
 const OPERATIONS_VOLUME: &str = "backup-operations";
 const INCOMPLETE_BACKUP_EXIT_CODE: u8 = 3;
 
@@ -285,24 +268,6 @@ fn mount_operations(pod: &mut Value, snapshot: &Snapshot) {
         &mut pod["containers"][0]["volumeMounts"],
         json!({"name": OPERATIONS_VOLUME, "mountPath": "/kubectl-mariadb/operations", "readOnly": true}),
     );
-}
-
-/// The name and the text of each file that a Job mounts.
-pub fn script_files() -> impl Iterator<Item = (&'static str, &'static str)> {
-    let load = ("load.sh", LOAD_SCRIPT.as_str());
-    JOB_FILES.into_iter().chain(SQL_FILES).chain([load])
-}
-
-/// The same as the `items` of a ConfigMap volume.
-pub(super) fn script_items() -> Value {
-    script_files()
-        .map(|(file, _)| json!({"key": file, "path": file}))
-        .collect()
-}
-
-fn script_digest() -> String {
-    let texts: String = script_files().map(|(_, text)| text).collect();
-    to_hex(&Sha256::digest(texts + SESSION_SETUP_SQL)[..8])
 }
 
 fn parse_port(variable: Option<&str>) -> u16 {

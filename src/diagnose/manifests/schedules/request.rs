@@ -1,10 +1,8 @@
 //! The schedule that a user asks for, and why it may be impossible.
 
-use super::ScheduleEncryption;
 use std::fmt;
 use std::str::FromStr;
 
-use super::RestoreTestRequest;
 use model::failure::{Failure, FailureKind};
 use model::names::secret_key::SecretKey;
 use model::operator::BackupKind;
@@ -128,6 +126,19 @@ impl FromStr for StorageAddress {
         };
         is_valid.then_some(address).ok_or(InvalidStorageAddress)
     }
+}
+
+#[derive(Clone, Debug)]
+pub struct ScheduleEncryption {
+    pub key: SecretKey,
+    pub rclone_image: Option<String>,
+}
+
+#[derive(Clone, Debug)]
+pub struct RestoreTestRequest {
+    pub cron: Cron,
+    /// The PVC of the temporary server. Without one, it uses the disk of its node.
+    pub pvc: Option<NewPvcSpec>,
 }
 
 #[derive(Clone, Debug)]

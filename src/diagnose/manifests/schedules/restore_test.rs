@@ -6,12 +6,9 @@ use serde_json::{Value, json};
 
 use model::containers::image_profile::with_image_lists;
 use model::containers::shell::{CLIENT_SHELL_FUNCTIONS, COMMON_SHELL_FUNCTIONS};
-use model::schedules::cron::Cron;
 
-use super::bucket::extend_pod;
-use super::login::literal_env_variable;
-use super::plan::backup_pvc_spec;
-use super::request::NewPvcSpec;
+use super::objects::{backup_pvc_spec, extend_pod, literal_env_variable};
+use super::request::{NewPvcSpec, RestoreTestRequest};
 use crate::manifests::helper::variables::array_items;
 use crate::manifests::helper::{
     AUTHENTICATION_PLUGINS, HelperBuilder, LAUNCH_SHELL_FUNCTIONS, MISSING_OBJECT_ERRORS,
@@ -37,13 +34,6 @@ pub(super) static LOAD_SCRIPT: LazyLock<String> = LazyLock::new(|| {
     ]
     .concat()
 });
-
-#[derive(Clone, Debug)]
-pub struct RestoreTestRequest {
-    pub cron: Cron,
-    /// The PVC of the temporary server. Without one, it uses the disk of its node.
-    pub pvc: Option<NewPvcSpec>,
-}
 
 impl RestoreTestRequest {
     /// The settings of an existing CronJob.

@@ -12,7 +12,7 @@ use model::names::secret_key::SecretKey;
 use model::schedules::STORAGE_ANNOTATION;
 
 use super::bucket::{CA_VOLUME, ENDPOINT_VARIABLE, KEY_VARIABLES, REGION_VARIABLE};
-use super::login::job_variable;
+use super::objects::job_variable;
 use crate::manifests::helper::variables::array_items;
 
 #[derive(Debug)]
