@@ -87,6 +87,8 @@ pub fn silent_root(stage: &TestStage) -> Result<()> {
 
     run_command_line(stage, "switchover db --to db-1 --routing external --yes")?;
     stage.expect_status(&ExpectedStatus {
+        exit_code: 3,
+        required_codes: &["MDB351"],
         forbidden_codes: &["MDB350"],
         ..ExpectedStatus::default()
     })?;
@@ -123,7 +125,7 @@ pub fn failed_primary_stays_stopped(stage: &TestStage) -> Result<()> {
     cluster.kubectl(&["delete", "pod", "db-0", "--wait=false"])?;
     thread::sleep(Duration::from_secs(30));
     ensure!(cluster.sql(0, "DO 0").is_err(), "db-0 runs again");
-    let status = crate::operations::run_expecting_exit(stage, &["status", "db"], 3)?;
+    let status = run_command_line(stage, "status db")?;
     let screen = describe_output(&status);
     ensure!(
         screen.contains("MDB358") && screen.contains("switchover db --to db-1"),
