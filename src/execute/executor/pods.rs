@@ -17,7 +17,7 @@ use plan::engine::checks::gates::{
     SHORT_GRACE_SECONDS, deletion_grace_seconds, pods_without_open_databases,
 };
 use plan::operations::rebuild::replica_pod::build_member_pod;
-use plan::operations::replication::switchover::failover::must_be_fenced;
+use plan::operations::replication::switchover::failover::{may_return_writable, must_be_fenced};
 
 use super::StepExecutor;
 
@@ -90,7 +90,10 @@ impl StepExecutor<'_> {
         holds: bool,
     ) -> Result<(), ChangeFailure> {
         let pod = member_pod(snapshot, ordinal).ok_or(ChangeFailure::NotFound)?;
-        self.mark_start_read_only(snapshot, [ordinal]).await;
+        let may_run = must_be_fenced(snapshot, ordinal);
+        if may_run && may_return_writable(snapshot, ordinal) {
+            self.mark_start_read_only(snapshot, [ordinal]).await;
+        }
         if holds && !pod.has_replacement_blocking_finalizer {
             let label = [(FAILED_PRIMARY_LABEL.to_owned(), "true".to_owned())];
             self.add_labels(snapshot, ordinal, &label.into()).await?;
@@ -99,7 +102,7 @@ impl StepExecutor<'_> {
             })
             .await?;
         }
-        if !must_be_fenced(snapshot, ordinal) {
+        if !may_run {
             // There may be no node that could confirm anything.
             return self.delete_pod(snapshot, pod, Some(1)).await;
         }

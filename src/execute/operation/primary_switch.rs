@@ -124,7 +124,7 @@ impl OperationRunner<'_> {
             let _ = timeout(CATCH_UP_TIMEOUT, kill_client_connections(old_primary)).await;
         } else {
             let watch = Watch::AFTER_SERVICES_MOVED;
-            let releasing = release_write_lock(self.api, &old_pod, old_primary, watch);
+            let releasing = release_write_lock(old_primary, &old_pod.name, watch);
             let _ = self
                 .run_with_heartbeat(handle, Box::pin(with_statements_timeout(releasing)))
                 .await?;

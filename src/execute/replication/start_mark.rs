@@ -28,11 +28,13 @@ impl StepExecutor<'_> {
             Effect::Replaces(it) | Effect::Holds(it) | Effect::Removes(it) => Some(it),
             _ => None,
         });
-        let is_replica = |member: &Ordinal| {
-            responding_server(snapshot, *member)
-                .is_some_and(|it| it.read_only && it.galera.is_none() && !it.channels.is_empty())
+        let needs_mark = |member: &Ordinal| {
+            starts_writable(snapshot, *member)
+                && responding_server(snapshot, *member).is_some_and(|it| {
+                    it.read_only && it.galera.is_none() && !it.channels.is_empty()
+                })
         };
-        (self.mark_start_read_only(snapshot, stopped.filter(is_replica))).await;
+        (self.mark_start_read_only(snapshot, stopped.filter(needs_mark))).await;
     }
 
     pub(crate) async fn mark_start_read_only(
@@ -40,8 +42,8 @@ impl StepExecutor<'_> {
         snapshot: &Snapshot,
         members: impl IntoIterator<Item = Ordinal>,
     ) {
-        let members = (members.into_iter()).filter(|member| starts_writable(snapshot, *member));
-        self.call_on(snapshot, members, "add_start_mark").await;
+        self.call_on(snapshot, members.into_iter(), "add_start_mark")
+            .await;
     }
 
     /// A failed primary that has not become a replica keeps its file.
@@ -69,7 +71,11 @@ impl StepExecutor<'_> {
         let calls = members
             .filter(|_| !self.api.is_dry_run())
             .map(async |member| {
-                let variables = [("datadir", &*member_datadir_state(snapshot, member)?.datadir)];
+                // The check of a server that hangs may not have ended.
+                let mut alike =
+                    std::iter::once(member).chain(snapshot.workload_of(member).desired_ordinals());
+                let files = alike.find_map(|it| member_datadir_state(snapshot, it))?;
+                let variables = [("datadir", &*files.datadir)];
                 let script = build_plain_script(&variables, &[START_MARK_SHELL_FUNCTIONS], &call);
                 let pod = PodRef::for_member(snapshot, member);
                 Box::pin(run_script(self.api, &pod, script.as_bytes(), EXEC_TIMEOUT))

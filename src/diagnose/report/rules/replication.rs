@@ -214,14 +214,14 @@ Send that client to the primary. Then resume the operation or, if it was given u
 `kubectl mariadb switchover NAME --to POD` with the primary's pod. Do not kill the session with the lock: what that \
 client then writes reaches no other server.";
 
-    HELD_BY_FAILOVER = "MDB358", Warning, "A failed primary is kept stopped",
+    HELD_BY_FAILOVER = "MDB358", Error, "A failed primary is kept stopped",
     "After `failover --routing external`, clients may still have the address of the old primary. If it \
 started, it could accept their writes, which would reach no other server. So a finalizer keeps its \
 pod Terminating. Meanwhile, a StatefulSet with the policy `OrderedReady` replaces no later pod.
 
 Send all clients to the new primary. Then run `kubectl mariadb switchover NAME --to POD` with the new \
-primary's pod, which starts the old one and makes it a replica. If no server was promoted, \
-`kubectl mariadb operation abort NAME` starts it.";
+primary's pod, which starts the old one and makes it a replica. To start it although no server was \
+promoted, remove the finalizer as MDB125 shows.";
 
     REPLICA_OPTION_LEFT = "MDB359", Warning, "The primary would be read-only after a restart",
     "A switchover or failover has set `read_only` in the ConfigMap of this server, which was a replica \

@@ -708,10 +708,6 @@ fn plan_switchover_abort(
     let Some(primary_move) = &switchover.primary_move else {
         return Decision::Done;
     };
-    let releases = failover::hold::release_steps(snapshot);
-    if switchover.is_failover_before_promotion() && !releases.is_empty() {
-        return Decision::take(releases);
-    }
     match primary_move.abort_steps(snapshot, begun_steps) {
         Err(why) => wait_decision(why, WRITE_OUTAGE_TIMEOUT),
         Ok(steps) if steps.is_empty() => Decision::Done,

@@ -69,7 +69,7 @@ use liveness::{
 use notes::failover_notes;
 pub(crate) use notes::failover_remarks;
 pub(crate) use notes::{interrupted_operation_note, missing_binary_log_note};
-pub use old_primary::scheduled_events_note;
+pub use old_primary::{may_return_writable, scheduled_events_note};
 
 /// How long the replicas may take to reconnect to an old primary that has come back, and to apply
 /// its remaining transactions.

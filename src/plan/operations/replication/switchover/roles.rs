@@ -141,6 +141,10 @@ pub(crate) fn decide_restoring_roles(snapshot: &Snapshot, switchover: &Switchove
             );
     }
 
+    if switchover.released_member.is_some() {
+        // The confirmation of its start covers what makes it a replica.
+        return Decision::take(steps.into_iter().map(Step::into_unconfirmed).collect());
+    }
     let mut notes = left_behind_notes(snapshot, primary);
     if switchover.resolves_primary_conflict {
         let pod = snapshot.pod_name(primary);

@@ -16,7 +16,7 @@ use serde_json::json;
 
 use super::beside;
 use crate::copies::run_command_line;
-use crate::operations::describe_output;
+use crate::operations::{describe_output, run_expecting_exit};
 use crate::stage::{DEFAULT_WAIT_TIMEOUT, ExpectedStatus, TestStage};
 use crate::upgrade::ensure_primary_is;
 
@@ -92,6 +92,7 @@ pub fn silent_root(stage: &TestStage) -> Result<()> {
         forbidden_codes: &["MDB350"],
         ..ExpectedStatus::default()
     })?;
+    thread::sleep(Duration::from_secs(5));
     let late_write: Result<()> = insert_on(0);
     ensure!(late_write.is_err(), "db-0 has acknowledged a row");
 
@@ -125,7 +126,7 @@ pub fn failed_primary_stays_stopped(stage: &TestStage) -> Result<()> {
     cluster.kubectl(&["delete", "pod", "db-0", "--wait=false"])?;
     thread::sleep(Duration::from_secs(30));
     ensure!(cluster.sql(0, "DO 0").is_err(), "db-0 runs again");
-    let status = run_command_line(stage, "status db")?;
+    let status = run_expecting_exit(stage, &["status", "db"], 3)?;
     let screen = describe_output(&status);
     ensure!(
         screen.contains("MDB358") && screen.contains("switchover db --to db-1"),

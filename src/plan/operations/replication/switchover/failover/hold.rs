@@ -66,8 +66,8 @@ pub(crate) fn release_steps(snapshot: &Snapshot) -> Vec<Step> {
     let held = (snapshot.expected_ordinals()).filter(|member| is_held(snapshot, *member));
     let step = |member| {
         let description = (
-            format!("start {}", snapshot.pod_name(member)),
-            ", which the failover has kept stopped: no client may use its address any more",
+            format!("start {} and make it a replica", snapshot.pod_name(member)),
+            ": no client may use its address any more",
         );
         release_step(snapshot, member, description)
     };

@@ -1,5 +1,6 @@
 //! What a failed primary will do when it starts again.
 
+use diagnose::manager::mariadb_object;
 use diagnose::replication::primary_services::services_in_snapshot;
 use model::cluster::activity::ReplicatedEvents;
 use model::cluster::member_lookup::member_datadir_state;
@@ -55,6 +56,12 @@ pub(super) fn mode_at_return(snapshot: &Snapshot, from: Ordinal) -> ModeAtReturn
     } else {
         ModeAtReturn::Unknown
     }
+}
+
+/// Whether the configuration of a failed primary is not known to start it read-only.
+#[must_use]
+pub fn may_return_writable(snapshot: &Snapshot, from: Ordinal) -> bool {
+    mariadb_object(snapshot).is_none() && mode_at_return(snapshot, from) != ModeAtReturn::ReadOnly
 }
 
 /// Says whether the old primary will accept writes when it is back, and which clients reach it.
