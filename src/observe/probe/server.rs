@@ -141,6 +141,7 @@ pub(crate) fn parse_server(
 ) -> anyhow::Result<Server> {
     let variables = ServerValues::from_result_sets(sets, "variables")?;
     let access_value = |column: &str| sets.get("accounts")?.first()?.get(column)?.as_deref();
+    let is_watched = access_value("watched").is_some();
     let status = ServerValues::from_result_sets(sets, "status")?;
     let channels = sets
         .get("replicas")
@@ -188,6 +189,15 @@ pub(crate) fn parse_server(
         channels: channels
             .iter()
             .map(ReplicationChannel::from_row)
+            .map(|parsed| {
+                parsed.map(|channel| ReplicationChannel {
+                    // An applier that waits to note its own position reports the age of the log file.
+                    lag_seconds: channel
+                        .lag_seconds
+                        .map(|it| if is_watched { 0 } else { it }),
+                    ..channel
+                })
+            })
             .collect::<Result<_, _>>()?,
         connected_replica_count: status.required_number("slaves_connected")?,
         replica_hosts: sets
@@ -221,7 +231,7 @@ pub(crate) fn parse_server(
         client_access: ClientAccessSettings {
             has_moved: access_value("moved").is_some(),
             is_write_locked: access_value("locked").is_some(),
-            awaits_move_of_clients: access_value("watched").is_some(),
+            awaits_move_of_clients: is_watched,
             ..parse_client_access_settings(&variables)?
         },
         buffer_pool_bytes: variables.required_number("innodb_buffer_pool_size").ok(),
