@@ -8,6 +8,7 @@ const SCRIPT: &str = concat!(
     "sync() { :; }\n",
     include_str!("../../src/diagnose/manifests/helper/folders.sh"),
     include_str!("../../src/diagnose/manifests/helper/files.sh"),
+    include_str!("../../src/diagnose/manifests/helper/start_mark.sh"),
     include_str!("../../src/diagnose/manifests/helper/seed.sh")
 );
 
@@ -59,4 +60,9 @@ fn a_copy_replaces_only_the_files_of_the_server_and_only_in_time() {
     let remaining: Vec<&str> = names.filter(|name| path(name).exists()).collect();
     assert_eq!(remaining, foreign);
     assert!(path("mysql/db.opt").exists());
+    let options = fs::read_to_string(path(".my.cnf")).unwrap();
+    assert!(
+        options.ends_with("[mysqld]\nloose_read_only=ON\n"),
+        "{options}"
+    );
 }

@@ -17,7 +17,6 @@ use crate::engine::checks::expected_topology::permanent_start_failure;
 use crate::engine::decision::action::Action;
 use crate::engine::decision::waiting::wait_decision;
 use crate::engine::decision::{Decision, Step, StepId};
-use crate::operations::hold::release_step;
 
 /// How long a released server may take to respond. After that, it is left for another run.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
@@ -69,7 +68,8 @@ pub(crate) fn release_steps(snapshot: &Snapshot) -> Vec<Step> {
             format!("start {} and make it a replica", snapshot.pod_name(member)),
             ": no client may use its address any more",
         );
-        release_step(snapshot, member, description)
+        let action = Action::ReleaseHeldPod { ordinal: member };
+        Step::new(StepId::Start(vec![member]), description, action)
     };
     held.map(step).collect()
 }
