@@ -21,7 +21,7 @@ use observe::backup::provenance::read_values;
 use observe::progress::run_long_script;
 use sql::quote::quote_qualified_name;
 
-pub(crate) const DETACHED_SESSION_SCRIPT: &str = include_str!("lease.sh");
+const DETACHED_SESSION_SCRIPT: &str = include_str!("lease.sh");
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 

@@ -1,14 +1,10 @@
 # shellcheck shell=sh disable=SC2154,SC2015
 # After client.sh and common.sh. Set by the caller: statements, and afterwards (statements, or empty).
 
-log_in_or_fail() {
+run_detached() {
   find_server
   find_socket
   find_client && log_in || fail "the server lets no administrator in"
-}
-
-run_detached() {
-  log_in_or_fail
   (
     trap '' HUP
     printf '%s\n' "$statements" | query --skip-reconnect --skip-force --binary-mode

@@ -223,7 +223,11 @@ async fn observe_with_primary_record(
     Box::pin(volumes::sharing::mark_unshared_claims(api, &mut snapshot)).await;
     // The journals of a cluster with peers have been read already.
     if !snapshot.has_peers()
-        && (needs_journal_to_find_primary(&snapshot) || may_have_removed_replicas(&snapshot))
+        && (needs_journal_to_find_primary(&snapshot)
+            || diagnose::replication::roles::members_held_by_failover(&snapshot)
+                .next()
+                .is_some()
+            || may_have_removed_replicas(&snapshot))
     {
         let scope = NamespaceScope::Namespace(&target.namespace);
         let journals = Box::pin(ListedJournals::list(

@@ -8,5 +8,6 @@ pub mod gitops;
 pub mod guards;
 pub(crate) mod held;
 pub(crate) mod held_rollout;
+pub mod member_pod;
 pub(crate) mod operator_settings;
 pub mod procedure;

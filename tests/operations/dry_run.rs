@@ -99,7 +99,7 @@ fn all_actions(snapshot: &Snapshot) -> Vec<Action> {
         MakeReadOnly { ordinal },
         UpgradeSystemTables { ordinal },
         MakeWritable { ordinal },
-        ReleaseWriteLock { ordinal, primary: first, awaits_clients: true },
+        ReleaseWriteLock { ordinal, primary: first },
         BeginPrimaryMove { primary_move },
         FinishPrimaryMove { ordinal, from: Some(first) },
         RepointReplicas { ordinals: vec![first], source: ordinal },

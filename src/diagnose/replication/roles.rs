@@ -1,15 +1,16 @@
 //! Restoring the roles of a replication cluster. A restart resets `read_only`
 //! to the server's configuration, which may not match the role that the server has now.
 
-use model::cluster::member_lookup::responding_server;
+use model::cluster::member_lookup::{member_pod, responding_server};
 use model::cluster::replication_source::{
     ReplicationSource, resolve_channel_source, upstream_channel,
 };
 use model::cluster::snapshot::Snapshot;
+use model::kubernetes::Pod;
 use model::names::Ordinal;
 use model::replication::gtid::{ErrantRange, GtidState};
 
-use super::errant::transactions_missing_on_primary;
+use super::errant::{find_replication_primary, transactions_missing_on_primary};
 
 /// The arguments of the command that makes `primary` the only writable server, and attaches the
 /// others to it.
@@ -17,6 +18,20 @@ use super::errant::transactions_missing_on_primary;
 pub fn restore_roles_arguments(snapshot: &Snapshot, primary: Ordinal) -> String {
     let name = &snapshot.target.name;
     format!("switchover {name} --to {}", snapshot.pod_name(primary))
+}
+
+/// The failed primaries that a failover keeps stopped.
+pub fn members_held_by_failover(snapshot: &Snapshot) -> impl Iterator<Item = Ordinal> {
+    let is_held = |it: &Ordinal| member_pod(snapshot, *it).is_some_and(Pod::is_held_by_failover);
+    snapshot.expected_ordinals().filter(is_held)
+}
+
+/// The server that has replaced such a primary, also if no server responds.
+#[must_use]
+pub fn successor_of_held_primary(snapshot: &Snapshot) -> Option<Ordinal> {
+    let held = Vec::from_iter(members_held_by_failover(snapshot));
+    let primary = find_replication_primary(snapshot).or(snapshot.objects.last_promoted_member);
+    primary.filter(|it| !held.is_empty() && !held.contains(it))
 }
 
 /// Returns a replica of `primary` and the transactions that it has replicated but `primary` lacks.

@@ -520,8 +520,7 @@ fn role_mismatch_findings(context: &VerdictContext, roles: &ReplicationRoles) ->
     }
 
     let is_locked_replica = |(ordinal, server): &(Ordinal, &Server)| {
-        let access = &server.client_access;
-        access.is_write_locked && !access.awaits_move_of_clients && roles.primary != Some(*ordinal)
+        server.client_access.is_write_locked && roles.primary != Some(*ordinal)
     };
     let locked_replicas = finding_for_servers(
         context,

@@ -9,6 +9,7 @@ use api::writes::{
     ChangeFailure, ResourceKind, apply_json_patch, create_object, delete_with_grace_period,
     evict_pod, read_object, read_pod,
 };
+use diagnose::replication::errant::find_replication_primary;
 use model::cluster::member_lookup::member_pod;
 use model::cluster::snapshot::Snapshot;
 use model::kubernetes::{BLOCK_REPLACEMENT_FINALIZER, FAILED_PRIMARY_LABEL, Pod};
@@ -16,7 +17,7 @@ use model::names::Ordinal;
 use plan::engine::checks::gates::{
     SHORT_GRACE_SECONDS, deletion_grace_seconds, pods_without_open_databases,
 };
-use plan::operations::rebuild::replica_pod::build_member_pod;
+use plan::engine::member_pod::build_member_pod;
 use plan::operations::replication::switchover::failover::{may_return_writable, must_be_fenced};
 
 use super::StepExecutor;
@@ -96,7 +97,18 @@ impl StepExecutor<'_> {
         }
         if holds && !pod.has_replacement_blocking_finalizer {
             let label = [(FAILED_PRIMARY_LABEL.to_owned(), "true".to_owned())];
-            self.add_labels(snapshot, ordinal, &label.into()).await?;
+            match self.add_labels(snapshot, ordinal, &label.into()).await {
+                // A failover that has promoted a server has to end.
+                Err(ChangeFailure::Forbidden(_))
+                    if find_replication_primary(snapshot).is_some_and(|it| it != ordinal) =>
+                {
+                    let notice =
+                        format!("you may not patch pods: {} is not kept stopped", pod.name);
+                    self.api.log_notice(&notice);
+                    return Ok(());
+                }
+                result => result?,
+            }
             self.edit_finalizers(snapshot, pod, |names| {
                 names.push(json!(BLOCK_REPLACEMENT_FINALIZER));
             })

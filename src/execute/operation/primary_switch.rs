@@ -120,7 +120,7 @@ impl OperationRunner<'_> {
         }
         let old_primary = servers.connection(primary_move.from)?;
         if primary_move.primary_service_names.is_empty() {
-            // The clients still have this address, so a later step watches for them longer.
+            // The clients still have this address, so the lock stays until the user ends it.
             let _ = timeout(CATCH_UP_TIMEOUT, kill_client_connections(old_primary)).await;
         } else {
             let watch = Watch::AFTER_SERVICES_MOVED;

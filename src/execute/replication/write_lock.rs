@@ -3,19 +3,15 @@
 //! `read_only` does not stop root, and a pool may override `tx_read_only`. So a session in the pod
 //! holds the global read lock, and disconnects each client that waits for it. That session outlives
 //! the plugin. It ends when it is killed, or when the server is no longer `read_only`.
-//!
-//! Where the user moves the clients, sessions in the pod end it once there is something to apply. Until
-//! then the lock delays nothing, and no client is known to have moved.
 
 use std::time::Duration;
 
 use tokio::time::timeout;
 
-use api::exec::in_pod::{build_sql_script, run_script};
 use api::sql::connection::SqlConnection;
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
-use model::cluster::sessions::{CLIENT_WATCH_LOCK_NAME, WRITE_LOCK_NAME};
+use model::cluster::sessions::WRITE_LOCK_NAME;
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 use sql::quote::quote_string;
@@ -27,7 +23,7 @@ use crate::executor::StepExecutor;
 use crate::executor::drain::kill_clients_block;
 use crate::executor::events::disable_events;
 use crate::executor::server::SHORT_LOCK_WAIT_SQL;
-use crate::lease::{DETACHED_SESSION_SCRIPT, run_detached};
+use crate::lease::run_detached;
 
 /// The session takes the global read lock when the plugin releases this one, or dies.
 const TRIGGER_LOCK_NAME: &str = "kubectl-mariadb write lock trigger";
@@ -41,8 +37,6 @@ pub(crate) struct Watch {
     settling_rounds: u32,
     /// In these, no client that `read_only` would not stop may come to write.
     quiet_rounds: u32,
-    /// Whether the lock ends after these rounds.
-    unlocks: bool,
 }
 
 impl Watch {
@@ -50,13 +44,11 @@ impl Watch {
     pub(crate) const AFTER_SERVICES_MOVED: Self = Self {
         settling_rounds: 60,
         quiet_rounds: 60,
-        unlocks: true,
     };
     /// For a lock that has stayed, maybe because of a client that pauses between its attempts.
     const PATIENT: Self = Self {
         settling_rounds: 0,
         quiet_rounds: 400,
-        unlocks: true,
     };
 }
 
@@ -138,22 +130,10 @@ impl StepExecutor<'_> {
         &self,
         snapshot: &Snapshot,
         ordinal: Ordinal,
-        awaits_clients: bool,
     ) -> Result<(), ChangeFailure> {
         let releasing = async {
             let mut connection = self.connect_to_channel(snapshot, ordinal).await?;
-            let pod = PodRef::for_member(snapshot, ordinal);
-            let idle_at = read_idle_position(&mut connection).await?;
-            let idle_at = idle_at.filter(|_| awaits_clients);
-            let watch = Watch {
-                unlocks: idle_at.is_none(),
-                ..Watch::PATIENT
-            };
-            release_write_lock(&mut connection, &pod.name, watch).await?;
-            match idle_at {
-                Some(received) => leave_watch(self.api, &pod, &received).await,
-                None => Ok(()),
-            }
+            release_write_lock(&mut connection, &snapshot.pod_name(ordinal), Watch::PATIENT).await
         };
         (timeout(RELEASE_TIMEOUT, releasing).await)
             .unwrap_or_else(|_| Err(ChangeFailure::OutcomeUnknown("no response".to_owned())))
@@ -171,51 +151,6 @@ fn privileged_writer_sql() -> String {
     )
 }
 
-/// The position that a replica has received, unless it has something to apply.
-async fn read_idle_position(
-    connection: &mut SqlConnection,
-) -> Result<Option<String>, ChangeFailure> {
-    let (logged, applied) = read_gtid_positions(connection).await?;
-    let channels = connection.query_named_rows("SHOW SLAVE STATUS").await?;
-    let received = channels
-        .first()
-        .and_then(|row| row.get("Gtid_IO_Pos")?.clone());
-    let received = received.unwrap_or_default();
-    let is_idle = (received.parse()).is_ok_and(|it| applied.max_per_domain(&logged).covers(&it));
-    Ok(is_idle.then_some(received))
-}
-
-/// Continues a watch that has seen no writer. It ends the lock once the replica has more than
-/// `received`, and no writer has come for as long.
-async fn leave_watch(api: &Api, pod: &PodRef, received: &str) -> Result<(), ChangeFailure> {
-    let (find_writer, disconnect, unlock) =
-        (privileged_writer_sql(), kill_clients_block(), unlock_sql());
-    let rounds = Watch::PATIENT.quiet_rounds;
-    // The first rounds give the other session of the script time to take its lock.
-    let watching = format!(
-        "BEGIN NOT ATOMIC DECLARE km_quiet INT DEFAULT {rounds} - 80; \
-         DECLARE km_holder BIGINT DEFAULT IS_USED_LOCK('{WRITE_LOCK_NAME}'); \
-         WHILE IS_USED_LOCK('{WRITE_LOCK_NAME}') = km_holder DO \
-         SET km_quiet = IF(({find_writer}) IS NULL, LEAST(km_quiet + 1, {rounds}), 0); \
-         IF km_quiet = {rounds} AND IS_FREE_LOCK('{CLIENT_WATCH_LOCK_NAME}') THEN {disconnect}; {unlock}; END IF; \
-         DO SLEEP(0.025); END WHILE; END"
-    );
-    let statements = format!("EXECUTE IMMEDIATE {}", quote_string(&watching));
-    let variables = [
-        ("statements", &*statements),
-        ("afterwards", ""),
-        ("received", received),
-        ("watch_lock", CLIENT_WATCH_LOCK_NAME),
-        ("write_lock", WRITE_LOCK_NAME),
-    ];
-    let functions = [DETACHED_SESSION_SCRIPT, include_str!("client_watch.sh")];
-    let script = build_sql_script(api, pod, &variables, &functions, "watch_for_clients");
-    let started = run_script(api, pod, script.as_bytes(), RELEASE_TIMEOUT).await;
-    started
-        .map(drop)
-        .map_err(|it| it.into_change_failure("the watch for clients"))
-}
-
 /// Disconnects the clients of a former primary, and ends its lock unless one comes back to write.
 ///
 /// # Errors
@@ -226,7 +161,6 @@ pub(crate) async fn release_write_lock(
     Watch {
         settling_rounds,
         quiet_rounds,
-        unlocks,
     }: Watch,
 ) -> Result<(), ChangeFailure> {
     let (find_writer, disconnect, unlock) =
@@ -238,12 +172,11 @@ pub(crate) async fn release_write_lock(
          IF km_round >= {settling_rounds} THEN SET km_writer = ({find_writer}); \
          ELSEIF km_round % 20 = 0 THEN {disconnect}; END IF; \
          SET km_round = km_round + 1; DO SLEEP(0.025); END WHILE; \
-         IF km_writer IS NULL AND {unlocks} THEN {disconnect}; {unlock}; END IF; SELECT km_writer; END"
+         IF km_writer IS NULL THEN {disconnect}; {unlock}; END IF; SELECT km_writer; END"
     );
     let rows = connection.execute(&releasing).await?;
     match rows.into_iter().flatten().flatten().next() {
-        None if unlocks => return_to_slave_pos(connection).await,
-        None => Ok(()),
+        None => return_to_slave_pos(connection).await,
         Some(writer) => Err(ChangeFailure::Busy(format!(
             "{writer} still connects to {pod} to write, and read_only would not stop that account: \
              send that client to the new primary"

@@ -466,9 +466,6 @@ pub struct ClientAccessSettings {
     /// Whether a move of the primary holds the global read lock here, so that not even root can write.
     #[serde(skip)]
     pub is_write_locked: bool,
-    /// Whether that lock delays nothing, and ends by itself when clients write on the new primary.
-    #[serde(skip)]
-    pub awaits_move_of_clients: bool,
     /// Whether the server rejects unencrypted network connections (`@@require_secure_transport`).
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub require_secure_transport: bool,

@@ -35,8 +35,6 @@ pub const SLOW_STATEMENT_TIME: Duration = Duration::from_secs(2);
 pub const BACKUP_LOCK_NAME: &str = "kubectl-mariadb backup";
 /// The user lock of the session that stops all writes on a primary while it loses its role.
 pub const WRITE_LOCK_NAME: &str = "kubectl-mariadb write lock";
-/// The user lock that is held while that lock outlasts a switchover, and there is nothing to apply.
-pub const CLIENT_WATCH_LOCK_NAME: &str = "kubectl-mariadb client watch";
 
 /// When a check reads the sessions of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -15,7 +15,7 @@ use model::cluster::server::{
     Binlog, ClientAccessSettings, ConnectionCounts, GaleraState, GtidVariables, ReplicaHost,
     SemiSync, Server,
 };
-use model::cluster::sessions::{CLIENT_WATCH_LOCK_NAME, WRITE_LOCK_NAME, unread_sessions};
+use model::cluster::sessions::{WRITE_LOCK_NAME, unread_sessions};
 use model::galera::wsrep;
 use model::replication::replica::ReplicationChannel;
 
@@ -104,7 +104,7 @@ pub(crate) fn status_statements(mark: &str) -> String {
          SELECT 'accounts' AS `{mark}`;\n\
          SELECT IF(COUNT(DISTINCT grantee) > 1, MAX(BINARY TRIM('''' FROM SUBSTRING_INDEX(grantee, '@', -1)) \
            NOT IN ('localhost', '127.0.0.1', '::1', @@hostname)), NULL) AS `remote`, {} AS `moved`, \
-           IS_USED_LOCK('{WRITE_LOCK_NAME}') AS `locked`, IS_USED_LOCK('{CLIENT_WATCH_LOCK_NAME}') AS `watched` \
+           IS_USED_LOCK('{WRITE_LOCK_NAME}') AS `locked` \
          FROM information_schema.user_privileges;\n\
          SELECT 'replicas' AS `{mark}`;\n\
          SHOW ALL SLAVES STATUS;",
@@ -141,13 +141,12 @@ pub(crate) fn parse_server(
 ) -> anyhow::Result<Server> {
     let variables = ServerValues::from_result_sets(sets, "variables")?;
     let access_value = |column: &str| sets.get("accounts")?.first()?.get(column)?.as_deref();
-    let is_watched = access_value("watched").is_some();
     let status = ServerValues::from_result_sets(sets, "status")?;
     let channels = sets
         .get("replicas")
         .context("the server returned no result for SHOW ALL SLAVES STATUS")?;
 
-    Ok(Server {
+    let mut server = Server {
         queried_at: requested_at,
         version: variables.parse("version")?,
         has_failed_clients: ["aborted_clients", "access_denied_errors"]
@@ -189,15 +188,6 @@ pub(crate) fn parse_server(
         channels: channels
             .iter()
             .map(ReplicationChannel::from_row)
-            .map(|parsed| {
-                parsed.map(|channel| ReplicationChannel {
-                    // An applier that waits to note its own position reports the age of the log file.
-                    lag_seconds: channel
-                        .lag_seconds
-                        .map(|it| if is_watched { 0 } else { it }),
-                    ..channel
-                })
-            })
             .collect::<Result<_, _>>()?,
         connected_replica_count: status.required_number("slaves_connected")?,
         replica_hosts: sets
@@ -231,7 +221,6 @@ pub(crate) fn parse_server(
         client_access: ClientAccessSettings {
             has_moved: access_value("moved").is_some(),
             is_write_locked: access_value("locked").is_some(),
-            awaits_move_of_clients: is_watched,
             ..parse_client_access_settings(&variables)?
         },
         buffer_pool_bytes: variables.required_number("innodb_buffer_pool_size").ok(),
@@ -243,7 +232,16 @@ pub(crate) fn parse_server(
             .is_some_and(|value| value == "ON"),
         limited_account: None,
         sessions: unread_sessions(),
-    })
+    };
+
+    // A locked applier that only waits to note its own position reports the age of the log file.
+    let applied = server.gtid_variables.applied_position();
+    for channel in &mut server.channels {
+        if server.client_access.is_write_locked && applied.covers(&channel.gtid_io_pos) {
+            channel.lag_seconds = channel.lag_seconds.map(|_| 0);
+        }
+    }
+    Ok(server)
 }
 
 fn parse_client_access_settings(variables: &ServerValues) -> anyhow::Result<ClientAccessSettings> {

@@ -11,7 +11,7 @@ use model::kubernetes::json::items;
 use model::names::Ordinal;
 use model::volumes::quantity::Quantity;
 
-use crate::operations::rebuild::replica_pod::build_member_pod;
+use crate::engine::member_pod::build_member_pod;
 
 /// The pod with which its controller would replace that of `member`, for a dry run.
 #[must_use]

@@ -25,8 +25,8 @@ use crate::engine::decision::maintenance::Maintenance;
 use crate::engine::decision::waiting::{SHUTDOWN_TIMEOUT, wait_decision};
 use crate::engine::decision::{Decision, Step, StepId, StepText};
 use crate::engine::held::{is_held, is_hold_requested};
+use crate::engine::member_pod::decide_about_missing_pod;
 use crate::engine::procedure::stop_all::wait_for_free_volume;
-use crate::operations::rebuild::replica_pod::decide_about_missing_pod;
 use crate::operations::rolling::pod_labels::PodLabelsToRestore;
 use crate::operations::rolling::restarted_primary::RestartedPrimary;
 

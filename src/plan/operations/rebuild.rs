@@ -12,7 +12,6 @@ mod loss;
 pub(crate) mod replica;
 pub(crate) mod replica_checks;
 mod replica_notes;
-pub mod replica_pod;
 mod replica_restarts;
 #[cfg(test)]
 mod tests;

@@ -207,21 +207,23 @@ or the next restart undoes it.";
     WRITE_LOCKED = "MDB350", Warning, "A former primary is still locked",
     "A switchover stops the writes of all accounts on the old primary with the global read lock, \
 because `read_only` does not stop `root`. That lock has not ended, so this replica applies nothing, \
-and its readers see old rows. The switchover was interrupted, or a client of such an account keeps \
-connecting there to write.
+and its readers see old rows. With `--routing external`, it stays until you have moved the clients. \
+Otherwise the switchover was interrupted, or a client of such an account keeps connecting there to write.
 
-Send that client to the primary. Then resume the operation or, if it was given up, run \
-`kubectl mariadb switchover NAME --to POD` with the primary's pod. Do not kill the session with the lock: what that \
+Send all writers to the primary. Then resume the operation if it is unfinished, or run \
+`kubectl mariadb switchover NAME --to POD` with the primary's pod. Do not kill the session with the lock: what such a \
 client then writes reaches no other server.";
 
     HELD_BY_FAILOVER = "MDB358", Error, "A failed primary is kept stopped",
-    "After `failover --routing external`, clients may still have the address of the old primary. If it \
-started, it could accept their writes, which would reach no other server. So a finalizer keeps its \
-pod Terminating. Meanwhile, a StatefulSet with the policy `OrderedReady` replaces no later pod.
+    "A failover has replaced this primary. If it started, it could accept writes that would reach no \
+other server: its configuration is not known to set `read_only`, or clients still have its address. \
+So a finalizer keeps its pod Terminating. Meanwhile, a StatefulSet with the policy `OrderedReady` \
+replaces no later pod, and its node cannot be drained.
 
 Send all clients to the new primary. Then run `kubectl mariadb switchover NAME --to POD` with the new \
-primary's pod, which starts the old one and makes it a replica. To start it although no server was \
-promoted, remove the finalizer as MDB125 shows.";
+primary's pod, which starts the old one and makes it a replica. It first creates the new primary's pod \
+if that is missing. To start the old one although no server was promoted, remove the finalizer as \
+MDB125 shows.";
 
     REPLICA_OPTION_LEFT = "MDB359", Warning, "The primary would be read-only after a restart",
     "A switchover or failover has set `read_only` in the ConfigMap of this server, which was a replica \

@@ -3,7 +3,7 @@
 use crate::evidence::start_fault::{StartFault, outdated_system_tables, system_tables_version};
 use crate::manifests::limits::Limits;
 use crate::replication::errant::find_replication_primary;
-use crate::replication::roles::restore_roles_arguments;
+use crate::replication::roles::{restore_roles_arguments, successor_of_held_primary};
 use crate::report::command::{NextCommand, Verb};
 use crate::volumes::pod_loss::commands_to_save_files;
 use jiff::Timestamp;
@@ -42,12 +42,12 @@ pub(super) fn check_pod(context: &VerdictContext, ordinal: Ordinal, pod: &Pod) -
     let describe = format!("describe pod {name}");
 
     if pod.is_held_by_failover() {
-        let summary = format!("{name} is kept stopped until its clients have moved");
+        let summary = format!("{name} is kept stopped, because it could accept writes");
         let mut finding = Finding::new(&HELD_BY_FAILOVER, summary).with_evidence(
             format!("finalizer of pod/{name}"),
             BLOCK_REPLACEMENT_FINALIZER,
         );
-        let primary = find_replication_primary(context.snapshot).filter(|it| *it != ordinal);
+        let primary = successor_of_held_primary(context.snapshot);
         finding.next_commands.push(match primary {
             Some(primary) => {
                 NextCommand::plugin(&restore_roles_arguments(context.snapshot, primary))

@@ -241,10 +241,7 @@ pub(super) fn replication_cases() -> Vec<RuleCase> {
             rule: &rule::WRITE_LOCKED,
             base,
             trigger: |snapshot| server_report_mut(snapshot, 2).client_access.is_write_locked = true,
-            near_miss: |snapshot| {
-                let access = &mut server_report_mut(snapshot, 2).client_access;
-                (access.is_write_locked, access.awaits_move_of_clients) = (true, true);
-            },
+            near_miss: no_change,
         },
         RuleCase {
             rule: &rule::HELD_BY_FAILOVER,

@@ -37,15 +37,11 @@ impl StepExecutor<'_> {
                 .await?;
                 Box::pin(self.align_option_file(snapshot, *ordinal)).await;
             }
-            Action::ReleaseWriteLock {
-                ordinal,
-                primary,
-                awaits_clients,
-            } => {
+            Action::ReleaseWriteLock { ordinal, primary } => {
                 Box::pin(self.align_option_file(snapshot, *primary)).await;
                 // The events must not wait for a client that stays behind.
                 Box::pin(self.move_events(snapshot, Some(*ordinal), *primary)).await?;
-                Box::pin(self.unlock_former_primary(snapshot, *ordinal, *awaits_clients)).await?;
+                Box::pin(self.unlock_former_primary(snapshot, *ordinal)).await?;
             }
             Action::MakeReadOnly { ordinal } => {
                 Box::pin(demote_server(

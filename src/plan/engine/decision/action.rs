@@ -298,13 +298,7 @@ pub enum Action {
     MakeReadOnly { ordinal: Ordinal },
     /// Moves the scheduled events of a former primary to `primary`, and ends its write lock once no
     /// client comes there to write.
-    ReleaseWriteLock {
-        ordinal: Ordinal,
-        primary: Ordinal,
-        /// Whether the lock may outlast the step, until a client has written on `primary`.
-        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-        awaits_clients: bool,
-    },
+    ReleaseWriteLock { ordinal: Ordinal, primary: Ordinal },
     /// Upgrades a server's system tables to the MariaDB version that the server runs.
     #[serde(rename = "convert")]
     UpgradeSystemTables { ordinal: Ordinal },

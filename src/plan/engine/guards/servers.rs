@@ -207,8 +207,8 @@ pub(super) fn keep_writers_off_replicas(impact: &Impact<'_>) -> Result<Option<Ob
     let pods = Vec::from_iter(replicas.iter().map(|it| snapshot.pod_name(*it))).join(", ");
     let Some(service) = shared else {
         return Ok(Some(Objection::Warning(Note::detail(format!(
-            "Where the configuration of {pods} does not set read_only, a file .my.cnf in the data \
-             directory does, until this operation ends."
+            "The configuration of {pods} lacks read_only. The official image gets it from a temporary \
+             .my.cnf; any other is writable for some seconds after its start."
         )))));
     };
     let summary = format!(

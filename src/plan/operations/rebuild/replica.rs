@@ -53,10 +53,10 @@ use crate::operations::rolling::pod_labels::PodLabelsToRestore;
 
 use super::RebuildRequest;
 use super::replica_notes::replica_rebuild_notes;
-use super::replica_pod::{create_pod_step, decide_about_missing_pod};
 use super::replica_restarts::LossCheck;
 use crate::engine::checks::member_volume;
 use crate::engine::checks::member_volume::ClaimUids;
+use crate::engine::member_pod::{create_pod_step, decide_about_missing_pod};
 
 /// The rebuild of one replica, as the journal stores it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

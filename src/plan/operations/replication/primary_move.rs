@@ -55,7 +55,7 @@ pub(crate) use restart_forecast::{
 };
 pub use semi_sync::semi_sync_settings_to_copy;
 pub use wait::PrimaryMoveWaitReason;
-pub(crate) use write_lock::{awaited_clients_remark, make_read_only_step, release_write_lock_step};
+pub(crate) use write_lock::{lasting_lock_remark, make_read_only_step, release_write_lock_step};
 
 use obstacle::{find_promotion_obstacle, no_primary_service_obstacle};
 
@@ -534,6 +534,10 @@ impl PrimaryMove {
         } else {
             self.client_routing_notes(snapshot)
         };
+        if self.primary_service_names.is_empty() {
+            let note = write_lock::lasting_lock_note(snapshot, self.from, self.to);
+            notes.push(Note::warning(note));
+        }
         notes.push(events);
         notes
     }

@@ -42,8 +42,8 @@ use diagnose::replication::binary_log_setup::lacks_binary_log;
 use super::primary_move::broken_replica::broken_replica_refusal;
 use super::primary_move::declared_source::declared_source_note;
 use super::primary_move::{
-    PrimaryMoveError, WRITE_OUTAGE_TIMEOUT, awaited_clients_remark, down_replicas_note,
-    file_for_replica_lines, own_errant_transactions, restart_forecast_notes, routing,
+    PrimaryMoveError, WRITE_OUTAGE_TIMEOUT, down_replicas_note, file_for_replica_lines,
+    lasting_lock_remark, own_errant_transactions, restart_forecast_notes, routing,
 };
 use crate::engine::checks::expected_topology::{ExpectedTopology, verify_still_primary};
 use crate::engine::decision::action::{Action, PrimaryMove};
@@ -210,6 +210,10 @@ pub struct FailedPrimary {
     pub operator_suspended_at: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_resumed_operator: bool,
+    /// Whether the step that keeps the old primary stopped has run after the promotion. It holds
+    /// nothing if the user may not patch pods.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_tried_hold: bool,
 }
 
 /// The way in which a switchover is carried out, which depends on the kind of cluster.
@@ -265,6 +269,16 @@ impl Switchover {
         if let Some(failed) = &mut self.failed_primary {
             failed.new_primary_kept_replica_settings = is_kept;
         }
+    }
+
+    /// Whether the user moves the clients of a replication cluster.
+    const fn has_external_routing(&self) -> bool {
+        matches!(
+            self.method,
+            SwitchoverMethod::ReconfigureServers {
+                has_external_routing: true
+            }
+        )
     }
 
     /// Whether this is a failover that has not begun to promote a server yet.
@@ -499,8 +513,8 @@ impl Procedure for Switchover {
             let edited =
                 file_for_replica_lines(snapshot, self.to).filter(|file| file.has_replica_lines);
             lines.extend(restart_forecast_notes(snapshot, self.to, edited));
-            lines.extend(awaited_clients_remark(snapshot, self.from, self.to));
         }
+        lines.extend(lasting_lock_remark(snapshot, self.from, self.to));
         lines.extend(failover::hold::released_remark(snapshot, self));
         lines.extend(self.unattached_server_notes(snapshot));
         if self.method == SwitchoverMethod::AttachReplicas {
@@ -538,6 +552,11 @@ impl Procedure for Switchover {
             }
             Action::PromoteReplica { .. } if self.resolves_primary_conflict => {
                 self.is_promotion_done_or_requested = true;
+            }
+            Action::FencePod { .. } if self.is_promotion_done_or_requested => {
+                if let Some(failed) = &mut self.failed_primary {
+                    failed.has_tried_hold = true;
+                }
             }
             Action::DrainConnections { .. } => {
                 if let Some(drain) = &mut self.connection_drain {
@@ -600,9 +619,12 @@ fn decide_switchover(snapshot: &Snapshot, switchover: &Switchover) -> Result<Dec
         let health = if lacks_binary_log(snapshot, switchover.to) {
             verify_still_primary(snapshot, switchover.to, true)
         } else {
+            // The old primary stays locked where the user moves the clients, and so falls behind.
+            let mut excluded = switchover.down_replicas.clone();
+            excluded.extend(has_external_routing.then_some(switchover.from));
             switchover
                 .target_topology(snapshot)
-                .and_then(|formation| formation.verify_healthy(snapshot, &switchover.down_replicas))
+                .and_then(|formation| formation.verify_healthy(snapshot, &excluded))
         };
         let health =
             health.and_then(|()| Ok(routing::ensure_endpoints_updated(snapshot, switchover.to)?));

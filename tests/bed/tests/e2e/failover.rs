@@ -107,23 +107,24 @@ impl<'a> Outage<'a> {
         let old = self.old;
         let new = promoted.new;
         let written = self.writers.stop()?;
+        let new_pod = format!("db-{new}");
+        let attach = [
+            "switchover",
+            "db",
+            "--to",
+            &new_pod,
+            "--yes",
+            LONG_POD_TIMEOUT_FLAG,
+        ];
+        if stdout_contains(&promoted.ended, "stays stopped") {
+            run_expecting_exit(stage, &attach, 0)?;
+        }
         wait_until("the old primary is back", 3 * DEFAULT_WAIT_TIMEOUT, || {
             rows(stage, old).map(drop)
         })?;
         let missing = &rows(stage, old)? - &rows(stage, new)?;
         if missing.is_empty() {
-            run_expecting_exit(
-                stage,
-                &[
-                    "switchover",
-                    "db",
-                    "--to",
-                    &format!("db-{new}"),
-                    "--yes",
-                    LONG_POD_TIMEOUT_FLAG,
-                ],
-                0,
-            )?;
+            run_expecting_exit(stage, &attach, 0)?;
         } else {
             let file = saved(stage, old, &promoted.ended)?;
             let sql = fs::read_to_string(stage.artifacts_folder.join(&file))?;
@@ -209,7 +210,8 @@ fn inserted(sql: &str) -> BTreeSet<(usize, u64)> {
 fn saved(stage: &TestStage, old: u32, failover: &ProcessOutput) -> Result<String> {
     let pod = format!("db-{old}");
     let later = format!("db-{old}-errant.sql");
-    let file = if stdout_contains(failover, &format!("{pod} does not run")) {
+    let says = |state| stdout_contains(failover, &format!("{pod} {state}"));
+    let file = if says("does not run") || says("stays stopped") {
         run_expecting_exit(
             stage,
             &[

@@ -92,7 +92,9 @@ pub fn replica_left_behind(stage: &TestStage) -> Result<()> {
         .faults
         .host_path(cluster.pod(0)?.node()?, &cluster.volume_path(0)?)?;
     fs::set_permissions(volume.join("ibdata1"), Permissions::from_mode(0o660))?;
-    cluster.kubectl(&["delete", "pod", "db-0"])?;
+    // The user overrules the failover, as MDB125 shows.
+    let release = r#"{"metadata":{"finalizers":null}}"#;
+    cluster.kubectl(&["patch", "pod", "db-0", "--type=merge", "-p", release])?;
     wait_until("db-0 is back", 3 * DEFAULT_WAIT_TIMEOUT, || {
         cluster.make_writable(0)
     })?;

@@ -1,5 +1,6 @@
 //! The steps that stop the writes on the old primary, and that end its lock.
 
+use diagnose::replication::roles::restore_roles_arguments;
 use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
@@ -22,53 +23,49 @@ pub(crate) fn make_read_only_step(snapshot: &Snapshot, ordinal: Ordinal) -> Step
     )
 }
 
+fn is_write_locked(snapshot: &Snapshot, ordinal: Ordinal) -> bool {
+    responding_server(snapshot, ordinal).is_some_and(|it| it.client_access.is_write_locked)
+}
+
 /// The step that ends the write lock of a former primary, if it has one.
 pub(crate) fn release_write_lock_step(
     snapshot: &Snapshot,
     ordinal: Ordinal,
     primary: Ordinal,
-    awaits_clients: bool,
 ) -> Option<Step> {
-    let access = &responding_server(snapshot, ordinal)?.client_access;
-    let is_needed = access.is_write_locked && !(awaits_clients && access.awaits_move_of_clients);
-    let pod = snapshot.pod_name(ordinal);
-    let description = if awaits_clients {
-        (format!("watch {pod}"), " for clients that come to write")
-    } else {
-        (
-            format!("unlock {pod}"),
-            ", when no client comes there to write",
-        )
-    };
-    let action = Action::ReleaseWriteLock {
-        ordinal,
-        primary,
-        awaits_clients,
-    };
-    is_needed.then(|| {
+    let description = (
+        format!("unlock {}", snapshot.pod_name(ordinal)),
+        ", when no client comes there to write",
+    );
+    let action = Action::ReleaseWriteLock { ordinal, primary };
+    is_write_locked(snapshot, ordinal).then(|| {
         Step::new(StepId::ReleaseWriteLock(ordinal), description, action).into_unconfirmed()
     })
 }
 
 impl PrimaryMove {
-    /// Where no Service has moved, the clients still have the address of the old primary.
+    /// Where no Service has moved, clients still have the address of the old primary. A silent one
+    /// cannot be seen, so only the user can say when the lock may end.
     pub(super) fn unlock_old_primary_step(&self, snapshot: &Snapshot) -> Option<Step> {
-        let awaits_clients = self.primary_service_names.is_empty();
-        release_write_lock_step(snapshot, self.from, self.to, awaits_clients)
+        release_write_lock_step(snapshot, self.from, self.to)
+            .filter(|_| !self.primary_service_names.is_empty())
     }
 }
 
-/// Says that the lock of `from` has outlasted the switchover, if it has.
-pub(crate) fn awaited_clients_remark(
+pub(super) fn lasting_lock_note(snapshot: &Snapshot, from: Ordinal, to: Ordinal) -> String {
+    format!(
+        "{} stays locked, also for root, and applies nothing. When no client writes there any more, \
+         run `kubectl mariadb {}`.",
+        snapshot.pod_name(from),
+        restore_roles_arguments(snapshot, to)
+    )
+}
+
+/// Says that the lock of `from` has outlasted the move of the primary, if it has.
+pub(crate) fn lasting_lock_remark(
     snapshot: &Snapshot,
     from: Ordinal,
     to: Ordinal,
 ) -> Option<String> {
-    let access = &responding_server(snapshot, from)?.client_access;
-    access.awaits_move_of_clients.then(|| {
-        let [old, new] = [from, to].map(|it| snapshot.pod_name(it));
-        format!(
-            "Move the clients now. {old} rejects even root's writes until one has written on {new}."
-        )
-    })
+    is_write_locked(snapshot, from).then(|| lasting_lock_note(snapshot, from, to))
 }

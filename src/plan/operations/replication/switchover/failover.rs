@@ -364,8 +364,9 @@ pub(crate) fn decide_failover(
     }
 
     let position = position_after_relay_log(snapshot, to, new_primary);
-    let hold = hold::hold_step(snapshot, switchover);
-    let is_held = hold.is_some() || hold::hold_remark(snapshot, switchover).is_some();
+    // Where the Services move, the old primary first gets a minute to come back as a replica.
+    let hold = hold::hold_step(snapshot, switchover).filter(|_| switchover.has_external_routing());
+    let is_held = hold.is_some() || hold::is_held(snapshot, from);
     if let Some(step) = hold {
         // The confirmation also covers a pod that has replaced the failed one meanwhile.
         steps.insert(
@@ -588,33 +589,7 @@ fn decide_after_promotion(
     let from = switchover.from;
     let to = switchover.to;
     if responding_server(snapshot, from).is_none() {
-        // A pod that was gone, or being deleted, could not be held before the promotion.
-        if let Some(step) = hold::hold_step(snapshot, switchover)
-            && loss_with_pod(snapshot, from).is_none()
-        {
-            return decide_to_run_without_confirmation(Ok(vec![step]));
-        }
-        let since_promotion = switchover
-            .promotion_started_at
-            .and_then(|at| Duration::try_from(snapshot.taken_at.duration_since(at)).ok());
-        let is_coming_back = matches!(
-            server_availability(snapshot, from),
-            ServerAvailability::NotAcceptingSql
-        ) || is_pod_starting(snapshot, from);
-        let should_wait = is_coming_back
-            && since_promotion
-                .is_some_and(|since_promotion| since_promotion < OLD_PRIMARY_RETURN_TIMEOUT);
-        let why = || {
-            format!(
-                "{} is starting, and is made read-only then; clients can write meanwhile",
-                snapshot.pod_name(from)
-            )
-        };
-        return if should_wait {
-            wait_decision(why(), 2 * OLD_PRIMARY_RETURN_TIMEOUT)
-        } else {
-            Decision::Done
-        };
+        return decide_about_absent_primary(snapshot, switchover, failed_primary);
     }
 
     let mut servers = snapshot.servers();
@@ -628,11 +603,7 @@ fn decide_after_promotion(
     .map(|mut steps| {
         steps
             .retain(|step| knows_account || !matches!(step.action, Action::RepointReplicas { .. }));
-        if switchover.method
-            == (SwitchoverMethod::ReconfigureServers {
-                has_external_routing: true,
-            })
-        {
+        if switchover.has_external_routing() {
             steps.retain(|step| !matches!(step.action, Action::RepointServices { .. }));
         }
         steps
@@ -645,6 +616,45 @@ fn decide_after_promotion(
                 |()| Decision::Done,
             ),
         steps => decide_to_run_without_confirmation(steps),
+    }
+}
+
+/// Waits for an old primary that is starting, and keeps it stopped if it does not come in time.
+fn decide_about_absent_primary(
+    snapshot: &Snapshot,
+    switchover: &Switchover,
+    failed_primary: &FailedPrimary,
+) -> Decision {
+    let from = switchover.from;
+    let pod = snapshot.pod_name(from);
+    let may_hold = !failed_primary.has_tried_hold && loss_with_pod(snapshot, from).is_none();
+    let hold = hold::hold_step(snapshot, switchover).filter(|_| may_hold);
+    let is_starting = is_pod_starting(snapshot, from)
+        || matches!(
+            server_availability(snapshot, from),
+            ServerAvailability::NotAcceptingSql
+        );
+
+    let why = if hold.is_some() && switchover.has_external_routing() {
+        None
+    } else if is_starting {
+        Some(format!("{pod} is starting, and is made read-only then"))
+    } else {
+        // A pod that is gone, or being deleted, cannot get a finalizer.
+        (hold.is_none() && may_hold && hold::needs_hold(snapshot, switchover))
+            .then(|| format!("Kubernetes has not replaced the pod {pod} yet"))
+    };
+    let has_time = (switchover.promotion_started_at)
+        .and_then(|at| Duration::try_from(snapshot.taken_at.duration_since(at)).ok())
+        .is_some_and(|since_promotion| since_promotion < OLD_PRIMARY_RETURN_TIMEOUT);
+
+    match (why.filter(|_| has_time), hold) {
+        (Some(why), _) => wait_decision(
+            format!("{why}; clients can write meanwhile"),
+            2 * OLD_PRIMARY_RETURN_TIMEOUT,
+        ),
+        (None, Some(step)) => decide_to_run_without_confirmation(Ok(vec![step])),
+        (None, None) => Decision::Done,
     }
 }
 

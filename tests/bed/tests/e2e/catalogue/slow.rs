@@ -677,7 +677,7 @@ fn others(version: MariadbSeries) -> Vec<TestGroup> {
 fn safe_default_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
     use safe_defaults::{roles, secrets};
     let of_kind = |kind| ClusterShape::new(kind, other);
-    let trials: [(ClusterShape, &str, Body); 9] = [
+    let trials: [(ClusterShape, &str, Body); 10] = [
         (
             of_kind(ClusterKind::Replication),
             "safe_defaults::silent_root",
@@ -687,6 +687,11 @@ fn safe_default_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGrou
             of_kind(ClusterKind::Replication),
             "safe_defaults::failed_primary_stays_stopped",
             roles::failed_primary_stays_stopped,
+        ),
+        (
+            of_kind(ClusterKind::Replication),
+            "safe_defaults::late_primary_stays_stopped",
+            roles::late_primary_stays_stopped,
         ),
         (
             ClusterShape::new(ClusterKind::Replication, one),

@@ -75,7 +75,7 @@ pub fn restart_of_former_primary(stage: &TestStage) -> Result<()> {
     )
 }
 
-/// The user moves the clients, and root's is silent until long after the switchover.
+/// The user moves the clients, and root's is silent while another one writes on the new primary.
 pub fn silent_root(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     let table = format!("{WRITER_DATABASE}.moved");
@@ -86,30 +86,50 @@ pub fn silent_root(stage: &TestStage) -> Result<()> {
     };
 
     run_command_line(stage, "switchover db --to db-1 --routing external --yes")?;
+    insert_on(1)?;
     stage.expect_status(&ExpectedStatus {
         exit_code: 3,
-        required_codes: &["MDB351"],
-        forbidden_codes: &["MDB350"],
+        required_codes: &["MDB350"],
         ..ExpectedStatus::default()
     })?;
-    thread::sleep(Duration::from_secs(5));
+    thread::sleep(Duration::from_secs(15));
     let late_write: Result<()> = insert_on(0);
     ensure!(late_write.is_err(), "db-0 has acknowledged a row");
 
-    insert_on(1)?;
+    run_command_line(stage, "switchover db --to db-1 --yes")?;
     wait_until("db-0 applies again", DEFAULT_WAIT_TIMEOUT, || {
         let ids = cluster.sql(0, &format!("SELECT id FROM {table}"))?;
         ensure!(ids == "1", "it has the rows {ids:?}");
         Ok(())
     })?;
+
+    // The user moves no client, and takes the switchover back.
+    for pod in ["db-2", "db-1"] {
+        run_command_line(
+            stage,
+            &format!("switchover db --to {pod} --routing external --yes"),
+        )?;
+    }
+    run_command_line(stage, "switchover db --to db-1 --yes")?;
+    cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
+    ensure_primary_is(stage, 1)?;
     stage.record_message(
         "with `--routing external`, root writes to the old primary's address after the switchover",
-        "had left that server locked until a client wrote on the new one",
+        "had left that server locked until the user ended the lock",
     )
 }
 
 /// The user moves the clients, and the old primary could start again before that.
 pub fn failed_primary_stays_stopped(stage: &TestStage) -> Result<()> {
+    stays_stopped(stage, "external")
+}
+
+/// The Service has moved, and the old primary would return writable after the command.
+pub fn late_primary_stays_stopped(stage: &TestStage) -> Result<()> {
+    stays_stopped(stage, "services")
+}
+
+fn stays_stopped(stage: &TestStage, routing: &str) -> Result<()> {
     let cluster = &stage.cluster;
     let volume = (stage.faults).host_path(cluster.pod(0)?.node()?, &cluster.volume_path(0)?)?;
     let set_mode = |mode| fs::set_permissions(volume.join("ibdata1"), Permissions::from_mode(mode));
@@ -121,24 +141,34 @@ pub fn failed_primary_stays_stopped(stage: &TestStage) -> Result<()> {
         Ok(())
     })?;
 
-    run_command_line(stage, "failover db --to db-1 --routing external --yes")?;
+    run_command_line(
+        stage,
+        &format!("failover db --to db-1 --routing {routing} --yes"),
+    )?;
     set_mode(0o660)?;
     cluster.kubectl(&["delete", "pod", "db-0", "--wait=false"])?;
     thread::sleep(Duration::from_secs(30));
     ensure!(cluster.sql(0, "DO 0").is_err(), "db-0 runs again");
-    let status = run_expecting_exit(stage, &["status", "db"], 3)?;
-    let screen = describe_output(&status);
-    ensure!(
-        screen.contains("MDB358") && screen.contains("switchover db --to db-1"),
-        "{screen}"
-    );
+    let ensure_advice = |exit_code| {
+        let screen = describe_output(&run_expecting_exit(stage, &["status", "db"], exit_code)?);
+        ensure!(
+            screen.contains("MDB358") && screen.contains("switchover db --to db-1"),
+            "{screen}"
+        );
+        Ok(())
+    };
+    ensure_advice(3)?;
+
+    // With OrderedReady, Kubernetes does not replace this pod.
+    cluster.kubectl(&["delete", "pod", "db-1"])?;
+    ensure_advice(4)?;
 
     run_command_line(stage, "switchover db --to db-1 --yes")?;
     cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;
     ensure_primary_is(stage, 1)?;
     stage.record_message(
-        "with `--routing external`, the old primary could start again after a failover",
-        "kept it stopped until `switchover --to` made it a replica",
+        &format!("with `--routing {routing}`, the old primary could start again after a failover, and the pod of the new one is deleted"),
+        "kept it stopped until `switchover --to` had started both",
     )
 }
 

@@ -71,7 +71,11 @@ fn switch_to(cell: &Cell<'_>, ordinal: u32) -> Result<()> {
         writable_ordinal(cell.cluster())? == ordinal,
         "{pod} is not the primary"
     );
-    cell.wait_for_writes()
+    cell.wait_for_writes()?;
+    if client_service(cell.cluster()).is_none() {
+        cell.run_on_cluster(&["switchover", "--to", &pod, "--yes"])?;
+    }
+    Ok(())
 }
 
 fn run_with_routing(cell: &Cell<'_>, args: &[&str]) -> Result<Value> {

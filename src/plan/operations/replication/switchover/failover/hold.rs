@@ -1,46 +1,49 @@
-//! Keeps a failed primary stopped where the user moves the clients. They still have its address, and
-//! it would accept their writes when it is back: by its configuration, or because they are root.
+//! Keeps a failed primary stopped if it would accept writes when it is back: by its configuration, or
+//! from root where the user moves the clients, which still have its address.
 
 use std::time::Duration;
 
-use diagnose::manager::mariadb_object;
-use diagnose::replication::roles::restore_roles_arguments;
-use diagnose::volumes::pod_loss::loss_with_pod;
+use diagnose::replication::roles::{
+    members_held_by_failover, restore_roles_arguments, successor_of_held_primary,
+};
 use model::cluster::member_lookup::{member_pod, responding_server};
 use model::cluster::snapshot::Snapshot;
-use model::kubernetes::Pod;
 use model::names::Ordinal;
 
-use super::super::{Switchover, SwitchoverMethod};
-use super::fencing::must_be_fenced;
-use crate::engine::checks::expected_topology::permanent_start_failure;
+use super::super::Switchover;
+use super::old_primary::{can_be_held, may_return_writable};
+use crate::engine::checks::expected_topology::{POD_STARTUP_TIMEOUT, permanent_start_failure};
 use crate::engine::decision::action::Action;
 use crate::engine::decision::waiting::wait_decision;
 use crate::engine::decision::{Decision, Step, StepId};
+use crate::engine::member_pod::decide_about_missing_pod;
+use crate::operations::replication::primary_move::file_for_replica_lines;
 
 /// How long a released server may take to respond. After that, it is left for another run.
 const START_TIMEOUT: Duration = Duration::from_secs(120);
 
-fn is_held(snapshot: &Snapshot, member: Ordinal) -> bool {
-    member_pod(snapshot, member).is_some_and(Pod::is_held_by_failover)
+pub(super) fn is_held(snapshot: &Snapshot, member: Ordinal) -> bool {
+    members_held_by_failover(snapshot).any(|it| it == member)
 }
 
-/// The step that stops the old primary for good, if it is still needed. It deletes no data that the
-/// failover would leave.
+/// Whether the failover must not end while the old primary can still start by itself.
+pub(super) fn needs_hold(snapshot: &Snapshot, switchover: &Switchover) -> bool {
+    let from = switchover.from;
+    let has_replica_lines = file_for_replica_lines(snapshot, switchover.to)
+        .is_some_and(|file| file.member == from && file.has_replica_lines);
+    let would_accept_writes = switchover.has_external_routing()
+        || (may_return_writable(snapshot, from) && !has_replica_lines);
+    would_accept_writes && can_be_held(snapshot, from) && !is_held(snapshot, from)
+}
+
+/// The step that stops the old primary for good, if it has a pod that is not being deleted.
 pub(super) fn hold_step(snapshot: &Snapshot, switchover: &Switchover) -> Option<Step> {
     let from = switchover.from;
-    let pod = member_pod(snapshot, from)?;
-    let by_user = SwitchoverMethod::ReconfigureServers {
-        has_external_routing: true,
-    };
-    let is_needed = switchover.method == by_user
-        && pod.deletion_timestamp.is_none()
-        && snapshot.workload_of(from).is_stateful_set()
-        && mariadb_object(snapshot).is_none()
-        && (loss_with_pod(snapshot, from).is_none() || must_be_fenced(snapshot, from));
+    let pod = member_pod(snapshot, from).filter(|pod| pod.deletion_timestamp.is_none())?;
+    let is_needed = needs_hold(snapshot, switchover) || pod.is_held_by_failover();
     let description = (
         format!("stop {} and keep it stopped", pod.name),
-        ", by deleting its pod with a finalizer: clients still have its address",
+        ", by deleting its pod with a finalizer: it could accept writes",
     );
     let action = Action::FencePod {
         ordinal: from,
@@ -62,7 +65,6 @@ pub(super) fn hold_remark(snapshot: &Snapshot, switchover: &Switchover) -> Optio
 }
 
 pub(crate) fn release_steps(snapshot: &Snapshot) -> Vec<Step> {
-    let held = (snapshot.expected_ordinals()).filter(|member| is_held(snapshot, *member));
     let step = |member| {
         let description = (
             format!("start {} and make it a replica", snapshot.pod_name(member)),
@@ -71,7 +73,19 @@ pub(crate) fn release_steps(snapshot: &Snapshot) -> Vec<Step> {
         let action = Action::ReleaseHeldPod { ordinal: member };
         Step::new(StepId::Start(vec![member]), description, action)
     };
-    held.map(step).collect()
+    members_held_by_failover(snapshot).map(step).collect()
+}
+
+/// With `OrderedReady`, a held pod keeps Kubernetes from replacing the pod of the new primary. The held
+/// server must not start first: it would be the only one, and may be writable.
+pub(crate) fn revive_primary(snapshot: &Snapshot, primary: Ordinal) -> Option<Decision> {
+    if successor_of_held_primary(snapshot) != Some(primary)
+        || responding_server(snapshot, primary).is_some()
+    {
+        return None;
+    }
+    let why = format!("{} does not respond", snapshot.pod_name(primary));
+    decide_about_missing_pod(snapshot, primary).or(Some(wait_decision(why, POD_STARTUP_TIMEOUT)))
 }
 
 /// Waits for a released server, which may start writable.

@@ -1,7 +1,7 @@
 //! What a failed primary will do when it starts again.
 
 use diagnose::manager::mariadb_object;
-use diagnose::replication::primary_services::services_in_snapshot;
+use diagnose::volumes::pod_loss::loss_with_pod;
 use model::cluster::activity::ReplicatedEvents;
 use model::cluster::member_lookup::member_datadir_state;
 use model::cluster::snapshot::Snapshot;
@@ -9,6 +9,7 @@ use model::cluster::writer_service::is_set_of_primary;
 use model::fact::Fact;
 use model::names::Ordinal;
 
+use super::fencing::must_be_fenced;
 use crate::engine::checks::writable_replicas::starts_writable;
 use crate::engine::decision::Note;
 use crate::engine::decision::action::PrimaryMove;
@@ -64,7 +65,15 @@ pub fn may_return_writable(snapshot: &Snapshot, from: Ordinal) -> bool {
     mariadb_object(snapshot).is_none() && mode_at_return(snapshot, from) != ModeAtReturn::ReadOnly
 }
 
-/// Says whether the old primary will accept writes when it is back, and which clients reach it.
+/// Whether a finalizer can keep this server stopped. It deletes no data that the failover would leave.
+pub(super) fn can_be_held(snapshot: &Snapshot, member: Ordinal) -> bool {
+    snapshot.workload_of(member).is_stateful_set()
+        && snapshot.is_desired(member)
+        && mariadb_object(snapshot).is_none()
+        && (loss_with_pod(snapshot, member).is_none() || must_be_fenced(snapshot, member))
+}
+
+/// Says whether the old primary will accept writes when it is back, and what follows from that.
 pub(super) fn old_primary_return_note(snapshot: &Snapshot, primary_move: &PrimaryMove) -> Note {
     let name = &snapshot.target.name;
     let old = snapshot.pod_name(primary_move.from);
@@ -85,20 +94,13 @@ pub(super) fn old_primary_return_note(snapshot: &Snapshot, primary_move: &Primar
         ModeAtReturn::Unknown => format!("{old} may be writable when it is back."),
     };
 
-    let labels = &snapshot.layout_of(primary_move.from).pod_labels;
-    let services = services_in_snapshot(snapshot).filter(|service| {
-        let mut selector = service.selector.iter();
-        !service.selector.is_empty()
-            && !primary_move.primary_service_names.contains(&service.name)
-            && selector.all(|(key, value)| labels.get(key) == Some(value))
-    });
-    let routes: Vec<String> = std::iter::once("its name".to_owned())
-        .chain(services.map(|service| format!("Service {}", service.name)))
-        .collect();
+    let consequence = if can_be_held(snapshot, primary_move.from) {
+        "So unless it returns within a minute, it is kept stopped".to_owned()
+    } else {
+        format!("Writes that reach it then miss {new}")
+    };
     Note::warning(format!(
-        "{prediction} Writes through {} then miss {new}, until you run \
-         `kubectl mariadb switchover {name} --to {new}`.",
-        routes.join(" or ")
+        "{prediction} {consequence}, until you run `kubectl mariadb switchover {name} --to {new}`."
     ))
 }
 

@@ -1,4 +1,4 @@
-//! Creates the pod of a rebuilt replica where Kubernetes does not: with `OrderedReady`, above a pod
+//! Creates the pod of a member where Kubernetes does not: with `OrderedReady`, above a pod
 //! that is not Ready, such as a failed primary (safety B1).
 
 use serde_json::{Value, json};
