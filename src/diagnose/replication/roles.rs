@@ -6,7 +6,7 @@ use model::cluster::replication_source::{
     ReplicationSource, resolve_channel_source, upstream_channel,
 };
 use model::cluster::snapshot::Snapshot;
-use model::kubernetes::Pod;
+use model::kubernetes::{Pod, PodManagement};
 use model::names::Ordinal;
 use model::replication::gtid::{ErrantRange, GtidState};
 
@@ -32,6 +32,18 @@ pub fn successor_of_held_primary(snapshot: &Snapshot) -> Option<Ordinal> {
     let held = Vec::from_iter(members_held_by_failover(snapshot));
     let primary = find_replication_primary(snapshot).or(snapshot.objects.last_promoted_member);
     primary.filter(|it| !held.is_empty() && !held.contains(it))
+}
+
+/// That server, if Kubernetes does not replace its pod: with `OrderedReady`, it waits for the held one.
+#[must_use]
+pub fn primary_behind_held_pod(snapshot: &Snapshot) -> Option<Ordinal> {
+    successor_of_held_primary(snapshot).filter(|primary| {
+        let set = snapshot.workload_of(*primary);
+        member_pod(snapshot, *primary).is_none()
+            && set.pod_management == PodManagement::OrderedReady
+            && members_held_by_failover(snapshot)
+                .any(|it| set.includes_ordinal(it) && it < *primary)
+    })
 }
 
 /// Returns a replica of `primary` and the transactions that it has replicated but `primary` lacks.

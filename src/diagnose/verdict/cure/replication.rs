@@ -17,10 +17,13 @@ use crate::evidence::witnesses::proof_of_life;
 use crate::replication::binary_log_setup::{commands_to_enable_binary_log, lacks_binary_log};
 use crate::replication::errant::find_replication_primary;
 use crate::replication::primary_services::select_pod_command;
-use crate::replication::roles::{has_operator_left_replica_behind, restore_roles_arguments};
+use crate::replication::roles::{
+    has_operator_left_replica_behind, primary_behind_held_pod, restore_roles_arguments,
+};
 use crate::report::command::NextCommand;
 use crate::report::command::Verb;
 use crate::report::finding::{Finding, Rule};
+use crate::report::rules::kubernetes::NO_SERVER_RUNS;
 use crate::report::rules::replication as rule;
 use crate::verdict::context::VerdictContext;
 use crate::verdict::replication::gtids::transactions_lost_by_primary;
@@ -126,6 +129,11 @@ pub(super) fn replication_repair_commands(
             .filter(|it| follows_own_cluster(context, *it))
             .map(remove)
             .collect();
+    }
+    if [&rule::NO_PRIMARY, &NO_SERVER_RUNS].contains(&finding.rule)
+        && let Some(primary) = primary_behind_held_pod(context.snapshot)
+    {
+        return vec![attach_replicas_command(context, primary)];
     }
     let Some(primary) = intact_running_primary(context) else {
         return Vec::new();

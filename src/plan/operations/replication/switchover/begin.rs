@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use diagnose::report::command::Verb;
 use diagnose::report::refusal::{PreconditionFailure, Refusal};
 use diagnose::report::rules::primary as rules;
-use model::cluster::member_lookup::{member_pod, responding_server};
+use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
 use model::cluster::topology::{ReplicationPrimary, Topology};
 use model::fact::Why;
@@ -13,7 +13,7 @@ use model::names::Ordinal;
 
 use diagnose::galera::local_rows::ensure_rows_follow;
 use diagnose::manager;
-use diagnose::replication::roles::successor_of_held_primary;
+use diagnose::replication::roles::primary_behind_held_pod;
 
 use super::refusals::no_primary_refusal;
 use super::{
@@ -21,7 +21,6 @@ use super::{
     ensure_all_caught_up, galera, is_replication_without_operator, operator, roles,
 };
 use crate::engine::decision::begin_decision::BeginDecision;
-use crate::engine::member_pod::create_pod_step;
 use crate::operations::replication::primary_move::find_down_replicas;
 
 pub(crate) fn begin_switchover(
@@ -34,12 +33,7 @@ pub(crate) fn begin_switchover(
         Err(refusal) => return Ok(BeginDecision::Refuse(refusal)),
     };
 
-    let is_without_pod = |it: &Ordinal| {
-        member_pod(snapshot, *it).is_none() && create_pod_step(snapshot, *it).is_some()
-    };
-    if let Some(primary) = successor_of_held_primary(snapshot).filter(is_without_pod)
-        && to == Some(primary)
-    {
+    if let Some(primary) = primary_behind_held_pod(snapshot).filter(|it| to == Some(*it)) {
         let switchover = Switchover {
             keeps_services: request.has_external_routing,
             ..Switchover::new(primary, primary, SwitchoverMethod::AttachReplicas)
