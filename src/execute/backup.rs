@@ -10,6 +10,7 @@ pub(crate) mod loader;
 pub mod local_dump;
 pub mod logs;
 pub mod operator_backup;
+mod prepare;
 pub mod reader;
 mod receive;
 mod recompress;
@@ -25,6 +26,7 @@ use api::process::Clock;
 
 pub use dump_script::DumpOptions;
 use error::BackupCreationError;
+pub use prepare::prepare_backup_task;
 use task::TransferredBackup;
 pub use task::{BackupTask, read_enabled_events, read_server_contents};
 

@@ -17,6 +17,7 @@ use diagnose::copy::pause::{
     end_other_sessions_sql,
 };
 use model::cluster::snapshot::Snapshot;
+use model::failure::Failure;
 use observe::backup::provenance::read_values;
 use observe::progress::run_long_script;
 use sql::quote::quote_qualified_name;
@@ -46,7 +47,7 @@ pub(crate) async fn run_detached(
         .map_err(|it| it.into_change_failure("the read lock"))
 }
 
-pub struct Lease<'a> {
+pub(crate) struct Lease<'a> {
     api: &'a Api,
     pub pod: PodRef,
     pause: Pause,
@@ -176,7 +177,7 @@ impl<'a> Lease<'a> {
 }
 
 /// Ends the permanent pauses of a move whose last step is undone. Returns a sentence for each.
-pub async fn end_permanent_pauses(api: &Api, snapshot: &Snapshot) -> Vec<String> {
+pub async fn end_permanent_pauses(api: &Api, snapshot: &Snapshot) -> Result<Vec<String>, Failure> {
     let mut remarks = Vec::new();
     for (member, _) in snapshot
         .servers_by_member()
@@ -203,10 +204,13 @@ pub async fn end_permanent_pauses(api: &Api, snapshot: &Snapshot) -> Vec<String>
                 "{} accepts writes again, which the target of `copy --final` will lack. Repeat the move before you switch clients.",
                 pod.name
             )),
-            Err(why) => remarks.push(format!("{} may still reject writes: {why}.", pod.name)),
+            Err(why) => {
+                let message = format!("{} may still reject writes: {why}", pod.name);
+                return Err(Failure::other(message).with_hint("repeat the command"));
+            }
         }
     }
-    remarks
+    Ok(remarks)
 }
 
 async fn release(api: &Api, pod: &PodRef, has_ended: &str) -> Result<(), ChangeFailure> {

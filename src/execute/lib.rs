@@ -10,8 +10,8 @@
 
 pub mod backup;
 pub mod binlog;
-pub mod catch_up;
 pub mod client_site;
+pub mod copy;
 pub mod database;
 pub mod executor;
 pub mod galera;
@@ -29,7 +29,6 @@ pub mod resize;
 pub mod restore;
 pub mod schedules;
 pub mod sessions;
-pub mod time_zones;
 
 use api::writes::ChangeFailure;
 use model::cluster::snapshot::Snapshot;

@@ -7,7 +7,9 @@ use api::exec::in_pod::{build_plain_script, run_script_for_text};
 use api::sql::connection::SqlConnection;
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
-use diagnose::copy::contents::{Contents, DEFINITION_SOURCES, GRANT_QUERIES, Grant};
+use diagnose::copy::contents::{
+    Contents, DEFINITION_SOURCES, GRANT_QUERIES, Grant, rows_key_of_name,
+};
 use diagnose::galera::engines::has_own_rows;
 use model::backup::Database;
 use model::backup::catalog::{Grantee, QualifiedName};
@@ -391,11 +393,6 @@ fn sql_list(databases: &[Database]) -> String {
 #[must_use]
 pub fn rows_key(table: &ComparableTable) -> String {
     rows_key_of_name(&format!("{}.{}", table.database, table.name))
-}
-
-#[must_use]
-pub fn rows_key_of_name(table: &str) -> String {
-    format!("the rows of {table}")
 }
 
 /// The domain below which a pod finds Services, such as `svc.cluster.local`.

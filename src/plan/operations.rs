@@ -2,6 +2,7 @@
 
 pub mod binlog;
 pub mod config;
+pub mod copy;
 pub mod database;
 pub mod edit_rollout;
 pub mod galera;

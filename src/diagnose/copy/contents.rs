@@ -6,6 +6,12 @@ use std::collections::BTreeSet;
 use model::backup::catalog::Grantee;
 use sql::quote::quote_name;
 
+/// The name in [`Contents`] of the rows of `DATABASE.TABLE`.
+#[must_use]
+pub fn rows_key_of_name(table: &str) -> String {
+    format!("the rows of {table}")
+}
+
 /// A view of `information_schema` that defines objects.
 pub struct DefinitionSource {
     kind: &'static str,

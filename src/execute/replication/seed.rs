@@ -30,7 +30,7 @@ use crate::relay::{MissingPodIp, RelayEndpoint, RelayError, relay_between_pods};
 const DONOR_SCRIPT: &str = include_str!("donor.sh");
 const RECEIVE_SEED_SCRIPT: &str = include_str!("receive_seed.sh");
 /// Shell functions that take a physical copy of a running server. They follow [`SHARED_SHELL_FUNCTIONS`].
-pub(crate) const PHYSICAL_COPY_SCRIPT: &str = include_str!("../copy.sh");
+pub(crate) const PHYSICAL_COPY_SCRIPT: &str = include_str!("copy.sh");
 
 impl StepExecutor<'_> {
     /// Creates the PVCs for the new member `ordinal`, with the same sizes as the PVCs of the member

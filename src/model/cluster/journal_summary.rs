@@ -78,6 +78,9 @@ pub struct OpenMove {
     /// The `binlog_format` that the source gets back, if the move has made it log rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earlier_log_format: Option<String>,
+    /// Whether the target has not loaded the move's dump yet. The tables that it has are its own then.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_load: bool,
     /// Whether clients may write to the target. Only the Services and the stop of the source are left.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_complete: bool,

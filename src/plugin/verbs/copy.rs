@@ -1,9 +1,6 @@
 //! The `copy` command: a backup of the source and a restore into the target, under one plan.
 
 pub mod args;
-mod catch_up;
-mod clients;
-mod comparison;
 mod ending;
 pub mod open_move;
 mod relocation;
@@ -11,34 +8,33 @@ mod screen;
 
 use std::time::Duration;
 
+use api::Api;
 use api::lookup::workloads::get_workload;
 use api::process::deadline::Deadline;
 use api::process::presence::outlive_terminal;
 use api::process::{Process, run_until_interrupted};
-use api::writes::ChangeFailure;
-use api::{Api, PodRef};
 use diagnose::backup::databases::select_databases;
 use diagnose::backup::source::CatchUpTarget;
+use diagnose::copy::CopyRequest;
 use diagnose::copy::catch_up::CatchUpObstacle;
-use diagnose::copy::{CopyRequest, is_closed_by_move};
 use diagnose::manager::maintenance::explain_drained_dump;
 use execute::backup::storage::encryption::BackupKey;
 use execute::backup::storage::local::remove_local_backup;
 use execute::backup::{BackupTask, read_server_contents};
-use execute::client_site::{ClientTarget, NoClientSite};
+use execute::client_site::NoClientSite;
+use execute::copy::{CatchUpPlan, Move, Side, unread};
+use model::backup::BackupDescription;
 use model::backup::place::BackupLocation;
-use model::backup::{BackupDescription, Database};
-use model::cluster::snapshot::Snapshot;
 use model::failure::{Exit, Failure, FailureKind};
 use model::names::{Ordinal, Target};
-use observe::copy::ComparedServer;
 use plan::engine::decision::Note;
 use plan::lifecycle::intent::Intent;
+use plan::operations::copy::continuation::{Stage, decide_stage};
+use plan::operations::copy::record::ensure_no_other_move;
 use plan::operations::restore::choose_restore_server;
 use plan::operations::restore::logical::engines::{OtherEngineTable, conversion_note};
 
 use self::args::CopyArgs;
-use self::catch_up::CatchUpPlan;
 use self::relocation::Relocation;
 use self::screen::{CopyMessages, CopyStep};
 use crate::common::backup::cluster::ClusterHandle;
@@ -51,7 +47,6 @@ use crate::flags::global::GlobalArgs;
 use crate::flags::write::{ClusterChangeArgs, DryRun};
 use crate::output::operation::{OperationOutput, OperationReport, PlanOutput, ProgressEvent};
 use crate::output::transfer::ExpectedSize;
-use crate::verbs::backup::create::prepare_backup_task;
 use crate::verbs::restore::args::{RestoreArgs, RestoreMethod};
 use crate::verbs::restore::logical::{LocalRestoreFiles, RestoreSource};
 
@@ -87,7 +82,7 @@ async fn copy(
     let run = run_until_interrupted(process.signals, preparing)
         .await
         .map_err(add_nothing_changed_note)?;
-    if args.is_move() && is_closed_by_move(&run.source.snapshot) {
+    if run.stage == Stage::Ending {
         return Box::pin(ending::resume_ending(&run, context)).await;
     }
     match Box::pin(run.run(context)).await {
@@ -97,52 +92,26 @@ async fn copy(
     }
 }
 
-struct Side<'a> {
-    cluster: ClusterHandle<'a>,
-    snapshot: Snapshot,
-}
-
-impl<'a> Side<'a> {
-    async fn observe(cluster: ClusterHandle<'a>, global: &GlobalArgs) -> Result<Self, Failure> {
-        Ok(Self {
-            snapshot: cluster.observe(global.pod_timeout).await?,
-            cluster,
-        })
-    }
-
-    fn client_target<'b>(
-        &'b self,
-        member: Ordinal,
-        databases: &'b [Database],
-        process: &Process,
-    ) -> ClientTarget<'b> {
-        ClientTarget {
-            api: &self.cluster.api,
-            snapshot: &self.snapshot,
-            member,
-            clock: process.clock,
-            databases,
-        }
-    }
-
-    async fn connect(&self, member: Ordinal) -> Result<ComparedServer, ChangeFailure> {
-        ComparedServer::connect(&self.cluster.api, &self.pod(member)).await
-    }
-
-    fn pod(&self, member: Ordinal) -> PodRef {
-        PodRef::for_member(&self.snapshot, member)
-    }
+async fn observe(cluster: &ClusterHandle<'_>, global: &GlobalArgs) -> Result<Side, Failure> {
+    Ok(Side {
+        snapshot: cluster.observe(global.pod_timeout).await?,
+        api: cluster.api.clone(),
+        workload: cluster.stateful_set.clone(),
+    })
 }
 
 struct CopyRun<'a> {
     global: &'a GlobalArgs,
     args: &'a CopyArgs,
-    source: Side<'a>,
-    target: Side<'a>,
+    source_cluster: ClusterHandle<'a>,
+    target_cluster: ClusterHandle<'a>,
+    source: Side,
+    target: Side,
     /// The server of the source that is dumped.
     server: Ordinal,
     /// Read only if the target is Galera, or if they are converted.
     other_engine_tables: Vec<OtherEngineTable>,
+    stage: Stage,
     /// `None` unless a move replays the binary log.
     catch_up: Option<CatchUpPlan>,
     /// Why a move does not.
@@ -151,10 +120,6 @@ struct CopyRun<'a> {
     files: LocalRestoreFiles,
     dump_key: BackupKey,
     messages: CopyMessages,
-}
-
-fn unread(error: ChangeFailure) -> Failure {
-    Failure::other(error.to_string())
 }
 
 fn memory_failure(error: NoClientSite) -> Failure {
@@ -173,16 +138,16 @@ impl<'a> CopyRun<'a> {
         target: &Target,
     ) -> Result<Self, Failure> {
         let source_line = args.source_line(global);
-        let source = ClusterHandle::find(&source_line, Some(&args.source), None, process).await?;
+        let (source_cluster, target_cluster) = tokio::try_join!(
+            ClusterHandle::find(&source_line, Some(&args.source), None, process),
+            ClusterHandle::new(api.clone(), target.clone(), process)
+        )?;
         let (source, target) = tokio::try_join!(
-            Side::observe(source, global),
-            Side::observe(
-                ClusterHandle::new(api.clone(), target.clone(), process).await?,
-                global
-            )
+            observe(&source_cluster, global),
+            observe(&target_cluster, global)
         )?;
         if args.is_move() {
-            open_move::ensure_no_other_move(&source, &target)?;
+            ensure_no_other_move([&source.snapshot, &target.snapshot])?;
         }
         let copy = CopyRequest {
             source: &source.snapshot,
@@ -193,7 +158,7 @@ impl<'a> CopyRun<'a> {
         };
         let server = copy.choose_server()?;
         let pod = source.pod(server);
-        let all = read_server_contents(&source.cluster.api, &pod, &CatchUpTarget::Nothing)
+        let all = read_server_contents(&source.api, &pod, &CatchUpTarget::Nothing)
             .await
             .map_err(unread)?
             .databases;
@@ -202,7 +167,7 @@ impl<'a> CopyRun<'a> {
         copy.check_databases(&all, &selected)?;
         // The pause of the writes runs further clients in the container, before the dump checks this.
         if args.is_move() {
-            let dumped = source.client_target(server, &selected, process);
+            let dumped = source.client_target(server, &selected, process.clock);
             Box::pin(dumped.ensure_dump_is_safe())
                 .await
                 .map_err(memory_failure)?;
@@ -215,9 +180,7 @@ impl<'a> CopyRun<'a> {
                 .servers_by_member()
                 .any(|(_, it)| it.galera.is_some())
         {
-            let mut reader = ComparedServer::connect(&source.cluster.api, &pod)
-                .await
-                .map_err(unread)?;
+            let mut reader = source.connect(server).await.map_err(unread)?;
             other_engine_tables = reader.list_other_engines(&selected).await.map_err(unread)?;
         }
 
@@ -226,7 +189,7 @@ impl<'a> CopyRun<'a> {
             from: BackupLocation::Local(
                 format!(
                     "{}-{}",
-                    target.cluster.target.namespace, target.cluster.target.name
+                    target.snapshot.target.namespace, target.snapshot.target.name
                 )
                 .into(),
             ),
@@ -255,7 +218,7 @@ impl<'a> CopyRun<'a> {
         files.dump_secret = Some(secret);
         files.dump_path.as_mut_os_string().push(".age");
         restore_args.from =
-            BackupLocation::Local(format!("the dump of {}", source.cluster.target.name).into());
+            BackupLocation::Local(format!("the dump of {}", source.snapshot.target.name).into());
         let messages = CopyMessages::new(
             (&source_line, &source.snapshot),
             (global, &target.snapshot),
@@ -264,10 +227,13 @@ impl<'a> CopyRun<'a> {
         let mut run = Self {
             global,
             args,
+            source_cluster,
+            target_cluster,
             source,
             target,
             server,
             other_engine_tables,
+            stage: Stage::Copy,
             catch_up: None,
             obstacle: None,
             restore_args,
@@ -275,12 +241,13 @@ impl<'a> CopyRun<'a> {
             dump_key,
             messages,
         };
-        let is_closed = is_closed_by_move(&run.source.snapshot);
         if args.is_move() {
-            open_move::ensure_fits_source(&run, is_closed)?;
+            let request = (args.is_final, args.only_ends_move);
+            run.stage = decide_stage(&run.source.snapshot, &run.target.workload.uid, request)
+                .map_err(|why| run.messages.refuse_stage(why))?;
         }
-        if args.is_move() && !args.no_catch_up && !is_closed {
-            match Box::pin(CatchUpPlan::prepare(&run, &all, &selected)).await? {
+        if args.is_move() && !args.no_catch_up && run.stage == Stage::Copy {
+            match Box::pin(run.servers()?.plan_catch_up(&all, &selected)).await? {
                 Ok(plan) => run.catch_up = Some(plan),
                 Err(obstacle) if args.catch_up => {
                     return Err(run.messages.cannot_catch_up(&obstacle));
@@ -289,6 +256,21 @@ impl<'a> CopyRun<'a> {
             }
         }
         Ok(run)
+    }
+
+    /// The servers of a move.
+    fn servers(&self) -> Result<Move<'_>, Failure> {
+        Ok(Move {
+            source: &self.source,
+            target: &self.target,
+            server: self.server,
+            target_server: choose_restore_server(&self.target.snapshot)
+                .map_err(|it| Failure::refused(it.summary))?,
+            databases: &self.args.database,
+            converts_to_innodb: self.args.to_innodb,
+            clock: self.source_cluster.process.clock,
+            pod_timeout: self.global.pod_timeout,
+        })
     }
 
     async fn run(&self, context: &mut OperationContext<'_>) -> Result<OperationOutput, EarlyEnd> {
@@ -332,7 +314,7 @@ impl<'a> CopyRun<'a> {
             let dumped = self.source.client_target(
                 self.server,
                 &expected.contents.databases,
-                context.process,
+                context.process.clock,
             );
             let checking = async {
                 Box::pin(dumped.ensure_dump_completes())
@@ -364,7 +346,7 @@ impl<'a> CopyRun<'a> {
         let intent = self
             .restore_intent(context, RestoreSource::DescriptionOnly(expected.clone()))
             .await?;
-        let restore = match self.preview(context, &self.target.cluster, &intent).await? {
+        let restore = match self.preview(context, &self.target_cluster, &intent).await? {
             OperationOutput::Planned(plan) => plan,
             other => return Err(EarlyEnd::Output(Box::new(other))),
         };
@@ -386,21 +368,15 @@ impl<'a> CopyRun<'a> {
     async fn shares_kubernetes(&self) -> bool {
         let Self { source, target, .. } = self;
         self.args.source_context.is_none() || {
-            let Target { namespace, name } = &target.cluster.target;
-            let read = get_workload(&source.cluster.api, namespace, name).await;
+            let Target { namespace, name } = &target.snapshot.target;
+            let read = get_workload(&source.api, namespace, name).await;
             read.is_ok_and(|seen| target.snapshot.workloads().any(|it| it.uid == seen.uid))
         }
     }
 
     async fn backup_task(&self) -> Result<BackupTask<'_>, Failure> {
-        let mut task = Box::pin(prepare_backup_task(
-            &self.source.cluster,
-            &self.source.snapshot,
-            self.server,
-            &self.args.database,
-            true,
-        ))
-        .await?;
+        let member = (self.server, self.source_cluster.process.clock);
+        let mut task = self.source.backup_task(member, &self.args.database).await?;
         // Reading a position may wait for a lock.
         task.has_binlog = self.catch_up.is_some();
         task.options.has_no_concurrent_writes = self.args.is_final && !task.has_binlog;
@@ -417,7 +393,7 @@ impl<'a> CopyRun<'a> {
                 self.global,
                 &self.restore_args,
                 &self.files,
-                &self.target.cluster,
+                &self.target_cluster,
                 context.printer,
             )
             .await?;
@@ -512,15 +488,14 @@ impl<'a> CopyRun<'a> {
             )
             .await
         {
-            Ok(intent) => self.operate(context, &self.target.cluster, &intent).await,
+            Ok(intent) => self.operate(context, &self.target_cluster, &intent).await,
             Err(failure) => Err(failure),
         };
         let is_done = matches!(&output, Ok(OperationOutput::Ended(it)) if it.outcome == "done");
         if is_done
             || context.last_step_number == step_before
             || self
-                .target
-                .cluster
+                .target_cluster
                 .is_known_to_be_idle(self.global.pod_timeout)
                 .await
         {

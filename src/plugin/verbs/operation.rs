@@ -64,14 +64,7 @@ fn continuation<'a>(args: &ResumeArgs, mut request: Resumption<'a>) -> Operation
             let target = find_operation_target(api, target).await;
             let output = resume_operation(context, api, &target, request).await?;
             let output = Box::pin(admit_application(context, api, &target, output)).await;
-            Box::pin(continue_move(
-                context,
-                api,
-                &target,
-                output,
-                request.should_abort,
-            ))
-            .await
+            Box::pin(continue_move(context, api, &target, output, request)).await
         },
     )
 }

@@ -33,7 +33,8 @@ pub(super) async fn finish_completed(
         ));
     }
     if operation.is_aborting && goal.stops_cluster() {
-        for remark in Box::pin(end_permanent_pauses(api, snapshot)).await {
+        let reopened = Box::pin(end_permanent_pauses(api, snapshot)).await;
+        for remark in reopened.unwrap_or_else(|why| vec![why.message]) {
             context.printer.print_progress(&remark);
         }
     }

@@ -376,7 +376,7 @@ async fn reopen_source_of_move(
     target: &Target,
 ) -> Result<(), Failure> {
     let snapshot = observe_cluster(api, target, context.observe_options).await?;
-    for remark in end_permanent_pauses(api, &snapshot).await {
+    for remark in end_permanent_pauses(api, &snapshot).await? {
         context.printer.print_progress(&remark);
     }
     Ok(())

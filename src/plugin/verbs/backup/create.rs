@@ -6,11 +6,9 @@ use std::time::{Duration, Instant};
 
 use api::permission::MayBeForbidden as _;
 use api::process::{Process, run_async, run_until_interrupted, with_time_limit};
-use diagnose::backup::databases::select_databases;
 use diagnose::backup::operator_dumps::operator_omits_accounts;
 use diagnose::backup::request::{BackupRequest, choose_backup_location};
-use diagnose::backup::saved_accounts::AccountScope;
-use diagnose::backup::source::{catch_up_target, choose_backup_source};
+use diagnose::backup::source::choose_backup_source;
 use diagnose::manager::maintenance::explain_drained_dump;
 use diagnose::operation::goal::Goal;
 use diagnose::report::advice::ADMINISTRATOR_HINT;
@@ -20,18 +18,14 @@ use execute::backup::operator_backup::OperatorBackupRequest;
 use execute::backup::storage::snapshot::PendingVolumeSnapshot;
 use execute::backup::storage::stream::StreamWriter;
 use execute::backup::storage::{Storage, StorageError};
-use execute::backup::{BackupTask, read_enabled_events, read_server_contents};
+use execute::backup::{BackupTask, prepare_backup_task};
 use model::backup::encryption::KEEP_KEY_NOTE;
 use model::backup::place::{BackupLocation, NewBackupDestination};
 use model::backup::{BackupCreationMethod, BackupDescription, join_database_names};
 use model::cluster::snapshot::Snapshot;
-use model::fact::Why;
 use model::failure::{Exit, Failure, FailureKind};
-use model::names::Ordinal;
 use model::operator::BackupKind;
 use observe::ObserveOptions;
-use observe::backup::provenance::{read_data_directories, read_server_settings};
-use sql::statement::database_name::is_builtin_database;
 
 use self::args::{BackupCreateArgs, BackupMethod};
 use super::screen::OperatorBackupReport;
@@ -251,76 +245,6 @@ fn run_operator_backup(
     Ok(printer.print_result(&report))
 }
 
-/// Builds the backup task for a member. It first waits until the member has applied all
-/// transactions committed so far.
-pub async fn prepare_backup_task<'a>(
-    cluster: &'a ClusterHandle<'_>,
-    snapshot: &'a Snapshot,
-    ordinal: Ordinal,
-    databases: &[String],
-    includes_accounts: bool,
-) -> Result<BackupTask<'a>, Failure> {
-    let unobserved_error = |why: Why| {
-        Failure::unobserved(format!(
-            "{} cannot be backed up: {why}",
-            snapshot.pod_name(ordinal)
-        ))
-    };
-
-    let mut task = BackupTask::for_member(&cluster.api, snapshot, ordinal, cluster.process.clock)
-        .map_err(unobserved_error)?;
-    if includes_accounts {
-        task.options.accounts_to_include = AccountScope::for_databases(databases);
-    }
-
-    let awaited = catch_up_target(snapshot, ordinal);
-    let logged_settings = async {
-        let is_logged = snapshot.servers().any(|it| it.binlog.is_enabled);
-        if is_logged {
-            read_server_settings(&cluster.api, &task.pod).await
-        } else {
-            Ok(None)
-        }
-    };
-    let (settings, data_directories, server_contents, events) = tokio::join!(
-        Box::pin(logged_settings),
-        Box::pin(read_data_directories(&cluster.api, snapshot)),
-        read_server_contents(&cluster.api, &task.pod, &awaited),
-        read_enabled_events(&cluster.api, snapshot)
-    );
-    let mut server_contents = server_contents.map_err(|denied| unobserved_error(denied.into()))?;
-    if let Some(user) = limited_account(snapshot)
-        && server_contents
-            .databases
-            .iter()
-            .all(|it| is_builtin_database(&it.name))
-    {
-        let message = format!("{user} may not read any database of {}", task.pod.name);
-        return Err(Failure::unobserved(message).with_hint(ADMINISTRATOR_HINT));
-    }
-    server_contents.databases =
-        select_databases(server_contents.databases, databases, &task.pod.name)?;
-    server_contents.has_all_databases = Some(databases.is_empty());
-    server_contents.set_enabled_events(events);
-    server_contents.data_directories = Some(data_directories);
-    server_contents.server_settings = settings.map_err(|it| unobserved_error(it.into()))?;
-    if snapshot
-        .objects
-        .journal_summary
-        .known()
-        .is_some_and(|it| it.is_overwriting_databases)
-    {
-        task.options.is_original_backup_incomplete = true;
-        task.options
-            .omissions_of_original_backup
-            .push("what an unfinished restore has not loaded yet".to_owned());
-    }
-    Ok(BackupTask {
-        contents: server_contents,
-        ..task
-    })
-}
-
 /// Makes the backup at `place`. The remains of a failed backup are deleted, even after Ctrl-C.
 async fn create_backup_at(
     place: &BackupLocation,
@@ -352,7 +276,7 @@ async fn create_backup_at(
             process,
             args.timeout,
             prepare_backup_task(
-                cluster,
+                (&cluster.api, cluster.process.clock),
                 snapshot,
                 choice.ordinal,
                 &args.database,

@@ -109,6 +109,7 @@ impl CopyArgs {
         let switches = [
             ("--to-innodb", self.to_innodb),
             ("--keep-services", self.keep_services),
+            ("--no-catch-up", self.no_catch_up),
         ];
         let switches = switches
             .into_iter()

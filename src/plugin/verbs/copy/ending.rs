@@ -3,29 +3,21 @@
 
 use std::time::Instant;
 
-use futures::future::join_all;
-
-use api::writes::ChangeFailure;
 use diagnose::client_access::service_switch::ServiceSwitch;
 use diagnose::copy::catch_up::POSITION_DATABASE;
 use diagnose::copy::servers_to_pause;
-use execute::backup::read_enabled_events;
-use execute::catch_up::{release_events, reset_position};
-use execute::database::hand_over_accounts;
-use execute::lease::Lease;
-use execute::operation::journal::record_move;
+use execute::copy::clients::{plan_services, switch_services};
+use execute::copy::pauses::Pauses;
+use execute::copy::{Move, forget_move};
 use model::cluster::journal_summary::MoveRecord;
 use model::failure::{Exit, Failure, FailureKind};
-use model::names::Ordinal;
 use plan::engine::decision::Note;
 use plan::lifecycle::intent::Intent;
-use plan::operations::restore::choose_restore_server;
 
-use super::clients::{plan_services, switch_services};
-use super::open_move::{new_open_move, restore_log_format, store_open_move};
+use super::open_move::new_open_move;
 use super::screen::CopyStep;
 use super::screen::move_result::SourceEnd;
-use super::{CopyRun, Limits, unread};
+use super::{CopyRun, Limits};
 use crate::common::confirm::ensure_confirmed;
 use crate::common::operation::context::{OperationContext, present_plan};
 use crate::flags::write::DryRun;
@@ -34,7 +26,7 @@ use crate::output::style::TextStyle;
 
 pub(super) struct Ending<'a> {
     run: &'a CopyRun<'a>,
-    pub target_server: Ordinal,
+    pub servers: Move<'a>,
     pub services: Vec<ServiceSwitch>,
     can_stop: bool,
 }
@@ -62,18 +54,13 @@ pub(super) async fn resume_ending(
     ensure_confirmed(present_plan(context, &plan, (&question, None)).await?)?;
     context.enclosing_steps = plan.steps.into_iter().map(|it| it.id).collect();
 
-    let CopyRun { source, target, .. } = run;
-    // This fails while the move is running.
-    let _lease = Lease::reserve(&target.cluster.api, target.pod(ending.target_server), false)
-        .await
-        .map_err(|it| Failure::refused(it.to_string()))?;
-    let events = read_enabled_events(&source.cluster.api, &source.snapshot).await;
-    let mut new = target.connect(ending.target_server).await.map_err(unread)?;
-    release_events(&mut new.0, &events).await.map_err(unread)?;
+    let reserved = Pauses::reserve(&ending.servers, false).await;
+    let pauses = reserved.map_err(|it| Failure::refused(it.message))?;
+    ending.servers.release_events().await?;
 
     let mut report = run.messages.copied_earlier();
     Box::pin(ending.switch(context, &mut report, None)).await;
-    let finishing = ending.finish(context, report, Vec::new());
+    let finishing = ending.finish(context, report, pauses);
     Box::pin(finishing).await.map(OperationOutput::Ended)
 }
 
@@ -82,19 +69,18 @@ impl<'a> Ending<'a> {
         run: &'a CopyRun<'a>,
         context: &mut OperationContext<'_>,
     ) -> Result<(Self, EndingOutlook), Failure> {
-        let target_server = choose_restore_server(&run.target.snapshot)
-            .map_err(|it| Failure::refused(it.summary))?;
+        let servers = run.servers()?;
         let planning = async {
             Ok(
                 if !run.args.keep_services && run.shares_kubernetes().await {
-                    Box::pin(plan_services(run, target_server)).await
+                    Box::pin(plan_services(&servers, run.args.gitops_paused)).await
                 } else {
                     Default::default()
                 },
             )
         };
         let (services, refusals) = Limits::of(context).apply(planning).await?;
-        let stop = run.preview(context, &run.source.cluster, &Intent::Stop);
+        let stop = run.preview(context, &run.source_cluster, &Intent::Stop);
         let stop_steps = match stop.await {
             Ok(OperationOutput::Planned(stop)) => Ok(stop.steps),
             Err(failure) if failure.kind == FailureKind::Interrupted => return Err(failure),
@@ -102,7 +88,7 @@ impl<'a> Ending<'a> {
         };
         let ending = Self {
             run,
-            target_server,
+            servers,
             services,
             can_stop: stop_steps.is_ok(),
         };
@@ -129,7 +115,10 @@ impl<'a> Ending<'a> {
                 self.record_move(context).await
             }
         };
-        let (left, unrecorded) = tokio::join!(self.record_completion(), recording);
+        let (left, unrecorded) = tokio::join!(
+            self.servers.record_completion(new_open_move(self.run)),
+            recording
+        );
         if paused_at.is_some() {
             let note = messages.complete_copy(report);
             (context.printer)
@@ -144,18 +133,18 @@ impl<'a> Ending<'a> {
         }));
         if !self.services.is_empty() {
             self.run.announce(context, CopyStep::Switch);
-            let failures = switch_services(&self.run.source.cluster, &self.services).await;
+            let failures = switch_services(&self.run.source, &self.services).await;
             let pause = paused_at.map(|at| at.elapsed());
             messages.add_switch(report, &self.services, &failures, pause);
         }
     }
 
-    /// Hands over what belongs to the data, and stops the source. `of_source` are this command's pauses.
+    /// Hands over what belongs to the data, and stops the source.
     pub async fn finish(
         &self,
         context: &mut OperationContext<'_>,
         mut report: OperationReport,
-        of_source: Vec<Lease<'_>>,
+        mut pauses: Pauses<'_>,
     ) -> Result<OperationReport, Failure> {
         let CopyRun {
             source,
@@ -163,23 +152,10 @@ impl<'a> Ending<'a> {
             messages,
             ..
         } = self.run;
-        let new = &target.cluster;
-        // The Secrets of the accounts stay where they are.
-        if self.run.args.source_context.is_none()
-            && source.cluster.target.namespace == new.target.namespace
-            && let Err(why) =
-                hand_over_accounts(&new.api, &source.cluster.target, &new.target).await
-        {
-            report.notes.push(format!(
-                "`password rotate` will not know the accounts of `database create`: {why}."
-            ));
-        }
-        if target.snapshot.move_record().is_some()
-            && let Err(why) = record_move(&new.api, &new.target, &new.stateful_set, None).await
-        {
-            let note = format!("The target keeps the record of an earlier move: {why}.");
-            report.notes.push(note);
-        }
+        let is_same_context = self.run.args.source_context.is_none();
+        report
+            .notes
+            .extend(self.servers.hand_over_records(is_same_context).await);
         if self.services.is_empty() {
             report.notes.extend(self.record_move(context).await);
         }
@@ -189,19 +165,19 @@ impl<'a> Ending<'a> {
         } else {
             Ok(SourceEnd::ReadOnly)
         };
-        if let Err(why) = store_open_move(self.run, None).await {
+        if let Err(why) = forget_move(Some(source), Some(target)).await {
             let note = format!("The record of the move is left: {}.", why.message);
             report.notes.push(note);
         }
         let end = match end {
             Ok(end) => end,
             // Clients may write to the target already.
-            Err(failure) if !self.services.is_empty() || of_source.is_empty() => {
+            Err(failure) if !self.services.is_empty() || !pauses.has_source() => {
                 SourceEnd::NotStopped(failure.message)
             }
             Err(failure) => {
-                let mut problems = end_leases(of_source).await;
-                problems.extend(self.store_record(None).await.err().map(|why| {
+                let mut problems = pauses.end_on_source().await;
+                problems.extend(source.store_move(None).await.err().map(|why| {
                     format!(
                         "the source still has the record of a move, which `start` removes: {why}"
                     )
@@ -211,11 +187,6 @@ impl<'a> Ending<'a> {
         };
         let pods = (source.snapshot).pod_names(servers_to_pause(&source.snapshot, self.run.server));
         Ok(messages.moved(report, end, &pods, &self.services))
-    }
-
-    async fn store_record(&self, record: Option<&MoveRecord>) -> Result<(), ChangeFailure> {
-        let source = &self.run.source.cluster;
-        record_move(&source.api, &source.target, &source.stateful_set, record).await
     }
 
     /// Returns a note if that fails. A source that stays read-only shows the move itself, until the user releases it.
@@ -228,43 +199,27 @@ impl<'a> Ending<'a> {
             ..
         } = self.run;
         let record = MoveRecord {
-            workload_uid: source.cluster.stateful_set.uid.clone(),
+            workload_uid: source.workload.uid.clone(),
             at: context.process.clock.now(),
-            namespace: target.cluster.target.namespace.clone(),
-            name: target.cluster.target.name.clone(),
+            namespace: target.snapshot.target.namespace.clone(),
+            name: target.snapshot.target.name.clone(),
             description: messages.target_name.clone(),
             is_in_same_context: args.source_context.is_none(),
         };
         if !self.can_stop {
             return None;
         }
-        let why = self.store_record(Some(&record)).await.err()?;
+        let why = source.store_move(Some(&record)).await.err()?;
         Some(format!(
             "`status` of the source will not know of the move: {why}."
         ))
-    }
-
-    /// Leaves nothing that an abort would remove from the target, or from which a catch-up would continue.
-    async fn record_completion(&self) -> Result<(), Failure> {
-        let mut open = new_open_move(self.run);
-        open.is_complete = true;
-        open.databases.clear();
-        open.accounts.clear();
-        let recording = async {
-            store_open_move(self.run, Some(&open)).await?;
-            let mut new = (self.run.target.connect(self.target_server).await).map_err(unread)?;
-            reset_position(&mut new.0, None).await.map_err(unread)
-        };
-        let (recorded, restored) =
-            tokio::join!(recording, restore_log_format(Some(&self.run.source), &open));
-        recorded.and(restored)
     }
 
     /// A restart would make the source writable for the clients that have not been switched. Fails if the stop has not begun.
     async fn stop_source(&self, context: &mut OperationContext<'_>) -> Result<SourceEnd, Failure> {
         context.change_flags.yes = true;
         context.flags = self.run.messages.source_flags.clone();
-        let (source, step_before) = (&self.run.source.cluster, context.last_step_number);
+        let (source, step_before) = (&self.run.source_cluster, context.last_step_number);
         match self.run.operate(context, source, &Intent::Stop).await {
             Ok(OperationOutput::Ended(report)) if report.exit == Exit::Ok => {
                 Ok(SourceEnd::Stopped(report.gitops))
@@ -290,19 +245,6 @@ impl<'a> Ending<'a> {
             other => Ok(SourceEnd::StopUnfinished(reason_of(other))),
         }
     }
-}
-
-/// Returns a sentence for each server that was not seen to work as before.
-pub(super) async fn end_leases(leases: Vec<Lease<'_>>) -> Vec<String> {
-    let endings = leases.into_iter().map(async |lease| {
-        let pod = lease.pod.name.clone();
-        lease
-            .end()
-            .await
-            .err()
-            .map(|_| format!("{pod} could not be checked; any pause there ends by itself within a minute, or with its pod"))
-    });
-    join_all(endings).await.into_iter().flatten().collect()
 }
 
 fn reason_of(output: Result<OperationOutput, Failure>) -> String {

@@ -12,6 +12,7 @@ use diagnose::report::finding::note_with_lines;
 use model::backup::BackupDescription;
 use model::failure::{Exit, Failure};
 use model::names::Target;
+use plan::operations::copy::continuation::StageRefusal;
 
 use crate::output::arrow::lines_of;
 use crate::output::gitops::GitOpsReport;
@@ -80,15 +81,10 @@ impl CopyMessages {
         ))
     }
 
-    pub fn ensure_same(&self, differences: &Differences) -> Result<(), Failure> {
-        if differences.faults.is_empty() {
-            return Ok(());
-        }
-        Err(Failure::other(format!(
-            "the copy differs in {}",
-            list(&differences.faults, "; ")
-        ))
-        .with_hint(format!("stop the own clients of {}, correct its settings, and repeat; to accept this, stop the source's clients, and leave out --final", self.target_name)))
+    #[must_use]
+    pub fn differs(&self, faults: &[String]) -> Failure {
+        Failure::other(format!("the copy differs in {}", list(faults, "; ")))
+            .with_hint(format!("stop the own clients of {}, correct its settings, and repeat; to accept this, stop the source's clients, and leave out --final", self.target_name))
     }
 
     /// `failures` has a sentence for each Service that was not switched.
@@ -202,30 +198,26 @@ impl CopyMessages {
     }
 
     #[must_use]
-    pub fn has_moved_elsewhere(&self) -> Failure {
+    pub fn refuse_stage(&self, why: StageRefusal) -> Failure {
+        let (source, target) = (&self.source_name, &self.target_name);
         let Target { namespace, name } = &self.source;
         let status = (self.source_flags).format_command(&Verb::Status.command(name), namespace);
-        let message = format!("{} is closed, because its data has moved", self.source_name);
-        Failure::refused(message).with_hint(format!("{status} has the ways on"))
-    }
-
-    #[must_use]
-    pub fn nothing_to_catch_up(&self) -> Failure {
-        let message = format!("{} has the complete copy already", self.target_name);
-        let resume = self.on_target(Verb::Resume, []);
-        Failure::refused(message).with_hint(format!("`{resume}` ends the move"))
-    }
-
-    #[must_use]
-    pub fn source_is_open_again(&self) -> Failure {
-        let (source, target) = (&self.source_name, &self.target_name);
-        let abort = self.on_target(Verb::Abort, []);
-        Failure::refused(format!(
-            "{source} accepts writes again, so it may have rows that {target} lacks"
-        ))
-        .with_hint(format!(
-            "`{abort}` ends the move, and keeps the data of both"
-        ))
+        let [resume, abort] = [Verb::Resume, Verb::Abort].map(|it| self.on_target(it, []));
+        let (message, hint) = match why {
+            StageRefusal::HasMovedElsewhere => (
+                format!("{source} is closed, because its data has moved"),
+                format!("{status} has the ways on"),
+            ),
+            StageRefusal::NothingToCatchUp => (
+                format!("{target} has the complete copy already"),
+                format!("`{resume}` ends the move"),
+            ),
+            StageRefusal::SourceIsOpenAgain => (
+                format!("{source} accepts writes again, so it may have rows that {target} lacks"),
+                format!("`{abort}` ends the move, and keeps the data of both"),
+            ),
+        };
+        Failure::refused(message).with_hint(hint)
     }
 
     /// `pods` are the paused servers of the source.

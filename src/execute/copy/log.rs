@@ -29,8 +29,8 @@ use crate::executor::drain::end_present_sessions;
 use crate::executor::events::{alter_events_statement, has_event_scheduler};
 
 const SCRIPTS: [&str; 2] = [
-    include_str!("backup/logs/binlog.sh"),
-    include_str!("catch_up.sh"),
+    include_str!("../backup/logs/binlog.sh"),
+    include_str!("log.sh"),
 ];
 const LOCK_NAME: &str = "kubectl-mariadb-catch-up";
 /// How much of a log is read at once. Its transactions are committed together.
@@ -48,7 +48,7 @@ const PASSING_ERRORS: [u32; 14] = [
 ];
 
 #[derive(Debug, thiserror::Error)]
-pub enum CatchUpError {
+pub(super) enum CatchUpError {
     /// The target has a state of the source, from which it can continue.
     #[error("{0}")]
     Interrupted(String),
@@ -61,7 +61,7 @@ pub enum CatchUpError {
 }
 
 /// The position that the target of a move has stored, if the logs of `source` continue from there.
-pub async fn read_usable_position(
+pub(super) async fn read_usable_position(
     source: &mut SqlConnection,
     target: &mut SqlConnection,
 ) -> Result<Option<LogPosition>, ChangeFailure> {
@@ -77,7 +77,7 @@ pub async fn read_usable_position(
     )
 }
 
-pub async fn read_position(
+pub(super) async fn read_position(
     target: &mut SqlConnection,
 ) -> Result<Option<LogPosition>, ChangeFailure> {
     let values = match read_values(target, READ_POSITION_SQL).await {
@@ -98,7 +98,7 @@ pub async fn read_position(
 }
 
 /// Stores the position of a new dump on the target, or with `None` removes it.
-pub async fn reset_position(
+pub(super) async fn reset_position(
     target: &mut SqlConnection,
     position: Option<&LogPosition>,
 ) -> Result<(), ChangeFailure> {
@@ -117,7 +117,7 @@ pub async fn reset_position(
 }
 
 /// Ends the session that a killed command has left applying its last changes.
-pub async fn end_earlier_catch_up(target: &mut SqlConnection) -> Result<(), ChangeFailure> {
+pub(super) async fn end_earlier_catch_up(target: &mut SqlConnection) -> Result<(), ChangeFailure> {
     // It fails if there is none.
     let _ = target
         .execute(&format!("KILL IS_USED_LOCK('{LOCK_NAME}')"))
@@ -128,18 +128,21 @@ pub async fn end_earlier_catch_up(target: &mut SqlConnection) -> Result<(), Chan
 
 /// Makes the source log rows. A session keeps the format with which it began, so each is closed
 /// between two transactions.
-pub async fn log_rows(source: &mut SqlConnection) -> Result<(), ChangeFailure> {
+pub(super) async fn log_rows(source: &mut SqlConnection) -> Result<(), ChangeFailure> {
     set_log_format(source, "ROW").await?;
     end_present_sessions(source, SESSION_GRACE).await
 }
 
-pub async fn set_log_format(source: &mut SqlConnection, format: &str) -> Result<(), ChangeFailure> {
+pub(super) async fn set_log_format(
+    source: &mut SqlConnection,
+    format: &str,
+) -> Result<(), ChangeFailure> {
     let statement = format!("SET GLOBAL binlog_format = {}", quote_string(format));
     source.execute(&statement).await.map(drop)
 }
 
 /// Keeps the events of `databases` from running, also after a restart.
-pub async fn hold_events(
+pub(super) async fn hold_events(
     target: &mut SqlConnection,
     databases: &[String],
 ) -> Result<(), ChangeFailure> {
@@ -149,7 +152,7 @@ pub async fn hold_events(
 }
 
 /// Lets these events run, each named by its database and its name.
-pub async fn release_events(
+pub(super) async fn release_events(
     target: &mut SqlConnection,
     events: &[(String, String)],
 ) -> Result<(), ChangeFailure> {
@@ -181,7 +184,7 @@ async fn alter_events(
     Ok(())
 }
 
-pub struct LogFollower {
+pub(super) struct LogFollower {
     source: ExecSession,
     target: ExecSession,
     pods: [String; 2],
@@ -193,7 +196,7 @@ pub struct LogFollower {
 
 impl LogFollower {
     /// `assignments` give the target's session the settings under which the source runs statements.
-    pub async fn open(
+    pub(super) async fn open(
         source: (&Api, &PodRef),
         target: (&Api, &PodRef),
         assignments: &[String],
@@ -224,28 +227,28 @@ impl LogFollower {
     }
 
     #[must_use]
-    pub const fn position(&self) -> &LogPosition {
+    pub(super) const fn position(&self) -> &LogPosition {
         &self.rewriter.position
     }
 
     #[must_use]
-    pub fn has_other_changes(&self) -> bool {
+    pub(super) fn has_other_changes(&self) -> bool {
         self.rewriter.other_changes != OtherChanges::default()
     }
 
     /// What has been read since the last call, besides changes of rows.
-    pub fn take_other_changes(&mut self) -> OtherChanges {
+    pub(super) fn take_other_changes(&mut self) -> OtherChanges {
         take(&mut self.rewriter.other_changes)
     }
 
     /// The rows that statements have changed since the last call.
-    pub fn take_unproven_rows(&mut self) -> UnprovenRows {
+    pub(super) fn take_unproven_rows(&mut self) -> UnprovenRows {
         take(&mut self.rewriter.unproven)
     }
 
     /// Applies all that the source has logged so far, or up to a file and an offset. `report` gets the
     /// bytes of each part. Returns their sum.
-    pub async fn apply_until(
+    pub(super) async fn apply_until(
         &mut self,
         end: Option<(&str, u64)>,
         report: &mut impl FnMut(u64),

@@ -16,7 +16,7 @@ const TABLES: [&str; 5] = [
 const ROWS_PER_INSERT: usize = 10_000;
 
 /// Fills the tables of this server alone, if it knows no zone and `source` does.
-pub async fn copy_time_zones(
+pub(super) async fn copy_time_zones(
     source: &mut SqlConnection,
     target: &mut SqlConnection,
 ) -> Result<(), ChangeFailure> {

@@ -10,18 +10,17 @@ use api::writes::{ChangeFailure, ResourceKind, apply_json_patch};
 use diagnose::client_access::service_switch::{ServiceSwitch, ServiceSwitchRequest};
 use diagnose::client_access::{ClientCheck, check_client};
 use diagnose::report::check::Check;
-use execute::lease::Lease;
 use model::client_access::ClientFacts;
 use model::failure::Failure;
-use model::names::Ordinal;
 use observe::copy::ComparedServer;
 use observe::copy::read_service_domain;
 use observe::inspect::client_access::application::observe_client;
 use observe::inspect::client_access::application::read_routes;
 use observe::inspect::client_access::password_holders::find_password_holders;
 
-use super::{CopyRun, Side, unread};
-use crate::common::backup::cluster::ClusterHandle;
+use super::pauses::Pauses;
+use super::{Move, Side, unread};
+use crate::lease::Lease;
 
 /// The clients of further users are found only if they are connected.
 const MAX_IDLE_USERS: usize = 20;
@@ -29,7 +28,7 @@ const MAX_IDLE_USERS: usize = 20;
 const DISCONNECTIONS: (u32, Duration) = (8, Duration::from_millis(250));
 
 #[derive(Default)]
-pub(super) struct FoundClients {
+pub struct FoundClients {
     /// Each with its checks on that side.
     pub clients: Vec<(ClientFacts, Vec<Check>)>,
     /// A sentence for each client or user that could not be read.
@@ -54,12 +53,12 @@ impl FoundClients {
 }
 
 pub(super) async fn find_clients(
-    side: &Side<'_>,
+    side: &Side,
     server: &mut ComparedServer,
     users: &BTreeSet<String>,
     limit: Duration,
 ) -> Result<FoundClients, Failure> {
-    let (api, snapshot) = (&side.cluster.api, &side.snapshot);
+    let (api, snapshot) = (&side.api, &side.snapshot);
     let connected = server.read_connected_users().await.map_err(unread)?;
     let (mut found, mut holders) = (FoundClients::default(), Vec::new());
     for (_, user) in users
@@ -101,22 +100,22 @@ pub(super) async fn find_clients(
 }
 
 /// The switches that the API server would accept, and a sentence for each other Service of the clients.
-pub(super) async fn plan_services(
-    run: &CopyRun<'_>,
-    target_server: Ordinal,
+pub async fn plan_services(
+    servers: &Move<'_>,
+    is_gitops_paused: bool,
 ) -> (Vec<ServiceSwitch>, Vec<String>) {
-    let [source, target] = [&run.source.cluster, &run.target.cluster];
-    let pod = run.target.pod(target_server);
+    let Move { source, target, .. } = *servers;
+    let pod = target.pod(servers.target_server);
     let (old, new, domain) = tokio::join!(
-        read_routes(&source.api, &source.target.namespace),
-        read_routes(&target.api, &target.target.namespace),
-        read_service_domain(&target.api, &pod, run.global.pod_timeout),
+        read_routes(&source.api, &source.snapshot.target.namespace),
+        read_routes(&target.api, &target.snapshot.target.namespace),
+        read_service_domain(&target.api, &pod, servers.pod_timeout),
     );
     let request = ServiceSwitchRequest {
-        source: (&run.source.snapshot, &old),
-        target: (&run.target.snapshot, &new),
+        source: (&source.snapshot, &old),
+        target: (&target.snapshot, &new),
         service_domain: domain.as_deref(),
-        is_gitops_paused: run.args.gitops_paused,
+        is_gitops_paused,
     };
     let (mut switches, mut refusals) = (Vec::new(), Vec::new());
     for planned in request.plan() {
@@ -137,10 +136,10 @@ pub(super) async fn plan_services(
 
 async fn patch_service(
     api: &Api,
-    source: &ClusterHandle<'_>,
+    source: &Side,
     switch: &ServiceSwitch,
 ) -> Result<(), ChangeFailure> {
-    let namespace = &source.target.namespace;
+    let namespace = &source.snapshot.target.namespace;
     apply_json_patch(
         api,
         ResourceKind::Services,
@@ -153,10 +152,7 @@ async fn patch_service(
 }
 
 /// Returns a sentence for each Service that may still lead to the source.
-pub(super) async fn switch_services(
-    source: &ClusterHandle<'_>,
-    switches: &[ServiceSwitch],
-) -> Vec<String> {
+pub async fn switch_services(source: &Side, switches: &[ServiceSwitch]) -> Vec<String> {
     let patches = switches.iter().map(async |switch| {
         let why = patch_service(&source.api, source, switch).await.err()?;
         Some(format!("Service {} was NOT switched: {why}.", switch.name))
@@ -165,10 +161,10 @@ pub(super) async fn switch_services(
 }
 
 /// A client that has reconnected before its node knew of the switch would stay with the source.
-pub(super) async fn disconnect_late_clients(of_source: &[Lease<'_>]) {
+pub async fn disconnect_late_clients(pauses: &Pauses<'_>) {
     for _ in 0..DISCONNECTIONS.0 {
         tokio::time::sleep(DISCONNECTIONS.1).await;
         // The stop of the source disconnects them, too.
-        join_all(of_source.iter().map(Lease::disconnect_clients)).await;
+        join_all(pauses.of_source.iter().map(Lease::disconnect_clients)).await;
     }
 }

@@ -5,9 +5,11 @@ use std::collections::BTreeSet;
 use api::writes::ChangeFailure;
 use diagnose::copy::contents::{Contents, Differences};
 use diagnose::galera::engines::is_unreplicated;
-use model::backup::Database;
 use model::backup::catalog::{Grantee, QualifiedName};
+use model::backup::{BackupDescription, Database};
 use observe::copy::ComparedServer;
+
+use super::Move;
 
 pub(super) struct Comparison {
     pub old: ComparedServer,
@@ -20,6 +22,22 @@ pub(super) struct Comparison {
 }
 
 impl Comparison {
+    pub async fn open(
+        sides: &Move<'_>,
+        dump: &BackupDescription,
+        broken_views: &[QualifiedName],
+    ) -> Result<Self, ChangeFailure> {
+        let (old, new) = sides.connect().await?;
+        Ok(Self {
+            old,
+            new,
+            databases: dump.contents.databases.clone(),
+            accounts: dump.accounts.clone(),
+            broken_views: broken_views.to_vec(),
+            converts_to_innodb: sides.converts_to_innodb,
+        })
+    }
+
     /// Compares two servers that no client writes to.
     pub async fn of_all(&mut self) -> Result<Differences, ChangeFailure> {
         let databases = &self.databases;
