@@ -2,7 +2,6 @@
 
 pub mod catch_up;
 pub mod contents;
-pub mod log_rewriter;
 pub mod pause;
 #[cfg(test)]
 mod tests;

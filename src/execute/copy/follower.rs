@@ -7,11 +7,11 @@ use futures::future::try_join_all;
 
 use api::writes::ChangeFailure;
 use diagnose::copy::contents::{Contents, Differences};
-use diagnose::copy::log_rewriter::LogRewriter;
 use model::backup::BackupDescription;
 use model::cluster::journal_summary::{EarlierDatabase, OpenMove};
 use model::cluster::verify_data::table::ComparableTable;
 use model::failure::Failure;
+use model::replication::log_rewriter::LogRewriter;
 use observe::copy::rows_key;
 use plan::operations::copy::proof::ProvenRows;
 use sql::quote::quote_qualified_name;

@@ -15,12 +15,14 @@ use api::exec::session::ExecSession;
 use api::sql::connection::SqlConnection;
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
-use diagnose::copy::catch_up::{
-    CREATE_POSITION_SQL, POSITION_DATABASE, READ_POSITION_SQL, store_position_sql,
-};
-use diagnose::copy::log_rewriter::{LogPart, LogRewriter, OtherChanges, UnprovenRows, UnusableLog};
 use model::fact::Why;
 use model::replication::log_event::LogPosition;
+use model::replication::log_rewriter::{
+    LogPart, LogRewriter, OtherChanges, UnprovenRows, UnusableLog,
+};
+use model::replication::move_position::{
+    CREATE_POSITION_SQL, POSITION_DATABASE, READ_POSITION_SQL, store_position_sql,
+};
 use observe::backup::provenance::read_values;
 use sql::quote::quote_string;
 use sql::statement::values::error_without_values;

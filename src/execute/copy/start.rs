@@ -3,14 +3,13 @@
 use std::collections::BTreeSet;
 
 use api::writes::ChangeFailure;
-use diagnose::copy::catch_up::{
-    CatchUpObstacle, LogFacts, POSITION_DATABASE, find_catch_up_obstacle,
-};
+use diagnose::copy::catch_up::{CatchUpObstacle, LogFacts, find_catch_up_obstacle};
 use model::backup::{BackupDescription, Database};
 use model::cluster::journal_summary::{EarlierDatabase, OpenMove};
 use model::cluster::member_lookup::responding_server;
 use model::failure::Failure;
 use model::replication::log_event::LogPosition;
+use model::replication::move_position::POSITION_DATABASE;
 use observe::backup::provenance::read_server_settings;
 use observe::copy::ComparedServer;
 use plan::operations::copy::record::has_loaded_dump;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use diagnose::copy::contents::rows_key_of_name;
-use diagnose::copy::log_rewriter::UnprovenRows;
+use model::replication::log_rewriter::UnprovenRows;
 
 /// The tables that were equal, and that only row images have changed since (safety O3).
 #[derive(Debug, Default)]

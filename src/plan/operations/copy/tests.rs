@@ -1,10 +1,10 @@
 use serde_json::json;
 
 use diagnose::copy::contents::rows_key_of_name;
-use diagnose::copy::log_rewriter::UnprovenRows;
 use model::cluster::journal_summary::{JournalSummary, OpenMove};
 use model::cluster::snapshot::Snapshot;
 use model::fact::Fact;
+use model::replication::log_rewriter::UnprovenRows;
 use model::testing::{healthy_replication, server_report_mut};
 
 use super::continuation::*;

@@ -4,13 +4,13 @@
 use std::time::Instant;
 
 use diagnose::client_access::service_switch::ServiceSwitch;
-use diagnose::copy::catch_up::POSITION_DATABASE;
 use diagnose::copy::servers_to_pause;
 use execute::copy::clients::{plan_services, switch_services};
 use execute::copy::pauses::Pauses;
 use execute::copy::{Move, forget_move};
 use model::cluster::journal_summary::MoveRecord;
 use model::failure::{Exit, Failure, FailureKind};
+use model::replication::move_position::POSITION_DATABASE;
 use plan::engine::decision::Note;
 use plan::lifecycle::intent::Intent;
 

@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 use std::mem::take;
 
-use model::replication::gtid::Gtid;
-use model::replication::log_event::{
+use super::gtid::Gtid;
+use super::log_event::{
     BINLOG_MAGIC, DamagedEvent, EVENT_HEADER_LENGTH, EventKind, LogEvent, LogPosition,
     LoggedStatement, encode_statement, event_length,
 };
@@ -17,7 +17,7 @@ use sql::dump::tokens::Tokens;
 use sql::statement::Quoting;
 use sql::statement::database_name::is_builtin_database;
 
-use super::catch_up::store_position_sql;
+use super::move_position::store_position_sql;
 
 /// The row events of a statement become one packet, which `max_allowed_packet` limits.
 const MAX_STATEMENT_BYTES: usize = 256 << 10;

@@ -1,4 +1,4 @@
-use model::replication::log_event::encode_event;
+use crate::replication::log_event::encode_event;
 
 use super::*;
 
