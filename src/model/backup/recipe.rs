@@ -1,7 +1,12 @@
 //! The one recipe of a logical backup. The plugin sends it to a pod, and a schedule's Job mounts it.
 //! `recipe/dump.sh` describes how it is called.
 
-pub const DUMP_SCRIPT: &str = include_str!("recipe/dump.sh");
+pub const DUMP_SCRIPT: &str = concat!(
+    include_str!("recipe/dump.sh"),
+    include_str!("recipe/plan.sh"),
+    include_str!("recipe/definitions.sh"),
+    include_str!("recipe/rows.sh"),
+);
 
 /// One statement that defines `@find_unparsed`, which `doctor` also runs.
 pub const PARSING_SQL: &str = include_str!("recipe/parsing.sql");

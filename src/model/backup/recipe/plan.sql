@@ -1,4 +1,4 @@
--- Plans a dump. Each line of the result begins with a tag, which dump.sh reads.
+-- Plans a dump. Each line of the result begins with a tag, which plan.sh reads.
 --   @selected          a JSON array of the databases, or NULL for all
 --   @attempt           counts from 1
 --   @read_first        the marks of the tables that have disturbed earlier attempts, as rows.sql makes them
