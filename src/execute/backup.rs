@@ -28,7 +28,8 @@ pub use dump_script::DumpOptions;
 use error::BackupCreationError;
 pub use prepare::prepare_backup_task;
 use task::TransferredBackup;
-pub use task::{BackupTask, read_enabled_events, read_server_contents};
+pub(crate) use task::read_enabled_events;
+pub use task::{BackupTask, read_server_contents};
 
 const SEND_BACKUP_SCRIPT: &str = include_str!("backup/send.sh");
 const LOAD_SQL_SCRIPT: &str = include_str!("backup/load.sh");

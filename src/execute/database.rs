@@ -57,7 +57,7 @@ async fn add_accounts(
 }
 
 /// After a move within a namespace, `new` has the further accounts of `old`.
-pub async fn hand_over_accounts(
+pub(crate) async fn hand_over_accounts(
     api: &Api,
     old: &Target,
     new: &Target,

@@ -125,7 +125,7 @@ impl<'a> Lease<'a> {
     }
 
     /// Runs until the connection is lost. The future must not be dropped before the last other call but `end`.
-    pub async fn keep_alive(&self) {
+    pub(crate) async fn keep_alive(&self) {
         loop {
             sleep(HEARTBEAT_INTERVAL).await;
             if self.owner.lock().await.execute("DO 0").await.is_err() {
@@ -135,12 +135,12 @@ impl<'a> Lease<'a> {
     }
 
     /// Proves that the pause has lasted. From now on, no client can override it.
-    pub async fn seal(&self) -> Result<(), ChangeFailure> {
+    pub(crate) async fn seal(&self) -> Result<(), ChangeFailure> {
         self.advance_to(&SEALED).await
     }
 
     /// Makes a sealed pause last until the server restarts.
-    pub async fn make_permanent(&self) -> Result<(), ChangeFailure> {
+    pub(crate) async fn make_permanent(&self) -> Result<(), ChangeFailure> {
         self.advance_to(&PERMANENT).await
     }
 
@@ -164,7 +164,7 @@ impl<'a> Lease<'a> {
     }
 
     /// Closes the connections that clients have opened during the pause.
-    pub async fn disconnect_clients(&self) -> Result<(), ChangeFailure> {
+    pub(crate) async fn disconnect_clients(&self) -> Result<(), ChangeFailure> {
         let statement = end_other_sessions_sql();
         self.owner.lock().await.execute(&statement).await.map(drop)
     }

@@ -98,7 +98,7 @@ pub async fn read_server_contents(
 
 /// Returns the database and name of each event that is enabled on any server that is not a replica.
 /// Servers that cannot be queried are skipped.
-pub async fn read_enabled_events(api: &Api, snapshot: &Snapshot) -> Vec<(String, String)> {
+pub(crate) async fn read_enabled_events(api: &Api, snapshot: &Snapshot) -> Vec<(String, String)> {
     let is_source = |server: &Server| server.channels.is_empty();
     let sources = snapshot
         .members
@@ -294,7 +294,7 @@ impl<'a> BackupTask<'a> {
 
     /// Returns notes about rows that the backup misses because they exist only on other Galera
     /// members.
-    pub async fn notes_on_unreplicated_rows(&self) -> Vec<String> {
+    pub(crate) async fn notes_on_unreplicated_rows(&self) -> Vec<String> {
         let others = &self.options.other_members;
         let databases = self.database_names();
         Box::pin(compare_unreplicated_tables(

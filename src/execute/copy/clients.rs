@@ -37,7 +37,7 @@ pub struct FoundClients {
 
 impl FoundClients {
     /// Whether the address of a client is seen to lead to this side.
-    pub fn is_led_here(&self, client: &ClientFacts) -> bool {
+    pub(crate) fn is_led_here(&self, client: &ClientFacts) -> bool {
         let mut own = self.clients.iter().filter(|(it, _)| {
             (&it.namespace, it.name.path()) == (&client.namespace, client.name.path())
         });

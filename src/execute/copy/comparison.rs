@@ -39,7 +39,7 @@ impl Comparison {
     }
 
     /// Compares two servers that no client writes to.
-    pub async fn of_all(&mut self) -> Result<Differences, ChangeFailure> {
+    pub(crate) async fn of_all(&mut self) -> Result<Differences, ChangeFailure> {
         let databases = &self.databases;
         let (original, copy) = tokio::try_join!(
             self.old.read_contents(databases),
@@ -82,7 +82,7 @@ impl Comparison {
     }
 
     /// Adds the grants that the target lacks. Returns the accounts and grants that are still missing.
-    pub async fn complete_accounts(&mut self) -> Result<Vec<String>, ChangeFailure> {
+    pub(crate) async fn complete_accounts(&mut self) -> Result<Vec<String>, ChangeFailure> {
         let (accounts, existing) =
             tokio::try_join!(self.old.read_accounts(), self.new.read_accounts())?;
         let is_public = |it: &Grantee| it.user == "PUBLIC" && it.is_role();
@@ -113,7 +113,7 @@ impl Comparison {
 
     /// Makes the accounts that the move has `added` as they are on the source now. Those that the
     /// target lacks join them.
-    pub async fn renew_accounts(
+    pub(crate) async fn renew_accounts(
         &mut self,
         added: &mut BTreeSet<String>,
     ) -> Result<(), ChangeFailure> {

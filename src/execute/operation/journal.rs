@@ -393,7 +393,7 @@ pub async fn record_move(
 }
 
 /// Stores, or with `None` forgets, that a cluster has a part in an unfinished move.
-pub async fn record_open_move(
+pub(crate) async fn record_open_move(
     api: &Api,
     target: &Target,
     workload: &Workload,

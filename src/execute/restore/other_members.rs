@@ -26,7 +26,7 @@ use super::session::RestoreSession;
 const DAMAGE_CODES: [u32; 9] = [144, 145, 1030, 1034, 1194, 1195, 1712, 1814, 1877];
 
 /// Describes the tables in which another member has other rows than `source`. No client may write.
-pub async fn describe_unshared_rows(
+pub(crate) async fn describe_unshared_rows(
     api: &Api,
     (snapshot, source): (&Snapshot, Ordinal),
     databases: &[String],

@@ -191,19 +191,19 @@ impl<'a> LogEvent<'a> {
 
     /// For a GTID event: whether its transaction is a single statement without a COMMIT.
     #[must_use]
-    pub fn is_standalone_statement(&self) -> bool {
+    pub(crate) fn is_standalone_statement(&self) -> bool {
         self.has_gtid_flag(GTID_STANDALONE_FLAG)
     }
 
     /// For a GTID event: whether its transaction changes a definition.
     #[must_use]
-    pub fn is_ddl(&self) -> bool {
+    pub(crate) fn is_ddl(&self) -> bool {
         self.has_gtid_flag(GTID_DDL_FLAG)
     }
 
     /// For a GTID event: whether it begins a phase of an XA transaction.
     #[must_use]
-    pub fn is_xa_phase(&self) -> bool {
+    pub(crate) fn is_xa_phase(&self) -> bool {
         self.has_gtid_flag(GTID_XA_FLAGS)
     }
 
@@ -339,7 +339,7 @@ impl<'a> LogEvent<'a> {
 
 /// Builds a statement event that changes no setting of the session that replays it.
 #[must_use]
-pub fn encode_statement(text: &str, has_checksum: bool) -> Vec<u8> {
+pub(crate) fn encode_statement(text: &str, has_checksum: bool) -> Vec<u8> {
     let mut header = [0; EVENT_HEADER_LENGTH];
     header[EVENT_TYPE_OFFSET] = QUERY_EVENT_TYPE;
     // A NUL follows the empty database.

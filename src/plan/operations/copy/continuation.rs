@@ -1,7 +1,7 @@
 //! What is left of a move, in any state that a killed command can leave.
 
 use diagnose::copy::is_closed_by_move;
-use model::cluster::journal_summary::{MoveSide, OpenMove};
+use model::cluster::journal_summary::OpenMove;
 use model::cluster::snapshot::Snapshot;
 use model::failure::Failure;
 
@@ -123,21 +123,9 @@ pub fn decide_abort(
         || is_closed && target_clients.is_none_or(|it| !it.is_empty())
     {
         let message = format!("clients may have written to {new}, so the move cannot be aborted");
-        let command = |words: &str,
-                       MoveSide {
-                           name, namespace, ..
-                       }: &MoveSide| {
-            format!("`kubectl mariadb {words} {name} -n {namespace}`")
-        };
         return Err(Failure::refused(message).with_hint(match target_clients {
-            Some(_) => format!(
-                "{} ends it, and prints the way back",
-                command("operation resume", new)
-            ),
-            None => format!(
-                "resume it in the context of {new}; if that is gone, {} ends the pause",
-                command("start", old)
-            ),
+            Some(_) => format!("`kubectl mariadb operation resume {} -n {}` ends it, and prints the way back", new.name, new.namespace),
+            None => format!("resume it in the context of {new}; if that is gone, `kubectl mariadb start {} -n {}` ends the pause", old.name, old.namespace),
         }));
     }
 

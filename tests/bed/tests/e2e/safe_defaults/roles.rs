@@ -149,19 +149,19 @@ fn stays_stopped(stage: &TestStage, routing: &str) -> Result<()> {
     cluster.kubectl(&["delete", "pod", "db-0", "--wait=false"])?;
     thread::sleep(Duration::from_secs(30));
     ensure!(cluster.sql(0, "DO 0").is_err(), "db-0 runs again");
-    let ensure_advice = |exit_code| {
-        let screen = describe_output(&run_expecting_exit(stage, &["status", "db"], exit_code)?);
+    let ensure_advice = || {
+        let screen = describe_output(&run_expecting_exit(stage, &["status", "db"], 3)?);
         ensure!(
             screen.contains("MDB358") && screen.contains("switchover db --to db-1"),
             "{screen}"
         );
         Ok(())
     };
-    ensure_advice(3)?;
+    ensure_advice()?;
 
     // With OrderedReady, Kubernetes does not replace this pod.
     cluster.kubectl(&["delete", "pod", "db-1"])?;
-    ensure_advice(4)?;
+    ensure_advice()?;
 
     run_command_line(stage, "switchover db --to db-1 --yes")?;
     cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT)?;

@@ -116,3 +116,23 @@ fn neither_a_lock_nor_a_short_commit_is_a_hang() {
         );
     }
 }
+
+#[test]
+fn a_failover_does_not_end_while_the_old_primary_could_start_writable() {
+    let mut snapshot = unresponsive_primary();
+    let (mut failover, mut without_pod) = failover_after_fencing(snapshot.clone(), "");
+    failover.method = SwitchoverMethod::ReconfigureServers {
+        has_external_routing: false,
+    };
+    (failover.primary_move, failover.promotion_started_at) = (None, Some(snapshot.taken_at));
+    for snapshot in [&mut snapshot, &mut without_pod] {
+        member_files_mut(snapshot, 0).starts_read_only = Some(false);
+    }
+    assert!(describe_next(&failover, &without_pod).contains("has not replaced the pod db-0"));
+    assert!(describe_next(&failover, &snapshot).contains("db-0 is starting"));
+
+    snapshot.taken_at += OLD_PRIMARY_RETURN_TIMEOUT;
+    assert_eq!(describe_next(&failover, &snapshot), "fence db-0");
+    member_files_mut(&mut snapshot, 0).starts_read_only = Some(true);
+    assert_eq!(describe_next(&failover, &snapshot), "");
+}
