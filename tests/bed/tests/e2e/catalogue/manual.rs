@@ -168,6 +168,14 @@ pub(super) fn manual_groups() -> Vec<TestGroup> {
             new_volume::ended_pod_cancels_rename,
         ),
         trial("move::exact", &deployment, moving::exact::values_stay),
+        trial(
+            "move::exact_rows",
+            &deployment,
+            moving::exact::values_stay_with_rows,
+        ),
+        trial("move::kills::a", &deployment, moving::kills::at_writes::<0>),
+        trial("move::kills::b", &deployment, moving::kills::at_writes::<1>),
+        trial("move::kills::c", &deployment, moving::kills::at_writes::<2>),
         trial("move::accounts", &deployment, moving::accounts_and_defaults),
         trial("move::interrupted", &deployment, moving::interrupted),
         trial(

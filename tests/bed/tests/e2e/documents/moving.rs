@@ -2,6 +2,7 @@
 
 pub mod catch_up;
 pub mod exact;
+pub mod kills;
 
 use std::collections::BTreeSet;
 use std::thread::{self, JoinHandle};
@@ -132,8 +133,11 @@ pub fn through_official_image(stage: &TestStage) -> Result<()> {
 
 /// An empty server with the official image. It accepts no move until it has a PVC.
 pub fn create_plain_server(stage: &TestStage, name: &str) -> Result<()> {
+    let series = ClusterShape::deployment(MariadbSeries::V11_8)
+        .on_given_image()
+        .version;
     let script = format!(
-        "kubectl create deployment {name} --image=bed.local/mariadb:11.8 --port=3306 --replicas=0 && \
+        "kubectl create deployment {name} --image=bed.local/mariadb:{series} --port=3306 --replicas=0 && \
  kubectl set env deploy/{name} MARIADB_ROOT_PASSWORD=of-{name} MARIADB_INITDB_SKIP_TZINFO=1 && kubectl expose deploy/{name} && \
  kubectl scale deploy/{name} --replicas=1 && \
          until kubectl exec deploy/{name} -- healthcheck.sh --connect; do sleep 2; done && \
