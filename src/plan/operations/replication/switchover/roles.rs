@@ -7,7 +7,7 @@ use diagnose::replication::binary_log_setup::{commands_to_enable_binary_log, lac
 use diagnose::replication::errant::transactions_missing_on_primary;
 use diagnose::replication::primary_services::primary_services;
 use diagnose::replication::roles::has_operator_left_replica_behind;
-use diagnose::replication::roles::{replica_ahead_of_primary, successor_of_held_primary};
+use diagnose::replication::roles::replica_ahead_of_primary;
 use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::primary::{PRIMARY_UNWRITABLE, SERVER_DIVERGED};
@@ -36,7 +36,7 @@ use super::attach::{
     demotion_step, ensure_repointed_servers_replicate, find_unattached_servers,
     steps_to_attach_replicas,
 };
-use super::failover::hold::{await_released, release_steps, revive_primary};
+use super::failover::hold::{await_released, ends_hold, release_steps, revive_primary};
 use super::failover::missing_binary_log_note;
 use super::{Switchover, SwitchoverMethod, SwitchoverRequest};
 
@@ -124,10 +124,10 @@ fn primary_refusal(snapshot: &Snapshot, primary: Ordinal, why: String) -> Refusa
 
 pub(crate) fn decide_restoring_roles(snapshot: &Snapshot, switchover: &Switchover) -> Decision {
     let primary = switchover.to;
-    if let Some(decision) = revive_primary(snapshot, primary) {
+    if let Some(decision) = revive_primary(snapshot, switchover) {
         return decision;
     }
-    if successor_of_held_primary(snapshot).is_some()
+    if ends_hold(snapshot, switchover)
         && let Some(refusal) = unwritable_primary_refusal(snapshot, primary)
     {
         return Decision::Refuse(refusal);

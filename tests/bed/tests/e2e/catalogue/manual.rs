@@ -173,9 +173,13 @@ pub(super) fn manual_groups() -> Vec<TestGroup> {
             &deployment,
             moving::exact::values_stay_with_rows,
         ),
-        trial("move::kills::a", &deployment, moving::kills::at_writes::<0>),
-        trial("move::kills::b", &deployment, moving::kills::at_writes::<1>),
-        trial("move::kills::c", &deployment, moving::kills::at_writes::<2>),
+        trial("move::kills::copy", &deployment, moving::kills::during_copy),
+        trial(
+            "move::kills::switch",
+            &deployment,
+            moving::kills::during_switch,
+        ),
+        trial("move::kills::stop", &deployment, moving::kills::during_stop),
         trial("move::accounts", &deployment, moving::accounts_and_defaults),
         trial("move::interrupted", &deployment, moving::interrupted),
         trial(

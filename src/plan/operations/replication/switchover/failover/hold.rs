@@ -13,10 +13,11 @@ use model::names::Ordinal;
 use super::super::Switchover;
 use super::old_primary::{can_be_held, may_return_writable};
 use crate::engine::checks::expected_topology::{POD_STARTUP_TIMEOUT, permanent_start_failure};
+use crate::engine::checks::writable_replicas::demotion_step;
 use crate::engine::decision::action::Action;
 use crate::engine::decision::waiting::wait_decision;
 use crate::engine::decision::{Decision, Step, StepId};
-use crate::engine::member_pod::decide_about_missing_pod;
+use crate::engine::member_pod::create_pod_step;
 use crate::operations::replication::primary_move::file_for_replica_lines;
 
 /// How long a released server may take to respond. After that, it is left for another run.
@@ -76,16 +77,33 @@ pub(crate) fn release_steps(snapshot: &Snapshot) -> Vec<Step> {
     members_held_by_failover(snapshot).map(step).collect()
 }
 
-/// With `OrderedReady`, a held pod keeps Kubernetes from replacing the pod of the new primary. The held
-/// server must not start first: it would be the only one, and may be writable.
-pub(crate) fn revive_primary(snapshot: &Snapshot, primary: Ordinal) -> Option<Decision> {
-    if successor_of_held_primary(snapshot) != Some(primary)
-        || responding_server(snapshot, primary).is_some()
-    {
+/// Whether this switchover is to start a held server, or has done so.
+pub(crate) fn ends_hold(snapshot: &Snapshot, switchover: &Switchover) -> bool {
+    switchover.released_member.is_some()
+        || successor_of_held_primary(snapshot) == Some(switchover.to)
+}
+
+/// With `OrderedReady`, a held pod keeps Kubernetes from replacing the pod of the new primary. Both
+/// start at once: the old one may never become Ready, and a start script of the new one may wait for it.
+pub(crate) fn revive_primary(snapshot: &Snapshot, switchover: &Switchover) -> Option<Decision> {
+    let primary = switchover.to;
+    if responding_server(snapshot, primary).is_some() || !ends_hold(snapshot, switchover) {
         return None;
     }
+    let has_no_pod = member_pod(snapshot, primary).is_none();
+    let mut steps = Vec::from_iter(create_pod_step(snapshot, primary).filter(|_| has_no_pod));
+    steps.extend(release_steps(snapshot));
+    if let Some((member, _)) = switchover.released_member
+        && responding_server(snapshot, member).is_some_and(|it| !it.read_only)
+    {
+        steps.push(demotion_step(snapshot, member));
+    }
     let why = format!("{} does not respond", snapshot.pod_name(primary));
-    decide_about_missing_pod(snapshot, primary).or(Some(wait_decision(why, POD_STARTUP_TIMEOUT)))
+    Some(if steps.is_empty() {
+        wait_decision(why, POD_STARTUP_TIMEOUT)
+    } else {
+        Decision::take(steps)
+    })
 }
 
 /// Waits for a released server, which may start writable.

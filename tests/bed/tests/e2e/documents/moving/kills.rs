@@ -10,37 +10,50 @@ use super::exact::{beside_drawn_writes, prepare_servers};
 use super::{run_in_shell, run_sql};
 use crate::stage::{DEFAULT_WAIT_TIMEOUT, TestStage};
 
-/// Each write is one of so many trials, which run side by side.
-const PARTS: u32 = 3;
+/// The writes are counted from the first line of the plugin that has one of these patterns.
+const START: &str = "*";
+const COMPLETION: &str = r#"*isComplete* | '{"data":{"moved":"'*"#;
 
-pub fn at_writes<const PART: u32>(stage: &TestStage) -> Result<()> {
+/// The restore in between has a sweep of its own.
+pub fn during_copy(stage: &TestStage) -> Result<()> {
+    kill_at_writes(stage, START, &[1, 3, 6, 12])
+}
+
+/// Once the source is closed, a move has the records, the Services and the stop left.
+pub fn during_switch(stage: &TestStage) -> Result<()> {
+    kill_at_writes(stage, COMPLETION, &[1, 2, 3, 4])
+}
+
+pub fn during_stop(stage: &TestStage) -> Result<()> {
+    kill_at_writes(stage, COMPLETION, &[6, 8, 10, 11])
+}
+
+fn kill_at_writes(stage: &TestStage, first: &str, writes: &[u32]) -> Result<()> {
     prepare_servers(stage, "MIXED")?;
     let mut kill_count = 0;
     beside_drawn_writes(stage, || {
-        for write in (1..).map(|round| round * PARTS - PART) {
-            let before = kill_count;
+        for write in writes {
             for names in [("db", "new"), ("new", "db")] {
-                kill_count += move_with_kills(stage, names, write)
+                kill_count += move_with_kills(stage, names, (first, *write))
                     .with_context(|| format!("{names:?}, killed at write {write}"))?;
                 run_in_shell(stage, &format!("kubectl mariadb start {}", names.0), &[0])?;
-            }
-            if kill_count == before {
-                break;
             }
         }
         Ok(())
     })?;
-    ensure!(kill_count > 10, "only {kill_count} kills");
+    ensure!(kill_count > writes.len(), "only {kill_count} kills");
     stage.record_message(
-        &format!(
-            "a move is killed at every third write to the API server, {kill_count} times in all"
-        ),
-        "`abort` left the source in service, and `resume` moved every acknowledged value",
+        &format!("a move is killed {kill_count} times, at writes to the API server"),
+        "`abort` left the source in service or refused, and `resume` moved every acknowledged value",
     )
 }
 
 /// Kills and aborts the move, and then kills and resumes it. Returns the number of kills.
-fn move_with_kills(stage: &TestStage, (old, new): (&str, &str), write: u32) -> Result<u32> {
+fn move_with_kills(
+    stage: &TestStage,
+    (old, new): (&str, &str),
+    (first, write): (&str, u32),
+) -> Result<usize> {
     let run = |line: &str, exits| run_in_shell(stage, &format!("kubectl mariadb {line}"), exits);
     let copy = format!("copy {old} {new} --final");
     // Either name finds the move.
@@ -60,7 +73,7 @@ fn move_with_kills(stage: &TestStage, (old, new): (&str, &str), write: u32) -> R
     };
 
     let mut kill_count = 0;
-    while kill_count < 2 && kill_at(stage, &copy, write)? {
+    while kill_count < 2 && kill_at(stage, &copy, (first, write))? {
         kill_count += 1;
         // After the point of no return, an abort refuses.
         let is_aborted =
@@ -86,12 +99,14 @@ fn move_with_kills(stage: &TestStage, (old, new): (&str, &str), write: u32) -> R
 }
 
 /// Returns whether the command has come as far as that write.
-fn kill_at(stage: &TestStage, arguments: &str, write: u32) -> Result<bool> {
+fn kill_at(stage: &TestStage, arguments: &str, (first, write): (&str, u32)) -> Result<bool> {
     let script = format!(
         r#"rm -f said; mkfifo said; "$PLUGIN" {arguments} -y -n "$NAMESPACE" --pod-timeout=15s --show-requests >result 2>said &
         n=0; while read -r line; do
           echo "$line"
-          case $line in *dryRun*) ;; PATCH\ * | POST\ * | DELETE\ *) [ $((n += 1)) -lt {write} ] || {{ kill -9 $!; exit 9; }} ;; esac
+          case $line in {first}) counts=1 ;; esac
+          case $counts$request in *dryRun*) ;; 1PATCH* | 1POST* | 1DELETE*) [ $((n += 1)) -lt {write} ] || {{ kill -9 $!; exit 9; }} ;; esac
+          request=$line
         done <said >killed; wait $! || {{ cat killed result; exit 1; }}"#
     );
     Ok(run_in_shell(stage, &script, &[0, 9])?.code == Some(9))
