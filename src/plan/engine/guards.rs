@@ -207,6 +207,18 @@ const GUARDS: &[Guard] = &[
         waivers: &[CLUSTER_IS_DOWN],
     },
     Guard {
+        name: "held",
+        promise: "An old primary that a failover keeps stopped is not started, replaced or removed.",
+        check: Check::Plan(servers::keep_failed_primary_stopped),
+        waivers: &[
+            (
+                &[Goal::Switchover, Rebuild],
+                "it makes that server a replica",
+            ),
+            (&[Failover], "it is what keeps that server stopped"),
+        ],
+    },
+    Guard {
         name: "donor",
         promise: "No replica is copied that has errant transactions, skips errors, is delayed, or does not follow the primary.",
         check: Check::EachStep(volumes::require_sound_donor),

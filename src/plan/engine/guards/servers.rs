@@ -6,10 +6,15 @@ use diagnose::passwords::{
 };
 use diagnose::replication::errant::find_replication_primary;
 use diagnose::replication::primary_services::{select_pod_command, services_in_snapshot};
+use diagnose::replication::roles::{
+    members_held_by_failover, restore_roles_arguments, successor_of_held_primary,
+};
+use diagnose::report::command::Verb;
 use diagnose::report::refusal::Refusal;
 use diagnose::report::rules::galera::BOOTSTRAP_SWITCH;
 use diagnose::report::rules::operations::KILLED_AT_STOP;
 use diagnose::report::rules::primary::REPLICA_WOULD_TAKE_WRITES;
+use diagnose::report::rules::replication::HELD_BY_FAILOVER;
 use diagnose::verdict::compute_verdict;
 use model::cluster::member_lookup::responding_server;
 use model::cluster::server::Server;
@@ -219,6 +224,36 @@ pub(super) fn keep_writers_off_replicas(impact: &Impact<'_>) -> Result<Option<Ob
         .with_evidence(["read_only by the start options: OFF", "let the Service select only the primary, also in your manifest, and repeat this command"].map(str::to_owned))
         .with_command(select_pod_command(snapshot, service, primary));
     Ok(Some(Objection::Refusal(refusal)))
+}
+
+/// That server could start writable, and its finalizer would keep a deletion from ending.
+pub(super) fn keep_failed_primary_stopped(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {
+    let snapshot = impact.snapshot;
+    let is_touched = |held: &Ordinal| {
+        let effects = [
+            Effect::Starts,
+            Effect::Replaces,
+            Effect::Holds,
+            Effect::Removes,
+        ];
+        effects.into_iter().any(|effect| impact.has(effect(*held)))
+    };
+    let Some(held) = members_held_by_failover(snapshot).find(is_touched) else {
+        return Ok(None);
+    };
+    let summary = format!(
+        "a failover keeps {} stopped, because it could accept writes",
+        snapshot.pod_name(held)
+    );
+    let refusal = Refusal::new(&HELD_BY_FAILOVER, summary);
+    Ok(Some(Objection::Refusal(
+        match successor_of_held_primary(snapshot) {
+            Some(primary) => {
+                refusal.suggest_plugin_command(&restore_roles_arguments(snapshot, primary))
+            }
+            None => refusal.suggest(Verb::Status, &snapshot.target.name),
+        },
+    )))
 }
 
 pub(super) fn warn_of_kill(impact: &Impact<'_>) -> Result<Option<Objection>, Why> {

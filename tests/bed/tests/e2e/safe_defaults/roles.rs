@@ -159,6 +159,9 @@ fn stays_stopped(stage: &TestStage, routing: &str) -> Result<()> {
     };
     ensure_advice()?;
 
+    let repair = describe_output(&run_expecting_exit(stage, &["repair", "db", "--yes"], 5)?);
+    ensure!(repair.contains("MDB358"), "{repair}");
+
     // With OrderedReady, Kubernetes does not replace this pod.
     cluster.kubectl(&["delete", "pod", "db-1"])?;
     ensure_advice()?;
