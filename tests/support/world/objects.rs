@@ -149,6 +149,9 @@ impl SimCluster {
         if let Some(role) = &member.role {
             object["metadata"]["labels"]["role"] = json!(role);
         }
+        if self.seeding.failed_primaries.contains(&ordinal) {
+            object["metadata"]["labels"][super::seeding::FAILED_PRIMARY_LABEL] = json!("true");
+        }
         self.apply_habits_to_pod(ordinal, &mut object);
         self.apply_workload_to_pod(&mut object);
         Some(object)

@@ -8,6 +8,8 @@ use super::super::server::{FakeResponse, Request};
 use super::super::streams::FakeExec;
 use super::{ClusterEngine, PodState, SharedWorld, SimCluster, SimMember};
 
+pub(super) const FAILED_PRIMARY_LABEL: &str = "kubectl-mariadb/failed-primary";
+
 /// The progress of seeding new replicas, and the faults that affect it.
 #[derive(Clone, Default)]
 pub struct SeedingState {
@@ -23,6 +25,8 @@ pub struct SeedingState {
     pub staged_copies: BTreeMap<u32, (String, u32)>,
     /// Pods whose objects a finalizer keeps.
     pub parked_pods: BTreeSet<u32>,
+    /// Pods that a failover has labelled.
+    pub failed_primaries: BTreeSet<u32>,
     /// The donor's container has no mariadb-backup.
     pub lacks_mariadb_backup: bool,
     /// New servers get the `server_id` of their donor.
@@ -166,7 +170,7 @@ impl SimCluster {
         }
     }
 
-    /// Applies a JSON patch to the finalizers and the `role` label of a pod.
+    /// Applies a JSON patch to the finalizers and the labels of a pod.
     pub(super) fn patch_pod(
         &mut self,
         name: &str,
@@ -185,11 +189,14 @@ impl SimCluster {
             let has_finalizers = object["metadata"]["finalizers"]
                 .as_array()
                 .is_some_and(|names| !names.is_empty());
+            if object["metadata"]["labels"][FAILED_PRIMARY_LABEL].is_string() {
+                self.seeding.failed_primaries.insert(ordinal);
+            }
             if has_finalizers {
-                self.seeding.parked_pods.insert(ordinal)
-            } else {
-                self.seeding.parked_pods.remove(&ordinal)
-            };
+                self.seeding.parked_pods.insert(ordinal);
+            } else if self.seeding.parked_pods.remove(&ordinal) {
+                self.seeding.failed_primaries.remove(&ordinal);
+            }
         }
         Some(object)
     }

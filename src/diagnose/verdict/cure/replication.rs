@@ -23,7 +23,7 @@ use crate::replication::roles::{
 use crate::report::command::NextCommand;
 use crate::report::command::Verb;
 use crate::report::finding::{Finding, Rule};
-use crate::report::rules::kubernetes::NO_SERVER_RUNS;
+use crate::report::rules::kubernetes::{NO_SERVER_RUNS, POD_MISSING};
 use crate::report::rules::replication as rule;
 use crate::verdict::context::VerdictContext;
 use crate::verdict::replication::gtids::transactions_lost_by_primary;
@@ -130,7 +130,7 @@ pub(super) fn replication_repair_commands(
             .map(remove)
             .collect();
     }
-    if [&rule::NO_PRIMARY, &NO_SERVER_RUNS].contains(&finding.rule)
+    if [&rule::NO_PRIMARY, &NO_SERVER_RUNS, &POD_MISSING].contains(&finding.rule)
         && let Some(primary) = primary_behind_held_pod(context.snapshot)
     {
         return vec![attach_replicas_command(context, primary)];

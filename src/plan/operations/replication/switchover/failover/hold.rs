@@ -112,6 +112,7 @@ pub(crate) fn await_released(snapshot: &Snapshot, switchover: &Switchover) -> Op
     let waited = Duration::try_from(snapshot.taken_at.duration_since(at)).unwrap_or_default();
     let is_coming = responding_server(snapshot, member).is_none()
         && waited < START_TIMEOUT
+        && member_pod(snapshot, member).is_none_or(|pod| pod.unscheduled_reason.is_none())
         && permanent_start_failure(snapshot, member).is_none();
     let why = format!("{} is starting", snapshot.pod_name(member));
     is_coming.then(|| wait_decision(why, 2 * START_TIMEOUT))
