@@ -260,7 +260,7 @@ fn a_replica_does_not_start_writable_behind_the_only_service() {
         assert!(
             objection_with("sql-read", effect)
                 .unwrap()
-                .contains("does not set read_only")
+                .contains("lacks read_only")
         );
     }
     assert_eq!(objection_with("sql", Removes(db(2))), None);
