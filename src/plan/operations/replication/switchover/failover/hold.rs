@@ -91,8 +91,8 @@ pub(crate) fn revive_primary(snapshot: &Snapshot, switchover: &Switchover) -> Op
         return None;
     }
     let has_no_pod = member_pod(snapshot, primary).is_none();
-    let mut steps = Vec::from_iter(create_pod_step(snapshot, primary).filter(|_| has_no_pod));
-    steps.extend(release_steps(snapshot));
+    let mut steps = release_steps(snapshot);
+    steps.extend(create_pod_step(snapshot, primary).filter(|_| has_no_pod));
     if let Some((member, _)) = switchover.released_member
         && responding_server(snapshot, member).is_some_and(|it| !it.read_only)
     {
