@@ -221,7 +221,7 @@ So a finalizer keeps its pod Terminating. Meanwhile, a StatefulSet with the poli
 replaces no later pod, and its node cannot be drained.
 
 Send all clients to the new primary. Then run `kubectl mariadb switchover NAME --to POD` with the new \
-primary's pod, which starts the old one and makes it a replica. It first creates the new primary's pod \
+primary's pod, which starts the old one and makes it a replica. It also creates the new primary's pod \
 if that is missing. To start the old one although no server was promoted, remove the finalizer as \
 MDB125 shows.";
 
