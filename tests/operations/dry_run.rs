@@ -22,7 +22,7 @@ use model::kubernetes::revision::Revision;
 use model::names::{Ordinal, Target};
 use model::operator::OperatorControls;
 use observe::{ObserveOptions, observe_cluster};
-use plan::engine::decision::action::{Action, PrimaryMove};
+use plan::engine::decision::action::{Action, HoldNeed, PrimaryMove};
 use plan::engine::decision::maintenance::{Maintenance, Remedy};
 use plan::engine::decision::passwords::PasswordWork;
 use plan::engine::decision::physical_restore::PhysicalRestoreAction;
@@ -108,7 +108,7 @@ fn all_actions(snapshot: &Snapshot) -> Vec<Action> {
         AddPodLabels { ordinal, labels: [(text(), text())].into() },
         ApplyRelayLog { ordinal },
         PromoteReplica { ordinal, semi_sync_to_apply: None },
-        FencePod { ordinal, holds: true },
+        FencePod { ordinal, hold: Some(HoldNeed::Required) },
         CopyFromDonor { ordinal, donor: first, datadir: datadir(), copy_id: text() },
         ReplaceDataWithCopy { ordinal, datadir: datadir(), copy_id: text() },
         DiscardDonorCopy { ordinal, datadir: datadir() },

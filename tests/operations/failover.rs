@@ -36,6 +36,41 @@ async fn the_replica_that_has_received_most_takes_over_with_the_clients() {
     );
 }
 
+/// The crashed primary has no process that could write the file for a read-only start.
+#[tokio::test]
+async fn a_primary_that_would_start_writable_is_held_marked_and_started_if_that_is_permitted() {
+    for may_patch_pods in [true, false] {
+        let world = crashed();
+        for ordinal in 0..3 {
+            world.lock().cluster("db").member(ordinal).starts_read_only = Some(false);
+        }
+        let shared = world.clone();
+        let server = FakeApiServer::start(move |request| {
+            if !may_patch_pods && request.method == "PATCH" && request.path.contains("/pods/") {
+                FakeResponse::error(403, "pods \"db-1\" is forbidden")
+            } else {
+                shared.respond(request)
+            }
+        })
+        .await;
+        let run = played(&server, FAILOVER, 0).await;
+        let told = one_line(&format!("{}{}", run.stderr, run.stdout));
+        assert_eq!(stands(&world).open, [0], "{told}");
+        assert_eq!(source_of(&world, 1), may_patch_pods.then_some(0), "{told}");
+        assert_eq!(
+            told.contains("db-1 is not kept stopped"),
+            !may_patch_pods,
+            "{told}"
+        );
+        let helpers = format!("{:?}", world.lock().helpers.created);
+        assert_eq!(helpers.contains("add_start_mark"), may_patch_pods, "{told}");
+        assert!(
+            !told.contains("stays stopped") && !unfinished(&world),
+            "{told}"
+        );
+    }
+}
+
 /// A server that hangs may continue at any moment: its pod is deleted first, and the new one
 /// becomes a replica.
 #[tokio::test]

@@ -44,7 +44,7 @@ pub use backups::{
     requested_claim_size,
 };
 pub use log::{
-    HelperLogError, confirm_copy_task_finished, confirm_file_removed, confirm_grastate_written,
+    HelperLogError, confirm_copy_task_finished, confirm_file_changed, confirm_grastate_written,
     confirm_gvwstate_written, missing_galera_library, parse_server_version,
 };
 pub use maintenance::MaintenancePurpose;
@@ -84,7 +84,7 @@ pub enum HelperKind {
     Inspect,
     /// Runs `mariadbd --wsrep-recover`, which writes to the data directory.
     RecoverPosition,
-    /// Writes one Galera state file (`grastate.dat` or `gvwstate.dat`), and nothing else.
+    /// Writes or removes one small file, such as `grastate.dat`, and nothing else.
     WriteStateFile,
     /// Removes the position from a data directory, so that its server takes an SST.
     ResetPosition,

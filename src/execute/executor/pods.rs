@@ -9,7 +9,6 @@ use api::writes::{
     ChangeFailure, ResourceKind, apply_json_patch, create_object, delete_with_grace_period,
     evict_pod, read_object, read_pod,
 };
-use diagnose::replication::errant::find_replication_primary;
 use model::cluster::member_lookup::member_pod;
 use model::cluster::snapshot::Snapshot;
 use model::kubernetes::{BLOCK_REPLACEMENT_FINALIZER, FAILED_PRIMARY_LABEL, Pod};
@@ -17,6 +16,7 @@ use model::names::Ordinal;
 use plan::engine::checks::gates::{
     SHORT_GRACE_SECONDS, deletion_grace_seconds, pods_without_open_databases,
 };
+use plan::engine::decision::action::HoldNeed;
 use plan::engine::member_pod::build_member_pod;
 use plan::operations::replication::switchover::failover::{may_return_writable, must_be_fenced};
 
@@ -88,20 +88,17 @@ impl StepExecutor<'_> {
         &self,
         snapshot: &Snapshot,
         ordinal: Ordinal,
-        holds: bool,
+        hold: Option<HoldNeed>,
     ) -> Result<(), ChangeFailure> {
         let pod = member_pod(snapshot, ordinal).ok_or(ChangeFailure::NotFound)?;
         let may_run = must_be_fenced(snapshot, ordinal);
         if may_run && may_return_writable(snapshot, ordinal) {
             self.mark_start_read_only(snapshot, [ordinal]).await;
         }
-        if holds && !pod.has_replacement_blocking_finalizer {
+        if hold.is_some() && !pod.has_replacement_blocking_finalizer {
             let label = [(FAILED_PRIMARY_LABEL.to_owned(), "true".to_owned())];
             match self.add_labels(snapshot, ordinal, &label.into()).await {
-                // A failover that has promoted a server has to end.
-                Err(ChangeFailure::Forbidden(_))
-                    if find_replication_primary(snapshot).is_some_and(|it| it != ordinal) =>
-                {
+                Err(ChangeFailure::Forbidden(_)) if hold == Some(HoldNeed::IfPermitted) => {
                     let notice =
                         format!("you may not patch pods: {} is not kept stopped", pod.name);
                     self.api.log_notice(&notice);

@@ -9,7 +9,7 @@ use diagnose::manifests::helper::{
     GrastateChange, Helper, HelperKind, HelperLogError, PodTemplateError,
 };
 use diagnose::manifests::helper::{
-    confirm_file_removed, confirm_grastate_written, confirm_gvwstate_written,
+    confirm_file_changed, confirm_grastate_written, confirm_gvwstate_written,
 };
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};
@@ -145,7 +145,7 @@ impl StepExecutor<'_> {
             scheduled_pod(snapshot, ordinal),
             path,
         );
-        self.change_file(set, (ordinal, path), helper, confirm_file_removed)
+        self.change_file(set, (ordinal, path), helper, confirm_file_changed)
             .await
     }
 
@@ -188,7 +188,7 @@ impl StepExecutor<'_> {
             .await
     }
 
-    async fn change_file(
+    pub(crate) async fn change_file(
         &self,
         set: &Workload,
         (ordinal, file): (Ordinal, &str),

@@ -9,7 +9,9 @@ use futures::future::join_all;
 
 use api::PodRef;
 use api::exec::in_pod::{build_plain_script, run_script};
-use diagnose::manifests::helper::START_MARK_SHELL_FUNCTIONS;
+use diagnose::manifests::helper::{
+    HelperBuilder, START_MARK_SHELL_FUNCTIONS, confirm_file_changed,
+};
 use model::cluster::member_lookup::{member_datadir_state, responding_server};
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
@@ -17,7 +19,7 @@ use plan::engine::checks::writable_replicas::starts_writable;
 use plan::engine::decision::action::Action;
 use plan::engine::decision::effect::Effect;
 
-use crate::executor::StepExecutor;
+use crate::executor::{StepExecutor, scheduled_pod};
 
 /// It is short, because a failover waits for it.
 const EXEC_TIMEOUT: Duration = Duration::from_secs(3);
@@ -46,6 +48,21 @@ impl StepExecutor<'_> {
             .await;
     }
 
+    /// Writes the file with a helper pod, if a failover keeps this server stopped.
+    pub(crate) async fn mark_failed_primary(&self, snapshot: &Snapshot, member: Ordinal) {
+        let pod = scheduled_pod(snapshot, member).filter(|pod| pod.is_held_by_failover());
+        let Some((pod, datadir)) = pod.zip(datadir_of(snapshot, member)) else {
+            return;
+        };
+        let set = snapshot.workload_of(member);
+        let pod_template = &self.template_of(snapshot, member);
+        let helper = HelperBuilder { set, pod_template }.start_mark_helper(member, pod, datadir);
+        let writing = self.change_file(set, (member, ".my.cnf"), helper, confirm_file_changed);
+        if let Err(why) = writing.await {
+            (self.api).log_notice(&format!("{} may start writable: {why}", pod.name));
+        }
+    }
+
     /// A failed primary that has not become a replica keeps its file.
     pub(crate) async fn remove_start_marks(
         &self,
@@ -71,11 +88,7 @@ impl StepExecutor<'_> {
         let calls = members
             .filter(|_| !self.api.is_dry_run())
             .map(async |member| {
-                // The check of a server that hangs may not have ended.
-                let mut alike =
-                    std::iter::once(member).chain(snapshot.workload_of(member).desired_ordinals());
-                let files = alike.find_map(|it| member_datadir_state(snapshot, it))?;
-                let variables = [("datadir", &*files.datadir)];
+                let variables = [("datadir", datadir_of(snapshot, member)?)];
                 let script = build_plain_script(&variables, &[START_MARK_SHELL_FUNCTIONS], &call);
                 let pod = PodRef::for_member(snapshot, member);
                 Box::pin(run_script(self.api, &pod, script.as_bytes(), EXEC_TIMEOUT))
@@ -84,4 +97,10 @@ impl StepExecutor<'_> {
             });
         join_all(calls).await;
     }
+}
+
+/// The check of a server that hangs or is stopped has no result, so its siblings are asked too.
+fn datadir_of(snapshot: &Snapshot, member: Ordinal) -> Option<&str> {
+    let mut alike = std::iter::once(member).chain(snapshot.workload_of(member).desired_ordinals());
+    alike.find_map(|it| Some(&*member_datadir_state(snapshot, it)?.datadir))
 }

@@ -92,7 +92,7 @@ async fn copy(
     }
 }
 
-async fn observe(cluster: &ClusterHandle<'_>, global: &GlobalArgs) -> Result<Side, Failure> {
+async fn observe_side(cluster: &ClusterHandle<'_>, global: &GlobalArgs) -> Result<Side, Failure> {
     Ok(Side {
         snapshot: cluster.observe(global.pod_timeout).await?,
         api: cluster.api.clone(),
@@ -143,8 +143,8 @@ impl<'a> CopyRun<'a> {
             ClusterHandle::new(api.clone(), target.clone(), process)
         )?;
         let (source, target) = tokio::try_join!(
-            observe(&source_cluster, global),
-            observe(&target_cluster, global)
+            observe_side(&source_cluster, global),
+            observe_side(&target_cluster, global)
         )?;
         if args.is_move() {
             ensure_no_other_move([&source.snapshot, &target.snapshot])?;

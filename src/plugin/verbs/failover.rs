@@ -18,8 +18,9 @@ use crate::flags::write::{ClusterChangeArgs, Routing, parse_accepted_loss};
 ///
 /// What the old primary committed last may be on no replica. When it returns, it becomes a replica,
 /// unless it has such transactions: they are listed, and saved to POD-errant-TIME.sql in the
-/// current folder. If it does not return within a minute, and could be writable then, it is kept
-/// stopped until `switchover --to` names the new primary. While the primary responds and its replicas can connect to it, use `switchover`.
+/// current folder. If it could start writable, it is started read-only. If it is not back within a
+/// minute then, it is kept stopped until `switchover --to` names the new primary. While the primary
+/// responds and its replicas can connect to it, use `switchover`.
 #[derive(Args, Clone, Debug)]
 pub struct FailoverArgs {
     /// New primary [default: the replica that has received most]

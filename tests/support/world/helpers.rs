@@ -368,6 +368,7 @@ fn create_job_or_pod(
                 .as_galera()
                 .write_solo_gvwstate(job_ordinal(&object));
         }
+        Some("write") if command_word(&object, 3) == "mark" => {}
         Some("write") => simulate_grastate_write(world, &object),
         Some("seed") => {
             let set = object["metadata"]["labels"]["kubectl-mariadb/set"]
@@ -495,6 +496,9 @@ fn pod_log(world: &World, pod: &str) -> FakeResponse {
         if job["metadata"]["labels"]["kubectl-mariadb/helper"] == "trial" {
             let default_log = "2026-01-02  4:00:00 0 [ERROR] mariadbd: Error while setting value 'kubectl-mariadb-trial' to 'binlog_format'\n";
             return FakeResponse::Text(200, world.helpers.trial_log.unwrap_or(default_log));
+        }
+        if command_word(job, 3) == "mark" {
+            return FakeResponse::Text(200, "kubectl-mariadb: changed\n");
         }
         if command_word(job, 3) == "form" {
             return FakeResponse::Text(200, "kubectl-mariadb: gvwstate.dat: written\n");

@@ -57,9 +57,9 @@ pub fn confirm_gvwstate_written(log: &str) -> Result<(), HelperLogError> {
     ))
 }
 
-pub fn confirm_file_removed(log: &str) -> Result<(), HelperLogError> {
+pub fn confirm_file_changed(log: &str) -> Result<(), HelperLogError> {
     match log.lines().last() {
-        Some("kubectl-mariadb: removed") => Ok(()),
+        Some("kubectl-mariadb: changed") => Ok(()),
         other => Err(HelperLogError::ScriptRefused(
             other.unwrap_or("the log is empty").to_owned(),
         )),

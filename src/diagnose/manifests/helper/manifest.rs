@@ -186,13 +186,34 @@ impl HelperBuilder<'_> {
         // Without `gvwstate.dat`, the seqno of a killed server would pass for that of a graceful stop.
         let script = r#"state=${1%/gvwstate.dat}/grastate.dat
 if [ -e "$1" ] && grep -qs '^seqno: *[0-9]' "$state"; then sed -i 's/^seqno:.*/seqno:   -1/' "$state" && sync "$state" || exit; fi
-rm -f "$1" && sync "${1%/*}" && echo 'kubectl-mariadb: removed'"#;
+rm -f "$1" && sync "${1%/*}" && echo 'kubectl-mariadb: changed'"#;
         self.data_writing_helper(
             ordinal,
             HelperKind::WriteStateFile,
             pod,
             path,
             &json!(["sh", "-c", script, "remove", path]),
+        )
+    }
+
+    /// Builds a helper that writes the option file with which a server starts read-only.
+    pub fn start_mark_helper(
+        &self,
+        ordinal: Ordinal,
+        pod: &Pod,
+        datadir: &str,
+    ) -> Result<Helper, PodTemplateError> {
+        let script = format!(
+            "datadir=$1\n{}add_start_mark && echo 'kubectl-mariadb: changed'",
+            super::START_MARK_SHELL_FUNCTIONS
+        );
+        let command = json!(["sh", "-c", script, "mark", datadir]);
+        self.data_writing_helper(
+            ordinal,
+            HelperKind::WriteStateFile,
+            Some(pod),
+            datadir,
+            &command,
         )
     }
 

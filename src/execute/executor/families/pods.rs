@@ -20,13 +20,14 @@ impl StepExecutor<'_> {
                 self.delete_pods(snapshot, ordinals).await?;
             }
             Action::EvictPod { ordinal } => self.evict_member(snapshot, *ordinal).await?,
-            Action::FencePod { ordinal, holds } => {
-                Box::pin(self.fence_pod(snapshot, *ordinal, *holds)).await?;
+            Action::FencePod { ordinal, hold } => {
+                Box::pin(self.fence_pod(snapshot, *ordinal, *hold)).await?;
             }
             Action::StopServerAndHoldPod { ordinal } => {
                 Box::pin(self.stop_and_hold_pod(snapshot, *ordinal)).await?;
             }
             Action::ReleaseHeldPod { ordinal } => {
+                Box::pin(self.mark_failed_primary(snapshot, *ordinal)).await;
                 self.release_held_pod(snapshot, *ordinal).await?;
             }
             Action::CreateMemberPod { ordinal } => {

@@ -79,6 +79,15 @@ pub struct SemiSyncWaitSettings {
     pub is_wait_point_after_sync: bool,
 }
 
+/// Whether a failover goes on if the user may not keep its old primary stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum HoldNeed {
+    /// The clients still use the address of that server.
+    Required,
+    IfPermitted,
+}
+
 /// One unit of work in an operation: a change to the cluster or the journal, or a read of volumes
 /// by helper pods. An operation writes only through actions.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -365,9 +374,9 @@ pub enum Action {
     #[serde(rename = "fence")]
     FencePod {
         ordinal: Ordinal,
-        /// Whether a finalizer then keeps the server stopped, beyond the operation.
-        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-        holds: bool,
+        /// Set if a finalizer then keeps the server stopped, also beyond the operation.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        hold: Option<HoldNeed>,
     },
     /// Copies the data of `donor` to a replica's volume, next to the replica's own data.
     #[serde(rename = "copy")]
@@ -396,7 +405,7 @@ pub enum Action {
     #[serde(rename = "park")]
     StopServerAndHoldPod { ordinal: Ordinal },
     /// Removes the finalizer that [`Self::StopServerAndHoldPod`] added, so that the StatefulSet
-    /// creates a new pod.
+    /// creates a new pod. A failed primary first gets the file that makes it start read-only.
     #[serde(rename = "unpark")]
     ReleaseHeldPod { ordinal: Ordinal },
     /// Sets how long a primary waits for the acknowledgement of a replica

@@ -210,10 +210,13 @@ pub struct FailedPrimary {
     pub operator_suspended_at: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_resumed_operator: bool,
-    /// Whether the step that keeps the old primary stopped has run after the promotion. It holds
+    /// Whether the step that keeps the old primary stopped has run since its last start. It holds
     /// nothing if the user may not patch pods.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_tried_hold: bool,
+    /// When the old primary was given the file that makes it start read-only, and a new pod.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restarted_at: Option<Timestamp>,
 }
 
 /// The way in which a switchover is carried out, which depends on the kind of cluster.
@@ -530,8 +533,14 @@ impl Procedure for Switchover {
             failed.operator_suspended_at.get_or_insert(at);
             failed.has_resumed_operator |= step.id == StepId::ResumeOperator;
         }
-        if let Action::ReleaseHeldPod { ordinal } = step.action {
-            self.released_member = Some((ordinal, at));
+        match (&step.action, &mut self.failed_primary) {
+            (Action::ReleaseHeldPod { .. } | Action::FencePod { hold: None, .. }, Some(failed)) => {
+                (failed.restarted_at, failed.has_tried_hold) = (Some(at), false);
+            }
+            (Action::ReleaseHeldPod { ordinal }, None) => {
+                self.released_member = Some((*ordinal, at));
+            }
+            _ => {}
         }
         if let Action::PromoteReplica { ordinal, .. } = step.action {
             if let Some(primary_move) = &mut self.primary_move {
@@ -553,7 +562,7 @@ impl Procedure for Switchover {
             Action::PromoteReplica { .. } if self.resolves_primary_conflict => {
                 self.is_promotion_done_or_requested = true;
             }
-            Action::FencePod { .. } if self.is_promotion_done_or_requested => {
+            Action::FencePod { hold: Some(_), .. } => {
                 if let Some(failed) = &mut self.failed_primary {
                     failed.has_tried_hold = true;
                 }

@@ -7,7 +7,7 @@ use diagnose::operation::goal::Goal;
 use execute::copy::{AbortedMove, Side, forget_move};
 use execute::operation::journal::JournalHandle;
 use model::cluster::journal_summary::{MoveSide, OpenMove};
-use model::failure::{Exit, Failure};
+use model::failure::{Exit, Failure, FailureKind};
 use model::names::Target;
 use plan::engine::decision::Note;
 use plan::operations::copy::continuation::{Continuation, Ended, decide_continuation};
@@ -15,10 +15,10 @@ use plan::operations::copy::record::continue_record;
 
 use super::args::CopyArgs;
 use super::screen::move_plan::plan_of_abort;
-use super::{CopyRun, copy, observe};
+use super::{CopyRun, copy, observe_side};
 use crate::common::backup::cluster::ClusterHandle;
 use crate::common::confirm::ensure_confirmed;
-use crate::common::operation::context::{OperationContext, present_plan};
+use crate::common::operation::context::{OperationContext, add_nothing_changed_note, present_plan};
 use crate::common::operation::resume::{Resumption, resume_operation};
 use crate::flags::write::DryRun;
 use crate::output::command_line::InheritedFlags;
@@ -86,7 +86,7 @@ pub async fn continue_move(
     };
     let finding = async {
         let cluster = ClusterHandle::new(api.clone(), name.clone(), process).await?;
-        observe(&cluster, context.global).await
+        observe_side(&cluster, context.global).await
     };
     let target = match Box::pin(finding).await {
         Err(failure) if is_target => return Err(failure),
@@ -109,8 +109,9 @@ pub async fn continue_move(
         (Continuation::OnTarget, Some(target)) => {
             // Another operation of the target is not the user's to end by the name of the source.
             let journal = target.snapshot.objects.journal_summary.known();
-            let is_loading = (journal.and_then(|it| it.unfinished_operation.as_ref()))
-                .is_some_and(|it| it.name == Goal::LogicalRestore.command_name());
+            let is_loading = target.snapshot.open_move().is_some_and(|it| it.awaits_load)
+                && (journal.and_then(|it| it.unfinished_operation.as_ref()))
+                    .is_some_and(|it| it.name == Goal::LogicalRestore.command_name());
             let output = if is_loading {
                 Box::pin(resume_operation(context, api, &name, request)).await?
             } else {
@@ -119,16 +120,26 @@ pub async fn continue_move(
             return Box::pin(continue_move(context, api, &name, output, request)).await;
         }
         (Continuation::Forget, _) => {
-            let source = observe(&own, context.global).await?;
+            let source = observe_side(&own, context.global).await?;
             forget_move(Some(&source), target.as_ref()).await?;
             return Ok(output);
         }
         (Continuation::Abort, _) => {
             let source = if is_target {
-                let found = Box::pin(find_source(context, &args)).await.ok();
-                found.filter(|it| it.workload.uid == open.source.workload_uid)
+                match Box::pin(find_source(context, &args)).await {
+                    Ok(found) => {
+                        Some(found).filter(|it| it.workload.uid == open.source.workload_uid)
+                    }
+                    // It was deleted, or its context was.
+                    Err(gone)
+                        if matches!(gone.kind, FailureKind::NotFound | FailureKind::Usage) =>
+                    {
+                        None
+                    }
+                    Err(failure) => return Err(add_nothing_changed_note(failure)),
+                }
             } else {
-                Some(observe(&own, context.global).await?)
+                Some(observe_side(&own, context.global).await?)
             };
             let sides = (source.as_ref(), target.as_ref());
             return Box::pin(abort_move(context, named, &open, sides)).await;
@@ -154,7 +165,7 @@ pub async fn continue_move(
 async fn find_source(context: &OperationContext<'_>, args: &CopyArgs) -> Result<Side, Failure> {
     let line = args.source_line(context.global);
     let source = ClusterHandle::find(&line, Some(&args.source), None, context.process).await?;
-    observe(&source, &line).await
+    observe_side(&source, &line).await
 }
 
 /// Ends a complete move that was killed during the stop of its source, or after it.

@@ -28,7 +28,6 @@ use diagnose::report::rules::operations::UNSUPPORTED_TOPOLOGY;
 use diagnose::report::rules::primary::{
     NO_PROMOTABLE_REPLICA, PRIMARY_RESPONDS, PROMOTION_MAY_LOSE,
 };
-use diagnose::volumes::pod_loss::loss_with_pod;
 use model::cluster::member_lookup::{member_pod, responding_server};
 use model::cluster::replication_source::{
     position_after_relay_log, service_for_host, upstream_channel,
@@ -364,10 +363,10 @@ pub(crate) fn decide_failover(
     }
 
     let position = position_after_relay_log(snapshot, to, new_primary);
-    // Where the Services move, the old primary first gets a minute to come back as a replica.
-    let hold = hold::hold_step(snapshot, switchover).filter(|_| switchover.has_external_routing());
-    let is_held = hold.is_some() || hold::is_held(snapshot, from);
-    if let Some(step) = hold {
+    let mut hold = hold::hold_step(snapshot, switchover);
+    let is_held =
+        switchover.has_external_routing() && (hold.is_some() || hold::is_held(snapshot, from));
+    if let Some(step) = hold.take_if(|_| is_held) {
         // The confirmation also covers a pod that has replaced the failed one meanwhile.
         steps.insert(
             0,
@@ -385,6 +384,12 @@ pub(crate) fn decide_failover(
         return Ok(decision);
     } else if !new_primary.gtid_variables.slave_pos.covers(&position) {
         steps.insert(0, apply_relay_log_step(snapshot, to));
+    } else if let Some(step) = hold
+        && failed_primary.restarted_at.is_none()
+        && hold::may_try_hold(snapshot, from, failed_primary)
+    {
+        // Until now, its return would have ended the outage without loss.
+        steps.insert(0, step.into_unconfirmed());
     }
 
     if let Some(error) = new_primary
@@ -619,7 +624,7 @@ fn decide_after_promotion(
     }
 }
 
-/// Waits for an old primary that is starting, and keeps it stopped if it does not come in time.
+/// Starts the old primary read-only and waits for it. It is kept stopped if it does not come in time.
 fn decide_about_absent_primary(
     snapshot: &Snapshot,
     switchover: &Switchover,
@@ -627,15 +632,21 @@ fn decide_about_absent_primary(
 ) -> Decision {
     let from = switchover.from;
     let pod = snapshot.pod_name(from);
-    let may_hold = !failed_primary.has_tried_hold && loss_with_pod(snapshot, from).is_none();
+    let may_hold = hold::may_try_hold(snapshot, from, failed_primary);
     let hold = hold::hold_step(snapshot, switchover).filter(|_| may_hold);
+    let is_final_hold = switchover.has_external_routing() || failed_primary.restarted_at.is_some();
+    if let Some(step) = hold::restart_step(snapshot, from).filter(|_| !is_final_hold) {
+        return decide_to_run_without_confirmation(Ok(vec![step]));
+    }
     let is_starting = is_pod_starting(snapshot, from)
         || matches!(
             server_availability(snapshot, from),
             ServerAvailability::NotAcceptingSql
         );
 
-    let why = if hold.is_some() && switchover.has_external_routing() {
+    let why = if hold.is_some()
+        && (switchover.has_external_routing() || failed_primary.restarted_at.is_none())
+    {
         None
     } else if is_starting {
         Some(format!("{pod} is starting, and is made read-only then"))
@@ -644,9 +655,11 @@ fn decide_about_absent_primary(
         (hold.is_none() && may_hold && hold::needs_hold(snapshot, switchover))
             .then(|| format!("Kubernetes has not replaced the pod {pod} yet"))
     };
-    let has_time = (switchover.promotion_started_at)
-        .and_then(|at| Duration::try_from(snapshot.taken_at.duration_since(at)).ok())
-        .is_some_and(|since_promotion| since_promotion < OLD_PRIMARY_RETURN_TIMEOUT);
+    let has_time = (switchover
+        .promotion_started_at
+        .max(failed_primary.restarted_at))
+    .and_then(|at| Duration::try_from(snapshot.taken_at.duration_since(at)).ok())
+    .is_some_and(|waited| waited < OLD_PRIMARY_RETURN_TIMEOUT);
 
     match (why.filter(|_| has_time), hold) {
         (Some(why), _) => wait_decision(

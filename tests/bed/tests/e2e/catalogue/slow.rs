@@ -677,7 +677,12 @@ fn others(version: MariadbSeries) -> Vec<TestGroup> {
 fn safe_default_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
     use safe_defaults::{roles, secrets};
     let of_kind = |kind| ClusterShape::new(kind, other);
-    let trials: [(ClusterShape, &str, Body); 10] = [
+    let trials: [(ClusterShape, &str, Body); 11] = [
+        (
+            ClusterShape::new(ClusterKind::Replication, one),
+            "safe_defaults::failed_primary_returns_read_only",
+            roles::failed_primary_returns_read_only,
+        ),
         (
             of_kind(ClusterKind::Replication),
             "safe_defaults::silent_root",

@@ -2,6 +2,7 @@
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
+use std::path::PathBuf;
 use std::thread;
 use std::time::Duration;
 
@@ -129,23 +130,29 @@ pub fn late_primary_stays_stopped(stage: &TestStage) -> Result<()> {
     stays_stopped(stage, "services")
 }
 
-fn stays_stopped(stage: &TestStage, routing: &str) -> Result<()> {
+/// Lets db-0 crash-loop. Returns the file that it cannot open.
+fn crash_primary(stage: &TestStage) -> Result<PathBuf> {
     let cluster = &stage.cluster;
     let volume = (stage.faults).host_path(cluster.pod(0)?.node()?, &cluster.volume_path(0)?)?;
-    let set_mode = |mode| fs::set_permissions(volume.join("ibdata1"), Permissions::from_mode(mode));
-    set_mode(0o000)?;
+    let data_file = volume.join("ibdata1");
+    fs::set_permissions(&data_file, Permissions::from_mode(0o000))?;
     cluster.sql(0, "SHUTDOWN WAIT FOR ALL SLAVES")?;
     wait_until("db-0 is crash-looping", 2 * DEFAULT_WAIT_TIMEOUT, || {
         let pod = cluster.get_object("pod/db-0")?.to_string();
         ensure!(pod.contains("CrashLoopBackOff"), "it still starts");
         Ok(())
     })?;
+    Ok(data_file)
+}
 
+fn stays_stopped(stage: &TestStage, routing: &str) -> Result<()> {
+    let cluster = &stage.cluster;
+    let data_file = crash_primary(stage)?;
     run_command_line(
         stage,
         &format!("failover db --to db-1 --routing {routing} --yes"),
     )?;
-    set_mode(0o660)?;
+    fs::set_permissions(data_file, Permissions::from_mode(0o660))?;
     cluster.kubectl(&["delete", "pod", "db-0", "--wait=false"])?;
     thread::sleep(Duration::from_secs(30));
     ensure!(cluster.sql(0, "DO 0").is_err(), "db-0 runs again");
@@ -175,23 +182,55 @@ fn stays_stopped(stage: &TestStage, routing: &str) -> Result<()> {
     )
 }
 
+fn remove_read_only_option(stage: &TestStage) -> Result<()> {
+    let data = stage.cluster.get_object("configmap/db")?["data"].to_string();
+    let patch = format!(r#"{{"data": {}}}"#, data.replace("read_only=ON", ""));
+    stage
+        .cluster
+        .kubectl(&["patch", "configmap/db", "-p", &patch])?;
+    // From now on, its pod shows that configuration.
+    run_command_line(stage, "restart db --pod db-2 --yes").map(drop)
+}
+
+/// Asks a server by its address, and pauses.
+fn is_writable(stage: &TestStage, ordinal: u32) -> bool {
+    let server = (stage.cluster.pod(ordinal)).and_then(|pod| stage.cluster.connect(&pod));
+    let answer = server.and_then(|mut it| Ok(it.query_first::<u8, _>(IS_READ_ONLY_SQL)?));
+    thread::sleep(Duration::from_millis(20));
+    answer.is_ok_and(|it| it == Some(0))
+}
+
+/// The configuration lacks `read_only`, and the old primary can start again right after the promotion.
+pub fn failed_primary_returns_read_only(stage: &TestStage) -> Result<()> {
+    remove_read_only_option(stage)?;
+    let data_file = crash_primary(stage)?;
+    let (mut is_mended, mut was_writable) = (false, false);
+    let ask = || {
+        is_mended = is_mended
+            || (is_writable(stage, 1)
+                && fs::set_permissions(&data_file, Permissions::from_mode(0o660)).is_ok());
+        was_writable |= is_mended && is_writable(stage, 0);
+    };
+    beside(ask, || {
+        run_command_line(stage, "failover db --to db-1 --yes")
+    })?;
+    ensure!(!was_writable, "db-0 has returned writable");
+    ensure_primary_is(stage, 1)?;
+    let files = stage.cluster.exec(0, "ls -A /var/lib/mysql", "")?.stdout;
+    ensure!(!files.contains(".my.cnf"), "{files}");
+    stage.record_message(
+        "a crashed primary whose configuration lacks `read_only` returns during the failover",
+        "started it read-only, and made it a replica",
+    )
+}
+
 /// The configuration lacks `read_only`.
 pub fn replicas_start_read_only(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
-    let data = cluster.get_object("configmap/db")?["data"].to_string();
-    let patch = format!(r#"{{"data": {}}}"#, data.replace("read_only=ON", ""));
-    cluster.kubectl(&["patch", "configmap/db", "-p", &patch])?;
-    // From now on, its pod shows that configuration.
-    run_command_line(stage, "restart db --pod db-2 --yes")?;
-
+    remove_read_only_option(stage)?;
     for (ordinal, command) in [(2, "restart db --pod db-2"), (3, "scale db --replicas 4")] {
         let mut was_writable = false;
-        let ask = || {
-            let server = cluster.pod(ordinal).and_then(|pod| cluster.connect(&pod));
-            let answer = server.and_then(|mut it| Ok(it.query_first::<u8, _>(IS_READ_ONLY_SQL)?));
-            was_writable |= answer.is_ok_and(|it| it == Some(0));
-            thread::sleep(Duration::from_millis(20));
-        };
+        let ask = || was_writable |= is_writable(stage, ordinal);
         beside(ask, || run_command_line(stage, &format!("{command} --yes")))?;
         ensure!(!was_writable, "`{command}` has started a writable replica");
         let files = cluster.exec(ordinal, "ls -A /var/lib/mysql", "")?.stdout;

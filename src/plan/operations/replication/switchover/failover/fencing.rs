@@ -176,7 +176,7 @@ pub(crate) fn fence_old_primary_step(snapshot: &Snapshot, from: Ordinal) -> Step
         description,
         Action::FencePod {
             ordinal: from,
-            holds: false,
+            hold: None,
         },
     )
     .into_irreversible()

@@ -1,20 +1,24 @@
 //! Keeps a failed primary stopped if it would accept writes when it is back: by its configuration, or
 //! from root where the user moves the clients, which still have its address.
+//!
+//! Where the Services move, it is started again after the promotion, with a file that makes it read-only.
 
 use std::time::Duration;
 
 use diagnose::replication::roles::{
     members_held_by_failover, restore_roles_arguments, successor_of_held_primary,
 };
+use diagnose::volumes::pod_loss::loss_with_pod;
 use model::cluster::member_lookup::{member_pod, responding_server};
 use model::cluster::snapshot::Snapshot;
+use model::kubernetes::NodeReady;
 use model::names::Ordinal;
 
-use super::super::Switchover;
+use super::super::{FailedPrimary, Switchover};
 use super::old_primary::{can_be_held, may_return_writable};
 use crate::engine::checks::expected_topology::{POD_STARTUP_TIMEOUT, permanent_start_failure};
 use crate::engine::checks::writable_replicas::demotion_step;
-use crate::engine::decision::action::Action;
+use crate::engine::decision::action::{Action, HoldNeed};
 use crate::engine::decision::waiting::wait_decision;
 use crate::engine::decision::{Decision, Step, StepId};
 use crate::engine::member_pod::create_pod_step;
@@ -46,11 +50,32 @@ pub(super) fn hold_step(snapshot: &Snapshot, switchover: &Switchover) -> Option<
         format!("stop {} and keep it stopped", pod.name),
         ", by deleting its pod with a finalizer: it could accept writes",
     );
+    let is_required = switchover.has_external_routing() && switchover.primary_move.is_some();
     let action = Action::FencePod {
         ordinal: from,
-        holds: true,
+        hold: Some(if is_required {
+            HoldNeed::Required
+        } else {
+            HoldNeed::IfPermitted
+        }),
     };
     is_needed.then(|| Step::new(StepId::Fence(from), description, action).into_irreversible())
+}
+
+/// Whether a hold that the failover can do without is still to be tried. It deletes no data.
+pub(super) fn may_try_hold(snapshot: &Snapshot, from: Ordinal, failed: &FailedPrimary) -> bool {
+    !failed.has_tried_hold && loss_with_pod(snapshot, from).is_none()
+}
+
+/// The step that starts the held old primary again, if its node can run the helper pod for that.
+pub(super) fn restart_step(snapshot: &Snapshot, from: Ordinal) -> Option<Step> {
+    let pod = member_pod(snapshot, from).filter(|pod| pod.is_held_by_failover())?;
+    let mut nodes = snapshot.objects.nodes.known_items();
+    let is_node_ready =
+        nodes.any(|it| Some(&it.name) == pod.node.as_ref() && it.readiness == NodeReady::Yes);
+    let description = format!("start {} read-only", pod.name);
+    let action = Action::ReleaseHeldPod { ordinal: from };
+    is_node_ready.then(|| Step::new(StepId::Start(vec![from]), description, action))
 }
 
 pub(super) fn hold_note(snapshot: &Snapshot, from: Ordinal, to: Ordinal) -> String {

@@ -95,7 +95,8 @@ pub(super) fn old_primary_return_note(snapshot: &Snapshot, primary_move: &Primar
     };
 
     let consequence = if can_be_held(snapshot, primary_move.from) {
-        "So unless it returns within a minute, it is kept stopped".to_owned()
+        "So it is started read-only once. Unless it is back within a minute, it is kept stopped"
+            .to_owned()
     } else {
         format!("Writes that reach it then miss {new}")
     };
