@@ -47,7 +47,7 @@ async fn a_primary_that_would_start_writable_is_held_marked_and_started_if_that_
         let shared = world.clone();
         let server = FakeApiServer::start(move |request| {
             if !may_patch_pods && request.method == "PATCH" && request.path.contains("/pods/") {
-                FakeResponse::error(403, "pods \"db-1\" is forbidden")
+                FakeResponse::error(403, "pods is forbidden: User \"a\" cannot patch resource \"pods\" in API group \"\"")
             } else {
                 shared.respond(request)
             }

@@ -129,6 +129,9 @@ fn a_failover_does_not_end_while_the_old_primary_could_start_writable() {
         member_files_mut(snapshot, 0).starts_read_only = Some(false);
     }
     assert!(describe_next(&failover, &without_pod).contains("has not replaced the pod db-0"));
+    assert_eq!(describe_next(&failover, &snapshot), "fence db-0");
+
+    failover.failed_primary.as_mut().unwrap().restarted_at = Some(snapshot.taken_at);
     assert!(describe_next(&failover, &snapshot).contains("db-0 is starting"));
 
     snapshot.taken_at += OLD_PRIMARY_RETURN_TIMEOUT;
