@@ -69,6 +69,9 @@ impl CopyRequest<'_> {
             return Err(Failure::refused(message).with_hint(hint));
         }
         let without_final = "stop the clients yourself, and leave out --final";
+        if let Some(refusal) = refuse_if_case_would_matter(source, target) {
+            return Err(refusal);
+        }
         if let Some((cluster, user)) = [source, target]
             .into_iter()
             .find_map(|it| Some((&it.target.name, limited_account(it)?)))
@@ -145,6 +148,16 @@ impl CopyRequest<'_> {
         }
         Ok(())
     }
+}
+
+/// Such a source stores `Orders` as `orders`, which its clients would not find on the target.
+fn refuse_if_case_would_matter(source: &Snapshot, target: &Snapshot) -> Option<Failure> {
+    let ignores_case = |side: &Snapshot| Some(side.servers().next()?.has_case_insensitive_names);
+    let (old, new) = (&source.target.name, &target.target.name);
+    (ignores_case(source)? && !ignores_case(target)?).then(|| {
+        Failure::refused(format!("{old} ignores the case of table names and {new} does not, so clients may not find their tables"))
+            .with_hint(format!("install {new} anew, on an empty volume, with lower_case_table_names=1; or stop the clients yourself, and leave out --final"))
+    })
 }
 
 /// The servers that accept the writes of clients, or run scheduled events. `primary` is one of them.

@@ -331,6 +331,36 @@ impl ComparedServer {
             .collect())
     }
 
+    /// The `REVOKE` of each grant of these accounts.
+    pub async fn read_revocations(
+        &mut self,
+        grantees: &[Grantee],
+    ) -> Result<BTreeSet<String>, ChangeFailure> {
+        let grants = self.read_grants(grantees).await?;
+        Ok(grants.iter().map(Grant::to_revocation).collect())
+    }
+
+    /// Runs those of `revocations` whose grants this server has.
+    pub async fn revoke(&mut self, revocations: &BTreeSet<String>) -> Result<(), ChangeFailure> {
+        let grantees = Vec::from_iter(self.read_accounts().await?.into_keys());
+        for statement in self
+            .read_revocations(&grantees)
+            .await?
+            .intersection(revocations)
+        {
+            self.0.execute(statement).await?;
+        }
+        Ok(())
+    }
+
+    /// The accounts that have a default role, each with its name.
+    pub async fn read_default_roles(&mut self) -> Result<BTreeMap<Grantee, String>, ChangeFailure> {
+        let query = "SELECT User, Host, JSON_VALUE(Priv, '$.default_role') FROM mysql.global_priv";
+        let rows = self.select(query).await?.into_iter();
+        let roles = rows.map(|[user, host, role]| (Grantee { user, host }, role));
+        Ok(roles.filter(|it| !it.1.is_empty()).collect())
+    }
+
     /// The privileges of this server that `other` does not know, in capitals.
     pub async fn privileges_unknown_to(
         &mut self,

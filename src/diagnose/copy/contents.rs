@@ -210,9 +210,31 @@ pub struct Grant {
 impl Grant {
     #[must_use]
     pub fn to_sql(&self) -> String {
+        let option = match (self.is_grantable, &*self.kind) {
+            (false, _) => "",
+            (true, "ROLE") => " WITH ADMIN OPTION",
+            (true, _) => " WITH GRANT OPTION",
+        };
+        format!(
+            "GRANT {} TO {}{option}",
+            self.subject(),
+            self.grantee.to_sql()
+        )
+    }
+
+    #[must_use]
+    pub fn to_revocation(&self) -> String {
+        format!("REVOKE {} FROM {}", self.subject(), self.grantee.to_sql())
+    }
+
+    /// The role, or the privilege with its object.
+    fn subject(&self) -> String {
         let Self {
             privilege, kind, ..
         } = self;
+        if kind == "ROLE" {
+            return quote_name(privilege);
+        }
         let name = |it: &str| {
             if it.is_empty() {
                 "*".to_owned()
@@ -220,25 +242,13 @@ impl Grant {
                 quote_name(it)
             }
         };
-        let (subject, option) = if kind == "ROLE" {
-            (quote_name(privilege), " WITH ADMIN OPTION")
+        let column = if self.column.is_empty() {
+            String::new()
         } else {
-            let column = if self.column.is_empty() {
-                String::new()
-            } else {
-                format!(" ({})", quote_name(&self.column))
-            };
-            let object = format!("{kind} {}.{}", name(&self.database), name(&self.object));
-            (
-                format!("{privilege}{column} ON {}", object.trim_start()),
-                " WITH GRANT OPTION",
-            )
+            format!(" ({})", quote_name(&self.column))
         };
-        format!(
-            "GRANT {subject} TO {}{}",
-            self.grantee.to_sql(),
-            if self.is_grantable { option } else { "" }
-        )
+        let object = format!("{kind} {}.{}", name(&self.database), name(&self.object));
+        format!("{privilege}{column} ON {}", object.trim_start())
     }
 
     #[must_use]

@@ -2,7 +2,9 @@ use super::CopyRequest;
 use super::contents::{Contents, Differences, Grant};
 use model::backup::Database;
 use model::backup::catalog::Grantee;
-use model::testing::{healthy_galera, healthy_replication, single_server_snapshot};
+use model::testing::{
+    healthy_galera, healthy_replication, server_report_mut, single_server_snapshot,
+};
 
 #[test]
 fn a_copy_that_would_do_harm_is_refused() {
@@ -55,6 +57,21 @@ fn a_move_reads_only_a_server_that_has_all_writes() {
         let chosen = request.choose_server().ok().map(|it| source.pod_name(it));
         assert_eq!(chosen.as_deref(), is_accepted.then_some("db-1"));
     }
+}
+
+#[test]
+fn a_move_does_not_make_the_case_of_table_names_matter() {
+    let (mut source, target) = (healthy_replication(), single_server_snapshot());
+    server_report_mut(&mut source, 0).has_case_insensitive_names = true;
+    let request = CopyRequest {
+        source: &source,
+        target: &target,
+        is_final: true,
+        into: None,
+        pod: None,
+    };
+    let refusal = request.choose_server().unwrap_err();
+    assert!(refusal.message.contains("ignores the case"), "{refusal}");
 }
 
 #[test]

@@ -84,6 +84,7 @@ impl<'a> AbortedMove<'a> {
 }
 
 async fn remove_copy(new: &mut ComparedServer, open: &OpenMove) -> Result<(), ChangeFailure> {
+    new.revoke(&open.revocations).await?;
     new.0.execute("SET SESSION foreign_key_checks = 0").await?;
     for (name, earlier) in &open.databases {
         let name = quote_name(name);

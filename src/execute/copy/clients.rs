@@ -33,6 +33,8 @@ pub struct FoundClients {
     pub clients: Vec<(ClientFacts, Vec<Check>)>,
     /// A sentence for each client or user that could not be read.
     pub gaps: Vec<String>,
+    /// Those of them that are or may be connected, such as an address outside Kubernetes.
+    unidentified: Vec<String>,
 }
 
 impl FoundClients {
@@ -45,10 +47,8 @@ impl FoundClients {
     }
 
     pub fn names(&self) -> Vec<String> {
-        self.clients
-            .iter()
-            .map(|it| it.0.name.to_string())
-            .collect()
+        let known = self.clients.iter().map(|it| it.0.name.to_string());
+        known.chain(self.unidentified.iter().cloned()).collect()
     }
 }
 
@@ -68,9 +68,16 @@ pub(super) async fn find_clients(
     {
         match Box::pin(find_password_holders(api, snapshot, user, None, &[])).await {
             Ok(of_user) => holders.extend(of_user),
-            Err(why) => found
-                .gaps
-                .push(format!("The clients of {user} are unknown: {why}.")),
+            Err(why) => {
+                found
+                    .gaps
+                    .push(format!("The clients of {user} are unknown: {why}."));
+                found.unidentified.extend(
+                    connected
+                        .contains(user)
+                        .then(|| format!("a client of {user}")),
+                );
+            }
         }
     }
     holders.sort_by_key(|it| (it.name(), !it.is_connected));
@@ -90,10 +97,15 @@ pub(super) async fn find_clients(
                     found.clients.push((facts, checks));
                 }
             }
-            Err(why) => found.gaps.push(format!(
-                "Switch the client {} yourself: {why}.",
-                holder.name()
-            )),
+            Err(why) => {
+                let name = holder.name();
+                found
+                    .gaps
+                    .push(format!("Switch the client {name} yourself: {why}."));
+                found
+                    .unidentified
+                    .extend(holder.is_connected.then_some(name));
+            }
         }
     }
     Ok(found)

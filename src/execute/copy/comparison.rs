@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 
 use api::writes::ChangeFailure;
-use diagnose::copy::contents::{Contents, Differences};
+use diagnose::copy::contents::{Contents, Differences, Grant};
 use diagnose::galera::engines::is_unreplicated;
 use model::backup::catalog::{Grantee, QualifiedName};
 use model::backup::{BackupDescription, Database};
+use model::cluster::journal_summary::OpenMove;
 use observe::copy::ComparedServer;
+use sql::quote::quote_name;
 
 use super::Move;
 
@@ -85,7 +87,6 @@ impl Comparison {
     pub(crate) async fn complete_accounts(&mut self) -> Result<Vec<String>, ChangeFailure> {
         let (accounts, existing) =
             tokio::try_join!(self.old.read_accounts(), self.new.read_accounts())?;
-        let is_public = |it: &Grantee| it.user == "PUBLIC" && it.is_role();
         let grantees = Vec::from_iter(
             accounts
                 .into_keys()
@@ -108,7 +109,22 @@ impl Comparison {
         // The plan has named those that an older server lacks.
         let unknown = self.old.privileges_unknown_to(&mut self.new).await?;
         wanted.retain(|grant| grant.kind == "ROLE" || !unknown.contains(&grant.privilege));
-        self.new.complete_grants(&grantees, &wanted).await
+        let missing = self.new.complete_grants(&grantees, &wanted).await?;
+
+        let (roles, present) =
+            tokio::try_join!(self.old.read_default_roles(), self.new.read_default_roles())?;
+        for (account, role) in roles {
+            let is_granted =
+                |it: &Grant| it.grantee == account && it.kind == "ROLE" && it.privilege == role;
+            if wanted.iter().any(is_granted) && present.get(&account) != Some(&role) {
+                let (role, account) = (quote_name(&role), account.to_sql());
+                self.new
+                    .0
+                    .execute(&format!("SET DEFAULT ROLE {role} FOR {account}"))
+                    .await?;
+            }
+        }
+        Ok(missing)
     }
 
     /// Makes the accounts that the move has `added` as they are on the source now. Those that the
@@ -129,4 +145,27 @@ impl Comparison {
         let own = Vec::from_iter(all.into_iter().filter(|it| added.contains(&it.to_string())));
         self.new.renew_accounts(&mut self.old, &own).await
     }
+}
+
+fn is_public(grantee: &Grantee) -> bool {
+    grantee.user == "PUBLIC" && grantee.is_role()
+}
+
+/// Records the grants that the move will give to the target's own accounts, and revokes those that it
+/// has given and the source has lost since. `moved` are the accounts of the dump.
+pub(super) async fn track_grants(
+    (old, new): (&mut ComparedServer, &mut ComparedServer),
+    moved: &[String],
+    open: &mut OpenMove,
+) -> Result<(), ChangeFailure> {
+    let mut own = Vec::from_iter(new.read_accounts().await?.into_keys());
+    own.retain(|it| {
+        let name = it.to_string();
+        is_public(it) || (moved.contains(&name) && !open.accounts.contains(&name))
+    });
+    let (wanted, present) =
+        tokio::try_join!(old.read_revocations(&own), new.read_revocations(&own))?;
+    new.revoke(&(&open.revocations - &wanted)).await?;
+    open.revocations.extend(&wanted - &present);
+    Ok(())
 }

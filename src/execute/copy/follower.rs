@@ -16,7 +16,7 @@ use observe::copy::rows_key;
 use plan::operations::copy::proof::ProvenRows;
 use sql::quote::quote_qualified_name;
 
-use super::comparison::Comparison;
+use super::comparison::{Comparison, track_grants};
 use super::log::{CatchUpError, LogFollower, hold_events, log_rows, read_position, release_events};
 use super::pauses::{Pauses, ensure_nothing_is_prepared};
 use super::start::CatchUpPlan;
@@ -174,6 +174,12 @@ impl<'a> Follower<'a> {
 
         let recorded = self.open.clone();
         sides.renew_accounts(&mut self.open.accounts).await?;
+        track_grants(
+            (&mut sides.old, &mut sides.new),
+            &sides.accounts,
+            &mut self.open,
+        )
+        .await?;
         hold_events(&mut sides.new.0, &names).await?;
         self.events =
             read_enabled_events(&self.servers.source.api, &self.servers.source.snapshot).await;
@@ -256,7 +262,7 @@ impl<'a> Follower<'a> {
             Box::pin(self.compare(report)).await?;
         }
         Err(Failure::other("clients keep changing rows by statements, which may have other results on the target")
-            .with_hint("stop the client that sets its own binlog_format or alters tables, and repeat the command; or add --no-catch-up")
+            .with_hint("stop the client that keeps a transaction open, sets its own binlog_format or alters tables, and repeat the command; or add --no-catch-up")
             .into())
     }
 

@@ -129,7 +129,7 @@ pub(super) async fn end_earlier_catch_up(target: &mut SqlConnection) -> Result<(
 }
 
 /// Makes the source log rows. A session keeps the format with which it began, so each is closed
-/// between two transactions.
+/// when it has nothing to commit.
 pub(super) async fn log_rows(source: &mut SqlConnection) -> Result<(), ChangeFailure> {
     set_log_format(source, "ROW").await?;
     end_present_sessions(source, SESSION_GRACE).await

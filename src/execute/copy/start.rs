@@ -14,6 +14,7 @@ use observe::backup::provenance::read_server_settings;
 use observe::copy::ComparedServer;
 use plan::operations::copy::record::has_loaded_dump;
 
+use super::comparison::track_grants;
 use super::log::{end_earlier_catch_up, log_rows, read_usable_position, reset_position};
 use super::time_zones::copy_time_zones;
 use super::{Move, unread};
@@ -93,6 +94,9 @@ impl Move<'_> {
         if let Some(expected) = expected {
             (open.started_at, open.level, open.awaits_load) = (self.clock.now(), None, true);
             note_load(open, expected, &mut new).await.map_err(unread)?;
+            track_grants((&mut old, &mut new), &expected.accounts, open)
+                .await
+                .map_err(unread)?;
             reset_position(&mut new.0, None).await.map_err(unread)?;
         }
         // The record comes first, so that an abort knows the format to put back.

@@ -88,7 +88,7 @@ impl Move<'_> {
             found
                 .clients
                 .retain(|(facts, _)| !of_source.is_led_here(facts));
-            if !found.clients.is_empty() {
+            if !found.names().is_empty() {
                 return Err(Failure::refused(format!(
                     "{name} is in use by {}, whose data the move would replace",
                     found.names().join(", ")

@@ -15,6 +15,7 @@ use plan::operations::restore::logical::swap_script::SwapScript;
 use sql::dump::inventory::DumpInventory;
 use sql::dump::meaning::ObjectKind;
 use sql::quote::quote_name;
+use sql::statement::values::error_without_values;
 
 use crate::backup::loader::LoadError;
 
@@ -323,8 +324,11 @@ impl Restorer<'_> {
             }
         }
 
-        let remark =
-            |(account, error)| format!("The account {account} is missing or incomplete: {error}.");
+        // A syntax error quotes the statement, which may have the hash of a password.
+        let remark = |(account, error): (_, ChangeFailure)| {
+            let error = error_without_values(&error.to_string());
+            format!("The account {account} is missing or incomplete: {error}.")
+        };
         Ok(errors.into_iter().map(remark).collect())
     }
 }

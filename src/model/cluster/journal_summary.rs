@@ -75,6 +75,9 @@ pub struct OpenMove {
     pub databases: BTreeMap<String, EarlierDatabase>,
     /// The accounts that the move has created on the target.
     pub accounts: BTreeSet<String>,
+    /// A `REVOKE` for each grant that the move gives to the other accounts of the target.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub revocations: BTreeSet<String>,
     /// The `binlog_format` that the source gets back, if the move has made it log rows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earlier_log_format: Option<String>,

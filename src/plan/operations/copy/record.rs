@@ -41,6 +41,7 @@ pub fn continue_record(
     if let Some(earlier) = earlier.cloned() {
         (open.started_at, open.level) = (earlier.started_at, earlier.level);
         (open.databases, open.accounts) = (earlier.databases, earlier.accounts);
+        open.revocations = earlier.revocations;
         open.earlier_log_format = earlier.earlier_log_format;
     }
     if let Some(format) = log_format.filter(|it| *it != "ROW") {
@@ -65,6 +66,7 @@ pub fn completed_record(open: OpenMove) -> OpenMove {
         is_complete: true,
         databases: [].into(),
         accounts: BTreeSet::new(),
+        revocations: BTreeSet::new(),
         ..open
     }
 }
@@ -80,6 +82,9 @@ pub(super) fn describe_removal(open: &OpenMove) -> String {
         }
     }
     removed.extend(open.accounts.iter().map(|it| format!("the account {it}")));
+    removed.extend(
+        (!open.revocations.is_empty()).then(|| "the grants that the move has added".to_owned()),
+    );
     let removal = (!removed.is_empty())
         .then(|| format!("REMOVED from {}: {}.", open.target, removed.join(", ")));
     let rest = (!kept.is_empty()).then(|| {

@@ -42,7 +42,10 @@ pub(super) fn new_open_move(run: &CopyRun<'_>) -> OpenMove {
         level: None,
         databases: BTreeMap::new(),
         accounts: BTreeSet::new(),
-        earlier_log_format: None,
+        revocations: BTreeSet::new(),
+        // A target that was installed anew has no record.
+        earlier_log_format: (run.source.snapshot.outgoing_move())
+            .and_then(|it| it.earlier_log_format.clone()),
         awaits_load: false,
         is_complete: false,
     };

@@ -25,7 +25,7 @@ const PLAIN_CLIENT: &str =
     "kubectl exec -i db-0 -- sh -c 'MYSQL_PWD=$MARIADB_ROOT_PASSWORD mariadb -uroot'";
 
 /// Runs `work` while `client` is called again and again.
-fn beside<T>(mut client: impl FnMut() + Send, work: impl FnOnce() -> Result<T>) -> Result<T> {
+pub fn beside<T>(mut client: impl FnMut() + Send, work: impl FnOnce() -> Result<T>) -> Result<T> {
     let has_ended = AtomicBool::new(false);
     thread::scope(|threads| {
         threads.spawn(|| {

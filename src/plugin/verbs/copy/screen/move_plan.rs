@@ -48,7 +48,7 @@ impl CopyMessages {
     fn add_comparison(&self, plan: &mut PlanOutput, outline: &MoveOutline) {
         if outline.changes_log_format {
             plan.notes.push(Note::warning(format!(
-                "{} logs rows until the move ends. For that, each connection is closed once, between two transactions.",
+                "{} logs rows until the move ends. For that, each connection is closed once, between two writes, and loses its locks.",
                 self.source_name
             )));
         }

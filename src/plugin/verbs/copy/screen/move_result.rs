@@ -64,13 +64,10 @@ impl CopyMessages {
 
     #[must_use]
     pub fn with_way_to_continue(&self, failure: Failure) -> Failure {
-        if failure.hint.is_some() {
-            return failure;
-        }
         let [resume, abort] = [Verb::Resume, Verb::Abort].map(|it| self.on_target(it, []));
-        failure.with_hint(format!(
-            "`{resume}` continues the move; `{abort}` removes the copy"
-        ))
+        let way_on =
+            (failure.hint.clone()).unwrap_or_else(|| format!("`{resume}` continues the move"));
+        failure.with_hint(format!("{way_on}; `{abort}` removes the copy"))
     }
 
     #[must_use]

@@ -180,6 +180,11 @@ pub(super) fn manual_groups() -> Vec<TestGroup> {
             moving::kills::during_switch,
         ),
         trial("move::kills::stop", &deployment, moving::kills::during_stop),
+        trial(
+            "move::used_target",
+            &deployment,
+            moving::used_target::keeps_what_is_its_own,
+        ),
         trial("move::accounts", &deployment, moving::accounts_and_defaults),
         trial("move::interrupted", &deployment, moving::interrupted),
         trial(

@@ -3,6 +3,7 @@
 pub mod catch_up;
 pub mod exact;
 pub mod kills;
+pub mod used_target;
 
 use std::collections::BTreeSet;
 use std::thread::{self, JoinHandle};
