@@ -28,8 +28,8 @@ pub use dump_script::DumpOptions;
 use error::BackupCreationError;
 pub use prepare::prepare_backup_task;
 use task::TransferredBackup;
-pub(crate) use task::read_enabled_events;
 pub use task::{BackupTask, read_server_contents};
+pub(crate) use task::{read_all_enabled_events, read_enabled_events};
 
 const SEND_BACKUP_SCRIPT: &str = include_str!("backup/send.sh");
 const LOAD_SQL_SCRIPT: &str = include_str!("backup/load.sh");

@@ -21,8 +21,9 @@ use model::cluster::journal_summary::{MoveRecord, OpenMove};
 use model::cluster::snapshot::Snapshot;
 use model::failure::Failure;
 use model::kubernetes::Workload;
-use model::names::Ordinal;
+use model::names::{Ordinal, Target};
 use observe::copy::ComparedServer;
+use plan::operations::restore::choose_restore_server;
 
 use crate::backup::{BackupTask, prepare_backup_task};
 use crate::client_site::ClientTarget;
@@ -73,6 +74,17 @@ impl Side {
         let preparing =
             prepare_backup_task((&self.api, clock), &self.snapshot, member, databases, true);
         Box::pin(preparing).await
+    }
+
+    /// The server into which a copy is loaded.
+    pub fn loading_server(&self) -> Result<Ordinal, Failure> {
+        choose_restore_server(&self.snapshot).map_err(|refusal| {
+            let Target { namespace, name } = &self.snapshot.target;
+            let why = refusal.evidence.first().unwrap_or(&refusal.summary);
+            Failure::refused(format!("{name} cannot take a copy now: {why}")).with_hint(format!(
+                "see `kubectl mariadb status {name} -n {namespace}`"
+            ))
+        })
     }
 
     /// Stores the record of an open move in this journal, or removes it.

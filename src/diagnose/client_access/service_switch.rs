@@ -5,8 +5,10 @@ use serde_json::{Value, json};
 use model::client_access::{ClientFacts, NamespaceObjects, service_selects};
 use model::cluster::applications::pods::name_of;
 use model::cluster::snapshot::Snapshot;
+use model::fact::Fact;
 use model::kubernetes::gitops::GitOpsOwner;
 use model::kubernetes::json::items;
+use model::names::Target;
 
 use super::ClientContext;
 use super::services::{ClusterServices, is_headless, is_port_of};
@@ -155,4 +157,58 @@ pub fn follows_services(
         let uses_address = address.is_ok_and(|(host, _)| service["spec"]["clusterIP"] == host);
         (switches.iter()).any(|it| it.name == name_of(service) && !(it.is_by_dns && uses_address))
     })
+}
+
+/// Applies the switches of the target's own Services to `objects`: an earlier move has led them to the
+/// source. A Service belongs to the side whose name is the longer beginning of its own.
+pub fn return_own_services(
+    objects: &mut NamespaceObjects,
+    switches: &[ServiceSwitch],
+    (source, target): (&Target, &Target),
+) {
+    let Fact::Known(services) = &mut objects.services else {
+        return;
+    };
+    for switch in switches
+        .iter()
+        .filter(|_| source.namespace == target.namespace)
+    {
+        let likeness = |side: &Target| {
+            (format!("{}-", switch.name).starts_with(&format!("{}-", side.name)))
+                .then_some(side.name.len())
+        };
+        let service = services.iter_mut().find(|it| name_of(it) == switch.name);
+        if let Some(service) = service.filter(|_| likeness(target) > likeness(source)) {
+            service["spec"] = switch.patch[1]["value"].clone();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_move_back_returns_only_the_services_of_its_target() {
+        let names = ["db", "db-client", "db-new", "dbx"];
+        let mut objects = NamespaceObjects {
+            services: Fact::Known(names.map(|it| json!({"metadata": {"name": it}})).into()),
+            pods: Fact::Known(Vec::new()),
+            policies: Fact::Known(Vec::new()),
+            template_labels: Fact::Known(Vec::new()),
+        };
+        let switches = names.map(|name| ServiceSwitch {
+            name: name.to_owned(),
+            patch: json!([{}, {"value": "switched"}]),
+            way_back: NextCommand::kubectl("get services"),
+            is_by_dns: false,
+        });
+        let [source, target] = ["db-new", "db"].map(|name| Target {
+            namespace: "shop".to_owned(),
+            name: name.to_owned(),
+        });
+        return_own_services(&mut objects, &switches, (&source, &target));
+        let returned = (objects.services.known_items()).filter(|it| it["spec"] == "switched");
+        assert_eq!(Vec::from_iter(returned.map(name_of)), ["db", "db-client"]);
+    }
 }

@@ -65,8 +65,10 @@ pub fn plan_switch(
         .extend(gap.map(|why| format!("{client} was not fully checked: {why}.")));
 
     let context = ClientContext::new(target, facts);
-    // After a move back, the switched Service is the target's own.
-    if follows_service && context.as_ref().is_ok_and(|it| !it.services.is_exposed()) {
+    let uses_own_service = context.as_ref().is_ok_and(|context| {
+        (context.used_service()).is_some_and(|it| !context.services.selected_members(it).is_empty())
+    });
+    if follows_service && uses_own_service {
         return switch;
     }
     match context.and_then(|it| it.use_own_service()) {

@@ -17,7 +17,8 @@ fn describe_move(snapshot: &Snapshot, moved: &MoveRecord) -> String {
 
 pub(super) fn check_running_source(snapshot: &Snapshot) -> Option<Finding> {
     let moved = snapshot.move_record()?;
-    if snapshot.desired_member_count() == 0 {
+    let awaits_stop = snapshot.outgoing_move().is_some() && is_closed_by_move(snapshot);
+    if snapshot.desired_member_count() == 0 || awaits_stop {
         return None;
     }
     let (name, new) = (&snapshot.target.name, &moved.description);
@@ -48,8 +49,8 @@ pub(super) fn check_stopped_source(snapshot: &Snapshot) -> Option<Finding> {
     let finding = Finding::new(&kubernetes::SCALED_TO_ZERO, summary)
         .with_evidence("fix", fix)
         .with_evidence(
-            format!("to go back, without the rows of {new}"),
-            format!("`kubectl mariadb start {name}`"),
+            "to go back",
+            format!("`kubectl mariadb start {name}`, and a `copy --final` from {new}"),
         );
     Some(if moved.is_in_same_context {
         let (new_name, namespace) = (&moved.name, &moved.namespace);

@@ -34,6 +34,8 @@ pub struct DumpOptions {
     pub managed_users: Vec<String>,
     /// Whether the databases are known to receive no writes during the dump.
     pub has_no_concurrent_writes: bool,
+    /// Whether no event of the dump runs where it is loaded, until a move releases it.
+    pub holds_events: bool,
     /// Whether the account may not read the database `mysql`.
     pub is_account_limited: bool,
     /// Whether the dump contains only some of the objects in its databases. A partial dump has no
@@ -110,7 +112,11 @@ impl BackupTask<'_> {
             list(&options.managed_users),
             list(&view_names),
         );
-        let events = sed_program_to_enable_events(&self.contents.enabled_events());
+        let events = if options.holds_events {
+            SED_PROGRAM_TO_HOLD_EVENTS.to_owned()
+        } else {
+            sed_program_to_enable_events(&self.contents.enabled_events())
+        };
 
         let mut variables = vec![
             ("dump_request".to_owned(), request),
@@ -136,6 +142,9 @@ impl BackupTask<'_> {
         Ok(parts)
     }
 }
+
+/// Changes the status alone, and not the same words in the comment or the body of an event.
+const SED_PROGRAM_TO_HOLD_EVENTS: &str = r"/^\/\*!50106 CREATE\*\/ .* ON SCHEDULE /{/ PRESERVE DISABLE .* PRESERVE ENABLE /!s/ PRESERVE ENABLE / PRESERVE DISABLE ON SLAVE /;}";
 
 /// Builds a `sed` program that rewrites a dump so that the scheduled `events` are enabled in it. It
 /// is for dumps of a server on which they are disabled.

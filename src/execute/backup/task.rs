@@ -19,7 +19,6 @@ use model::backup::{
     BackupContents, BackupCreationMethod, BackupDescription, BackupFileInfo, BackupOrigin,
     Compression, Database,
 };
-use model::cluster::server::Server;
 use model::cluster::snapshot::Snapshot;
 use model::fact::Why;
 use model::galera::position::GaleraPosition;
@@ -99,32 +98,39 @@ pub async fn read_server_contents(
 /// Returns the database and name of each event that is enabled on any server that is not a replica.
 /// Servers that cannot be queried are skipped.
 pub(crate) async fn read_enabled_events(api: &Api, snapshot: &Snapshot) -> Vec<(String, String)> {
-    let is_source = |server: &Server| server.channels.is_empty();
-    let sources = snapshot
-        .members
-        .iter()
-        .filter(|(_, member)| member.server.as_result().is_ok_and(is_source));
+    let answers = ask_for_enabled_events(api, snapshot).await;
+    answers.into_iter().flatten().flatten().collect()
+}
 
-    let queries = sources.map(async |(ordinal, _)| {
-        let mut connection = SqlConnection::open(api, &PodRef::for_member(snapshot, *ordinal))
-            .await
-            .ok()?;
-        let rows = connection
-            .execute("SELECT EVENT_SCHEMA, EVENT_NAME FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'")
-            .await
-            .ok()?;
+/// The same, but each of those servers has to answer.
+pub(crate) async fn read_all_enabled_events(
+    api: &Api,
+    snapshot: &Snapshot,
+) -> Result<Vec<(String, String)>, ChangeFailure> {
+    let answers = ask_for_enabled_events(api, snapshot).await.into_iter();
+    Ok(answers.collect::<Result<Vec<_>, _>>()?.concat())
+}
+
+async fn ask_for_enabled_events(
+    api: &Api,
+    snapshot: &Snapshot,
+) -> Vec<Result<Vec<(String, String)>, ChangeFailure>> {
+    const QUERY: &str =
+        "SELECT EVENT_SCHEMA, EVENT_NAME FROM information_schema.EVENTS WHERE STATUS = 'ENABLED'";
+
+    let sources = (snapshot.servers_by_member()).filter(|(_, server)| server.channels.is_empty());
+    let queries = sources.map(async |(member, _)| {
+        let mut connection =
+            SqlConnection::open(api, &PodRef::for_member(snapshot, member)).await?;
+        let rows = connection.execute(QUERY).await?;
         connection.close();
-        Some(
-            rows.into_iter().filter_map(|row| { let [database, name] = row.try_into().ok()?; database.zip(name) })
-        )
+        let names = rows.into_iter().filter_map(|row| {
+            let [database, name] = row.try_into().ok()?;
+            database.zip(name)
+        });
+        Ok(names.collect())
     });
-
-    join_all(queries)
-        .await
-        .into_iter()
-        .flatten()
-        .flatten()
-        .collect()
+    join_all(queries).await
 }
 
 /// A backup to be made: the source server, the method and the contents.

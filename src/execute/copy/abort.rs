@@ -9,7 +9,6 @@ use model::failure::Failure;
 use model::names::Ordinal;
 use observe::copy::ComparedServer;
 use plan::operations::copy::continuation::{MoveAbort, decide_abort};
-use plan::operations::restore::choose_restore_server;
 use sql::quote::{quote_name, quote_string};
 
 use super::clients::find_clients;
@@ -35,8 +34,7 @@ impl<'a> AbortedMove<'a> {
     ) -> Result<Self, Failure> {
         let (mut reserved, mut clients) = (None, None);
         if let Some(target) = target {
-            let member = choose_restore_server(&target.snapshot)
-                .map_err(|it| Failure::refused(it.summary))?;
+            let member = target.loading_server()?;
             let lease = Lease::reserve(&target.api, target.pod(member), false).await;
             let lease = lease.map_err(|it| Failure::refused(it.to_string()))?;
             reserved = Some((target, member, lease));

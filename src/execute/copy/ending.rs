@@ -6,13 +6,15 @@ use plan::operations::copy::record::completed_record;
 
 use super::log::{release_events, set_log_format};
 use super::{Move, Side, unread};
-use crate::backup::read_enabled_events;
+use crate::backup::read_all_enabled_events;
 use crate::database::hand_over_accounts;
 
 impl Move<'_> {
     /// Lets those events run on the target that are enabled on the source.
     pub async fn release_events(&self) -> Result<(), Failure> {
-        let events = read_enabled_events(&self.source.api, &self.source.snapshot).await;
+        let events = read_all_enabled_events(&self.source.api, &self.source.snapshot)
+            .await
+            .map_err(unread)?;
         let mut new = self.connect_target().await.map_err(unread)?;
         release_events(&mut new.0, &events).await.map_err(unread)
     }

@@ -21,7 +21,7 @@ use super::log::{CatchUpError, LogFollower, hold_events, log_rows, read_position
 use super::pauses::{Pauses, ensure_nothing_is_prepared};
 use super::start::CatchUpPlan;
 use super::{Move, unread};
-use crate::backup::read_enabled_events;
+use crate::backup::read_all_enabled_events;
 use crate::lease::Lease;
 
 /// The target is level once it applies all that is new within this time.
@@ -182,7 +182,8 @@ impl<'a> Follower<'a> {
         .await?;
         hold_events(&mut sides.new.0, &names).await?;
         self.events =
-            read_enabled_events(&self.servers.source.api, &self.servers.source.snapshot).await;
+            read_all_enabled_events(&self.servers.source.api, &self.servers.source.snapshot)
+                .await?;
         for name in names {
             self.open
                 .databases

@@ -107,7 +107,7 @@ impl<'a> Pauses<'a> {
         for lease in &self.of_source {
             lease.make_permanent().await.map_err(unread)?;
         }
-        Ok(())
+        servers.release_events().await
     }
 
     /// Returns a sentence for each server that was not seen to work as before.

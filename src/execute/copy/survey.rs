@@ -1,10 +1,13 @@
 //! Finds the clients of a move while they are still connected, and what they will find different.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use futures::future::join_all;
 
-use diagnose::client_access::service_switch::{ServiceSwitch, follows_services};
+use diagnose::client_access::service_switch::{
+    ServiceSwitch, follows_services, return_own_services,
+};
 use diagnose::client_access::switch::{ClientSwitch, plan_switch};
 use model::backup::BackupDescription;
 use model::backup::catalog::Grantee;
@@ -121,7 +124,12 @@ impl Move<'_> {
                 facts.clone(),
                 self.pod_timeout,
             );
-            let facts = Box::pin(redirecting).await;
+            let mut facts = Box::pin(redirecting).await;
+            let names = (&source.snapshot.target, &target.snapshot.target);
+            return_own_services(Arc::make_mut(&mut facts.server_objects), services, names);
+            if facts.namespace == names.1.namespace {
+                return_own_services(Arc::make_mut(&mut facts.client_objects), services, names);
+            }
             plan_switch(
                 &target.snapshot,
                 &facts,

@@ -87,6 +87,9 @@ pub struct OpenMove {
     /// Whether clients may write to the target. Only the Services and the stop of the source are left.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_complete: bool,
+    /// The commands that switch the clients of a complete move. They are only shown.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub client_commands: Vec<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -264,8 +264,7 @@ impl<'a> CopyRun<'a> {
             source: &self.source,
             target: &self.target,
             server: self.server,
-            target_server: choose_restore_server(&self.target.snapshot)
-                .map_err(|it| Failure::refused(it.summary))?,
+            target_server: self.target.loading_server()?,
             databases: &self.args.database,
             converts_to_innodb: self.args.to_innodb,
             clock: self.source_cluster.process.clock,
@@ -379,6 +378,7 @@ impl<'a> CopyRun<'a> {
         let mut task = self.source.backup_task(member, &self.args.database).await?;
         // Reading a position may wait for a lock.
         task.has_binlog = self.catch_up.is_some();
+        task.options.holds_events = self.args.is_move();
         task.options.has_no_concurrent_writes = self.args.is_final && !task.has_binlog;
         Ok(task)
     }

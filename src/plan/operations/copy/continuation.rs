@@ -124,7 +124,7 @@ pub fn decide_abort(
     {
         let message = format!("clients may have written to {new}, so the move cannot be aborted");
         return Err(Failure::refused(message).with_hint(match target_clients {
-            Some(_) => format!("`kubectl mariadb operation resume {} -n {}` ends it, and prints the way back", new.name, new.namespace),
+            Some(_) => format!("`kubectl mariadb operation resume {} -n {}` ends it", new.name, new.namespace),
             None => format!("resume it in the context of {new}; if that is gone, `kubectl mariadb start {} -n {}` ends the pause", old.name, old.namespace),
         }));
     }

@@ -41,7 +41,7 @@ pub fn continue_record(
     if let Some(earlier) = earlier.cloned() {
         (open.started_at, open.level) = (earlier.started_at, earlier.level);
         (open.databases, open.accounts) = (earlier.databases, earlier.accounts);
-        open.revocations = earlier.revocations;
+        (open.revocations, open.client_commands) = (earlier.revocations, earlier.client_commands);
         open.earlier_log_format = earlier.earlier_log_format;
     }
     if let Some(format) = log_format.filter(|it| *it != "ROW") {

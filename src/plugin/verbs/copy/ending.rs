@@ -16,11 +16,12 @@ use plan::lifecycle::intent::Intent;
 
 use super::open_move::new_open_move;
 use super::screen::CopyStep;
-use super::screen::move_result::SourceEnd;
+use super::screen::move_result::{SourceEnd, client_switch_note};
 use super::{CopyRun, Limits};
 use crate::common::confirm::ensure_confirmed;
 use crate::common::operation::context::{OperationContext, present_plan};
 use crate::flags::write::DryRun;
+use crate::output::arrow::lines_of;
 use crate::output::operation::{OperationOutput, OperationReport, PlannedStep};
 use crate::output::style::TextStyle;
 
@@ -59,6 +60,7 @@ pub(super) async fn resume_ending(
     ending.servers.release_events().await?;
 
     let mut report = run.messages.copied_earlier();
+    report.notes.push(client_switch_note(&new_open_move(run)));
     Box::pin(ending.switch(context, &mut report, None)).await;
     let finishing = ending.finish(context, report, pauses);
     Box::pin(finishing).await.map(OperationOutput::Ended)
@@ -115,10 +117,9 @@ impl<'a> Ending<'a> {
                 self.record_move(context).await
             }
         };
-        let (left, unrecorded) = tokio::join!(
-            self.servers.record_completion(new_open_move(self.run)),
-            recording
-        );
+        let mut open = new_open_move(self.run);
+        open.client_commands.extend(lines_of(&report.next_commands));
+        let (left, unrecorded) = tokio::join!(self.servers.record_completion(open), recording);
         if paused_at.is_some() {
             let note = messages.complete_copy(report);
             (context.printer)

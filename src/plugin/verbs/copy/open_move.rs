@@ -15,6 +15,7 @@ use plan::operations::copy::record::continue_record;
 
 use super::args::CopyArgs;
 use super::screen::move_plan::plan_of_abort;
+use super::screen::move_result::client_switch_note;
 use super::{CopyRun, copy, observe_side};
 use crate::common::backup::cluster::ClusterHandle;
 use crate::common::confirm::ensure_confirmed;
@@ -48,6 +49,7 @@ pub(super) fn new_open_move(run: &CopyRun<'_>) -> OpenMove {
             .and_then(|it| it.earlier_log_format.clone()),
         awaits_load: false,
         is_complete: false,
+        client_commands: Vec::new(),
     };
     let log_format = run.catch_up.as_ref().map(|plan| &*plan.log_format);
     continue_record(open, run.target.snapshot.open_move(), log_format)
@@ -125,7 +127,7 @@ pub async fn continue_move(
         (Continuation::Forget, _) => {
             let source = observe_side(&own, context.global).await?;
             forget_move(Some(&source), target.as_ref()).await?;
-            return Ok(output);
+            return Ok(with_client_commands(output, &open));
         }
         (Continuation::Abort, _) => {
             let source = if is_target {
@@ -156,13 +158,23 @@ pub async fn continue_move(
         }
         (_, Some(target)) if open.is_complete => {
             if let Some(output) = Box::pin(resume_stop(context, &args, &open, target)).await? {
-                return Ok(output);
+                return Ok(with_client_commands(output, &open));
             }
         }
         _ => {}
     }
     context.is_resuming = false;
     Box::pin(copy(&args, context, api, &name)).await
+}
+
+/// The stop of the source has ended a move whose own result was never printed.
+fn with_client_commands(mut output: OperationOutput, open: &OpenMove) -> OperationOutput {
+    if let OperationOutput::Ended(report) = &mut output
+        && report.outcome == "done"
+    {
+        report.notes.push(client_switch_note(open));
+    }
+    output
 }
 
 async fn find_source(context: &OperationContext<'_>, args: &CopyArgs) -> Result<Side, Failure> {

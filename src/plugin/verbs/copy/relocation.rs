@@ -36,7 +36,7 @@ pub(super) struct Relocation<'a> {
     /// Warnings that ask for an action, for the plan and the result.
     notes: Vec<Note>,
     /// What the source has had and the target lacks.
-    result_notes: Vec<String>,
+    missing_settings: Option<String>,
 }
 
 impl<'a> Relocation<'a> {
@@ -102,6 +102,9 @@ impl<'a> Relocation<'a> {
         plan.notes
             .extend([notes.clone(), plan_notes, outlook.unswitched].concat());
         let settings = old.known().zip(new.known());
+        let missing_settings = settings.and_then(|it| messages.missing_settings(it.0, it.1));
+        plan.notes
+            .extend(missing_settings.clone().map(Note::detail));
         Ok(Self {
             run,
             servers,
@@ -110,8 +113,7 @@ impl<'a> Relocation<'a> {
             found,
             ending,
             notes,
-            result_notes: settings
-                .map_or_else(Vec::new, |it| messages.missing_settings(it.0, it.1)),
+            missing_settings,
         })
     }
 
@@ -134,8 +136,7 @@ impl<'a> Relocation<'a> {
                         .with_way_to_continue(failure.with_detail(&state))
                         .into(),
                     EarlyEnd::Output(output) => {
-                        let note =
-                            format!("Repeat `copy --final` once the restore has ended: {state}");
+                        let note = format!("A resume continues the whole move; so far, {state}");
                         EarlyEnd::Output(Box::new(output.with_final_state_note(Some(&note))))
                     }
                 });
@@ -145,7 +146,7 @@ impl<'a> Relocation<'a> {
         if !args.is_final {
             return Ok(messages.caught_up(report, args, &self.run.source.snapshot.target));
         }
-        report.notes.extend_from_slice(&self.result_notes);
+        report.notes.extend(self.missing_settings.clone());
         Ok(Box::pin(self.ending.finish(context, report, pauses)).await?)
     }
 

@@ -315,39 +315,39 @@ impl CopyMessages {
             .to_string()
     }
 
-    /// For the result: the settings that the source has had and the target lacks, with their commands.
+    /// The settings that the source has and the target lacks, in one command.
     #[must_use]
     pub fn missing_settings(
         &self,
         source: &ServerSettings,
         target: &ServerSettings,
-    ) -> Vec<String> {
-        let name = &self.target_name;
+    ) -> Option<String> {
         let values = (target.variables.iter()).map(|(name, it)| (name.clone(), it.value.clone()));
         let changes = noticeable_changes(source, &values.collect());
-        let options = Vec::from_iter(changes.into_iter().filter_map(|it| it.option));
-        let mut notes = Vec::from_iter((!options.is_empty()).then(|| {
-            format!(
-                "If clients need the settings of the source: `{}`.",
-                self.on_target(Verb::SetConfig, options)
-            )
-        }));
+        let mut options = Vec::from_iter(changes.into_iter().filter_map(|it| it.option));
 
         let value = |settings: &ServerSettings, name: &str| {
             Some(settings.variables.get(name)?.value.clone())
         };
-        if [source, target].map(|it| value(it, "log_bin"))
-            == [Some("ON".to_owned()), Some("OFF".to_owned())]
-        {
-            let expiry = value(source, "binlog_expire_logs_seconds")
-                .map(|it| format!("binlog_expire_logs_seconds={it}"));
-            let options = ["log_bin=ON", "log_bin_trust_function_creators=ON"].map(str::to_owned);
-            let line = self.on_target(Verb::SetConfig, options.into_iter().chain(expiry));
-            notes.push(format!(
-                "{name} lacks the binary logs that the source has had: `{line}`."
-            ));
+        let lacks_log = [source, target].map(|it| value(it, "log_bin"))
+            == [Some("ON".to_owned()), Some("OFF".to_owned())];
+        if lacks_log {
+            options.extend(["log_bin=ON", "log_bin_trust_function_creators=ON"].map(str::to_owned));
+            let expiry = value(source, "binlog_expire_logs_seconds");
+            options.extend(expiry.map(|it| format!("binlog_expire_logs_seconds={it}")));
         }
-        notes
+        let log = if lacks_log {
+            ", such as binary logs"
+        } else {
+            ""
+        };
+        (!options.is_empty()).then(|| {
+            format!(
+                "{} lacks settings of the source{log}. This sets them, with one restart: `{}`.",
+                self.target_name,
+                self.on_target(Verb::SetConfig, options)
+            )
+        })
     }
 
     #[must_use]

@@ -12,7 +12,9 @@ use serde_json::{Value, json};
 
 use super::poll::{self, ApiPoller};
 use super::run::{ProcessOutput, checked_stdout, run_with_timeout, wait_until};
-use super::shape::{ClusterKind, ClusterPasswords, ClusterShape, ManifestSource, WRITER_USER};
+use super::shape::{
+    CLUSTER_NAME, ClusterKind, ClusterPasswords, ClusterShape, ManifestSource, WRITER_USER,
+};
 use crate::Bed;
 
 /// Gives 0 or 1. From MariaDB 12 on, the variable is a text, which counts as 0 in a sum.
@@ -222,7 +224,11 @@ impl TestCluster {
                 Some("Succeeded" | "Failed")
             );
             match self.shape.source {
-                ManifestSource::Deployment => owner == "ReplicaSet" && !has_ended,
+                ManifestSource::Deployment => {
+                    owner == "ReplicaSet"
+                        && pod["metadata"]["labels"]["app"] == CLUSTER_NAME
+                        && !has_ended
+                }
                 _ => owner == "StatefulSet",
             }
         };

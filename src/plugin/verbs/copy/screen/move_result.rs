@@ -10,6 +10,7 @@ use diagnose::report::command::NextCommand;
 use diagnose::report::command::Verb;
 use diagnose::report::finding::note_with_lines;
 use model::backup::BackupDescription;
+use model::cluster::journal_summary::OpenMove;
 use model::failure::{Exit, Failure};
 use model::names::Target;
 use plan::operations::copy::continuation::StageRefusal;
@@ -29,6 +30,19 @@ pub enum SourceEnd {
     StopUnfinished(String),
     /// Its stop has not begun, for this reason.
     NotStopped(String),
+}
+
+/// For a resumed move: what the killed command has found about the clients.
+#[must_use]
+pub fn client_switch_note(open: &OpenMove) -> String {
+    let target = &open.target;
+    if open.client_commands.is_empty() {
+        return format!("Give your clients an address that leads to {target}.");
+    }
+    note_with_lines(
+        &format!("Switch the clients to {target}:"),
+        &open.client_commands,
+    )
 }
 
 impl CopyMessages {

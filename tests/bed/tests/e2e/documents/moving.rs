@@ -334,7 +334,7 @@ pub fn accounts_and_defaults(stage: &TestStage) -> Result<()> {
             .split('`')
             .filter(|it| it.starts_with("kubectl mariadb config set")),
     );
-    ensure!(printed.len() == 2, "{result}");
+    ensure!(printed.len() == 1, "{result}");
     let fixes = (printed.join(" && ")).replace(&format!(" -n {}", stage.cluster.namespace), "");
     let checks = format!(
         "{fixes} && kubectl mariadb status && kubectl mariadb password rotate new --account wiki"
@@ -382,7 +382,8 @@ pub fn killed_after_comparison(stage: &TestStage) -> Result<()> {
     delete_a_row()?;
 
     let said = run_in_shell(stage, KILLED_MOVE, &[0])?.stdout;
-    run_in_shell(stage, "kubectl mariadb operation resume new", &[0])?;
+    let resumed = run_in_shell(stage, "kubectl mariadb operation resume new", &[0])?.stdout;
+    ensure!(resumed.contains("kubectl set env"), "{resumed}");
     let status = run_in_shell(stage, "kubectl mariadb status db", &[3])?.stdout;
     ensure!(
         status.contains("is stopped") && !status.contains("MDB426"),

@@ -13,6 +13,9 @@ use super::{run_in_shell, run_sql};
 use crate::safe_defaults::beside;
 use crate::stage::TestStage;
 
+const KILLED_AFTER_LOAD: &str = r#": >said; "$PLUGIN" copy db new --catch-up -y -n "$NAMESPACE" --pod-timeout=15s 2>said &
+    until grep -q '] apply what' said; do kill -0 $! || { cat said; exit 1; }; sleep 0.02; done; kill -9 $!"#;
+
 pub fn keeps_what_is_its_own(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
     let run = |line: &str, exit| run_in_shell(stage, &format!("kubectl mariadb {line}"), &[exit]);
@@ -28,7 +31,18 @@ pub fn keeps_what_is_its_own(stage: &TestStage) -> Result<()> {
         0,
     )?;
     let own = grants()?;
-    run("copy db new --catch-up", 0)?;
+
+    // The events of the copy must not run, even if no command is left to hold them.
+    run_sql(
+        stage,
+        "db",
+        "CREATE EVENT tick ON SCHEDULE EVERY 1 DAY DO DO 1",
+    )?;
+    let status = "SELECT STATUS FROM information_schema.EVENTS";
+    run_in_shell(stage, KILLED_AFTER_LOAD, &[0])?;
+    let held = run_sql(stage, "new", status)?;
+    ensure!(held.contains("SLAVESIDE_DISABLED"), "{held}");
+    run("operation resume new", 0)?;
     ensure!(grants()?.contains("PROCESS"), "nothing was granted");
     run("operation abort new", 0)?;
     ensure!(grants()? == own, "the abort has left {}", grants()?);
@@ -60,6 +74,10 @@ pub fn keeps_what_is_its_own(stage: &TestStage) -> Result<()> {
         GRANT reader TO shared; SET DEFAULT ROLE reader FOR shared";
     run_sql(stage, "db", changes)?;
     run("copy db new --final", 0)?;
+    ensure!(
+        run_sql(stage, "new", status)?.contains("ENABLED"),
+        "the event does not run"
+    );
     let moved = grants()?;
     ensure!(
         !moved.contains("PROCESS")
