@@ -92,6 +92,16 @@ async fn copy(
     }
 }
 
+async fn find_source_cluster<'a>(
+    args: &CopyArgs,
+    source_line: &GlobalArgs,
+    process: &'a Process,
+) -> Result<ClusterHandle<'a>, Failure> {
+    let mut cluster = ClusterHandle::find(source_line, Some(&args.source), None, process).await?;
+    cluster.api = cluster.api.with_change_logging(args.write.show_requests);
+    Ok(cluster)
+}
+
 async fn observe_side(cluster: &ClusterHandle<'_>, global: &GlobalArgs) -> Result<Side, Failure> {
     Ok(Side {
         snapshot: cluster.observe(global.pod_timeout).await?,
@@ -139,7 +149,7 @@ impl<'a> CopyRun<'a> {
     ) -> Result<Self, Failure> {
         let source_line = args.source_line(global);
         let (source_cluster, target_cluster) = tokio::try_join!(
-            ClusterHandle::find(&source_line, Some(&args.source), None, process),
+            find_source_cluster(args, &source_line, process),
             ClusterHandle::new(api.clone(), target.clone(), process)
         )?;
         let (source, target) = tokio::try_join!(

@@ -16,7 +16,7 @@ use plan::operations::copy::record::continue_record;
 use super::args::CopyArgs;
 use super::screen::move_plan::plan_of_abort;
 use super::screen::move_result::client_switch_note;
-use super::{CopyRun, copy, observe_side};
+use super::{CopyRun, copy, find_source_cluster, observe_side};
 use crate::common::backup::cluster::ClusterHandle;
 use crate::common::confirm::ensure_confirmed;
 use crate::common::operation::context::{OperationContext, add_nothing_changed_note, present_plan};
@@ -179,7 +179,7 @@ fn with_client_commands(mut output: OperationOutput, open: &OpenMove) -> Operati
 
 async fn find_source(context: &OperationContext<'_>, args: &CopyArgs) -> Result<Side, Failure> {
     let line = args.source_line(context.global);
-    let source = ClusterHandle::find(&line, Some(&args.source), None, context.process).await?;
+    let source = find_source_cluster(args, &line, context.process).await?;
     observe_side(&source, &line).await
 }
 

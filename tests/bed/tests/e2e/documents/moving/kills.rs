@@ -94,6 +94,8 @@ fn move_with_kills(
         break;
     }
     ensure!(is_stopped()?, "{old} still runs");
+    // The last request removes the target's record, which the source does not know of by then.
+    run(&format!("operation resume {new}"), &[0])?;
     ensure_nothing_is_left(stage, [old, new])?;
     Ok(kill_count)
 }
