@@ -193,11 +193,18 @@ fn check_client_access(
             &rule::REJECTS_WRITES,
             format!("{name} accepts no writes ({unwritable})"),
         );
+        let snapshot = context.snapshot;
+        let open_move = super::moved::check_open_move(snapshot)
+            .filter(|_| server.client_access.has_moved && snapshot.outgoing_move().is_some());
+        if let Some(open_move) = open_move {
+            finding.summary.push_str(": `copy --final` has closed it");
+            finding.next_commands = open_move.next_commands;
+            finding = finding.with_evidence(
+                "fix",
+                "End the move, which switches the Services and stops this server.",
+            );
         // With the record, clients may have written to the copy: MDB424 has the way on.
-        // The finding of an open move has it, too.
-        let is_recorded =
-            context.snapshot.move_record().is_some() || context.snapshot.outgoing_move().is_some();
-        if server.client_access.has_moved && !is_recorded {
+        } else if server.client_access.has_moved && snapshot.move_record().is_none() {
             finding.summary.push_str(
                 ": `copy --final` has moved its data. Switch the clients to the copy; \
                  or, if none has written there, go back",

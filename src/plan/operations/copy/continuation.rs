@@ -1,7 +1,8 @@
 //! What is left of a move, in any state that a killed command can leave.
 
 use diagnose::copy::is_closed_by_move;
-use model::cluster::journal_summary::OpenMove;
+use diagnose::operation::goal::Goal;
+use model::cluster::journal_summary::{MoveSide, OpenMove};
 use model::cluster::snapshot::Snapshot;
 use model::failure::Failure;
 
@@ -63,6 +64,32 @@ pub fn decide_continuation(
     })
 }
 
+/// `goal` is the unfinished operation of the workload `own_uid`.
+///
+/// # Errors
+/// It is the stop that ends a move. Its abort would start the old copy writable, beside the new one.
+pub fn ensure_may_abort(open: &OpenMove, own_uid: &str, goal: Goal) -> Result<(), Failure> {
+    if open.is_complete && own_uid == open.source.workload_uid && goal == Goal::Stop {
+        return Err(refuse_abort(open).with_hint(resume_hint(&open.source)));
+    }
+    Ok(())
+}
+
+fn refuse_abort(open: &OpenMove) -> Failure {
+    let new = &open.target;
+    Failure::refused(format!(
+        "clients may have written to {new}, so the move cannot be aborted"
+    ))
+}
+
+fn resume_hint(
+    MoveSide {
+        name, namespace, ..
+    }: &MoveSide,
+) -> String {
+    format!("`kubectl mariadb operation resume {name} -n {namespace}` ends it")
+}
+
 /// Where a `copy --final` or `--catch-up` begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
@@ -122,9 +149,8 @@ pub fn decide_abort(
     if has_switched && target_clients.is_some()
         || is_closed && target_clients.is_none_or(|it| !it.is_empty())
     {
-        let message = format!("clients may have written to {new}, so the move cannot be aborted");
-        return Err(Failure::refused(message).with_hint(match target_clients {
-            Some(_) => format!("`kubectl mariadb operation resume {} -n {}` ends it", new.name, new.namespace),
+        return Err(refuse_abort(open).with_hint(match target_clients {
+            Some(_) => resume_hint(new),
             None => format!("resume it in the context of {new}; if that is gone, `kubectl mariadb start {} -n {}` ends the pause", old.name, old.namespace),
         }));
     }

@@ -1,6 +1,7 @@
 use serde_json::json;
 
 use diagnose::copy::contents::rows_key_of_name;
+use diagnose::operation::goal::Goal;
 use model::cluster::journal_summary::{JournalSummary, OpenMove};
 use model::cluster::snapshot::Snapshot;
 use model::fact::Fact;
@@ -144,6 +145,15 @@ fn tables_from_before_the_load_are_not_taken_for_the_copy() {
     };
     assert!(!has_loaded_dump(&cluster(&loading, false, false)));
     assert!(has_loaded_dump(&cluster(&open_move(), false, false)));
+}
+
+#[test]
+fn the_stop_that_ends_a_move_cannot_be_aborted() {
+    let open = open_move();
+    let (complete, source) = (completed_record(open.clone()), &open.source.workload_uid);
+    assert!(ensure_may_abort(&complete, source, Goal::Stop).is_err());
+    assert!(ensure_may_abort(&complete, "new", Goal::Stop).is_ok());
+    assert!(ensure_may_abort(&open, source, Goal::Stop).is_ok());
 }
 
 #[test]

@@ -21,6 +21,7 @@ use plan::lifecycle::events::JournalWriteError;
 use plan::lifecycle::journal::{Operation, Outcome};
 use plan::lifecycle::resumption::{lock_held_refusal, unfinished_operation_refusal};
 use plan::lifecycle::task::Task;
+use plan::operations::copy::continuation::ensure_may_abort;
 use plan::operations::galera::chosen_bootstrap_node::RecoveryRequest;
 use plan::operations::replication::switchover::outcome::describe_writable_servers;
 use plan::operations::upgrade::UpgradeRequest;
@@ -81,6 +82,10 @@ pub async fn resume_operation(
         ))
         .await;
     };
+
+    if let Some(open) = (handle.journal.open_move.as_ref()).filter(|_| request.should_abort) {
+        ensure_may_abort(open, &handle.journal.stateful_set_uid, current.goal)?;
+    }
 
     let adopt_request = |operation: &mut Operation| {
         (request.bootstrap)

@@ -51,8 +51,13 @@ pub fn interrupted(stage: &TestStage) -> Result<()> {
 
     let mut target = stage.cluster.connect(&stage.cluster.pod_named("new-0")?)?;
     let failed = thread::scope(|scope| {
-        let moving =
-            scope.spawn(|| run_in_shell(stage, "kubectl mariadb copy db new --final", &[1]));
+        let moving = scope.spawn(|| {
+            run_in_shell(
+                stage,
+                "kubectl mariadb copy db new --final --ignore-clients",
+                &[1],
+            )
+        });
         while !moving.is_finished() {
             target
                 .query_drop(format!(
@@ -63,6 +68,7 @@ pub fn interrupted(stage: &TestStage) -> Result<()> {
         }
         moving.join().map_err(|_| anyhow!("the move was lost"))?
     })?;
+    drop(target);
     ensure!(
         failed.stderr.contains("differs in the rows of"),
         "{}",

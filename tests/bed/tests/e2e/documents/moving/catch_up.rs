@@ -95,7 +95,7 @@ pub fn killed_after_switch_and_back(stage: &TestStage) -> Result<()> {
     run_in_shell(stage, "kubectl mariadb operation abort new", &[5])?;
     let status = run_in_shell(stage, "kubectl mariadb status db", &[3])?.stdout;
     ensure!(
-        status.contains("MDB424") && !status.contains("KILL"),
+        status.contains("→ kubectl mariadb operation resume new") && !status.contains("KILL"),
         "{status}"
     );
     run_in_shell(stage, "kubectl mariadb operation resume new", &[0])?;
