@@ -330,6 +330,9 @@ With mariadb-operator, `backup create --to backup/NAME` and `backup schedule` ge
 what they need without the operator, and patch `mariadbs`; `failover` also patches `mariadbs/status`. While a canary of Galera is held,
 so does any operation after which the operator has to move its primary. The roles grant that.
 
+If its old primary could start writable, `failover` patches that pod, and creates a helper Job to make it start read-only. Without these
+permissions, it goes on and says so; `--routing external` requires `patch pods`.
+
 While a canary is held, commands list `controllerrevisions` to read the pod template of the other members.
 
 `repair` needs what `rebuild POD (a replica)` needs, and patches the workload, `MariaDB` object or ConfigMap that its plan names. It lists
