@@ -10,6 +10,7 @@ mod progress;
 mod rehearsal;
 mod selinux;
 mod trial;
+pub mod upgrade_check;
 mod waiting;
 
 use std::cell::{Cell, RefCell};
@@ -99,7 +100,7 @@ impl<'a> HelperRunner<'a> {
     }
 
     #[must_use]
-    pub(crate) fn with_removal_wait_skipped(self, can_skip_removal_wait: bool) -> Self {
+    pub fn with_removal_wait_skipped(self, can_skip_removal_wait: bool) -> Self {
         Self {
             can_skip_removal_wait,
             ..self

@@ -30,6 +30,7 @@ pub mod testimony;
 pub mod topology;
 pub mod transfer;
 pub mod uncreated_cluster;
+pub mod upgrade_check;
 pub mod verify_data;
 pub mod volume_contents;
 pub mod workloads;

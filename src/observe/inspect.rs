@@ -2,6 +2,7 @@
 
 pub mod catalog;
 pub mod client_access;
+pub mod definitions;
 pub mod doctor;
 pub(crate) mod load;
 pub mod logs;

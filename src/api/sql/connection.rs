@@ -25,6 +25,11 @@ pub struct SqlConnection {
 
 type ResultSet = (Vec<String>, Vec<Vec<SqlValue>>);
 
+fn name_columns((columns, rows): ResultSet) -> Vec<NamedRow> {
+    let named = |row| columns.iter().cloned().zip(row).collect();
+    rows.into_iter().map(named).collect()
+}
+
 impl SqlConnection {
     /// Opens a read-write SQL connection to the server in `pod`. A failure is reported as
     /// [`ChangeFailure::OutcomeUnknown`].
@@ -95,11 +100,7 @@ impl SqlConnection {
         &mut self,
         statement: &str,
     ) -> Result<Vec<NamedRow>, ChangeFailure> {
-        let (columns, rows) = self.query_table(statement).await?;
-        Ok(rows
-            .into_iter()
-            .map(|row| columns.iter().cloned().zip(row).collect())
-            .collect())
+        self.query_table(statement).await.map(name_columns)
     }
 
     /// Runs a statement, and returns its column names and its rows.
@@ -132,6 +133,41 @@ impl SqlConnection {
         let mut results = Vec::new();
         while let Some((_, rows)) = self.next_result_set().await? {
             results.push(rows);
+        }
+        Ok(results)
+    }
+
+    /// Runs each script, also after an error, with few round trips. Each has exactly one result, from
+    /// its last statement. The inner errors are those of the server.
+    pub async fn try_each(
+        &mut self,
+        scripts: &[String],
+    ) -> Result<Vec<Result<Vec<NamedRow>, ChangeFailure>>, ChangeFailure> {
+        /// A request ends with the script that reaches this size, to fit a small `max_allowed_packet`.
+        const REQUEST_BYTES: usize = 64 << 10;
+
+        let mut results = Vec::new();
+        while let Some(rest) = scripts.get(results.len()..).filter(|it| !it.is_empty()) {
+            let mut size = 0;
+            let fitting = rest.iter().take_while(|script| {
+                size += script.len();
+                size - script.len() < REQUEST_BYTES
+            });
+            self.start(&rest[..fitting.count()]);
+            let answered = results.len();
+            loop {
+                match self.next_result_set().await {
+                    Ok(Some(result)) => results.push(Ok(name_columns(result))),
+                    Ok(None) if results.len() > answered => break,
+                    Ok(None) => {
+                        return Err(ChangeFailure::OutcomeUnknown(
+                            "a query has no result".to_owned(),
+                        ));
+                    }
+                    Err(error @ ChangeFailure::SqlError { .. }) => break results.push(Err(error)),
+                    Err(failure) => return Err(failure),
+                }
+            }
         }
         Ok(results)
     }

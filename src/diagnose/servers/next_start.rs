@@ -48,6 +48,21 @@ const PUBLIC_TEXT_PREFIXES: [&str; 4] = [
     "wsrep_sst_method",
 ];
 
+pub(crate) const BINARY_LOG_VARIABLES: [&str; 4] = [
+    "log_bin",
+    "binlog_format",
+    "binlog_row_image",
+    "binlog_expire_logs_seconds",
+];
+/// The prefixes of variables that follow from the small and isolated server of a rehearsal.
+const SET_BY_REHEARSAL: [&str; 5] = [
+    "skip_grant_tables",
+    "port",
+    "report_port",
+    "performance_schema",
+    "innodb_buffer_pool_",
+];
+
 type Series = (u32, u32);
 
 /// A variable whose change applications notice.
@@ -308,4 +323,30 @@ pub fn noticeable_changes(
         })
     };
     NOTICEABLE.iter().filter_map(change).collect()
+}
+
+/// Compares all other variables with their values after the next start. Returns the changes of the
+/// binary log, on which backups and replicas depend, and then the rest.
+#[must_use]
+pub fn other_changes(
+    settings: &ServerSettings,
+    next_values: &BTreeMap<String, String>,
+) -> (Vec<SettingChange>, Vec<SettingChange>) {
+    let change = |(name, next): (&String, &String)| {
+        let present = settings.variables.get(name)?;
+        let is_named_elsewhere = present.is_set_by_sql
+            || noticeable_effect(canonical_name(name)).is_some()
+            || RUNTIME_STATE_PREFIXES.iter().any(|it| name.starts_with(it))
+            || SET_BY_REHEARSAL.iter().any(|it| name.starts_with(it));
+        (!is_named_elsewhere && present.value != *next).then(|| {
+            let (value, next) = values_to_show(present, next);
+            SettingChange {
+                name: name.clone(),
+                description: describe_values(&value, &next),
+                option: Some(format!("{}={value}", canonical_name(name))),
+            }
+        })
+    };
+    let changes = next_values.iter().filter_map(change);
+    changes.partition(|it| BINARY_LOG_VARIABLES.contains(&&*it.name))
 }

@@ -26,6 +26,7 @@ pub struct SlowStatement {
 pub struct SlowRun {
     pub microseconds: u64,
     pub pod: String,
+    pub account: String,
     pub database: String,
     /// `None` if it is too long to be kept.
     pub text: Option<String>,
@@ -47,6 +48,7 @@ pub struct SlowLogSummary {
     /// In seconds since 1970.
     since: i64,
     pod: String,
+    account: String,
     database: String,
     entry: Entry,
     /// By the form in lower case.
@@ -97,7 +99,11 @@ impl SlowLogSummary {
         // The server writes a line of this kind at each start, and when it opens the file.
         let is_file_header = line.ends_with(" started with:") && line.contains(", Version: ");
         if is_file_header || line.starts_with("# User@Host: ") || line.starts_with("# Time: ") {
-            return self.end_entry();
+            self.end_entry();
+            let user = line
+                .strip_prefix("# User@Host: ")
+                .and_then(|it| it.split_once('['));
+            return user.map_or("", |it| it.0).clone_into(&mut self.account);
         }
         let entry = &mut self.entry;
         if entry.started_at.is_some() {
@@ -126,6 +132,22 @@ impl SlowLogSummary {
                 .and_then(|(_, rest)| rest.split([';', '.']).next());
             entry.started_at = seconds.and_then(|seconds| seconds.parse().ok());
         }
+    }
+
+    /// Adds a statement that has no times.
+    pub fn add_statement(&mut self, (account, database): (&str, &str), text: &str) {
+        self.end_entry();
+        if text.trim().is_empty() {
+            return;
+        }
+        account.clone_into(&mut self.account);
+        database.clone_into(&mut self.database);
+        self.entry = Entry {
+            started_at: Some(self.since),
+            text: text.trim_start().to_owned(),
+            ..Entry::default()
+        };
+        self.end_entry();
     }
 
     fn end_entry(&mut self) {
@@ -158,6 +180,7 @@ impl SlowLogSummary {
             sum.slowest = SlowRun {
                 microseconds: entry.microseconds,
                 pod: self.pod.clone(),
+                account: self.account.clone(),
                 database: self.database.clone(),
                 text: (text.len() <= 2 * MAX_FORM_BYTES).then(|| text.to_owned()),
             };

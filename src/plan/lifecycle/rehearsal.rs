@@ -12,6 +12,7 @@ use diagnose::report::rules::operations as rules;
 use diagnose::volumes::series::SeriesChange;
 use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
+use model::cluster::upgrade_check::{Incompatibility, count_by_kind};
 use model::fact::{Fact, Why};
 use model::kubernetes::Container;
 use model::names::Ordinal;
@@ -25,6 +26,8 @@ use super::preview::PreparedOperation;
 
 /// After this time, ConfigMaps and Secrets may have changed since the start of a canary.
 const CANARY_VALIDITY_SECONDS: i64 = 3600;
+const UNPROVEN_ADVICE: &str =
+    "remove that obstacle; to go on without the rehearsal, add --skip-rehearsal";
 
 /// The members whose start is rehearsed. Of the serving ones that the plan restarts, these are the
 /// first and the last of each StatefulSet, because start scripts choose the role by the ordinal.
@@ -83,6 +86,54 @@ pub(super) fn new_image(prepared: &PreparedOperation) -> Option<&str> {
     steps.find_map(|it| Some(it.action.old_and_new_rollout()?.1.image.as_str()))
 }
 
+/// The member whose definitions are tried on the image of an upgrade to another series, with that image.
+#[must_use]
+pub fn image_to_check<'a>(
+    prepared: &PreparedOperation,
+    requests: &[RehearsalRequest<'a>],
+) -> Option<(Ordinal, &'a str)> {
+    let snapshot = &prepared.snapshot;
+    let mut changes = requests
+        .iter()
+        .filter_map(|it| Some((it.ordinal, it.new_image?)));
+    changes.find(|(member, image)| {
+        !prepared.task.traits().is_undo
+            && responding_server(snapshot, *member).is_some()
+            && SeriesChange::find(snapshot, *member, image).is_some()
+    })
+}
+
+/// The refusal of `command_line`, if the new version is incompatible with any definition.
+#[must_use]
+pub fn incompatibility_refusal(
+    version: &Version,
+    found: &[Incompatibility],
+    command_line: &str,
+) -> Option<Refusal> {
+    found.first()?;
+    let summary = format!("{} would fail with {version}", count_by_kind(found));
+    let lines = (found.iter())
+        .map(|it| format!("{} {}: {}", it.subject.kind(), it.subject.name(), it.reason));
+    let advice =
+        "correct these, and run the command again; to upgrade all the same, add --allow-rejected";
+    let refusal = Refusal::new(&rules::DEFINITIONS_REJECTED, summary);
+    Some(
+        (refusal.with_evidence(lines.chain([advice.to_owned()])))
+            .suggest_plugin_command(command_line),
+    )
+}
+
+/// The refusal of a command that asks nobody, if the definitions could not be tried.
+#[must_use]
+pub fn unchecked_image_refusal(image: &str, why: &Why, command_line: &str) -> Refusal {
+    let summary = format!(
+        "the definitions could not be tried with {image}, and the upgrade cannot be undone"
+    );
+    Refusal::new(&rules::REHEARSAL_FAILED, summary)
+        .with_evidence([why.to_string(), UNPROVEN_ADVICE.to_owned()])
+        .suggest_plugin_command(command_line)
+}
+
 /// The members whose settings the plan compares with those of their next start.
 #[must_use]
 pub fn restarted_servers(prepared: &PreparedOperation) -> BTreeSet<Ordinal> {
@@ -101,7 +152,7 @@ pub struct RehearsalReport {
     pub image: String,
     /// The version of the server in that image, if it has run.
     pub version: Option<Version>,
-    /// The variables that applications notice, as far as that server has reported them.
+    /// The variables of that server that the rehearsal itself does not set, as far as it has reported them.
     pub variables: BTreeMap<String, String>,
     pub outcome: RehearsalOutcome,
     /// The passwords that its pod has got, if the request asks for them.
@@ -245,10 +296,9 @@ impl RehearsalReport {
             "the start of {} could not be rehearsed, and the change to {series} cannot be undone",
             request.pod.name
         );
-        let advice = "remove that obstacle; to go on without the rehearsal, add --skip-rehearsal";
         Some(
             Refusal::new(&rules::REHEARSAL_FAILED, summary)
-                .with_evidence([why.clone(), advice.to_owned()])
+                .with_evidence([why.clone(), UNPROVEN_ADVICE.to_owned()])
                 .suggest_plugin_command(command_line),
         )
     }

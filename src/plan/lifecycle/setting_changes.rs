@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use diagnose::manifests::config::values::setting_key;
 use diagnose::servers::next_start::{
-    SettingChange, changed_defaults, lost_settings, noticeable_changes,
+    SettingChange, changed_defaults, lost_settings, noticeable_changes, other_changes,
 };
 use model::cluster::member_lookup::responding_server;
 use model::cluster::settings::ServerSettings;
@@ -76,6 +76,9 @@ impl RestartedServers {
             .flat_map(|it| it.1);
         let named: BTreeSet<String> = predicted.map(|it| it.name).collect();
         let mut changes = noticeable_changes(settings, next_values);
+        if new_image(prepared).is_some() {
+            changes.extend(other_changes(settings, next_values).0);
+        }
         changes.retain(|it| !named.contains(&it.name) && !is_requested(prepared, it));
         describe_changes(
             prepared,

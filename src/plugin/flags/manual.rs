@@ -20,7 +20,7 @@ pub const COMMON_EXITS: [Exit; 4] = [Exit::Ok, Exit::Failed, Exit::Usage, Exit::
 /// The additional exit codes of a command that changes a cluster or creates pods.
 pub const WRITE_COMMAND_EXITS: &[Exit] = &[Unobserved, Refused, TimedOut, Declined, Forbidden];
 
-/// The same for a command that may report an incomplete backup.
-pub const BACKUP_COMMAND_EXITS: &[Exit] = &[
+/// The same for a command that may also report a finding, such as an incomplete backup.
+pub const CHECKING_COMMAND_EXITS: &[Exit] = &[
     Unhealthy, Unobserved, Refused, TimedOut, Declined, Forbidden,
 ];

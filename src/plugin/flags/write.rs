@@ -94,6 +94,9 @@ pub struct ChangeFlags {
     /// Only the commands that rehearse a start have a flag for this.
     #[arg(skip)]
     pub skips_rehearsal: bool,
+    /// Only `upgrade` has a flag for this.
+    #[arg(skip)]
+    pub allows_rejected: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]

@@ -40,6 +40,7 @@ use crate::verbs::sql::screen::side_by_side::SqlComparison;
 use crate::verbs::status::screen::{ClusterStatusReport, StatusList};
 use crate::verbs::top::screen::TopReport;
 use crate::verbs::top::slow::SlowStatements;
+use crate::verbs::upgrade::check::screen::UpgradeCheck;
 use crate::verbs::verify_data::screen::VerifyDataReport;
 use crate::verbs::version::screen::VersionReport;
 use crate::verbs::wait::screen::WaitReport;
@@ -119,6 +120,10 @@ fn all_schemas() -> Vec<(&'static str, Value)> {
         (
             BackupLogs::KIND,
             document_schema::<BackupLogs>(BackupLogs::KIND),
+        ),
+        (
+            UpgradeCheck::KIND,
+            document_schema::<UpgradeCheck>(UpgradeCheck::KIND),
         ),
         (
             SlowStatements::KIND,

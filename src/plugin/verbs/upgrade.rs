@@ -1,5 +1,9 @@
 //! The `upgrade` command.
 
+pub mod check;
+
+use std::path::PathBuf;
+
 use clap::Args;
 
 use plan::engine::decision::memo::PausedBy;
@@ -7,12 +11,13 @@ use plan::operations::upgrade as upgrading;
 
 use crate::common::operation::request::OperationRequest;
 use crate::common::operation::stages::upgrade_cluster;
-use crate::flags::manual::{ManualPage, WRITE_COMMAND_EXITS};
+use crate::flags::manual::{CHECKING_COMMAND_EXITS, ManualPage};
 use crate::flags::write::ClusterChangeArgs;
 
 /// Roll out a new image, one pod at a time
 ///
-/// First, a pod without volumes tries the image. Then image and partition are set in one request,
+/// First, a pod without volumes tries the image. One of another series also gets all definitions,
+/// and must accept them. Then image and partition are set in one request,
 /// and the partition is lowered by one ordinal at a time, down to --partition. The next pod is
 /// replaced only when every Galera member is Synced in one component, or every replica has caught
 /// up and is read-only. For a newer series, the system tables of each server are upgraded.
@@ -42,6 +47,21 @@ pub struct UpgradeArgs {
     /// Do not try the next start on scratch volumes first
     #[arg(long, help_heading = "Changes")]
     pub skip_rehearsal: bool,
+    /// Upgrade although the new version rejects definitions
+    #[arg(long, conflicts_with = "undo", help_heading = "Changes")]
+    pub allow_rejected: bool,
+    /// Change nothing: try the start, the definitions and the statements of the slow log with the
+    /// image. Exits with 3 if any would fail
+    #[arg(long, requires = "image", conflicts_with_all = ["partition", "allow_rejected", "skip_rehearsal", "dry_run"], help_heading = "Changes")]
+    pub check: bool,
+    /// With --check: also try the statements of this slow log, general log or file of SQL
+    #[arg(
+        long,
+        value_name = "FILE",
+        requires = "check",
+        help_heading = "Changes"
+    )]
+    pub statements: Option<PathBuf>,
     #[command(flatten)]
     pub cluster_change: ClusterChangeArgs,
 }
@@ -50,12 +70,16 @@ pub const MANUAL: &[ManualPage] = &[ManualPage {
     command: "upgrade",
     examples: &[
         (
+            "Find out whether the application would still work",
+            "upgrade db --image mariadb:11.8.9 --check",
+        ),
+        (
             "Upgrade only the pod with the highest ordinal",
             "upgrade db --image mariadb:11.8.9 --partition 2",
         ),
         ("Then the others", "upgrade db --partition 0"),
     ],
-    exit_codes: WRITE_COMMAND_EXITS,
+    exit_codes: CHECKING_COMMAND_EXITS,
 }];
 
 pub fn request(args: &UpgradeArgs) -> OperationRequest<'_> {
@@ -67,7 +91,8 @@ pub fn request(args: &UpgradeArgs) -> OperationRequest<'_> {
         ..upgrading::UpgradeRequest::default()
     };
 
-    let change = args.cluster_change.skipping_rehearsal(args.skip_rehearsal);
+    let mut change = args.cluster_change.skipping_rehearsal(args.skip_rehearsal);
+    change.write.allows_rejected = args.allow_rejected;
     OperationRequest::new(
         (change.target.as_ref(), change.write),
         async move |context, api, target| {

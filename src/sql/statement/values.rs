@@ -10,8 +10,8 @@ use regex::Regex;
 use super::piece::{Quoting, SqlToken, SqlTokenKind, tokenize_sql};
 
 /// The words after which a server's error quotes a name or another message, in lower case.
-const WORDS_BEFORE_NAME: &str = "column constraint database engine error field file function in \
-    index key log master partition plugin procedure table tablespace trigger type user view";
+const WORDS_BEFORE_NAME: &str = "collation column constraint database engine error field file function in \
+    index key log master partition plugin procedure table tablespace trigger type user variable view";
 /// What follows a quoted value in a server's error, the most specific first.
 const TEXTS_AFTER_VALUE: [&str; 4] = [
     " for key '",

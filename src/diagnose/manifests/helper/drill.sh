@@ -63,7 +63,7 @@ change_time_zone() {
   echo "$done"
 }
 
-# Starts it without data, and with the time zones of the image, which a dump may name.
+# Starts it without data, and unless $skips_zones with the time zones of the image, which a dump may name.
 start_empty() {
   begin
   find_tool mariadb-install-db mysql_install_db
@@ -73,7 +73,7 @@ start_empty() {
   find_server
   find_socket
   find_client && log_in
-  (find_tool mariadb-tzinfo-to-sql mysql_tzinfo_to_sql && "$tool" /usr/share/zoneinfo | query mysql) >/dev/null 2>&1
+  [ -n "$skips_zones" ] || (find_tool mariadb-tzinfo-to-sql mysql_tzinfo_to_sql && "$tool" /usr/share/zoneinfo | query mysql) >/dev/null 2>&1
   rest
   echo "$done"
 }

@@ -317,6 +317,17 @@ Correct it, and run the command again. An option with the prefix `loose-` is ign
 that lack it. The official images have no `mysql*` programs since 11.0; the `mariadb*` names work \
 since 10.5. If only the rehearsal has the fault, add `--skip-rehearsal`.";
 
+    DEFINITIONS_REJECTED = "MDB780", Error, "The new version rejects definitions of the server",
+    "Before an upgrade to another series, a temporary server of the new version gets the tables \
+without rows, and the views, routines, triggers, events, plugins and accounts. It has rejected some \
+that the present version accepts, or a program would call another function there. After the upgrade, \
+which cannot be undone, they would fail or be missing from a restore. Such a trigger fails each write \
+to its table. Nothing was changed.
+
+Create them anew as the refusal says, usually with backticks around a name. \
+`kubectl mariadb sql NAME -e 'SHOW CREATE TRIGGER db.name'` shows a definition. If your application \
+owns them, upgrade that first. `--allow-rejected` upgrades all the same.";
+
     RESTART_CHANGES_SERIES = "MDB773", Error, "A restart would change the release series",
     "The new pod would get another series of MariaDB: a tag such as `latest` has moved. \
 A newer series converts the data, and an older one may damage it. \

@@ -1,18 +1,22 @@
 //! The rehearsal before the first step of a plan. It changes nothing in the cluster, so it needs
 //! neither the confirmation, the lock nor the journal.
 
-use futures::future::{join_all, maybe_done};
+use futures::future::{join, join_all, maybe_done};
 
 use api::process::run_until_interrupted;
 use api::{Api, PodRef};
 use execute::executor::dirty_pages::{TIME_LIMIT, write_dirty_pages};
 use execute::helper::HelperRunner;
 use model::failure::Failure;
+use observe::inspect::definitions::read_definitions;
 use observe::next_start::read_server_settings;
 use plan::lifecycle::events::OperationEvent;
 use plan::lifecycle::intent::Intent;
 use plan::lifecycle::preview::PreparedOperation;
-use plan::lifecycle::rehearsal::{restarted_servers, starts_to_rehearse};
+use plan::lifecycle::rehearsal::{
+    image_to_check, incompatibility_refusal, restarted_servers, starts_to_rehearse,
+    unchecked_image_refusal,
+};
 use plan::lifecycle::setting_changes::RestartedServers;
 
 use super::context::{OperationContext, add_nothing_changed_note, confirm_plan};
@@ -54,10 +58,26 @@ pub(super) async fn confirm_and_rehearse(
         &snapshot.target.namespace,
         process.clock,
         process.pace.check,
-    );
+    )
+    .with_removal_wait_skipped(true);
     let run_id = context.own_lock_identity.session_id.clone();
     let rehearse = |request| runner.rehearse_start(snapshot, request, &run_id);
-    let mut rehearsals = Box::pin(maybe_done(join_all(requests.iter().map(rehearse))));
+    let checking = async {
+        let (member, image) = image_to_check(prepared, &requests)?;
+        let reading = read_definitions(api, &PodRef::for_member(snapshot, member)).await;
+        let checked = match reading {
+            Ok(definitions) if definitions.tried.is_empty() => return None,
+            Ok(definitions) => {
+                runner
+                    .check_image((snapshot, member), image, &definitions, &run_id)
+                    .await
+            }
+            Err(failure) => Err(failure.into()),
+        };
+        Some((image, checked))
+    };
+    let both = join(join_all(requests.iter().map(rehearse)), Box::pin(checking));
+    let mut rehearsals = Box::pin(maybe_done(both));
 
     let question = messages.confirmation_question();
     let while_user_reads = async {
@@ -88,7 +108,7 @@ pub(super) async fn confirm_and_rehearse(
         runner.remove_all_jobs().await;
     }
     waited.map_err(add_nothing_changed_note)?.ok();
-    let Some(reports) = rehearsals.as_mut().take_output() else {
+    let Some((reports, checked)) = rehearsals.as_mut().take_output() else {
         return Ok(Some(messages.wait_timed_out_output(&activity, limit)));
     };
 
@@ -107,6 +127,22 @@ pub(super) async fn confirm_and_rehearse(
         }
         warnings.extend(report.warnings(snapshot, request));
         warnings.extend(servers.rehearsal_warning(prepared, request.ordinal, &report.variables));
+    }
+    let refusal = match checked {
+        Some((_, Ok(checked))) if !context.change_flags.allows_rejected => {
+            incompatibility_refusal(&checked.version, &checked.incompatibilities, &command_line)
+        }
+        Some((image, Err(why))) => {
+            warnings.push(format!(
+                "the definitions could not be tried with {image}: {why}"
+            ));
+            (context.change_flags.yes).then(|| unchecked_image_refusal(image, &why, &command_line))
+        }
+        _ => None,
+    };
+    if let Some(refusal) = refusal {
+        runner.remove_all_jobs().await;
+        return Ok(Some(messages.refusal_output(&refusal, false)));
     }
     for warning in &warnings {
         report_progress(context, &format!("warning: {warning}"));

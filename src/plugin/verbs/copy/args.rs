@@ -10,7 +10,7 @@ use model::kubernetes::target_name::TargetName;
 use model::names::secret_key::SecretKey;
 
 use crate::flags::global::{ConnectionArgs, GlobalArgs};
-use crate::flags::manual::{BACKUP_COMMAND_EXITS, ManualPage};
+use crate::flags::manual::{CHECKING_COMMAND_EXITS, ManualPage};
 use crate::flags::pod_name::PodName;
 use crate::flags::write::ChangeFlags;
 
@@ -179,5 +179,5 @@ pub const MANUAL: &[ManualPage] = &[ManualPage {
             "copy db staging --final --dry-run",
         ),
     ],
-    exit_codes: BACKUP_COMMAND_EXITS,
+    exit_codes: CHECKING_COMMAND_EXITS,
 }];

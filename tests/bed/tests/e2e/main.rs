@@ -73,6 +73,7 @@ mod swaps;
 mod switchover;
 mod switchover_habits;
 mod upgrade;
+mod upgrade_check;
 mod verify;
 mod versions;
 mod volumes;

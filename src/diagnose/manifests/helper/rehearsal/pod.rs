@@ -13,7 +13,7 @@ use crate::manifests::helper::manifest::{data_volume_name, remove_service_accoun
 use crate::manifests::helper::trial::{OMITTED_CONTAINER_FIELDS, make_shared_mounts_read_only};
 use crate::manifests::helper::variables::{array_items, push_item, set_pod_name_variables};
 use crate::manifests::helper::{Helper, HelperBuilder, HelperKind, PodTemplateError};
-use crate::servers::next_start::{noticeable_variables, parse_number};
+use crate::servers::next_start::{BINARY_LOG_VARIABLES, noticeable_variables, parse_number};
 
 use super::programs::{ConfigMaps, ProgramCall, mounted_files, program_calls};
 
@@ -127,7 +127,7 @@ impl HelperBuilder<'_> {
                     .map(|option| option.replace('$', "$$")),
             )
             .collect();
-        let mut variables: Vec<&str> = noticeable_variables().collect();
+        let mut variables: Vec<&str> = noticeable_variables().chain(BINARY_LOG_VARIABLES).collect();
         variables.extend(request.new_numbers().map(|(name, _)| name));
         let mut prepare = server.clone();
         prepare["name"] = json!(PREPARE_CONTAINER_NAME);

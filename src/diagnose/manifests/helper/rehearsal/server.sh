@@ -28,6 +28,7 @@ umask 022
 set -- "$@" --loose-wsrep-recover=0
 run_server "$@" --verbose --help || finish options
 has_galera=$(sed -n 's/^wsrep-on  *TRUE$/yes/p' "$work/output")
+case $(print_option log-bin) in '(No default value)' | 0) log_bin=OFF ;; *) log_bin=ON ;; esac
 provider_options=$(print_option wsrep-provider-options)
 
 # In another directory, the start program would create an empty database.
@@ -61,9 +62,17 @@ fi
 unknown=$(mariadb --version 2>&1 | sed -n "s/.*unknown [a-z]* '\([^=']*\).*/\1/p")
 [ -z "$unknown" ] || reject "the client rejects its option $unknown, and so may a probe that runs it"
 
-# In a run of its own, whose failure says nothing about the start. The plugin inserts the names.
-echo "SELECT CONCAT('kubectl-mariadb: variable: ', LOWER(VARIABLE_NAME), '=', GLOBAL_VALUE) INTO OUTFILE '$work/variables'" \
-  "FROM information_schema.SYSTEM_VARIABLES WHERE FIND_IN_SET(LOWER(VARIABLE_NAME), '{variables}');" |
-  (exec_isolated "$@" --bootstrap --loose-wsrep-on=0 "--secure-file-priv=$work") >/dev/null 2>&1
-cat "$work/variables" >"$work/log"
+# In a run of its own, whose failure says nothing about the start. The plugin inserts the names. Of the other variables, a text may be
+# a secret, and those of replication crash a server in this mode.
+select_variables() {
+  echo "SELECT CONCAT('kubectl-mariadb: variable: ', LOWER(VARIABLE_NAME), '=', GLOBAL_VALUE) INTO OUTFILE '$work/$1'" \
+    "FROM information_schema.SYSTEM_VARIABLES WHERE $2;"
+}
+{
+  select_variables named "FIND_IN_SET(LOWER(VARIABLE_NAME), '{variables}')"
+  select_variables others "VARIABLE_NAME NOT LIKE '%SLAVE%' AND VARIABLE_NAME NOT LIKE 'REPLICATE%' AND VARIABLE_NAME NOT LIKE '%RELAY%' \
+    AND VARIABLE_TYPE <> 'VARCHAR' AND GLOBAL_VALUE_ORIGIN IN ('COMPILE-TIME', 'CONFIG')"
+} | (exec_isolated "$@" --bootstrap --loose-wsrep-on=0 "--secure-file-priv=$work") >/dev/null 2>&1
+# In that mode, the binary log is always off.
+cat "$work/named" "$work/others" | sed "s/ log_bin=.*/ log_bin=$log_bin/" >"$work/log"
 finish passed

@@ -11,7 +11,7 @@ use model::backup::place::NewBackupDestination;
 use model::kubernetes::target_name::TargetName;
 
 use crate::flags::duration;
-use crate::flags::manual::{BACKUP_COMMAND_EXITS, ManualPage};
+use crate::flags::manual::{CHECKING_COMMAND_EXITS, ManualPage};
 use crate::flags::pod_name::PodName;
 
 fn destination_parser() -> impl TypedValueParser<Value = NewBackupDestination> {
@@ -94,5 +94,5 @@ pub const MANUAL: &[ManualPage] = &[ManualPage {
             "backup create db --to pvc/backups/monday --method physical",
         ),
     ],
-    exit_codes: BACKUP_COMMAND_EXITS,
+    exit_codes: CHECKING_COMMAND_EXITS,
 }];

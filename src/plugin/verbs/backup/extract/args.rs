@@ -9,7 +9,7 @@ use model::backup::encryption::KeySource;
 use model::backup::place::BackupLocation;
 
 use crate::flags::backup::{HelperPodArgs, location_parser};
-use crate::flags::manual::{BACKUP_COMMAND_EXITS, ManualPage};
+use crate::flags::manual::{CHECKING_COMMAND_EXITS, ManualPage};
 
 /// Make a dump from a backup: of some databases, or as of a later time
 ///
@@ -54,5 +54,5 @@ pub const MANUAL: &[ManualPage] = &[ManualPage {
             "backup extract db.sql --to shop.sql -D shop -o json",
         ),
     ],
-    exit_codes: BACKUP_COMMAND_EXITS,
+    exit_codes: CHECKING_COMMAND_EXITS,
 }];

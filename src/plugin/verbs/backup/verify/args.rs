@@ -6,7 +6,7 @@ use model::backup::encryption::KeySource;
 use model::backup::place::BackupLocation;
 
 use crate::flags::backup::{HelperPodArgs, location_parser};
-use crate::flags::manual::{BACKUP_COMMAND_EXITS, ManualPage};
+use crate::flags::manual::{CHECKING_COMMAND_EXITS, ManualPage};
 
 /// Check that a backup is complete, or that a server starts on it
 ///
@@ -52,5 +52,5 @@ pub const MANUAL: &[ManualPage] = &[ManualPage {
             "backup verify db.sql --level start",
         ),
     ],
-    exit_codes: BACKUP_COMMAND_EXITS,
+    exit_codes: CHECKING_COMMAND_EXITS,
 }];

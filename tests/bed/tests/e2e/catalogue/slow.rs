@@ -677,7 +677,17 @@ fn others(version: MariadbSeries) -> Vec<TestGroup> {
 fn safe_default_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
     use safe_defaults::{roles, secrets};
     let of_kind = |kind| ClusterShape::new(kind, other);
-    let trials: [(ClusterShape, &str, Body); 11] = [
+    let trials: [(ClusterShape, &str, Body); 13] = [
+        (
+            ClusterShape::new(ClusterKind::Single, MariadbSeries::V10_11),
+            "upgrade_check::single",
+            crate::upgrade_check::names_what_would_fail,
+        ),
+        (
+            ClusterShape::operator(ClusterKind::Single, MariadbSeries::V10_11),
+            "upgrade_check::operator",
+            crate::upgrade_check::names_what_would_fail,
+        ),
         (
             ClusterShape::new(ClusterKind::Replication, one),
             "safe_defaults::failed_primary_returns_read_only",

@@ -1,0 +1,253 @@
+//! What a newer server is asked before an upgrade, and what follows from its answers.
+//!
+//! Only what a server of the present version accepts in the same place counts as rejected. So no
+//! rule has to know a version, or what a temporary server lacks.
+
+pub mod statement_file;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use sql::statement::Quoting;
+use sql::statement::piece::{SqlTokenKind, tokenize_sql};
+use sql::statement::values::{error_without_values, without_values};
+
+use super::slow_log::SlowStatement;
+use crate::version::Version;
+
+const ER_PARSE_ERROR: u32 = 1064;
+/// The server cannot prepare this kind of statement, which says nothing about its text.
+const ER_UNSUPPORTED_PS: u32 = 1295;
+const MAX_EXCERPT_BYTES: usize = 40;
+
+/// SQL that is tried on a temporary server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TriedSql {
+    pub subject: Subject,
+    /// Empty if it needs none.
+    pub database: String,
+    pub sql_mode: String,
+    pub text: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Subject {
+    /// It is run. `kind` is in lower case, such as `trigger`.
+    Definition { kind: String, name: String },
+    /// One of an application, which is only prepared. `form` has no values, and `account` may be empty.
+    Statement {
+        form: String,
+        count: u64,
+        account: String,
+    },
+}
+
+/// The definitions of a running server, in an order in which most can be created.
+#[derive(Debug, Default)]
+pub struct Definitions {
+    pub tried: Vec<TriedSql>,
+    /// The objects whose definition the server does not show, such as `procedure shop.tidy`.
+    pub unread: Vec<String>,
+    pub sql_mode: String,
+    pub lower_case_table_names: String,
+    /// The built-in functions, in capitals. Empty before 10.6.
+    pub functions: BTreeSet<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ServerError {
+    pub code: u32,
+    pub message: String,
+}
+
+/// The answers of one temporary server.
+#[derive(Debug)]
+pub struct Answers {
+    pub version: Version,
+    /// By the index of the SQL that it has rejected.
+    pub errors: BTreeMap<usize, ServerError>,
+    /// In capitals. Empty before 10.6.
+    pub reserved_words: BTreeSet<String>,
+    pub functions: BTreeSet<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Incompatibility {
+    pub subject: Subject,
+    /// It has no values.
+    pub reason: String,
+}
+
+impl Subject {
+    #[must_use]
+    pub fn kind(&self) -> &str {
+        match self {
+            Self::Definition { kind, .. } => kind,
+            Self::Statement { .. } => "statement",
+        }
+    }
+
+    #[must_use]
+    pub fn name(&self) -> &str {
+        match self {
+            Self::Definition { name, .. } => name,
+            Self::Statement { form, .. } => form,
+        }
+    }
+}
+
+impl Definitions {
+    /// Adds the statements of an application. One that names no database gets the only one that has
+    /// tables. Returns the number of those whose text was too long to be kept.
+    pub fn add_statements(&mut self, statements: Vec<SlowStatement>) -> usize {
+        let tables = self.tried.iter().filter(|it| it.subject.kind() == "table");
+        let mut databases = BTreeSet::from_iter(tables.map(|it| it.database.clone()));
+        let only = databases
+            .pop_first()
+            .filter(|_| databases.is_empty())
+            .unwrap_or_default();
+        let mut long_count = 0;
+        for SlowStatement {
+            form,
+            count,
+            slowest,
+            ..
+        } in statements
+        {
+            match slowest.text {
+                None => long_count += 1,
+                Some(text) if text.starts_with("# administrator command") => {}
+                Some(text) => self.tried.push(TriedSql {
+                    subject: Subject::Statement {
+                        form,
+                        count,
+                        account: slowest.account,
+                    },
+                    database: Some(slowest.database)
+                        .filter(|it| !it.is_empty())
+                        .unwrap_or_else(|| only.clone()),
+                    sql_mode: self.sql_mode.clone(),
+                    text,
+                }),
+            }
+        }
+        long_count
+    }
+
+    /// `old` is needed only if `new` has errors.
+    #[must_use]
+    pub fn find_incompatibilities(
+        &self,
+        new: &Answers,
+        old: Option<&Answers>,
+    ) -> Vec<Incompatibility> {
+        let mut found: Vec<Incompatibility> = Vec::new();
+        for (index, tried) in self.tried.iter().enumerate() {
+            let error = |answers: &Answers| {
+                (answers.errors.get(&index).cloned()).filter(|it| it.code != ER_UNSUPPORTED_PS)
+            };
+            let reason = match (error(new), old) {
+                (Some(rejection), Some(old)) if error(old).is_none() => {
+                    Some(describe_rejection(tried, &rejection, (old, new)))
+                }
+                (Some(_), _) => None,
+                (None, _) => self.describe_changed_function(tried, new),
+            };
+            // An account has several statements.
+            let is_named = found.last().is_some_and(|it| it.subject == tried.subject);
+            found.extend(reason.filter(|_| !is_named).map(|reason| Incompatibility {
+                subject: tried.subject.clone(),
+                reason,
+            }));
+        }
+        found
+    }
+
+    /// A server creates a program without looking up the functions that it calls.
+    fn describe_changed_function(&self, tried: &TriedSql, new: &Answers) -> Option<String> {
+        let Subject::Definition { kind, name } = &tried.subject else {
+            return None;
+        };
+        if self.functions.is_empty() || new.functions.is_empty() || kind == "table" {
+            return None;
+        }
+        let own_name = name
+            .strip_prefix(&format!("{}.", tried.database))?
+            .to_uppercase();
+        if kind == "function"
+            && new.functions.contains(&own_name)
+            && !self.functions.contains(&own_name)
+        {
+            return Some(format!(
+                "a call without the database's name would run the new built-in {own_name}"
+            ));
+        }
+        let tokens = tokenize_sql(&tried.text, Quoting::default());
+        let tokens = Vec::from_iter(tokens.filter(|it| it.is_significant()));
+        let mut called = (tokens.windows(3))
+            .filter(|it| {
+                !it[0].is_symbol(".") && it[1].kind == SqlTokenKind::Word && it[2].is_symbol("(")
+            })
+            .map(|it| it[1].text.to_uppercase());
+        let lost = called.find(|it| self.functions.contains(it) && !new.functions.contains(it))?;
+        Some(format!("it calls {lost}, which no longer exists"))
+    }
+}
+
+fn describe_rejection(
+    tried: &TriedSql,
+    error: &ServerError,
+    (old, new): (&Answers, &Answers),
+) -> String {
+    if error.code != ER_PARSE_ERROR {
+        return format!(
+            "error {}: {}",
+            error.code,
+            error_without_values(&error.message)
+        );
+    }
+    let is_newly_reserved = |word: &String| {
+        let word = word.to_uppercase();
+        !old.reserved_words.is_empty()
+            && new.reserved_words.contains(&word)
+            && !old.reserved_words.contains(&word)
+    };
+    let words =
+        tokenize_sql(&tried.text, Quoting::default()).filter(|it| it.kind == SqlTokenKind::Word);
+    let reserved = BTreeSet::from_iter(
+        words
+            .map(|it| it.text.to_lowercase())
+            .filter(is_newly_reserved),
+    );
+    if !reserved.is_empty() {
+        let names = Vec::from_iter(reserved.iter().map(|it| format!("`{it}`"))).join(", ");
+        return format!("quote {names}, which the new version reserves");
+    }
+    let place = error.message.split_once(" near '").map_or("", |it| it.1);
+    let mut place = without_values(place.rsplit_once("' at line").map_or(place, |it| it.0));
+    place.truncate(place.floor_char_boundary(MAX_EXCERPT_BYTES));
+    format!("syntax error near \"{place}\"")
+}
+
+/// Such as `1 trigger and 2 statements`.
+#[must_use]
+pub fn count_by_kind(found: &[Incompatibility]) -> String {
+    let mut counts: Vec<(&str, usize)> = Vec::new();
+    for kind in found.iter().map(|it| it.subject.kind()) {
+        match counts.iter_mut().find(|it| it.0 == kind) {
+            Some(entry) => entry.1 += 1,
+            None => counts.push((kind, 1)),
+        }
+    }
+    let mut parts = Vec::from_iter(counts.into_iter().map(|(kind, count)| match count {
+        1 => format!("1 {kind}"),
+        _ => format!("{count} {}s", kind.replace("body", "bodie")),
+    }));
+    let last = parts.pop().unwrap_or_default();
+    if parts.is_empty() {
+        last
+    } else {
+        format!("{} and {last}", parts.join(", "))
+    }
+}
