@@ -1,6 +1,6 @@
 //! Tries a server's definitions, and its application's statements, on temporary servers without rows.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use api::sql::connection::SqlConnection;
 use api::writes::{ChangeFailure, read_object};
@@ -31,8 +31,24 @@ const RESERVED_WORDS_QUERY: &str = "BEGIN NOT ATOMIC DECLARE km_words TEXT DEFAU
 pub struct CheckedImage {
     pub version: Version,
     pub incompatibilities: Vec<Incompatibility>,
-    /// The statements of the application that neither version can prepare without its rows and sessions.
-    pub unjudged_count: usize,
+    /// What the present version rejects too, as a broken view or a statement on a temporary table.
+    /// Only its syntax was checked.
+    pub unjudged: Vec<Subject>,
+}
+
+impl CheckedImage {
+    /// Says which definitions were not tried in full, if any.
+    #[must_use]
+    pub fn describe_gaps(&self, definitions: &Definitions) -> Option<String> {
+        let unjudged = (self.unjudged.iter()).filter(|it| !it.is_statement());
+        let mut names = definitions.unread.clone();
+        names.extend(unjudged.map(|it| format!("{} {}", it.kind(), it.name())));
+        let first = names.first()?;
+        Some(format!(
+            "definitions that the present version cannot show or create either, such as {first}: {}",
+            names.len()
+        ))
+    }
 }
 
 impl HelperRunner<'_> {
@@ -80,13 +96,15 @@ impl HelperRunner<'_> {
             let present = running.and_then(Container::image_by_digest);
             old = Some(ask(present.unwrap_or(&snapshot.revision_of(member).image), "o").await?);
         }
-        let rejected_by_both =
-            (old.iter().flat_map(|it| it.errors.keys())).filter(|it| new.errors.contains_key(it));
+        let incompatibilities = definitions.find_incompatibilities(&new, old.as_ref());
+        let rejected = new.errors.keys().map(|it| &definitions.tried[*it].subject);
+        let mut unjudged = BTreeSet::from_iter(rejected.cloned());
+        for found in &incompatibilities {
+            unjudged.remove(&found.subject);
+        }
         Ok(CheckedImage {
-            unjudged_count: rejected_by_both
-                .filter(|it| is_only_prepared(&definitions.tried[**it]))
-                .count(),
-            incompatibilities: definitions.find_incompatibilities(&new, old.as_ref()),
+            unjudged: unjudged.into_iter().collect(),
+            incompatibilities,
             version: new.version,
         })
     }
@@ -118,10 +136,6 @@ impl HelperRunner<'_> {
     }
 }
 
-const fn is_only_prepared(tried: &TriedSql) -> bool {
-    matches!(tried.subject, Subject::Statement { .. })
-}
-
 /// Repeats the rejected ones while that helps: a view may read another that comes later.
 async fn try_all(
     connection: &mut SqlConnection,
@@ -141,13 +155,17 @@ async fn try_all(
             return Ok(errors);
         }
         open = errors.into_keys().collect();
+        // A compressed table needs a file of its own.
+        connection
+            .execute("SET GLOBAL innodb_file_per_table = ON")
+            .await?;
     }
 }
 
 /// The text travels as bytes, so that it stays one statement in every `sql_mode`.
 fn script_of(tried: &TriedSql) -> String {
     let database = Some(&*tried.database).filter(|it| !it.is_empty());
-    let verb = if is_only_prepared(tried) {
+    let verb = if tried.subject.is_statement() {
         "PREPARE km_tried FROM"
     } else {
         "EXECUTE IMMEDIATE"

@@ -17,6 +17,10 @@ use super::slow_log::SlowStatement;
 use crate::version::Version;
 
 const ER_PARSE_ERROR: u32 = 1064;
+/// With an unknown variable. A server finds these before it misses a table.
+const PARSER_ERRORS: [u32; 2] = [ER_PARSE_ERROR, 1193];
+/// In a server's own log, these are past migrations, or questions of tools.
+const PASSING_STATEMENTS: [&str; 4] = ["CREATE ", "ALTER ", "DROP ", "SHOW "];
 /// The server cannot prepare this kind of statement, which says nothing about its text.
 const ER_UNSUPPORTED_PS: u32 = 1295;
 const MAX_EXCERPT_BYTES: usize = 40;
@@ -31,7 +35,7 @@ pub struct TriedSql {
     pub text: String,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
     /// It is run. `kind` is in lower case, such as `trigger`.
     Definition { kind: String, name: String },
@@ -81,6 +85,11 @@ pub struct Incompatibility {
 
 impl Subject {
     #[must_use]
+    pub const fn is_statement(&self) -> bool {
+        matches!(self, Self::Statement { .. })
+    }
+
+    #[must_use]
     pub fn kind(&self) -> &str {
         match self {
             Self::Definition { kind, .. } => kind,
@@ -115,7 +124,12 @@ impl Definitions {
             ..
         } in statements
         {
+            let start = form.to_uppercase();
+            let is_passing = !slowest.pod.is_empty()
+                && PASSING_STATEMENTS.iter().any(|it| start.starts_with(it))
+                && !start.contains(" TEMPORARY ");
             match slowest.text {
+                _ if is_passing => {}
                 None => long_count += 1,
                 Some(text) if text.starts_with("# administrator command") => {}
                 Some(text) => self.tried.push(TriedSql {
@@ -147,8 +161,13 @@ impl Definitions {
             let error = |answers: &Answers| {
                 (answers.errors.get(&index).cloned()).filter(|it| it.code != ER_UNSUPPORTED_PS)
             };
+            let is_new = |rejection: &ServerError, old: &Answers| {
+                error(old).is_none_or(|it| {
+                    it.code != rejection.code && PARSER_ERRORS.contains(&rejection.code)
+                })
+            };
             let reason = match (error(new), old) {
-                (Some(rejection), Some(old)) if error(old).is_none() => {
+                (Some(rejection), Some(old)) if is_new(&rejection, old) => {
                     Some(describe_rejection(tried, &rejection, (old, new)))
                 }
                 (Some(_), _) => None,

@@ -40,6 +40,11 @@ pub async fn read_definitions(api: &Api, pod: &PodRef) -> Result<Definitions, Ch
     }
 
     connection.execute(SESSION_SETUP_SQL).await?;
+    // If that needs a privilege, the log only gets longer.
+    connection
+        .execute("SET SESSION slow_query_log = OFF")
+        .await
+        .ok();
     let settings = "SELECT @@global.sql_mode, @@lower_case_table_names";
     let [sql_mode, lower_case_table_names] = (select(&mut connection, settings).await?.pop())
         .ok_or_else(|| ChangeFailure::OutcomeUnknown("its settings are not readable".to_owned()))?;

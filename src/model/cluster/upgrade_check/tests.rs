@@ -65,7 +65,11 @@ fn only_what_the_present_version_accepts_is_named_and_without_values() {
         "SELECT CONVERSION TO_DATE",
         "ABS TRUNC",
     );
-    let old = answers(&[(1, 1146, ""), (2, ER_UNSUPPORTED_PS, "")], "SELECT", "");
+    let old = answers(
+        &[(1, 1146, ""), (0, 1146, ""), (2, ER_UNSUPPORTED_PS, "")],
+        "SELECT",
+        "",
+    );
     let found = definitions.find_incompatibilities(&new, Some(&old));
     assert_eq!(
         Vec::from_iter(found.iter().map(|it| it.reason.as_str())),

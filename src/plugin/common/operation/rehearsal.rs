@@ -68,9 +68,8 @@ pub(super) async fn confirm_and_rehearse(
         let checked = match reading {
             Ok(definitions) if definitions.tried.is_empty() => return None,
             Ok(definitions) => {
-                runner
-                    .check_image((snapshot, member), image, &definitions, &run_id)
-                    .await
+                let checking = runner.check_image((snapshot, member), image, &definitions, &run_id);
+                (checking.await).map(|it| (it.describe_gaps(&definitions), it))
             }
             Err(failure) => Err(failure.into()),
         };
@@ -129,8 +128,12 @@ pub(super) async fn confirm_and_rehearse(
         warnings.extend(servers.rehearsal_warning(prepared, request.ordinal, &report.variables));
     }
     let refusal = match checked {
-        Some((_, Ok(checked))) if !context.change_flags.allows_rejected => {
+        Some((_, Ok((gaps, checked)))) => {
+            if let Some(gaps) = gaps {
+                report_progress(context, &format!("not tried: {gaps}"));
+            }
             incompatibility_refusal(&checked.version, &checked.incompatibilities, &command_line)
+                .filter(|_| !context.change_flags.allows_rejected)
         }
         Some((image, Err(why))) => {
             warnings.push(format!(

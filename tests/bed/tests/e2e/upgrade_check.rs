@@ -9,14 +9,14 @@ use crate::stage::TestStage;
 use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
 
 /// All of it works with 11.8, or with no version. The views are not in the order of their names.
-const HARMLESS: &str = "CREATE DATABASE wiki; USE wiki; CREATE TABLE page (id INT PRIMARY KEY, `vector` INT, n INT); \
+const HARMLESS: &str = "CREATE DATABASE wiki; USE wiki; CREATE TABLE page (id INT PRIMARY KEY, `vector` INT, n INT) PAGE_COMPRESSED = 1; \
     CREATE VIEW b AS SELECT * FROM page; CREATE VIEW a AS SELECT * FROM b; CREATE TABLE gone (id INT); \
     CREATE VIEW broken AS SELECT * FROM gone; DROP TABLE gone; CREATE ROLE reader; GRANT SELECT ON page TO reader; \
     CREATE EVENT tidy ON SCHEDULE EVERY 1 DAY DO DELETE FROM page WHERE n = 0";
 /// 11.8 reserves `vector`, has a function `format_bytes`, and lacks that variable.
 const HARMFUL: &str = "USE wiki; CREATE TRIGGER counts BEFORE INSERT ON page FOR EACH ROW SET NEW.n = (SELECT MAX(vector) FROM page); \
     CREATE PROCEDURE defragment () SELECT @@innodb_defragment; CREATE FUNCTION format_bytes (n INT) RETURNS INT DETERMINISTIC RETURN n";
-const STATEMENTS: &str = "USE wiki; SELECT vector FROM page WHERE n = 4711; SELECT n FROM page; SELECT n FROM own_temporary";
+const STATEMENTS: &str = "USE wiki; SELECT vector FROM page WHERE n = 4711; SELECT n FROM page; SELECT n FROM own_temporary; SELECT vector FROM own_temporary";
 
 pub fn names_what_would_fail(stage: &TestStage) -> Result<()> {
     let cluster = &stage.cluster;
@@ -50,13 +50,14 @@ pub fn names_what_would_fail(stage: &TestStage) -> Result<()> {
             "innodb_defragment",
             "FORMAT_BYTES",
         ];
-        ensure!(
-            named.iter().all(|it| screen.contains(it)) && !screen.contains("broken"),
-            "{screen}"
-        );
+        ensure!(named.iter().all(|it| screen.contains(it)), "{screen}");
     }
     ensure!(
-        checked.contains("1 trigger and 1 statement") && !checked.contains("4711"),
+        refused.contains("1 function, 1 procedure and 1 trigger would fail"),
+        "{refused}"
+    );
+    ensure!(
+        checked.contains("1 trigger and 2 statements") && !checked.contains("4711"),
         "{checked}"
     );
     ensure!(

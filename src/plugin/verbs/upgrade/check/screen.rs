@@ -1,5 +1,7 @@
 //! The result of `upgrade --check`.
 
+use std::collections::BTreeSet;
+
 use serde::Serialize;
 
 use diagnose::manager::rollout::backup_status_note;
@@ -122,16 +124,16 @@ impl Findings<'_> {
     }
 
     /// Such as `212 definitions and 41 statements`.
-    fn describe_tried(&self, unjudged_count: usize) -> String {
-        let subjects = self.definitions.tried.iter().map(|it| &it.subject);
-        let (statements, mut definitions): (Vec<_>, Vec<_>) =
-            subjects.partition(|it| matches!(it, Subject::Statement { .. }));
-        definitions.sort_by_key(|it| (it.kind(), it.name()));
-        definitions.dedup();
+    fn describe_tried(&self, unjudged: &[Subject]) -> String {
+        let subjects = BTreeSet::from_iter(self.definitions.tried.iter().map(|it| &it.subject));
+        let judged = subjects
+            .into_iter()
+            .filter(|it| unjudged.binary_search(it).is_err());
+        let (statements, definitions): (Vec<_>, Vec<_>) = judged.partition(|it| it.is_statement());
         format!(
             "{} definitions and {} statements",
             definitions.len(),
-            statements.len() - unjudged_count
+            statements.len()
         )
     }
 }
@@ -158,18 +160,11 @@ impl UpgradeCheck {
         }
 
         let mut not_seen = findings.unseen.clone();
-        let unread = &findings.definitions.unread;
-        not_seen.extend(unread.first().map(|it| {
-            format!(
-                "Definitions that the server does not show, such as {it}: {}.",
-                unread.len()
-            )
-        }));
         let (ready, summary) = match (&findings.checked, &start_refusal) {
             (Ok(checked), _) if !checked.incompatibilities.is_empty() => {
                 let (found, tried) = (
                     count_by_kind(&checked.incompatibilities),
-                    findings.describe_tried(checked.unjudged_count),
+                    findings.describe_tried(&checked.unjudged),
                 );
                 (
                     Some(false),
@@ -184,7 +179,7 @@ impl UpgradeCheck {
                 format!("Not ready: {} would not start with {image}", target.name),
             ),
             (Ok(checked), None) if doubts.is_empty() => {
-                let tried = findings.describe_tried(checked.unjudged_count);
+                let tried = findings.describe_tried(&checked.unjudged);
                 (
                     Some(true),
                     format!("Ready: {} starts, and accepts {tried}", checked.version),
@@ -192,12 +187,18 @@ impl UpgradeCheck {
             }
             _ => (None, format!("Unknown: {}", doubts.remove(0))),
         };
-        let unjudged_count = findings.checked.as_ref().map_or(0, |it| it.unjudged_count);
-        not_seen.extend((unjudged_count > 0).then(|| {
-            format!(
-                "Statements that no version can prepare, as on temporary tables: {unjudged_count}."
-            )
-        }));
+        if let Ok(checked) = &findings.checked {
+            let gaps = checked.describe_gaps(&findings.definitions);
+            not_seen.extend(gaps.map(|it| format!("The {it}.")));
+            let count = checked
+                .unjudged
+                .iter()
+                .filter(|it| it.is_statement())
+                .count();
+            not_seen.extend((count > 0).then(|| {
+                format!("More than the syntax of statements that lack a table, as without a USE: {count}.")
+            }));
+        }
         not_seen.extend(
             doubts
                 .into_iter()
