@@ -10,7 +10,6 @@ mod progress;
 mod rehearsal;
 mod selinux;
 mod trial;
-pub mod upgrade_check;
 mod waiting;
 
 use std::cell::{Cell, RefCell};

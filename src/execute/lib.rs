@@ -29,6 +29,7 @@ pub mod resize;
 pub mod restore;
 pub mod schedules;
 pub mod sessions;
+pub mod upgrade_check;
 
 use api::writes::ChangeFailure;
 use model::cluster::snapshot::Snapshot;

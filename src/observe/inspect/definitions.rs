@@ -147,7 +147,7 @@ async fn read_accounts(
         if host.is_empty() {
             let creation = quote_string(&format!("CREATE ROLE {user}"));
             return [
-                format!("SELECT {creation} AS creation"),
+                format!("SELECT {creation} AS km_creation"),
                 format!("SHOW GRANTS FOR {user}"),
             ];
         }

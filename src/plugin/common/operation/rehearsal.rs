@@ -7,6 +7,7 @@ use api::process::run_until_interrupted;
 use api::{Api, PodRef};
 use execute::executor::dirty_pages::{TIME_LIMIT, write_dirty_pages};
 use execute::helper::HelperRunner;
+use execute::upgrade_check::check_image;
 use model::failure::Failure;
 use observe::inspect::definitions::read_definitions;
 use observe::next_start::read_server_settings;
@@ -68,7 +69,13 @@ pub(super) async fn confirm_and_rehearse(
         let checked = match reading {
             Ok(definitions) if definitions.tried.is_empty() => return None,
             Ok(definitions) => {
-                let checking = runner.check_image((snapshot, member), image, &definitions, &run_id);
+                let checking = check_image(
+                    (api, &runner),
+                    (snapshot, member),
+                    image,
+                    &definitions,
+                    &run_id,
+                );
                 (checking.await).map(|it| (it.describe_gaps(&definitions), it))
             }
             Err(failure) => Err(failure.into()),

@@ -13,7 +13,7 @@ use diagnose::manifests::helper::rehearsal::RehearsalRequest;
 use diagnose::servers::limited_account::limited_account;
 use diagnose::servers::server_choice::{ServerSelector, SqlEffect, choose_server};
 use execute::helper::HelperRunner;
-use execute::helper::upgrade_check::CheckedImage;
+use execute::upgrade_check::{CheckedImage, check_image};
 use model::cluster::member_lookup::member_pod;
 use model::cluster::settings::ServerSettings;
 use model::cluster::slow_log::SlowLogSummary;
@@ -171,7 +171,13 @@ async fn ask_new_version<'a>(
     let (settings, start, checked) = tokio::join!(
         read_server_settings(api, snapshot, member, MAX_SILENCE),
         runner.rehearse_start(snapshot, &request, &run_id),
-        runner.check_image((snapshot, member), image, &definitions, &run_id),
+        check_image(
+            (api, runner),
+            (snapshot, member),
+            image,
+            &definitions,
+            &run_id
+        ),
     );
     Ok(Findings {
         request,

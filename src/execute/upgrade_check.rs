@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api::Api;
 use api::sql::connection::SqlConnection;
 use api::writes::{ChangeFailure, read_object};
 use diagnose::manifests::helper::{HelperBuilder, TemporaryServerVolume};
@@ -16,8 +17,8 @@ use model::version::Version;
 use observe::inspect::definitions::read_functions;
 use sql::quote::{quote_name, quote_string, to_hex};
 
-use super::{HelperPodError, HelperRunner};
 use crate::backup::temporary_server::TemporaryServer;
+use crate::helper::{HelperPodError, HelperRunner};
 
 /// As for a restore, which also accepts what an older server has accepted. One file holds all tables.
 const SETUP_SQL: &str = "SET SESSION foreign_key_checks = 0, innodb_strict_mode = OFF, GLOBAL innodb_file_per_table = OFF";
@@ -51,89 +52,81 @@ impl CheckedImage {
     }
 }
 
-impl HelperRunner<'_> {
-    /// A server with the image of `member` is asked only if the new one has rejected something.
-    pub async fn check_image(
-        &self,
-        (snapshot, member): (&Snapshot, Ordinal),
-        image: &str,
-        definitions: &Definitions,
-        run_id: &str,
-    ) -> Result<CheckedImage, Why> {
-        let set = snapshot.workload_of(member);
-        let workload =
-            read_object(self.api, set.kind.into(), self.namespace, &set.object_name).await?;
-        let builder = HelperBuilder {
-            set,
-            pod_template: &workload["spec"]["template"],
-        };
-        let ask = async |image: &str, role: &str| {
-            let suffix = String::from_iter(role.chars().chain(run_id.chars()).take(5));
-            let helper = builder
-                .temporary_server_helper(
-                    &suffix,
-                    &TemporaryServerVolume::NodeDisk,
-                    None,
-                    Some(image),
-                )
-                .map_err(|error| Why::Failed(error.to_string()))?;
-            let rejected = self
-                .find_rejected_helpers(std::slice::from_ref(&helper))
-                .await;
-            if let Some(rejection) = rejected.into_values().next() {
-                return Err(Why::from(HelperPodError::from(rejection)));
-            }
-            let asking = self.with_helper_pod(&helper, |pod| self.ask_server(pod, definitions));
-            Box::pin(asking).await?
-        };
-
-        let new = ask(image, "n").await?;
-        let mut old = None;
-        if !new.errors.is_empty() {
-            // A tag may have moved since the start of the member.
-            let pod = snapshot.members[&member].pod.as_ref();
-            let running = pod.and_then(|it| snapshot.server_container_in(it));
-            let present = running.and_then(Container::image_by_digest);
-            old = Some(ask(present.unwrap_or(&snapshot.revision_of(member).image), "o").await?);
+/// A server with the image of `member` is asked only if the new one has rejected something.
+pub async fn check_image(
+    (api, runner): (&Api, &HelperRunner<'_>),
+    (snapshot, member): (&Snapshot, Ordinal),
+    image: &str,
+    definitions: &Definitions,
+    run_id: &str,
+) -> Result<CheckedImage, Why> {
+    let set = snapshot.workload_of(member);
+    let workload = read_object(api, set.kind.into(), &set.namespace, &set.object_name).await?;
+    let builder = HelperBuilder {
+        set,
+        pod_template: &workload["spec"]["template"],
+    };
+    let ask = async |image: &str, role: &str| {
+        let suffix = String::from_iter(role.chars().chain(run_id.chars()).take(5));
+        let helper = builder
+            .temporary_server_helper(&suffix, &TemporaryServerVolume::NodeDisk, None, Some(image))
+            .map_err(|error| Why::Failed(error.to_string()))?;
+        let rejected = runner
+            .find_rejected_helpers(std::slice::from_ref(&helper))
+            .await;
+        if let Some(rejection) = rejected.into_values().next() {
+            return Err(Why::from(HelperPodError::from(rejection)));
         }
-        let incompatibilities = definitions.find_incompatibilities(&new, old.as_ref());
-        let rejected = new.errors.keys().map(|it| &definitions.tried[*it].subject);
-        let mut unjudged = BTreeSet::from_iter(rejected.cloned());
-        for found in &incompatibilities {
-            unjudged.remove(&found.subject);
-        }
-        Ok(CheckedImage {
-            unjudged: unjudged.into_iter().collect(),
-            incompatibilities,
-            version: new.version,
-        })
-    }
+        let asking = runner.with_helper_pod(&helper, |pod| ask_server(api, pod, definitions));
+        Box::pin(asking).await?
+    };
 
-    async fn ask_server(&self, pod: Pod, definitions: &Definitions) -> Result<Answers, Why> {
-        let failed = |error: &dyn std::fmt::Display| Why::Failed(error.to_string());
-        let server = TemporaryServer::new(self.api, pod).map_err(|it| failed(&it))?;
-        let settings = [
-            ("lower", &*definitions.lower_case_table_names),
-            ("skips_zones", "yes"),
-        ];
-        let script = server.build_script(&settings, "start_empty");
-        server.run_script(&script).await.map_err(|it| failed(&it))?;
-
-        let mut connection = SqlConnection::open_with(server.api(), &server.pod, SETUP_SQL).await?;
-        let [version, reserved] = connection
-            .query_each(["SELECT VERSION()", RESERVED_WORDS_QUERY])
-            .await?;
-        let [version, reserved] =
-            [version, reserved].map(|it| String::from_iter(it.into_iter().flatten().flatten()));
-        let answers = Answers {
-            version: version.parse().map_err(|it| failed(&it))?,
-            reserved_words: reserved.split_whitespace().map(str::to_owned).collect(),
-            functions: read_functions(&mut connection).await?,
-            errors: try_all(&mut connection, &definitions.tried).await?,
-        };
-        connection.close();
-        Ok(answers)
+    let new = ask(image, "n").await?;
+    let mut old = None;
+    if !new.errors.is_empty() {
+        // A tag may have moved since the start of the member.
+        let pod = snapshot.members[&member].pod.as_ref();
+        let running = pod.and_then(|it| snapshot.server_container_in(it));
+        let present = running.and_then(Container::image_by_digest);
+        old = Some(ask(present.unwrap_or(&snapshot.revision_of(member).image), "o").await?);
     }
+    let incompatibilities = definitions.find_incompatibilities(&new, old.as_ref());
+    let rejected = new.errors.keys().map(|it| &definitions.tried[*it].subject);
+    let mut unjudged = BTreeSet::from_iter(rejected.cloned());
+    for found in &incompatibilities {
+        unjudged.remove(&found.subject);
+    }
+    Ok(CheckedImage {
+        unjudged: unjudged.into_iter().collect(),
+        incompatibilities,
+        version: new.version,
+    })
+}
+
+async fn ask_server(api: &Api, pod: Pod, definitions: &Definitions) -> Result<Answers, Why> {
+    let failed = |error: &dyn std::fmt::Display| Why::Failed(error.to_string());
+    let server = TemporaryServer::new(api, pod).map_err(|it| failed(&it))?;
+    let settings = [
+        ("lower", &*definitions.lower_case_table_names),
+        ("skips_zones", "yes"),
+    ];
+    let script = server.build_script(&settings, "start_empty");
+    server.run_script(&script).await.map_err(|it| failed(&it))?;
+
+    let mut connection = SqlConnection::open_with(server.api(), &server.pod, SETUP_SQL).await?;
+    let [version, reserved] = connection
+        .query_each(["SELECT VERSION()", RESERVED_WORDS_QUERY])
+        .await?;
+    let [version, reserved] =
+        [version, reserved].map(|it| String::from_iter(it.into_iter().flatten().flatten()));
+    let answers = Answers {
+        version: version.parse().map_err(|it| failed(&it))?,
+        reserved_words: reserved.split_whitespace().map(str::to_owned).collect(),
+        functions: read_functions(&mut connection).await?,
+        errors: try_all(&mut connection, &definitions.tried).await?,
+    };
+    connection.close();
+    Ok(answers)
 }
 
 /// Repeats the rejected ones while that helps: a view may read another that comes later.
