@@ -26,14 +26,19 @@ const DETACHED_SESSION_SCRIPT: &str = include_str!("lease.sh");
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Starts a session that outlives this command. `afterwards` runs in another one when it has ended.
+/// Starts a session that outlives this command. When it has ended, `afterwards` runs in another one,
+/// and the files whose paths begin with `leftovers` are deleted.
 pub(crate) async fn run_detached(
     api: &Api,
     pod: &PodRef,
     statements: &str,
-    afterwards: &str,
+    (afterwards, leftovers): (&str, Option<&str>),
 ) -> Result<(), ChangeFailure> {
-    let variables = [("statements", statements), ("afterwards", afterwards)];
+    let variables = [
+        ("statements", statements),
+        ("afterwards", afterwards),
+        ("leftovers", leftovers.unwrap_or_default()),
+    ];
     let script = build_sql_script(
         api,
         pod,
@@ -109,7 +114,7 @@ impl<'a> Lease<'a> {
             self.api,
             &self.pod,
             &self.pause.begin_sql(&tables),
-            &self.pause.end_sql(),
+            (&self.pause.end_sql(), None),
         )
         .await?;
         let why = format!(
@@ -227,7 +232,7 @@ async fn release(api: &Api, pod: &PodRef, has_ended: &str) -> Result<(), ChangeF
     }
 }
 
-async fn await_condition(
+pub(crate) async fn await_condition(
     connection: &mut SqlConnection,
     condition: &str,
     otherwise: &str,

@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2154,SC2015
-# After client.sh and common.sh. Set by the caller: statements, and afterwards (statements, or empty).
+# After client.sh and common.sh. Set by the caller: statements, afterwards (statements, or empty), and leftovers (the start of paths, or empty).
 
 run_detached() {
   find_server
@@ -9,6 +9,7 @@ run_detached() {
     trap '' HUP
     printf '%s\n' "$statements" | query --skip-reconnect --skip-force --binary-mode
     [ -z "$afterwards" ] || query -e "$afterwards"
+    [ -z "$leftovers" ] || rm -f "$leftovers"*
   ) </dev/null >/dev/null 2>&1 &
   echo "$done"
 }

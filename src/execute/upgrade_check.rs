@@ -1,5 +1,8 @@
 //! Tries a server's definitions, and its application's statements, on temporary servers without rows.
 
+pub mod reads;
+pub mod watch;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use api::Api;
@@ -34,15 +37,17 @@ pub struct CheckedImage {
     pub incompatibilities: Vec<Incompatibility>,
     /// What the present version rejects too, as a broken view or a statement on a temporary table.
     /// Only its syntax was checked.
-    pub unjudged: Vec<Subject>,
+    pub unjudged: BTreeSet<Subject>,
+    /// The objects whose definition the live server does not show.
+    unread: Vec<String>,
 }
 
 impl CheckedImage {
     /// Says which definitions were not tried in full, if any.
     #[must_use]
-    pub fn describe_gaps(&self, definitions: &Definitions) -> Option<String> {
+    pub fn describe_gaps(&self) -> Option<String> {
         let unjudged = (self.unjudged.iter()).filter(|it| !it.is_statement());
-        let mut names = definitions.unread.clone();
+        let mut names = self.unread.clone();
         names.extend(unjudged.map(|it| format!("{} {}", it.kind(), it.name())));
         let first = names.first()?;
         Some(format!(
@@ -84,23 +89,23 @@ pub async fn check_image(
     let new = ask(image, "n").await?;
     let mut old = None;
     if !new.errors.is_empty() {
-        // A tag may have moved since the start of the member.
-        let pod = snapshot.members[&member].pod.as_ref();
-        let running = pod.and_then(|it| snapshot.server_container_in(it));
-        let present = running.and_then(Container::image_by_digest);
-        old = Some(ask(present.unwrap_or(&snapshot.revision_of(member).image), "o").await?);
+        old = Some(ask(&running_image(snapshot, member), "o").await?);
     }
     let incompatibilities = definitions.find_incompatibilities(&new, old.as_ref());
-    let rejected = new.errors.keys().map(|it| &definitions.tried[*it].subject);
-    let mut unjudged = BTreeSet::from_iter(rejected.cloned());
-    for found in &incompatibilities {
-        unjudged.remove(&found.subject);
-    }
     Ok(CheckedImage {
-        unjudged: unjudged.into_iter().collect(),
+        unjudged: definitions.find_unjudged(&new, &incompatibilities),
+        unread: definitions.unread.clone(),
         incompatibilities,
         version: new.version,
     })
+}
+
+/// By its digest, if that is known: a tag may have moved since the start of the member.
+#[must_use]
+pub fn running_image(snapshot: &Snapshot, member: Ordinal) -> String {
+    let container = snapshot.server_container_of(member);
+    (container.and_then(Container::image_by_digest))
+        .map_or_else(|| snapshot.revision_of(member).image, str::to_owned)
 }
 
 async fn ask_server(api: &Api, pod: Pod, definitions: &Definitions) -> Result<Answers, Why> {
@@ -136,7 +141,14 @@ async fn try_all(
 ) -> Result<BTreeMap<usize, ServerError>, ChangeFailure> {
     let mut open = Vec::from_iter(0..tried.len());
     loop {
-        let scripts = Vec::from_iter(open.iter().map(|it| script_of(&tried[*it])));
+        let scripts = Vec::from_iter(open.iter().map(|index| {
+            let verb = if tried[*index].subject.is_statement() {
+                "PREPARE km_tried FROM"
+            } else {
+                "EXECUTE IMMEDIATE"
+            };
+            script_of(&tried[*index], verb) + "; SELECT 1"
+        }));
         let results = open.iter().zip(connection.try_each(&scripts).await?);
         let errors = BTreeMap::from_iter(results.filter_map(|(index, result)| match result {
             Err(ChangeFailure::SqlError { code, message }) => {
@@ -156,15 +168,10 @@ async fn try_all(
 }
 
 /// The text travels as bytes, so that it stays one statement in every `sql_mode`.
-fn script_of(tried: &TriedSql) -> String {
+fn script_of(tried: &TriedSql, verb: &str) -> String {
     let database = Some(&*tried.database).filter(|it| !it.is_empty());
-    let verb = if tried.subject.is_statement() {
-        "PREPARE km_tried FROM"
-    } else {
-        "EXECUTE IMMEDIATE"
-    };
     format!(
-        "SET sql_mode = ''; USE {}; SET sql_mode = {}; {verb} CONVERT(X'{}' USING utf8mb4); SELECT 1",
+        "SET sql_mode = ''; USE {}; SET sql_mode = {}; {verb} CONVERT(X'{}' USING utf8mb4)",
         quote_name(database.unwrap_or("mysql")),
         quote_string(&tried.sql_mode),
         to_hex(tried.text.as_bytes())

@@ -369,6 +369,7 @@ pub fn snapshot_from_servers(servers: impl IntoIterator<Item = Server>) -> Snaps
             journal_summary: Fact::Known(JournalSummary::default()),
             last_promoted_member: None,
             last_scheduled_backup: None,
+            last_scheduled_test_at: None,
             schedules: Vec::new(),
 
             removed_replicas: Vec::new(),

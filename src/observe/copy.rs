@@ -31,21 +31,6 @@ impl ComparedServer {
         Ok(Self(connection))
     }
 
-    async fn select<const N: usize>(
-        &mut self,
-        query: &str,
-    ) -> Result<Vec<[String; N]>, ChangeFailure> {
-        let rows = self.0.execute(query).await?.into_iter();
-        rows.map(|row| {
-            Vec::from_iter(row.into_iter().map(Option::unwrap_or_default))
-                .try_into()
-                .map_err(|_| {
-                    ChangeFailure::OutcomeUnknown("its catalog is not readable".to_owned())
-                })
-        })
-        .collect()
-    }
-
     /// The definitions of all objects, and the number and checksum of the rows of each table.
     pub async fn read_contents(
         &mut self,
@@ -65,7 +50,7 @@ impl ComparedServer {
         let list = sql_list(databases);
         let mut contents = Contents::new();
         for source in &DEFINITION_SOURCES {
-            for [name, properties, wording] in self.select(&source.query(&list)).await? {
+            for [name, properties, wording] in self.0.query_texts(&source.query(&list)).await? {
                 contents.insert(name, (properties, wording));
             }
         }
@@ -75,7 +60,8 @@ impl ComparedServer {
     /// The number and checksum of the rows of a table.
     pub async fn read_rows(&mut self, table: &ComparableTable) -> Result<Contents, ChangeFailure> {
         let rows = self
-            .select(&table.range_checksum_query(&KeyRange::default()))
+            .0
+            .query_texts(&table.range_checksum_query(&KeyRange::default()))
             .await?;
         let entry = |[count, sum]: [String; 2]| {
             (
@@ -97,7 +83,10 @@ impl ComparedServer {
         ] {
             self.0.execute(statement).await?;
         }
-        let status = self.select("SHOW STATUS LIKE 'Binlog_snapshot_%'").await?;
+        let status = self
+            .0
+            .query_texts("SHOW STATUS LIKE 'Binlog_snapshot_%'")
+            .await?;
         let position = match &status[..] {
             [[_, file], [_, offset]] => offset.parse().ok().map(|it| (file.clone(), it)),
             _ => None,
@@ -125,7 +114,8 @@ impl ComparedServer {
     /// The value of a global variable. Empty if this version lacks it.
     pub async fn read_variable(&mut self, name: &str) -> Result<String, ChangeFailure> {
         let rows = self
-            .select(&format!(
+            .0
+            .query_texts(&format!(
                 "SHOW GLOBAL VARIABLES WHERE Variable_name = {}",
                 quote_string(name)
             ))
@@ -164,7 +154,8 @@ impl ComparedServer {
     pub async fn read_collations(&mut self) -> Result<BTreeMap<String, String>, ChangeFailure> {
         let query = "SELECT SCHEMA_NAME, DEFAULT_COLLATION_NAME FROM information_schema.SCHEMATA";
         Ok(self
-            .select(query)
+            .0
+            .query_texts(query)
             .await?
             .into_iter()
             .map(Into::into)
@@ -219,7 +210,7 @@ impl ComparedServer {
             "SELECT TABLE_SCHEMA, TABLE_NAME, ENGINE FROM information_schema.TABLES WHERE BINARY TABLE_SCHEMA IN ({}) AND ENGINE <> 'InnoDB' ORDER BY 1, 2",
             sql_list(databases)
         );
-        let rows = self.select(&query).await?.into_iter();
+        let rows = self.0.query_texts(&query).await?.into_iter();
         let tables =
             rows.map(|[database, name, engine]| (QualifiedName { database, name }, engine));
         Ok(tables.filter(|(_, engine)| has_own_rows(engine)).collect())
@@ -237,7 +228,8 @@ impl ComparedServer {
  AND ENGINE NOT IN ('MRG_MyISAM', 'FEDERATED', 'SPIDER', 'CONNECT')"
         );
         let mut tables = BTreeMap::from_iter(
-            self.select(&query)
+            self.0
+                .query_texts(&query)
                 .await?
                 .into_iter()
                 .map(|[database, name, kind]| ((database, name), (kind, Vec::new()))),
@@ -246,7 +238,7 @@ impl ComparedServer {
             "SELECT TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME, DATA_TYPE FROM information_schema.COLUMNS \
  WHERE BINARY TABLE_SCHEMA IN ({databases}) AND IS_GENERATED = 'NEVER' ORDER BY ORDINAL_POSITION"
         );
-        for [database, table, name, data_type] in self.select(&query).await? {
+        for [database, table, name, data_type] in self.0.query_texts(&query).await? {
             // A dump does not keep how often a sequence has cycled.
             if let Some((kind, columns)) = tables.get_mut(&(database, table))
                 && (kind != "SEQUENCE" || name != "cycle_count")
@@ -273,7 +265,7 @@ impl ComparedServer {
     /// All users and roles, each with a digest of how it logs in.
     pub async fn read_accounts(&mut self) -> Result<BTreeMap<Grantee, String>, ChangeFailure> {
         let rows = self
-            .select("SELECT User, Host, MD5(JSON_VALUE(Priv, '$.authentication_string')) FROM mysql.global_priv")
+            .0.query_texts("SELECT User, Host, MD5(JSON_VALUE(Priv, '$.authentication_string')) FROM mysql.global_priv")
             .await?;
         Ok(rows
             .into_iter()
@@ -293,7 +285,7 @@ impl ComparedServer {
         let mut grants = BTreeSet::new();
         for query in GRANT_QUERIES {
             for [name, privilege, kind, database, object, column, grantable] in
-                self.select(query).await?
+                self.0.query_texts(query).await?
             {
                 grants.extend(by_name.get(&name).map(|it| Grant {
                     grantee: (*it).clone(),
@@ -356,7 +348,7 @@ impl ComparedServer {
     /// The accounts that have a default role, each with its name.
     pub async fn read_default_roles(&mut self) -> Result<BTreeMap<Grantee, String>, ChangeFailure> {
         let query = "SELECT User, Host, JSON_VALUE(Priv, '$.default_role') FROM mysql.global_priv";
-        let rows = self.select(query).await?.into_iter();
+        let rows = self.0.query_texts(query).await?.into_iter();
         let roles = rows.map(|[user, host, role]| (Grantee { user, host }, role));
         Ok(roles.filter(|it| !it.1.is_empty()).collect())
     }
@@ -367,7 +359,7 @@ impl ComparedServer {
         other: &mut Self,
     ) -> Result<BTreeSet<String>, ChangeFailure> {
         let names = async |server: &mut Self| {
-            let rows = server.select("SHOW PRIVILEGES").await?.into_iter();
+            let rows = server.0.query_texts("SHOW PRIVILEGES").await?.into_iter();
             Ok::<_, ChangeFailure>(BTreeSet::from_iter(
                 rows.map(|[name, _, _]| name.to_uppercase()),
             ))
@@ -386,7 +378,8 @@ impl ComparedServer {
  AND (NOT {only_used} OR PLUGIN_LIBRARY IS NOT NULL AND EXISTS (SELECT 1 FROM mysql.global_priv WHERE User <> 'root' AND LOCATE(JSON_QUOTE(PLUGIN_NAME), BINARY Priv)))"
         );
         Ok(self
-            .select(&query)
+            .0
+            .query_texts(&query)
             .await?
             .into_iter()
             .map(Into::into)

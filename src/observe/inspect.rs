@@ -5,6 +5,7 @@ pub mod client_access;
 pub mod definitions;
 pub mod doctor;
 pub(crate) mod load;
+pub mod logged_writes;
 pub mod logs;
 pub mod programs;
 pub mod sessions;

@@ -1,13 +1,11 @@
 //! Reads the variables of a server, and the options of its next start.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use api::sql::connection::SqlConnection;
 use api::writes::{ChangeFailure, ResourceKind, read_object};
 use api::{Api, PodRef};
-use model::cluster::folders::find_mount;
-use model::cluster::settings::{ServerSettings, Variable, is_server_group, split_option};
+use model::cluster::settings::{ServerSettings, Variable, is_server_group};
 use model::cluster::snapshot::Snapshot;
 use model::containers::shell::CLIENT_SHELL_FUNCTIONS;
 use model::fact::{Fact, Why};
@@ -16,8 +14,6 @@ use model::names::Ordinal;
 use model::option_file::{Entry, OptionFile, parse_lines};
 
 use crate::reading_script::read_with_script;
-
-const IMAGE_OPTION_FILE: &str = "/etc/mysql/mariadb.conf.d/50-server.cnf";
 
 /// Leaves out passwords, as `settings.sh` does.
 const VARIABLES_QUERY: &str = "SELECT LOWER(VARIABLE_NAME), GLOBAL_VALUE, DEFAULT_VALUE, \
@@ -45,39 +41,10 @@ pub async fn read_server_settings(
             ..settings?
         };
         add_start_options(api, pod, &mut settings, &declared, limit).await?;
-        settings.image_options = find_image_options(&settings, layout, &declared);
         Ok(settings)
     };
     let result = tokio::time::timeout(limit, Box::pin(reading)).await;
     result.unwrap_or(Err(Why::TimedOut(limit))).into()
-}
-
-/// The options that no other source sets than the official image's file.
-fn find_image_options(
-    settings: &ServerSettings,
-    layout: &PodLayout,
-    declared: &[String],
-) -> BTreeSet<String> {
-    let (mut of_image, mut others) = (BTreeSet::new(), BTreeSet::new());
-    for (path, file) in &settings.files {
-        let is_of_image =
-            path == IMAGE_OPTION_FILE && find_mount(&layout.mounts, path, None).is_none();
-        for line in parse_lines(&file.text) {
-            if let Entry::Option { name, .. } = line.entry {
-                let names = if is_of_image {
-                    &mut of_image
-                } else {
-                    &mut others
-                };
-                names.insert(settings.resolve_option(name, None).0);
-            }
-        }
-    }
-    let arguments = settings.arguments.iter().chain(declared);
-    others.extend(
-        arguments.map(|argument| settings.resolve_option(split_option(argument).0, None).0),
-    );
-    &of_image - &others
 }
 
 /// Asks the server's program about `arguments`. Returns its exit code, and what it has logged.

@@ -95,6 +95,21 @@ impl SqlConnection {
         self.query_table(statement).await.map(|(_, rows)| rows)
     }
 
+    /// Runs a query with `N` columns. A NULL becomes an empty text.
+    pub async fn query_texts<const N: usize>(
+        &mut self,
+        query: &str,
+    ) -> Result<Vec<[String; N]>, ChangeFailure> {
+        let rows = self.execute(query).await?.into_iter();
+        let texts = rows.map(|row| Vec::from_iter(row.into_iter().map(Option::unwrap_or_default)));
+        let unexpected = |_| {
+            ChangeFailure::OutcomeUnknown("a result has other columns than its query".to_owned())
+        };
+        texts
+            .map(|row| row.try_into().map_err(unexpected))
+            .collect()
+    }
+
     /// Like [`Self::execute`], but returns each row as a map by column name.
     pub async fn query_named_rows(
         &mut self,

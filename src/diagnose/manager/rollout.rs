@@ -243,8 +243,17 @@ pub fn backup_status_note(snapshot: &Snapshot) -> String {
     let name = &snapshot.target.name;
     if let Some(backup) = snapshot.last_backup() {
         let age = format_age(snapshot.taken_at, backup.as_of);
+        let test = snapshot.backup_tested_at().map_or_else(
+            || "no restore test is known".to_owned(),
+            |tested_at| {
+                format!(
+                    "a restore test passed {} ago",
+                    format_age(snapshot.taken_at, tested_at)
+                )
+            },
+        );
         return format!(
-            "The last backup of {name} was made {age} ago: {}",
+            "The last backup of {name} was made {age} ago, and {test}: {}",
             backup.location
         );
     }

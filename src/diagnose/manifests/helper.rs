@@ -40,8 +40,8 @@ pub(crate) use backups::{
     AUTHENTICATION_PLUGINS, MISSING_OBJECT_ERRORS, place_with_other_pvc_users, remove_disk_limit,
 };
 pub use backups::{
-    BACKUPS_MOUNT_PATH, TEMPORARY_SERVER_PATH, TemporaryServerVolume, clone_claim_spec,
-    requested_claim_size,
+    BACKUPS_MOUNT_PATH, SUCCESSOR_CONTAINER_NAME, TEMPORARY_SERVER_PATH, TemporaryServerVolume,
+    clone_claim_spec, requested_claim_size,
 };
 pub use log::{
     HelperLogError, confirm_copy_task_finished, confirm_file_changed, confirm_grastate_written,

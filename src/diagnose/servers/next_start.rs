@@ -1,5 +1,5 @@
 //! The settings that the next start of a server changes: a `SET GLOBAL` that no option repeats, and
-//! the defaults of another release series.
+//! what a rehearsal of that start has reported.
 
 pub mod pod_quota;
 
@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::cluster::settings::{ServerSettings, Variable, canonical_name};
 use model::cluster::snapshot::Snapshot;
+use sql::quote::shell_join;
 
 /// The prefixes of variables that describe a role or a passing state. The operator, Galera, backup
 /// programs and this plugin set them, and they must not be put into an option file.
@@ -63,14 +64,10 @@ const SET_BY_REHEARSAL: [&str; 5] = [
     "innodb_buffer_pool_",
 ];
 
-type Series = (u32, u32);
-
 /// A variable whose change applications notice.
 struct Noticeable {
     name: &'static str,
     effect: &'static str,
-    /// The series that has changed the default, and the default since then.
-    new_default: Option<(Series, &'static str)>,
     /// How a server behaves that lacks the variable.
     value_if_absent: Option<&'static str>,
     /// The only flag that matters, and only if it is lost.
@@ -82,15 +79,9 @@ impl Noticeable {
         Self {
             name,
             effect,
-            new_default: None,
             value_if_absent: None,
             flag: None,
         }
-    }
-
-    const fn since(mut self, series: Series, default: &'static str) -> Self {
-        self.new_default = Some((series, default));
-        self
     }
 
     const fn if_it_loses(mut self, flag: &'static str) -> Self {
@@ -105,29 +96,24 @@ impl Noticeable {
 }
 
 const NOTICEABLE: [Noticeable; 13] = [
-    Noticeable::new("character_set_server", "applies to new databases").since((11, 6), "utf8mb4"),
-    Noticeable::new("collation_server", "new databases sort differently")
-        .since((11, 6), "utf8mb4_uca1400_ai_ci"),
+    Noticeable::new("character_set_server", "applies to new databases"),
+    Noticeable::new("collation_server", "new databases sort differently"),
     Noticeable::new(
         "character_set_collations",
         "joins of old and new tables can fail with error 1267",
     )
-    .since((11, 5), "utf8mb4=utf8mb4_uca1400_ai_ci")
     .if_absent(""),
     Noticeable::new(
         "innodb_snapshot_isolation",
         "if ON, concurrent updates can fail with error 1020",
     )
-    .since((11, 6), "ON")
     .if_absent("OFF"),
     Noticeable::new(
         "explicit_defaults_for_timestamp",
         "if ON, new TIMESTAMP columns are not set automatically",
-    )
-    .since((10, 10), "ON"),
+    ),
     // 10.6 has added the flag in order to keep the meaning.
     Noticeable::new("old_mode", "without UTF8_IS_UTF8MB3, utf8 means utf8mb4")
-        .since((13, 1), "")
         .if_it_loses("UTF8_IS_UTF8MB3"),
     Noticeable::new("sql_mode", "decides which statements are accepted"),
     Noticeable::new("tx_isolation", "decides what transactions see"),
@@ -160,6 +146,23 @@ pub struct SettingChange {
     pub option: Option<String>,
 }
 
+impl std::fmt::Display for SettingChange {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} {}", self.name, self.description)
+    }
+}
+
+/// The sentence with the command that prevents these changes of a cluster.
+#[must_use]
+pub fn describe_how_to_keep(cluster: &str, changes: &[SettingChange]) -> Option<String> {
+    let options = Vec::from_iter(changes.iter().filter_map(|change| change.option.clone()));
+    options.first()?;
+    Some(format!(
+        "To keep the present values, first run `kubectl mariadb config set {cluster} {}`.",
+        shell_join(&options)
+    ))
+}
+
 fn describe_values(present: &str, next: &str) -> String {
     let [present, next] = [present, next].map(|it| if it.is_empty() { "''" } else { it });
     format!("from {present} to {next}")
@@ -176,9 +179,13 @@ pub fn lost_settings(settings: &ServerSettings, snapshot: &Snapshot) -> Vec<Sett
         .variables
         .get("innodb_max_dirty_pages_pct")
         .is_some_and(|it| it.is_set_by_sql && is_same_value(it, "0"));
+    // `upgrade --check --watch-for` puts it back, which the server counts as a change.
+    let has_general_log =
+        (settings.variables.get("general_log")).is_some_and(|log| log.value == "ON");
     let is_users_choice = |name: &String| {
         !(RUNTIME_STATE_PREFIXES.iter().any(|it| name.starts_with(it))
             || settings.names_in_init_file.contains(name)
+            || !has_general_log && name == "general_log_file"
             || is_flushing && name == "innodb_io_capacity"
             || logs_rows_for_move && name == "binlog_format"
             || has_operator && name == OPERATOR_VARIABLE)
@@ -264,31 +271,6 @@ pub(crate) fn parse_number(text: &str) -> Option<f64> {
     let scaled = suffixes.find_map(|(suffix, power)| Some((text.strip_suffix(suffix)?, power)));
     let (digits, power) = scaled.unwrap_or((text, 0));
     Some(digits.parse::<f64>().ok()? * 1024_f64.powi(power))
-}
-
-/// The defaults that change between two series, and that no option overrides.
-#[must_use]
-pub fn changed_defaults(settings: &ServerSettings, from: Series, to: Series) -> Vec<SettingChange> {
-    // The option file of the new image replaces that of the old one.
-    let lasting = |name: &str| {
-        settings
-            .option(name)
-            .filter(|_| !settings.image_options.contains(name))
-    };
-    let keeps_collation = lasting("character_set_server")
-        .is_some_and(|it| it != "utf8mb4" || lasting("character_set_collations").is_some());
-    let defaults = NOTICEABLE.iter().filter_map(|it| {
-        let (mut since, default) = it.new_default?;
-        // The official image of 11.4 has them in that file, before they became the server's defaults.
-        if it.name.contains("collation") && !settings.image_options.is_empty() {
-            since = (11, 4);
-        }
-        let is_overridden =
-            lasting(it.name).is_some() || it.name == "collation_server" && keeps_collation;
-        (from < since && since <= to && !is_overridden)
-            .then(|| (it.name.to_owned(), default.to_owned()))
-    });
-    noticeable_changes(settings, &defaults.collect())
 }
 
 /// Compares the variables that applications notice with their values after the next start.

@@ -3,6 +3,8 @@
 //! cluster.
 
 use std::cell::OnceCell;
+use std::convert::Infallible;
+use std::time::Duration;
 
 use super::dump_script::RUN_DUMP_SCRIPT;
 use api::exec::in_pod::{self, PodScriptError};
@@ -12,7 +14,7 @@ use api::{Api, PodRef};
 use diagnose::backup::source::CatchUpTarget;
 use diagnose::backup::trial_load::DEFAULT_DATABASE;
 use diagnose::manifests::helper::{
-    BACKUPS_MOUNT_PATH, HELPER_CONTAINER_NAME, TEMPORARY_SERVER_PATH,
+    BACKUPS_MOUNT_PATH, HELPER_CONTAINER_NAME, SUCCESSOR_CONTAINER_NAME, TEMPORARY_SERVER_PATH,
 };
 use diagnose::manifests::helper::{DATADIR_FILE_SHELL_FUNCTIONS, LAUNCH_SHELL_FUNCTIONS};
 use diagnose::manifests::helper::{SERVER_SCRIPT, SHARED_SHELL_FUNCTIONS};
@@ -90,6 +92,31 @@ impl TemporaryServer {
     #[must_use]
     pub const fn api(&self) -> &Api {
         &self.api
+    }
+
+    /// The server in the pod's second container, which has the same files.
+    pub(crate) fn successor(&self) -> Self {
+        Self {
+            api: self.api.clone(),
+            pod: PodRef {
+                container: SUCCESSOR_CONTAINER_NAME.to_owned(),
+                ..self.pod.clone()
+            },
+            ip: self.ip.clone(),
+            cluster_datadir: None,
+            default_database: self.default_database.clone(),
+            loaded_dump: OnceCell::new(),
+        }
+    }
+
+    /// A helper container ends when no command has run in it for a minute.
+    pub async fn keep_successor_running(&self) -> Infallible {
+        let successor = self.successor();
+        loop {
+            tokio::time::sleep(Duration::from_secs(10)).await;
+            let script = successor.build_script(&[], "stay");
+            successor.run_script(&script).await.ok();
+        }
     }
 
     /// Restores the backup and starts the server on it.

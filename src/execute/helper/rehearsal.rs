@@ -55,6 +55,7 @@ impl HelperRunner<'_> {
             image: (request.new_image.map(str::to_owned))
                 .unwrap_or_else(|| snapshot.revision_of(request.ordinal).image),
             version: None,
+            start_seconds: None,
             variables: BTreeMap::new(),
             passwords: Fact::Unknown(Why::NotRequested),
             outcome,
@@ -204,8 +205,9 @@ impl HelperRunner<'_> {
             (Err(why), RehearsalOutcome::Passed) => RehearsalOutcome::Inconclusive(why.to_string()),
             (_, outcome) => outcome,
         };
-        let mut variables = BTreeMap::new();
+        let (mut variables, mut start_seconds) = (BTreeMap::new(), None);
         if outcome == RehearsalOutcome::Passed {
+            start_seconds = seconds_until_result(&pod);
             variables =
                 reported_variables(&self.read_container_log(&pod, HELPER_CONTAINER_NAME).await?);
         }
@@ -227,6 +229,7 @@ impl HelperRunner<'_> {
         }
         Ok(RehearsalReport {
             variables,
+            start_seconds,
             passwords,
             image: rehearsal.helper.image.clone(),
             version: parse_server_version(&prepare_log).ok(),
@@ -424,4 +427,19 @@ impl HelperRunner<'_> {
 fn has_printed_result(container: &Container) -> bool {
     container.name == HELPER_CONTAINER_NAME
         && matches!(&container.state, ContainerState::Terminated(end) if end.exit_code == 0)
+}
+
+fn seconds_until_result(pod: &Pod) -> Option<u32> {
+    let helper = pod
+        .containers
+        .iter()
+        .find(|container| has_printed_result(container))?;
+    let ContainerState::Terminated(end) = &helper.state else {
+        return None;
+    };
+    end.finished_at?
+        .duration_since(pod.created_at)
+        .as_secs()
+        .try_into()
+        .ok()
 }

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use jiff::Timestamp;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -378,6 +379,17 @@ pub async fn record_backup(
     backup: &LastBackup,
 ) -> Result<(), ChangeFailure> {
     let data = json!({"backup": json!(backup).to_string(), "backupOf": workload.recorded_kind()});
+    write_unlocked_keys(api, target, workload, data).await
+}
+
+/// Stores that a backup of a cluster has passed a restore test.
+pub async fn record_backup_test(
+    api: &Api,
+    target: &Target,
+    workload: &Workload,
+    tested_at: Timestamp,
+) -> Result<(), ChangeFailure> {
+    let data = json!({"backupTested": json!(tested_at).to_string()});
     write_unlocked_keys(api, target, workload, data).await
 }
 

@@ -79,7 +79,7 @@ pub(crate) async fn prepare_write_lock(
     connection
         .execute(&format!("DO GET_LOCK('{TRIGGER_LOCK_NAME}', 3)"))
         .await?;
-    run_detached(api, pod, &holder_sql(), "").await
+    run_detached(api, pod, &holder_sql(), ("", None)).await
 }
 
 /// Makes the server read-only, disables its scheduled events, and returns when the lock is held.

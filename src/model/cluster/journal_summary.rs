@@ -25,6 +25,9 @@ pub struct JournalSummary {
     /// of the same name.
     #[serde(rename = "backup")]
     pub last_backup: Option<LastBackup>,
+    /// When a temporary server has last restored a backup of the cluster, and read all its tables.
+    #[serde(skip)]
+    pub backup_tested_at: Option<Timestamp>,
     /// Whether the unfinished operation is a restore that has begun to load in place.
     #[serde(skip)]
     pub is_overwriting_databases: bool,
@@ -170,6 +173,7 @@ impl JournalSummary {
                 || peer.is_overwriting_databases,
             is_swapping_tables: self.is_swapping_tables || peer.is_swapping_tables,
             gitops_pauses: [self.gitops_pauses, peer.gitops_pauses].concat(),
+            backup_tested_at: self.backup_tested_at.max(peer.backup_tested_at),
             last_backup: backups.max_by_key(|backup| backup.as_of),
         }
     }

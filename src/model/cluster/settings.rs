@@ -1,6 +1,6 @@
 //! The global variables of a running server, beside the options that its next start reads.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -40,8 +40,6 @@ pub struct ServerSettings {
     /// The options on the command line of the running server.
     pub arguments: Vec<String>,
     pub node_memory_bytes: Option<u64>,
-    /// The `options` that only the official image's own files set, so that another image may not.
-    pub image_options: BTreeSet<String>,
 }
 
 impl std::fmt::Debug for ServerSettings {

@@ -9,7 +9,11 @@ const MAX_FORMS: usize = 10_000;
 /// Of a longer statement, only the beginning counts.
 const MAX_STATEMENT_BYTES: usize = 64 << 10;
 const MAX_FORM_BYTES: usize = 2048;
-const OTHER_FORMS: &str = "(other statements)";
+/// The size of a text that is kept for every form.
+pub const SHORT_STATEMENT_BYTES: usize = 4096;
+/// Only so many forms keep a longer one.
+const MAX_FORMS_WITH_LONG_TEXT: usize = 1000;
+pub(crate) const OTHER_FORMS: &str = "(other statements)";
 
 /// One statement, or the sum of all with one form.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -28,7 +32,7 @@ pub struct SlowRun {
     pub pod: String,
     pub account: String,
     pub database: String,
-    /// `None` if it is too long to be kept.
+    /// That of another run if it is too long to be kept. `None` if all are.
     pub text: Option<String>,
 }
 
@@ -168,6 +172,9 @@ impl SlowLogSummary {
             (form, key) = (OTHER_FORMS.to_owned(), OTHER_FORMS.to_owned());
         }
 
+        let is_kept = text.len() <= SHORT_STATEMENT_BYTES
+            || (entry.text.len() < MAX_STATEMENT_BYTES
+                && self.statements.len() < MAX_FORMS_WITH_LONG_TEXT);
         let sum = self.statements.entry(key).or_insert_with(|| SlowStatement {
             form,
             ..SlowStatement::default()
@@ -176,14 +183,18 @@ impl SlowLogSummary {
         sum.total_microseconds = sum.total_microseconds.saturating_add(entry.microseconds);
         sum.rows_read = sum.rows_read.saturating_add(entry.rows_read);
         sum.rows_sent = sum.rows_sent.saturating_add(entry.rows_sent);
-        if sum.count == 1 || entry.microseconds > sum.slowest.microseconds {
+        let is_slowest = sum.count == 1 || entry.microseconds > sum.slowest.microseconds;
+        if is_slowest {
             sum.slowest = SlowRun {
                 microseconds: entry.microseconds,
                 pod: self.pod.clone(),
                 account: self.account.clone(),
                 database: self.database.clone(),
-                text: (text.len() <= 2 * MAX_FORM_BYTES).then(|| text.to_owned()),
+                text: sum.slowest.text.take(),
             };
+        }
+        if is_kept && (is_slowest || sum.slowest.text.is_none()) {
+            sum.slowest.text = Some(text.to_owned());
         }
     }
 

@@ -92,6 +92,8 @@ pub struct ClusterObjects {
     /// The newest successful backup made by a CronJob of `backup schedule`. It is looked up only
     /// by the commands that show it.
     pub last_scheduled_backup: Option<Box<LastBackup>>,
+    /// When the restore test of a schedule has last passed. It is looked up with that backup.
+    pub last_scheduled_test_at: Option<Timestamp>,
     /// The CronJobs of `backup schedule`. Operations and `wait` do not depend on them, and get none.
     pub schedules: Vec<BackupCronJob>,
     /// `None` unless the primary has a StatefulSet of its own, with an option file that can be edited.
@@ -141,6 +143,14 @@ impl Snapshot {
             .chain(scheduled)
             .chain(recorded)
             .max_by_key(|backup| backup.as_of)
+    }
+
+    /// When a backup of the cluster has last passed a restore test.
+    #[must_use]
+    pub fn backup_tested_at(&self) -> Option<Timestamp> {
+        let journal = self.objects.journal_summary.known();
+        let recorded = journal.and_then(|summary| summary.backup_tested_at);
+        recorded.max(self.objects.last_scheduled_test_at)
     }
 
     /// The ports on which any container of a member's pod listens, while its server runs.

@@ -3,6 +3,7 @@
 //! Only what a server of the present version accepts in the same place counts as rejected. So no
 //! rule has to know a version, or what a temporary server lacks.
 
+pub mod reads;
 pub mod statement_file;
 #[cfg(test)]
 mod tests;
@@ -13,7 +14,7 @@ use sql::statement::Quoting;
 use sql::statement::piece::{SqlTokenKind, tokenize_sql};
 use sql::statement::values::{error_without_values, without_values};
 
-use super::slow_log::SlowStatement;
+use super::slow_log::{OTHER_FORMS, SlowStatement};
 use crate::version::Version;
 
 const ER_PARSE_ERROR: u32 = 1064;
@@ -107,16 +108,24 @@ impl Subject {
 }
 
 impl Definitions {
+    /// The database that has all tables.
+    #[must_use]
+    pub fn only_database(&self) -> Option<&str> {
+        let mut tables = self
+            .tried
+            .iter()
+            .filter(|tried| tried.subject.kind() == "table");
+        let first = &tables.next()?.database;
+        tables
+            .all(|table| table.database == *first)
+            .then_some(first)
+    }
+
     /// Adds the statements of an application. One that names no database gets the only one that has
-    /// tables. Returns the number of those whose text was too long to be kept.
-    pub fn add_statements(&mut self, statements: Vec<SlowStatement>) -> usize {
-        let tables = self.tried.iter().filter(|it| it.subject.kind() == "table");
-        let mut databases = BTreeSet::from_iter(tables.map(|it| it.database.clone()));
-        let only = databases
-            .pop_first()
-            .filter(|_| databases.is_empty())
-            .unwrap_or_default();
-        let mut long_count = 0;
+    /// tables. Returns how often those have run whose text was not kept.
+    pub fn add_statements(&mut self, statements: Vec<SlowStatement>) -> u64 {
+        let only = self.only_database().unwrap_or_default().to_owned();
+        let mut untried_count = 0;
         for SlowStatement {
             form,
             count,
@@ -128,25 +137,55 @@ impl Definitions {
             let is_passing = !slowest.pod.is_empty()
                 && PASSING_STATEMENTS.iter().any(|it| start.starts_with(it))
                 && !start.contains(" TEMPORARY ");
-            match slowest.text {
-                _ if is_passing => {}
-                None => long_count += 1,
-                Some(text) if text.starts_with("# administrator command") => {}
-                Some(text) => self.tried.push(TriedSql {
-                    subject: Subject::Statement {
-                        form,
-                        count,
-                        account: slowest.account,
-                    },
-                    database: Some(slowest.database)
-                        .filter(|it| !it.is_empty())
-                        .unwrap_or_else(|| only.clone()),
-                    sql_mode: self.sql_mode.clone(),
-                    text,
-                }),
+            let text = match slowest.text {
+                _ if is_passing => continue,
+                Some(text) if text.starts_with("# administrator command") => continue,
+                Some(text) if form != OTHER_FORMS => text,
+                _ => {
+                    untried_count += count;
+                    continue;
+                }
+            };
+            let tried = TriedSql {
+                subject: Subject::Statement {
+                    form,
+                    count,
+                    account: slowest.account,
+                },
+                database: Some(slowest.database)
+                    .filter(|it| !it.is_empty())
+                    .unwrap_or_else(|| only.clone()),
+                sql_mode: self.sql_mode.clone(),
+                text,
+            };
+            // No log has the mode of a session, and applications such as Drupal set this one.
+            if tried.text.contains('"') {
+                let sql_mode = format!("ANSI_QUOTES,{}", tried.sql_mode);
+                self.tried.push(TriedSql {
+                    sql_mode: sql_mode.trim_end_matches(',').to_owned(),
+                    ..tried.clone()
+                });
+            }
+            self.tried.push(tried);
+        }
+        untried_count
+    }
+
+    /// What both versions reject, so that only its syntax was tried.
+    #[must_use]
+    pub fn find_unjudged(&self, new: &Answers, found: &[Incompatibility]) -> BTreeSet<Subject> {
+        let rejected = new.errors.keys().map(|index| &self.tried[*index].subject);
+        let mut unjudged = BTreeSet::from_iter(rejected.cloned());
+        for (index, tried) in self.tried.iter().enumerate() {
+            // It is enough that a statement works in one mode.
+            if tried.subject.is_statement() && !new.errors.contains_key(&index) {
+                unjudged.remove(&tried.subject);
             }
         }
-        long_count
+        for incompatibility in found {
+            unjudged.remove(&incompatibility.subject);
+        }
+        unjudged
     }
 
     /// `old` is needed only if `new` has errors.
@@ -173,7 +212,7 @@ impl Definitions {
                 (Some(_), _) => None,
                 (None, _) => self.describe_changed_function(tried, new),
             };
-            // An account has several statements.
+            // An account has several statements, and a statement may have two modes.
             let is_named = found.last().is_some_and(|it| it.subject == tried.subject);
             found.extend(reason.filter(|_| !is_named).map(|reason| Incompatibility {
                 subject: tried.subject.clone(),

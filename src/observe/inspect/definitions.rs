@@ -32,7 +32,7 @@ const SESSION_SETUP_SQL: &str =
 /// Without any object in a database of users, it returns nothing.
 pub async fn read_definitions(api: &Api, pod: &PodRef) -> Result<Definitions, ChangeFailure> {
     let mut connection = SqlConnection::open_read_only(api, pod).await?;
-    let mut objects = select::<4>(&mut connection, OBJECTS_QUERY).await?;
+    let mut objects = connection.query_texts::<4>(OBJECTS_QUERY).await?;
     objects.retain(|[_, _, database, _]| is_user_database(database));
     if objects.is_empty() {
         connection.close();
@@ -46,7 +46,7 @@ pub async fn read_definitions(api: &Api, pod: &PodRef) -> Result<Definitions, Ch
         .await
         .ok();
     let settings = "SELECT @@global.sql_mode, @@lower_case_table_names";
-    let [sql_mode, lower_case_table_names] = (select(&mut connection, settings).await?.pop())
+    let [sql_mode, lower_case_table_names] = (connection.query_texts(settings).await?.pop())
         .ok_or_else(|| ChangeFailure::OutcomeUnknown("its settings are not readable".to_owned()))?;
     let mut definitions = Definitions {
         sql_mode,
@@ -55,7 +55,7 @@ pub async fn read_definitions(api: &Api, pod: &PodRef) -> Result<Definitions, Ch
         ..Definitions::default()
     };
 
-    for [name, library] in select(&mut connection, PLUGINS_QUERY).await? {
+    for [name, library] in connection.query_texts(PLUGINS_QUERY).await? {
         let text = format!(
             "INSTALL PLUGIN IF NOT EXISTS {} SONAME {}",
             quote_name(&name),
@@ -63,10 +63,10 @@ pub async fn read_definitions(api: &Api, pod: &PodRef) -> Result<Definitions, Ch
         );
         definitions
             .tried
-            .push(definition(("plugin", &name), "", text));
+            .push(tried_definition(("plugin", &name), "", text));
     }
     // Definers come before their programs, and grants after their objects.
-    let (accounts, grants) = read_accounts(&mut connection).await?;
+    let (accounts, grants) = read_accounts(&mut connection, &mut definitions.unread).await?;
     definitions.tried.extend(accounts);
     add_objects(&mut connection, &objects, &mut definitions).await?;
     definitions.tried.extend(grants);
@@ -79,7 +79,7 @@ pub async fn read_functions(
     connection: &mut SqlConnection,
 ) -> Result<BTreeSet<String>, ChangeFailure> {
     let query = "SELECT UPPER(`FUNCTION`) FROM information_schema.SQL_FUNCTIONS";
-    match select(connection, query).await {
+    match connection.query_texts(query).await {
         Err(ChangeFailure::SqlError { .. }) => Ok(BTreeSet::new()),
         rows => Ok(rows?.into_iter().map(|[name]| name).collect()),
     }
@@ -121,7 +121,7 @@ async fn add_objects(
         {
             None => definitions.unread.push(format!("{kind} {name}")),
             Some(text) => {
-                let mut tried = definition((&kind, &name), used, text);
+                let mut tried = tried_definition((&kind, &name), used, text);
                 tried.sql_mode = row
                     .get("sql_mode")
                     .cloned()
@@ -137,8 +137,9 @@ async fn add_objects(
 /// Returns their creations and their grants. Only an administrator sees any.
 async fn read_accounts(
     connection: &mut SqlConnection,
+    unread: &mut Vec<String>,
 ) -> Result<(Vec<TriedSql>, Vec<TriedSql>), ChangeFailure> {
-    let accounts = match select::<2>(connection, ACCOUNTS_QUERY).await {
+    let accounts = match connection.query_texts::<2>(ACCOUNTS_QUERY).await {
         Err(error) if error.is_missing_privilege() => Vec::new(),
         rows => rows?,
     };
@@ -163,19 +164,23 @@ async fn read_accounts(
         let name = format!("{user}@{host}");
         for list in [&mut creations, &mut grants] {
             let rows: Vec<NamedRow> = results.next().and_then(Result::ok).unwrap_or_default();
+            let account = format!("account {name}");
+            if rows.is_empty() && !unread.contains(&account) {
+                unread.push(account);
+            }
             let texts = rows.into_iter().flat_map(|row| row.into_values().flatten());
             // The account of a temporary server may not grant that.
             let texts = texts.filter(|it| !it.starts_with("GRANT PROXY"));
             list.extend(texts.map(|text| {
                 let text = text.replacen("CREATE USER", "CREATE OR REPLACE USER", 1);
-                definition(("account", name.trim_end_matches('@')), "", text)
+                tried_definition(("account", name.trim_end_matches('@')), "", text)
             }));
         }
     }
     Ok((creations, grants))
 }
 
-fn definition((kind, name): (&str, &str), database: &str, text: String) -> TriedSql {
+fn tried_definition((kind, name): (&str, &str), database: &str, text: String) -> TriedSql {
     TriedSql {
         subject: Subject::Definition {
             kind: kind.to_owned(),
@@ -185,13 +190,4 @@ fn definition((kind, name): (&str, &str), database: &str, text: String) -> Tried
         sql_mode: "NO_ENGINE_SUBSTITUTION".to_owned(),
         text,
     }
-}
-
-async fn select<const N: usize>(
-    connection: &mut SqlConnection,
-    query: &str,
-) -> Result<Vec<[String; N]>, ChangeFailure> {
-    let rows = connection.execute(query).await?.into_iter();
-    let texts = rows.map(|row| Vec::from_iter(row.into_iter().map(Option::unwrap_or_default)));
-    Ok(texts.filter_map(|row| row.try_into().ok()).collect())
 }

@@ -51,6 +51,7 @@ pub(crate) fn initial_snapshot(set: Workload, pods: Vec<Pod>, taken_at: Timestam
             journal_summary: Fact::Unknown(Why::NotRequested),
             last_promoted_member: None,
             last_scheduled_backup: None,
+            last_scheduled_test_at: None,
             schedules: Vec::new(),
             primary_option_file: None,
             removed_replicas: Vec::new(),

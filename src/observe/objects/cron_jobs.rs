@@ -104,9 +104,12 @@ impl ScheduleCronJobs {
         Self(found.unwrap_or_default())
     }
 
-    /// Adds the latest successful backup of the cluster.
+    /// Adds the latest successful backup and restore test of the cluster.
     pub fn add_to_snapshot(&self, snapshot: &mut Snapshot) {
         snapshot.objects.last_scheduled_backup = self.last_backup(snapshot).map(Box::new);
+        let cron_jobs = self.of_cluster(snapshot, &[]).into_iter();
+        let tests = cron_jobs.filter(|job| job.work == ScheduledWork::RestoreTest);
+        snapshot.objects.last_scheduled_test_at = tests.filter_map(|job| job.last_success_at).max();
     }
 
     /// Also adds the state of each schedule.

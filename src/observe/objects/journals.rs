@@ -242,6 +242,7 @@ fn parse_summary(config_map: &Value, set: &Workload) -> Result<JournalSummary, W
     let data = &config_map["data"];
     let last_backup = parse_journal_key(config_map, "backup")?
         .filter(|_| data["backupOf"].as_str() == set.recorded_kind());
+    let backup_tested_at = parse_journal_key(config_map, "backupTested")?;
     let gitops_pauses = Vec::from_iter(recorded_pause(config_map).and_then(|record| {
         Some(GitOpsPauseSummary {
             workload: set.name.clone(),
@@ -258,6 +259,7 @@ fn parse_summary(config_map: &Value, set: &Workload) -> Result<JournalSummary, W
         return Ok(JournalSummary {
             open_move,
             last_backup,
+            backup_tested_at,
             gitops_pauses,
             move_record,
             ..JournalSummary::default()
@@ -281,6 +283,7 @@ fn parse_summary(config_map: &Value, set: &Workload) -> Result<JournalSummary, W
         is_overwriting_databases: current.is_loading_in_place() || suspended.is_loading_in_place(),
         is_swapping_tables: current.is_swapping_tables(),
         last_backup,
+        backup_tested_at,
         gitops_pauses,
         move_record,
         open_move,

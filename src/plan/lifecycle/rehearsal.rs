@@ -20,6 +20,7 @@ use model::passwords::CheckedCredentials;
 use model::version::image_with_version;
 use model::version::{Version, image_repository};
 
+use crate::engine::decision::Note;
 use crate::engine::guards::{Objection, REHEARSAL, judge_pod_passwords};
 
 use super::preview::PreparedOperation;
@@ -27,7 +28,7 @@ use super::preview::PreparedOperation;
 /// After this time, ConfigMaps and Secrets may have changed since the start of a canary.
 const CANARY_VALIDITY_SECONDS: i64 = 3600;
 const UNPROVEN_ADVICE: &str =
-    "remove that obstacle; to go on without the rehearsal, add --skip-rehearsal";
+    "remove that obstacle; to continue without the rehearsal, add --skip-rehearsal";
 
 /// The members whose start is rehearsed. Of the serving ones that the plan restarts, these are the
 /// first and the last of each StatefulSet, because start scripts choose the role by the ordinal.
@@ -88,19 +89,26 @@ pub(super) fn new_image(prepared: &PreparedOperation) -> Option<&str> {
 
 /// The member whose definitions are tried on the image of an upgrade to another series, with that image.
 #[must_use]
-pub fn image_to_check<'a>(
-    prepared: &PreparedOperation,
-    requests: &[RehearsalRequest<'a>],
-) -> Option<(Ordinal, &'a str)> {
+pub fn image_to_check(prepared: &PreparedOperation) -> Option<(Ordinal, &str)> {
     let snapshot = &prepared.snapshot;
-    let mut changes = requests
-        .iter()
+    let mut changes = starts_to_rehearse(prepared)
+        .into_iter()
         .filter_map(|it| Some((it.ordinal, it.new_image?)));
     changes.find(|(member, image)| {
         !prepared.task.traits().is_undo
             && responding_server(snapshot, *member).is_some()
             && SeriesChange::find(snapshot, *member, image).is_some()
     })
+}
+
+/// The warning of a plan that does not try the new series.
+#[must_use]
+pub fn unchecked_image_note(prepared: &PreparedOperation) -> Option<Note> {
+    let (_, image) = image_to_check(prepared)?;
+    Some(Note::warning(format!(
+        "The new version may change settings, or reject your SQL: `kubectl mariadb upgrade {} --image {image} --check` asks it.",
+        prepared.snapshot.target.name
+    )))
 }
 
 /// The refusal of `command_line`, if the new version is incompatible with any definition.
@@ -123,7 +131,7 @@ pub fn incompatibility_refusal(
     )
 }
 
-/// The refusal of a command that asks nobody, if the definitions could not be tried.
+/// The refusal of a command with `--yes`, if the definitions could not be tried.
 #[must_use]
 pub fn unchecked_image_refusal(image: &str, why: &Why, command_line: &str) -> Refusal {
     let summary = format!(
@@ -155,11 +163,26 @@ pub struct RehearsalReport {
     /// The variables of that server that the rehearsal itself does not set, as far as it has reported them.
     pub variables: BTreeMap<String, String>,
     pub outcome: RehearsalOutcome,
+    /// From the creation of its pod to the result, if it has passed.
+    pub start_seconds: Option<u32>,
     /// The passwords that its pod has got, if the request asks for them.
     pub passwords: Fact<CheckedCredentials>,
 }
 
 impl RehearsalReport {
+    /// For how long the server of `member` would not be Ready, without the time that its data takes.
+    #[must_use]
+    pub fn estimate_restart_seconds(&self, snapshot: &Snapshot, member: Ordinal) -> Option<u32> {
+        let layout = snapshot.layout_of(member);
+        // The kubelet notices the start at its next probe.
+        let probes = layout.startup_probe.iter().chain(&layout.readiness_probe);
+        Some(probes.fold(self.start_seconds?, |elapsed, probe| {
+            elapsed
+                .max(probe.initial_delay_seconds)
+                .saturating_add(probe.period_seconds.div_ceil(2))
+        }))
+    }
+
     /// The refusal of the command `command_line`, if the pod must not be replaced.
     #[must_use]
     pub fn refusal(
@@ -279,7 +302,7 @@ impl RehearsalReport {
         }
     }
 
-    /// The refusal of a command that asks nobody, if the rehearsal has proved nothing about a start
+    /// The refusal of a command with `--yes`, if the rehearsal has proved nothing about a start
     /// that cannot be undone.
     #[must_use]
     pub fn unproven_start_refusal(

@@ -4,17 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use diagnose::manifests::config::values::setting_key;
 use diagnose::servers::next_start::{
-    SettingChange, changed_defaults, lost_settings, noticeable_changes, other_changes,
+    SettingChange, describe_how_to_keep, lost_settings, noticeable_changes, other_changes,
 };
-use model::cluster::member_lookup::responding_server;
 use model::cluster::settings::ServerSettings;
 use model::fact::Fact;
 use model::names::Ordinal;
-use model::version::series_from_image_tag;
-use sql::quote::shell_join;
 
 use super::preview::PreparedOperation;
-use super::rehearsal::new_image;
+use super::rehearsal::{RehearsalReport, new_image};
 use crate::engine::decision::Note;
 
 /// The settings of the servers that an operation restarts.
@@ -38,9 +35,8 @@ impl RestartedServers {
                             notes.push(note);
                         }
                     }
-                    for changes in predict_changes(prepared, *member, settings) {
-                        members_by_changes.entry(changes).or_default().push(*member);
-                    }
+                    let changes = reverted_settings(prepared, settings);
+                    members_by_changes.entry(changes).or_default().push(*member);
                 }
                 Fact::Unknown(why) => notes.push(Note::warning(format!(
                     "It is unknown which settings of {} change: {why}.",
@@ -48,12 +44,39 @@ impl RestartedServers {
                 ))),
             }
         }
-        for ((cause, changes), members) in members_by_changes {
-            if let Some(details) = describe_changes(prepared, cause, &members, &changes) {
-                let names = Vec::from_iter(changes.iter().map(|change| change.name.as_str()));
-                let summary = format!("{cause}: {}.", names.join(", "));
-                notes.extend([Note::warning(summary), Note::detail(details)]);
+        notes.extend(change_notes(
+            prepared,
+            "The restart reverts a SET GLOBAL",
+            members_by_changes,
+        ));
+        notes
+    }
+
+    /// The notes of an upgrade about the variables that its rehearsals have reported.
+    #[must_use]
+    pub fn new_version_notes(
+        &self,
+        prepared: &PreparedOperation,
+        reports: &[(Ordinal, RehearsalReport)],
+    ) -> Vec<Note> {
+        let mut members_by_changes: BTreeMap<_, Vec<Ordinal>> = BTreeMap::new();
+        let mut others = BTreeSet::new();
+        for (member, report) in reports {
+            let changes = self.rehearsed_changes(prepared, *member, &report.variables);
+            members_by_changes.entry(changes).or_default().push(*member);
+            if let Some(settings) = self.0.get(member).and_then(Fact::known) {
+                let (_, changes) = other_changes(settings, &report.variables);
+                others.extend(changes.iter().map(SettingChange::to_string));
             }
+        }
+        let mut notes = change_notes(
+            prepared,
+            "The new version changes settings",
+            members_by_changes,
+        );
+        if !others.is_empty() {
+            let list = Vec::from_iter(others).join("; ");
+            notes.push(Note::detail(format!("Few notice these changes: {list}.")));
         }
         notes
     }
@@ -66,20 +89,7 @@ impl RestartedServers {
         member: Ordinal,
         next_values: &BTreeMap<String, String>,
     ) -> Option<String> {
-        // A canary returns to the values that all other members have.
-        if prepared.task.traits().is_undo {
-            return None;
-        }
-        let settings = self.0.get(&member)?.known()?;
-        let predicted = predict_changes(prepared, member, settings)
-            .into_iter()
-            .flat_map(|it| it.1);
-        let named: BTreeSet<String> = predicted.map(|it| it.name).collect();
-        let mut changes = noticeable_changes(settings, next_values);
-        if new_image(prepared).is_some() {
-            changes.extend(other_changes(settings, next_values).0);
-        }
-        changes.retain(|it| !named.contains(&it.name) && !is_requested(prepared, it));
+        let changes = self.rehearsed_changes(prepared, member, next_values);
         describe_changes(
             prepared,
             "the next start changes settings",
@@ -87,6 +97,46 @@ impl RestartedServers {
             &changes,
         )
     }
+
+    fn rehearsed_changes(
+        &self,
+        prepared: &PreparedOperation,
+        member: Ordinal,
+        next_values: &BTreeMap<String, String>,
+    ) -> Vec<SettingChange> {
+        let settings = self.0.get(&member).and_then(Fact::known);
+        // In an undo, a canary returns to the values that all other members have.
+        let (Some(settings), false) = (settings, prepared.task.traits().is_undo) else {
+            return Vec::new();
+        };
+        let reverted = reverted_settings(prepared, settings);
+        let mut changes = noticeable_changes(settings, next_values);
+        if new_image(prepared).is_some() {
+            changes.extend(other_changes(settings, next_values).0);
+        }
+        changes.retain(|change| {
+            reverted.iter().all(|named| named.name != change.name)
+                && !is_requested(prepared, change)
+        });
+        changes
+    }
+}
+
+/// A warning with the names, and a detail with the values, for each set of changes.
+fn change_notes(
+    prepared: &PreparedOperation,
+    cause: &str,
+    members_by_changes: BTreeMap<Vec<SettingChange>, Vec<Ordinal>>,
+) -> Vec<Note> {
+    let mut notes = Vec::new();
+    for (changes, members) in members_by_changes {
+        if let Some(details) = describe_changes(prepared, cause, &members, &changes) {
+            let names = Vec::from_iter(changes.iter().map(|change| change.name.as_str()));
+            let summary = format!("{cause}: {}.", names.join(", "));
+            notes.extend([Note::warning(summary), Note::detail(details)]);
+        }
+    }
+    notes
 }
 
 /// Whether the change is the purpose of the operation.
@@ -104,31 +154,13 @@ fn is_requested(prepared: &PreparedOperation, change: &SettingChange) -> bool {
     })
 }
 
-/// The changes by their cause.
-fn predict_changes(
+fn reverted_settings(
     prepared: &PreparedOperation,
-    member: Ordinal,
     settings: &ServerSettings,
-) -> [(&'static str, Vec<SettingChange>); 2] {
-    let snapshot = &prepared.snapshot;
-    let own_image = snapshot.revision_of(member).image;
-    let image = new_image(prepared).unwrap_or(&own_image);
-    let running =
-        responding_server(snapshot, member).map(|it| (it.version.major, it.version.minor));
-    let defaults = running
-        .zip(series_from_image_tag(image))
-        .filter(|(from, to)| from < to)
-        .map(|(from, to)| changed_defaults(settings, from, to));
-    let mut lost = lost_settings(settings, snapshot);
+) -> Vec<SettingChange> {
+    let mut lost = lost_settings(settings, &prepared.snapshot);
     lost.retain(|change| !is_requested(prepared, change));
-
-    [
-        (
-            "The new version changes defaults",
-            defaults.unwrap_or_default(),
-        ),
-        ("The restart reverts a SET GLOBAL", lost),
-    ]
+    lost
 }
 
 fn describe_changes(
@@ -139,20 +171,9 @@ fn describe_changes(
 ) -> Option<String> {
     changes.first()?;
     let snapshot = &prepared.snapshot;
-    let options = Vec::from_iter(changes.iter().filter_map(|change| change.option.clone()));
-    let list = Vec::from_iter(
-        changes
-            .iter()
-            .map(|it| format!("{} {}", it.name, it.description)),
-    );
+    let list = Vec::from_iter(changes.iter().map(SettingChange::to_string)).join("; ");
     let pods = snapshot.pod_names(members.iter()).join(", ");
-    let text = format!("{cause} on {pods}: {}.", list.join("; "));
-    Some(if options.is_empty() {
-        text
-    } else {
-        let (name, options) = (&snapshot.target.name, shell_join(&options));
-        format!(
-            "{text} To keep the present values, first run `kubectl mariadb config set {name} {options}`."
-        )
-    })
+    let mut sentences = vec![format!("{cause} on {pods}: {list}.")];
+    sentences.extend(describe_how_to_keep(&snapshot.target.name, changes));
+    Some(sentences.join(" "))
 }

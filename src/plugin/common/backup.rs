@@ -7,3 +7,4 @@ mod helper_pod;
 mod keys;
 pub mod new_file;
 pub mod storages;
+pub mod test_restore;

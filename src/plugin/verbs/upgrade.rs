@@ -3,14 +3,19 @@
 pub mod check;
 
 use std::path::PathBuf;
+use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, ValueHint};
 
+use model::backup::encryption::KeySource;
+use model::backup::place::BackupLocation;
 use plan::engine::decision::memo::PausedBy;
 use plan::operations::upgrade as upgrading;
 
 use crate::common::operation::request::OperationRequest;
 use crate::common::operation::stages::upgrade_cluster;
+use crate::flags::backup::location_parser;
+use crate::flags::duration;
 use crate::flags::manual::{CHECKING_COMMAND_EXITS, ManualPage};
 use crate::flags::write::ClusterChangeArgs;
 
@@ -50,18 +55,22 @@ pub struct UpgradeArgs {
     /// Upgrade although the new version rejects definitions
     #[arg(long, conflicts_with = "undo", help_heading = "Changes")]
     pub allow_rejected: bool,
-    /// Change nothing: try the start, the definitions and the statements of the slow log with the
-    /// image. Exits with 3 if any would fail
-    #[arg(long, requires = "image", conflicts_with_all = ["partition", "allow_rejected", "skip_rehearsal", "dry_run"], help_heading = "Changes")]
+    /// Change nothing: try the start, the definitions and the statements of the server's logs with
+    /// the image. Exits with 3 if any would fail
+    #[arg(long, requires = "image", conflicts_with_all = ["partition", "allow_rejected", "skip_rehearsal", "dry_run"], help_heading = "Check")]
     pub check: bool,
-    /// With --check: also try the statements of this slow log, general log or file of SQL
-    #[arg(
-        long,
-        value_name = "FILE",
-        requires = "check",
-        help_heading = "Changes"
-    )]
+    /// Try the statements that run in this time instead, such as 5m. The general log is on meanwhile
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse, requires = "check", help_heading = "Check")]
+    pub watch_for: Option<Duration>,
+    /// Try the statements of this slow log, general log or file of SQL instead
+    #[arg(long, value_name = "FILE", requires = "check", help_heading = "Check")]
     pub statements: Option<PathBuf>,
+    /// Also run the reads on this backup, with both versions, and time its conversion
+    #[arg(long, value_name = "BACKUP", value_hint = ValueHint::FilePath, value_parser = location_parser(), requires = "check", help_heading = "Check")]
+    pub from: Option<BackupLocation>,
+    /// Key of an encrypted backup: a file, or secret/NAME:KEY [default: the Secret that it was made with]
+    #[arg(long, value_name = "KEY", value_hint = ValueHint::FilePath, requires = "from", help_heading = "Check")]
+    pub decrypt_with: Option<KeySource>,
     #[command(flatten)]
     pub cluster_change: ClusterChangeArgs,
 }
@@ -82,15 +91,18 @@ pub const MANUAL: &[ManualPage] = &[ManualPage {
     exit_codes: CHECKING_COMMAND_EXITS,
 }];
 
-pub fn request(args: &UpgradeArgs) -> OperationRequest<'_> {
-    let upgrade = upgrading::UpgradeRequest {
+fn upgrade_request(args: &UpgradeArgs) -> upgrading::UpgradeRequest {
+    upgrading::UpgradeRequest {
         image: args.image.clone(),
         partition: args.partition,
         allows_lts_skip: args.allow_lts_skip,
         is_undo: args.undo,
         ..upgrading::UpgradeRequest::default()
-    };
+    }
+}
 
+pub fn request(args: &UpgradeArgs) -> OperationRequest<'_> {
+    let upgrade = upgrade_request(args);
     let mut change = args.cluster_change.skipping_rehearsal(args.skip_rehearsal);
     change.write.allows_rejected = args.allow_rejected;
     OperationRequest::new(

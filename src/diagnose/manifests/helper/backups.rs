@@ -33,6 +33,7 @@ const BACKUP_PVC_LABEL: &str = "kubectl-mariadb/backup-pvc";
 const MAX_LABEL_LENGTH: usize = 63;
 /// The directory in a helper pod that holds the files of a temporary server.
 pub const TEMPORARY_SERVER_PATH: &str = "/kubectl-mariadb/server";
+pub const SUCCESSOR_CONTAINER_NAME: &str = "successor";
 /// The account of a temporary server. The scripts read it from `MARIADB_ROOT_USER`.
 pub(super) const TEMPORARY_SERVER_ACCOUNT: &str = "kubectl-mariadb";
 
@@ -114,12 +115,26 @@ impl Helper {
     /// quota may reject it.
     pub fn with_more_memory(&self) -> Option<Self> {
         let mut helper = self.clone();
-        let limit = helper
-            .job_manifest
-            .pointer_mut("/spec/template/spec/containers/0/resources/limits/memory")?;
-        (limit.as_str()?.parse::<Quantity>().ok()?.bytes < 1 << 30)
-            .then(|| *limit = json!("1Gi"))?;
+        for container in
+            helper.job_manifest["spec"]["template"]["spec"]["containers"].as_array_mut()?
+        {
+            let limit = container.pointer_mut("/resources/limits/memory")?;
+            (limit.as_str()?.parse::<Quantity>().ok()?.bytes < 1 << 30)
+                .then(|| *limit = json!("1Gi"))?;
+        }
         Some(helper)
+    }
+
+    /// Adds a container with another image, and with the volumes of the temporary server.
+    pub fn add_successor_container(&mut self, image: &str) {
+        let containers = &mut self.job_manifest["spec"]["template"]["spec"]["containers"];
+        let mut successor = containers[0].clone();
+        successor["name"] = json!(SUCCESSOR_CONTAINER_NAME);
+        successor["image"] = json!(image);
+        // The kubelet starts containers in their order, so this one runs when the helper does.
+        *containers = json!([successor, containers[0]]);
+        self.container_names
+            .push(SUCCESSOR_CONTAINER_NAME.to_owned());
     }
 
     pub(super) fn record_backup_pvc(&mut self, claim: &str, is_writable: bool) {

@@ -78,6 +78,33 @@ start_empty() {
   echo "$done"
 }
 
+# Counts as work for the first process of the container, which looks every 5 s.
+stay() { sleep 6; echo "$done"; }
+
+# Gives the tables statistics that no longer change, so that the plans of two servers can be compared.
+analyze() {
+  find_server
+  find_socket
+  find_tool mariadb-check mysqlcheck
+  beat
+  "$tool" --no-defaults --user="$MARIADB_ROOT_USER" --socket="$socket" --all-databases --analyze >"$home/checked" 2>&1 </dev/null ||
+    fail "the tables could not be analyzed: $(tail -n 3 "$home/checked")"
+  rest
+  echo "$done"
+}
+
+shut_down() {
+  run=$home
+  find_server
+  beat
+  { kill "$pid" && await_end; } || fail "the temporary server cannot be stopped"
+  rest
+  echo "$done"
+}
+
+# Starts it on the files that the server of another container has left.
+take_over() { begin; serve; rest; echo "$done"; }
+
 # Fails for a backup that may be a good one, but that the user has to convert first.
 fail_unconverted() {
   echo "kubectl-mariadb: cause needs-conversion" >&2

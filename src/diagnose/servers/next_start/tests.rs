@@ -92,37 +92,39 @@ fn free_text_is_not_shown() {
     assert!(!format!("{lost:?} {settings:?}").contains("hunter"));
 }
 
-#[test]
-fn a_new_default_is_named_until_an_option_overrides_it() {
-    let mut settings = server(["character_set_server", "ENUM", "latin1", "latin1"], "");
-    assert_eq!(changed_defaults(&settings, (10, 11), (11, 4)), []);
-    assert_eq!(changed_defaults(&settings, (11, 8), (11, 8)), []);
+fn values<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {
+    pairs
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .into()
+}
 
-    let printed = options(changed_defaults(&settings, (10, 11), (11, 8)));
+#[test]
+fn the_options_that_keep_the_present_values_work_on_both_versions() {
+    let settings = server(["character_set_server", "ENUM", "latin1", "latin1"], "");
+    let next = values([
+        ("character_set_server", "utf8mb4"),
+        ("character_set_collations", "utf8mb4=utf8mb4_uca1400_ai_ci"),
+        ("innodb_snapshot_isolation", "ON"),
+    ]);
     assert_eq!(
-        printed,
+        options(noticeable_changes(&settings, &next)),
         [
             "character_set_server=latin1",
             "loose_character_set_collations=",
             "loose_innodb_snapshot_isolation=OFF"
         ]
     );
-    for option in printed {
-        settings.add_option(&format!("--{option}"));
-    }
-    assert_eq!(changed_defaults(&settings, (10, 11), (11, 8)), []);
 }
 
 #[test]
 fn old_mode_is_named_only_when_utf8_changes_its_meaning() {
     const FLAG: &str = "UTF8_IS_UTF8MB3";
     let of_11_8 = server(["old_mode", "SET", FLAG, FLAG], "");
-    assert_eq!(changed_defaults(&of_11_8, (11, 8), (13, 0)), []);
-    let printed = options(changed_defaults(&of_11_8, (11, 8), (13, 1)));
+    let printed = options(noticeable_changes(&of_11_8, &values([("old_mode", "")])));
     assert_eq!(printed, [format!("old_mode={FLAG}")]);
 
     let of_10_5 = server(["old_mode", "SET", "", ""], "");
-    let of_10_6 = [("old_mode".to_owned(), FLAG.to_owned())].into();
+    let of_10_6 = values([("old_mode", FLAG)]);
     assert_eq!(noticeable_changes(&of_10_5, &of_10_6), []);
 }
 

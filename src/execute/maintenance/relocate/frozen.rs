@@ -52,7 +52,7 @@ impl FrozenServer {
                  FLUSH LOCAL TABLES WITH READ LOCK; SET GLOBAL tx_read_only = 1; \
                  DO GET_LOCK('{LOCK_NAME}-held', 0); DO SLEEP(31536000)"
             );
-            run_detached(api, pod, &statements, "").await?;
+            run_detached(api, pod, &statements, ("", None)).await?;
         }
         let deadline = Instant::now() + Duration::from_secs(3 * LOCK_SECONDS);
         while Instant::now() < deadline {

@@ -1,4 +1,4 @@
-//! Reads an application's statements from a slow log, a general log or a file of SQL.
+//! Reads an application's statements from a slow log, a general log, a binary log or a file of SQL.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
@@ -24,7 +24,7 @@ pub fn add_statement_file(text: &str, summary: &mut SlowLogSummary) -> Result<()
         summary.begin_log("");
         text.lines().for_each(|line| summary.add_line(line));
     } else if GENERAL_LOG_ENTRY.is_match(text) {
-        add_general_log(text, summary);
+        GeneralLog::default().add_entries(text, summary);
     } else {
         let split = split_statements(text, Quoting::default(), ";")?;
         let statements = split.statements.into_iter().map(|it| it.text);
@@ -38,31 +38,69 @@ pub fn add_statement_file(text: &str, summary: &mut SlowLogSummary) -> Result<()
     Ok(())
 }
 
-fn add_general_log(text: &str, summary: &mut SlowLogSummary) {
-    // The account and the database of each connection.
-    let mut sessions: HashMap<&str, (String, String)> = HashMap::new();
-    let arguments = GENERAL_LOG_ENTRY.split(text).skip(1);
-    for (head, argument) in GENERAL_LOG_ENTRY.captures_iter(text).zip(arguments) {
-        let (_, [connection, command]) = head.extract();
-        let (account, database) = sessions.entry(connection).or_default();
-        match command {
-            // Such as `shop@10.0.0.7 on shop using TCP/IP`.
-            "Connect" => {
-                let selected = argument
-                    .split_once(" on ")
-                    .and_then(|it| it.1.split_once(" using "));
-                selected.map_or("", |it| it.0).clone_into(database);
-                argument
-                    .split('@')
-                    .next()
-                    .unwrap_or_default()
-                    .clone_into(account);
+/// Reads a general log in parts.
+#[derive(Debug, Default)]
+pub struct GeneralLog {
+    /// The account and the database of each connection, by its id.
+    pub sessions: HashMap<String, (String, String)>,
+}
+
+impl GeneralLog {
+    pub fn add_entries(&mut self, text: &str, summary: &mut SlowLogSummary) {
+        let arguments = GENERAL_LOG_ENTRY.split(text).skip(1);
+        for (head, argument) in GENERAL_LOG_ENTRY.captures_iter(text).zip(arguments) {
+            let (_, [connection, command]) = head.extract();
+            let (account, database) = self.sessions.entry(connection.to_owned()).or_default();
+            match command {
+                // Such as `shop@10.0.0.7 on shop using TCP/IP`.
+                "Connect" => {
+                    let selected = argument
+                        .split_once(" on ")
+                        .and_then(|it| it.1.split_once(" using "));
+                    selected.map_or("", |it| it.0).clone_into(database);
+                    argument
+                        .split('@')
+                        .next()
+                        .unwrap_or_default()
+                        .clone_into(account);
+                }
+                "Init DB" => argument.trim_end().clone_into(database),
+                "Query" | "Execute" if !select_database(argument, database) => {
+                    summary.add_statement((account, database), argument);
+                }
+                _ => {}
             }
-            "Init DB" => argument.trim_end().clone_into(database),
-            "Query" | "Execute" if !select_database(argument, database) => {
-                summary.add_statement((account, database), argument);
+        }
+    }
+}
+
+/// Reads the statements in the output of `mariadb-binlog`: those that were logged as such, and those
+/// that annotate rows.
+#[derive(Debug, Default)]
+pub struct BinaryLogText {
+    database: String,
+    statement: String,
+}
+
+impl BinaryLogText {
+    pub fn add_line(&mut self, line: &str, summary: &mut SlowLogSummary) {
+        const DELIMITER: &str = "/*!*/;";
+        let mapped_table = line
+            .split_once("\tTable_map: `")
+            .filter(|_| line.starts_with('#'));
+        if let Some(text) = line.strip_prefix("#Q> ") {
+            self.statement.extend([text, "\n"]);
+        } else if let Some((_, table)) = mapped_table {
+            let database = table.split("`.`").next().unwrap_or_default();
+            summary.add_statement(("", database), &std::mem::take(&mut self.statement));
+        } else if let Some(command) = line.strip_suffix(DELIMITER) {
+            let statement = std::mem::take(&mut self.statement);
+            if command.is_empty() {
+                summary.add_statement(("", &self.database), &statement);
             }
-            _ => {}
+            select_database(command, &mut self.database);
+        } else if !line.starts_with('#') {
+            self.statement.extend([line, "\n"]);
         }
     }
 }

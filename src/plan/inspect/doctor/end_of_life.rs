@@ -110,8 +110,12 @@ pub(super) fn check_end_of_life(context: &AuditContext) -> Result<CheckOutcome, 
         let finding = AuditFinding::new(finding, fix).with_commands([context.backup_command()]);
         return Ok(CheckOutcome::Found(vec![finding]));
     };
-    let upgrade = [Verb::Upgrade.command(&format!("{name} --image {image}"))];
-    let finding = AuditFinding::new(finding, "Upgrade to the next long-term series.");
+    let upgrade = [" --check", ""]
+        .map(|flag| Verb::Upgrade.command(&format!("{name} --image {image}{flag}")));
+    let finding = AuditFinding::new(
+        finding,
+        "Check the next long-term series, and upgrade to it.",
+    );
     Ok(CheckOutcome::Found(vec![finding.with_commands(upgrade)]))
 }
 

@@ -15,7 +15,7 @@ use diagnose::manifests::helper::{
     requested_claim_size,
 };
 use diagnose::operation::lock::{Conflict, ensure_unlocked};
-use execute::operation::journal::record_backup;
+use execute::operation::journal::{record_backup, record_backup_test};
 use execute::operation::prepare::read_workload_json;
 use model::backup::encryption::KeySource;
 use model::backup::place::BackupLocation;
@@ -266,6 +266,19 @@ impl<'a> ClusterHandle<'a> {
             description: Some(Box::new(backup.without_databases())),
         };
         record_backup(&self.api, &self.target, &self.stateful_set, &last).await
+    }
+
+    /// Records that a backup has passed a restore test, if it is one of this cluster and the user may.
+    pub async fn record_restore_test(&self, backup: &BackupDescription) {
+        let is_own = backup.origin.as_ref().is_some_and(|origin| {
+            origin.namespace == self.target.namespace && origin.name == self.target.name
+        });
+        if is_own && !backup.is_incomplete {
+            let now = self.process.clock.now();
+            record_backup_test(&self.api, &self.target, &self.stateful_set, now)
+                .await
+                .ok();
+        }
     }
 
     /// Runs `work` with the pod of a helper, which is always removed afterwards.

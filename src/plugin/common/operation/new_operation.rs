@@ -30,6 +30,7 @@ use plan::lifecycle::events::{JournalWriteError, OperationEvent};
 use plan::lifecycle::intent::Intent;
 use plan::lifecycle::journal::Outcome;
 use plan::lifecycle::preview::{OperationPreview, PreparedOperation};
+use plan::lifecycle::rehearsal::unchecked_image_note;
 use plan::lifecycle::task::Task;
 use plan::lifecycle::wait_times::WaitTimes;
 
@@ -273,6 +274,10 @@ async fn present_plan(
     let servers = read_restarted_servers(context, api, prepared).await;
     let notes = servers.plan_notes(prepared);
     prepared.plan.notes.extend(notes);
+    if context.change_flags.skips_rehearsal || context.change_flags.dry_run != DryRun::None {
+        let note = unchecked_image_note(prepared);
+        prepared.plan.notes.extend(note);
+    }
     messages.briefing = prepared.briefing();
 
     let (plan, mut gitops) = (&prepared.plan, GitOpsSteps::new(context, api, target));

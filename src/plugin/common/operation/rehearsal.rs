@@ -1,26 +1,34 @@
 //! The rehearsal before the first step of a plan. It changes nothing in the cluster, so it needs
 //! neither the confirmation, the lock nor the journal.
 
+use std::ops::ControlFlow;
+
 use futures::future::{join, join_all, maybe_done};
 
 use api::process::run_until_interrupted;
 use api::{Api, PodRef};
+use diagnose::report::refusal::Refusal;
 use execute::executor::dirty_pages::{TIME_LIMIT, write_dirty_pages};
 use execute::helper::HelperRunner;
-use execute::upgrade_check::check_image;
+use execute::upgrade_check::{CheckedImage, check_image};
+use model::cluster::upgrade_check::count_by_kind;
+use model::fact::Why;
 use model::failure::Failure;
+use model::names::Ordinal;
 use observe::inspect::definitions::read_definitions;
 use observe::next_start::read_server_settings;
+use plan::engine::decision::Note;
 use plan::lifecycle::events::OperationEvent;
 use plan::lifecycle::intent::Intent;
 use plan::lifecycle::preview::PreparedOperation;
 use plan::lifecycle::rehearsal::{
-    image_to_check, incompatibility_refusal, restarted_servers, starts_to_rehearse,
-    unchecked_image_refusal,
+    RehearsalReport, image_to_check, incompatibility_refusal, restarted_servers,
+    starts_to_rehearse, unchecked_image_refusal,
 };
 use plan::lifecycle::setting_changes::RestartedServers;
 
 use super::context::{OperationContext, add_nothing_changed_note, confirm_plan};
+use crate::flags::write::ChangeFlags;
 use crate::output::operation::{OperationMessages, OperationOutput, ProgressEvent};
 use crate::output::prompt::Confirmation;
 
@@ -39,16 +47,85 @@ pub(super) async fn read_restarted_servers(
     RestartedServers(join_all(reads).await.into_iter().collect())
 }
 
-/// Has the plan confirmed, and meanwhile rehearses the starts that it depends on. Returns the output
-/// with which the command ends, or `None` if the operation may begin.
+/// The results of rehearsals that have refused nothing.
+#[derive(Default)]
+struct Rehearsed {
+    reports: Vec<(Ordinal, RehearsalReport)>,
+    warnings: Vec<String>,
+}
+
+/// Has the plan confirmed, and rehearses the starts that it depends on. Returns the output with which
+/// the command ends, or `None` if the operation may begin.
 pub(super) async fn confirm_and_rehearse(
+    context: &mut OperationContext<'_>,
+    api: &Api,
+    messages: &mut OperationMessages<'_>,
+    intent: &Intent,
+    prepared: &mut PreparedOperation,
+    servers: &RestartedServers,
+) -> Result<Option<OperationOutput>, Failure> {
+    // The answers of another series are part of the plan.
+    let asks_afterwards =
+        !context.change_flags.skips_rehearsal && image_to_check(prepared).is_some();
+    let rehearsing = rehearse(context, api, messages, intent, prepared, !asks_afterwards);
+    let Rehearsed {
+        reports,
+        mut warnings,
+    } = match Box::pin(rehearsing).await? {
+        ControlFlow::Continue(rehearsed) => rehearsed,
+        ControlFlow::Break(output) => return Ok(Some(output)),
+    };
+
+    if asks_afterwards {
+        let mut notes = Vec::from_iter(
+            warnings
+                .iter()
+                .map(|warning| Note::warning(as_sentence(warning))),
+        );
+        notes.extend(servers.new_version_notes(prepared, &reports));
+        prepared.plan.notes.extend(notes);
+        let estimates = reports.iter().filter_map(|(member, report)| {
+            report.estimate_restart_seconds(&prepared.snapshot, *member)
+        });
+        if let Some(seconds) = estimates.max() {
+            let clients = &mut messages.briefing.clients;
+            *clients =
+                format!("{clients} A restart takes about {seconds} s, or longer with much data.");
+        }
+        let question = messages.confirmation_question();
+        return confirm_plan(context, messages, &prepared.plan, &question).await;
+    }
+
+    for (member, report) in &reports {
+        warnings.extend(servers.rehearsal_warning(prepared, *member, &report.variables));
+    }
+    for warning in &warnings {
+        report_progress(context, &format!("warning: {warning}"));
+    }
+    if warnings.is_empty() || context.change_flags.yes {
+        return Ok(None);
+    }
+    let signals = context.process.signals;
+    let asking = async {
+        Ok(context
+            .prompter
+            .confirm("Continue anyway?", context.printer)
+            .await)
+    };
+    let answer =
+        (run_until_interrupted(signals, asking).await).map_err(add_nothing_changed_note)?;
+    Ok((answer != Confirmation::Yes).then(|| messages.declined_output()))
+}
+
+/// Breaks with a refusal, or if the user declines the plan that is shown meanwhile.
+async fn rehearse(
     context: &mut OperationContext<'_>,
     api: &Api,
     messages: &OperationMessages<'_>,
     intent: &Intent,
     prepared: &PreparedOperation,
-    servers: &RestartedServers,
-) -> Result<Option<OperationOutput>, Failure> {
+    asks_meanwhile: bool,
+) -> Result<ControlFlow<OperationOutput, Rehearsed>, Failure> {
     let (snapshot, process) = (&prepared.snapshot, context.process);
     let mut requests = starts_to_rehearse(prepared);
     if context.change_flags.skips_rehearsal {
@@ -64,7 +141,7 @@ pub(super) async fn confirm_and_rehearse(
     let run_id = context.own_lock_identity.session_id.clone();
     let rehearse = |request| runner.rehearse_start(snapshot, request, &run_id);
     let checking = async {
-        let (member, image) = image_to_check(prepared, &requests)?;
+        let (member, image) = image_to_check(prepared)?;
         let reading = read_definitions(api, &PodRef::for_member(snapshot, member)).await;
         let checked = match reading {
             Ok(definitions) if definitions.tried.is_empty() => return None,
@@ -76,7 +153,7 @@ pub(super) async fn confirm_and_rehearse(
                     &definitions,
                     &run_id,
                 );
-                (checking.await).map(|it| (it.describe_gaps(&definitions), it))
+                checking.await
             }
             Err(failure) => Err(failure.into()),
         };
@@ -85,19 +162,24 @@ pub(super) async fn confirm_and_rehearse(
     let both = join(join_all(requests.iter().map(rehearse)), Box::pin(checking));
     let mut rehearsals = Box::pin(maybe_done(both));
 
-    let question = messages.confirmation_question();
-    let while_user_reads = async {
-        rehearsals.as_mut().await;
-        std::future::pending().await
-    };
-    let declined = tokio::select! {
-        biased;
-        declined = confirm_plan(context, messages, &prepared.plan, &question) => declined,
-        never = while_user_reads, if process.terminal.own => never,
-    };
-    if requests.is_empty() || !matches!(declined, Ok(None)) {
-        runner.remove_all_jobs().await;
-        return declined;
+    if asks_meanwhile {
+        let question = messages.confirmation_question();
+        let while_user_reads = async {
+            rehearsals.as_mut().await;
+            std::future::pending().await
+        };
+        let declined = tokio::select! {
+            biased;
+            declined = confirm_plan(context, messages, &prepared.plan, &question) => declined,
+            never = while_user_reads, if process.terminal.own && !requests.is_empty() => never,
+        };
+        if requests.is_empty() || !matches!(declined, Ok(None)) {
+            runner.remove_all_jobs().await;
+            return Ok(declined?.map_or_else(
+                || ControlFlow::Continue(Rehearsed::default()),
+                ControlFlow::Break,
+            ));
+        }
     }
 
     let pods: Vec<&str> = (requests.iter().map(|request| request.pod.name.as_str())).collect();
@@ -115,61 +197,75 @@ pub(super) async fn confirm_and_rehearse(
     }
     waited.map_err(add_nothing_changed_note)?.ok();
     let Some((reports, checked)) = rehearsals.as_mut().take_output() else {
-        return Ok(Some(messages.wait_timed_out_output(&activity, limit)));
+        return Ok(ControlFlow::Break(
+            messages.wait_timed_out_output(&activity, limit),
+        ));
     };
 
     let command_line = intent.command_line(&snapshot.target.name);
-    let mut warnings = Vec::new();
-    for (request, report) in requests.iter().zip(&reports) {
-        let mut refusal = report
-            .refusal(snapshot, request, &command_line)
+    let (mut rehearsed, mut refusal) = (Rehearsed::default(), None);
+    for (request, report) in requests.iter().zip(reports) {
+        refusal = refusal
+            .or_else(|| report.refusal(snapshot, request, &command_line))
             .or_else(|| report.password_refusal(prepared));
         if context.change_flags.yes && refusal.is_none() {
             refusal = report.unproven_start_refusal(snapshot, request, &command_line);
         }
-        if let Some(refusal) = refusal {
-            runner.remove_all_jobs().await;
-            return Ok(Some(messages.refusal_output(&refusal, false)));
-        }
-        warnings.extend(report.warnings(snapshot, request));
-        warnings.extend(servers.rehearsal_warning(prepared, request.ordinal, &report.variables));
+        rehearsed
+            .warnings
+            .extend(report.warnings(snapshot, request));
+        rehearsed.reports.push((request.ordinal, report));
     }
-    let refusal = match checked {
-        Some((_, Ok((gaps, checked)))) => {
-            if let Some(gaps) = gaps {
-                report_progress(context, &format!("not tried: {gaps}"));
-            }
-            incompatibility_refusal(&checked.version, &checked.incompatibilities, &command_line)
-                .filter(|_| !context.change_flags.allows_rejected)
+    if let (Some((image, checked)), None) = (checked, &refusal) {
+        match judge_definitions(context.change_flags, image, checked, &command_line) {
+            ControlFlow::Continue(warnings) => rehearsed.warnings.extend(warnings),
+            ControlFlow::Break(rejection) => refusal = Some(rejection),
         }
-        Some((image, Err(why))) => {
-            warnings.push(format!(
-                "the definitions could not be tried with {image}: {why}"
-            ));
-            (context.change_flags.yes).then(|| unchecked_image_refusal(image, &why, &command_line))
-        }
-        _ => None,
+    }
+    let Some(refusal) = refusal else {
+        return Ok(ControlFlow::Continue(rehearsed));
     };
-    if let Some(refusal) = refusal {
-        runner.remove_all_jobs().await;
-        return Ok(Some(messages.refusal_output(&refusal, false)));
-    }
-    for warning in &warnings {
-        report_progress(context, &format!("warning: {warning}"));
-    }
-    if warnings.is_empty() || context.change_flags.yes {
-        return Ok(None);
-    }
+    runner.remove_all_jobs().await;
+    Ok(ControlFlow::Break(messages.refusal_output(&refusal, false)))
+}
 
-    let asking = async {
-        Ok(context
-            .prompter
-            .confirm("Continue anyway?", context.printer)
-            .await)
+/// Continues with the warnings about the definitions.
+fn judge_definitions(
+    flags: ChangeFlags,
+    image: &str,
+    checked: Result<CheckedImage, Why>,
+    command_line: &str,
+) -> ControlFlow<Refusal, Vec<String>> {
+    let checked = match checked {
+        Ok(checked) => checked,
+        Err(why) if flags.yes => {
+            return ControlFlow::Break(unchecked_image_refusal(image, &why, command_line));
+        }
+        Err(why) => {
+            return ControlFlow::Continue(vec![format!(
+                "the definitions could not be tried with {image}: {why}"
+            )]);
+        }
     };
-    let answer =
-        (run_until_interrupted(process.signals, asking).await).map_err(add_nothing_changed_note)?;
-    Ok((answer != Confirmation::Yes).then(|| messages.declined_output()))
+    let (version, found) = (&checked.version, &checked.incompatibilities);
+    let mut warnings = Vec::new();
+    match incompatibility_refusal(version, found, command_line) {
+        Some(refusal) if !flags.allows_rejected => return ControlFlow::Break(refusal),
+        Some(_) => warnings.push(format!("{} will fail with {version}", count_by_kind(found))),
+        None => {}
+    }
+    warnings.extend(
+        checked
+            .describe_gaps()
+            .map(|gaps| format!("not tried: {gaps}")),
+    );
+    ControlFlow::Continue(warnings)
+}
+
+fn as_sentence(clause: &str) -> String {
+    let mut characters = clause.chars();
+    let first = characters.next().map(|first| first.to_ascii_uppercase());
+    String::from_iter(first.into_iter().chain(characters).chain(['.']))
 }
 
 /// Shortens the outage of a single server. If that fails, its shutdown does the work.

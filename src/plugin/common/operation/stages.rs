@@ -2,11 +2,18 @@
 //! interrupted command leaves what `operation resume` continues.
 
 use api::Api;
-use api::process::run_until_interrupted;
+use api::process::{Process, run_until_interrupted};
 use diagnose::evidence::start_fault::outdated_system_tables;
+use diagnose::report::refusal::Refusal;
+use execute::operation::journal::JournalHandle;
+use execute::operation::prepare::{OperationPreparer, read_workload_json};
 use model::failure::Failure;
 use model::names::Target;
+use observe::ObserveOptions;
+use plan::engine::decision::memo::PausedBy;
 use plan::lifecycle::intent::Intent;
+use plan::lifecycle::journal::LockHolder;
+use plan::lifecycle::preview::OperationPreview;
 use plan::operations::repair::running::TableRepairRequest;
 use plan::operations::upgrade::UpgradeRequest;
 use plan::operations::upgrade::stages::plan_upgrade_stages;
@@ -24,15 +31,8 @@ pub async fn upgrade_cluster(
     request: &UpgradeRequest,
     is_gitops_paused: bool,
 ) -> Result<OperationOutput, Failure> {
-    let observing = observe::observe_if_it_has_peers(api, target, context.observe_options);
-    let cluster = run_until_interrupted(context.process.signals, Box::pin(observing)).await?;
-    let mut stages = match cluster {
-        Some(cluster) => plan_upgrade_stages(request, &cluster)
-            .into_iter()
-            .map(|stage| (target.sibling(&stage.stateful_set), stage.request))
-            .collect(),
-        None => vec![(target.clone(), request.clone())],
-    };
+    let finding = find_stages(api, target, request, context.observe_options);
+    let mut stages = run_until_interrupted(context.process.signals, Box::pin(finding)).await?;
 
     let is_undo = request.is_undo;
     let mut has_changed = false;
@@ -68,6 +68,59 @@ pub async fn upgrade_cluster(
         }
         show_stage_result(context, &output);
     }
+}
+
+async fn find_stages(
+    api: &Api,
+    target: &Target,
+    request: &UpgradeRequest,
+    options: ObserveOptions,
+) -> Result<Vec<(Target, UpgradeRequest)>, Failure> {
+    Ok(
+        match Box::pin(observe::observe_if_it_has_peers(api, target, options)).await? {
+            Some(cluster) => plan_upgrade_stages(request, &cluster)
+                .into_iter()
+                .map(|stage| (target.sibling(&stage.stateful_set), stage.request))
+                .collect(),
+            None => vec![(target.clone(), request.clone())],
+        },
+    )
+}
+
+/// Why the upgrade would be refused before its rehearsal. This changes nothing, but starts the image.
+pub async fn find_upgrade_refusal(
+    (api, process): (&Api, &Process),
+    target: &Target,
+    request: &UpgradeRequest,
+    observe_options: ObserveOptions,
+) -> Result<Option<Refusal>, Failure> {
+    for (set, request) in find_stages(api, target, request, observe_options).await? {
+        let preparer = OperationPreparer {
+            api,
+            target: &set,
+            intent: &Intent::Upgrade(request),
+            observe_options,
+            pace: process.pace,
+            paused_by: PausedBy::Plugin,
+            has_wait_timed_out: false,
+        };
+        let identity = LockHolder {
+            user_at_host: process.who.clone(),
+            session_id: process.session(),
+        };
+        let workload = read_workload_json(api, &set).await?;
+        let handle =
+            JournalHandle::read(api, &set, identity, process.clock, process.pace.patience).await?;
+        match preparer.prepare(&workload, &handle).await? {
+            OperationPreview::NothingToDo(_) | OperationPreview::GoalAlreadyReached { .. } => {}
+            OperationPreview::Wait { why, .. } => return Err(Failure::unobserved(why)),
+            OperationPreview::Refused(refusal) => return Ok(Some(refusal)),
+            OperationPreview::ReadyToConfirm(mut prepared) => {
+                return Ok(Box::pin(preparer.test_image(&workload, &mut prepared)).await);
+            }
+        }
+    }
+    Ok(None)
 }
 
 pub fn show_stage_result(context: &mut OperationContext<'_>, output: &OperationOutput) {

@@ -25,11 +25,11 @@ use model::backup::{BackupCreationMethod, BackupDescription, join_database_names
 use model::failure::{Exit, Failure};
 
 use self::args::BackupExtractArgs;
-use super::verify::TemporaryServerRestore;
 use crate::common::backup::accessible::AccessibleBackup;
 use crate::common::backup::cluster::ClusterHandle;
 use crate::common::backup::new_file::ensure_can_create_backup;
 use crate::common::backup::storages::{StorageAccess, StorageOpener, single_backup_path};
+use crate::common::backup::test_restore::TemporaryServerRestore;
 use crate::common::context::CommandContext;
 use crate::flags::backup::HelperPodArgs;
 use crate::output::Printer;
@@ -249,6 +249,7 @@ impl DumpExtraction<'_> {
             backup: self.backup,
             should_start_server: true,
             default_database: self.databases.first().map(String::as_str),
+            successor_image: None,
             validate_description: &|_| Ok(()),
         }
         .run(cluster, helper_args, printer, dump_from_server)

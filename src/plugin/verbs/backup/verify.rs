@@ -3,14 +3,10 @@
 pub mod args;
 mod foreign_dump;
 
-use std::time::Instant;
-
-use api::permission::MayBeForbidden as _;
 use api::process::{Process, run_async};
 use diagnose::backup::databases::select_databases;
 use execute::backup::storage::Storage;
-use execute::backup::storage::pvc::PvcStorage;
-use execute::backup::temporary_server::{TableCheckResult, TemporaryServer, TemporaryServerError};
+use execute::backup::temporary_server::{TableCheckResult, TemporaryServer};
 use model::backup::place::BackupLocation;
 use model::backup::{BackupContents, BackupCreationMethod, BackupDescription, Database};
 use model::failure::{Exit, Failure};
@@ -20,8 +16,8 @@ use super::screen::{StoredBackup, TestRestoreResult};
 use crate::common::backup::accessible::{AccessibleBackup, unusable_backup_failure};
 use crate::common::backup::cluster::ClusterHandle;
 use crate::common::backup::storages::{StorageAccess, StorageOpener, single_backup_path};
+use crate::common::backup::test_restore::TemporaryServerRestore;
 use crate::common::context::CommandContext;
-use crate::flags::backup::HelperPodArgs;
 use crate::flags::global::GlobalArgs;
 use crate::output::Printer;
 use crate::output::transfer::ExpectedSize;
@@ -170,11 +166,15 @@ async fn verify_by_restoring(
         backup: &source,
         should_start_server,
         default_database: None,
+        successor_image: None,
         validate_description: &validate,
     }
     .run(&cluster, &args.helper_pod, printer, checking)
     .await?;
 
+    if check_result.is_some() {
+        cluster.record_restore_test(&backup).await;
+    }
     let report = StoredBackup::new(&args.file, &backup);
     Ok(match check_result {
         Some((
@@ -201,101 +201,6 @@ async fn verify_by_restoring(
             ..report
         },
     })
-}
-
-/// A restore of a backup on a temporary server in a helper pod.
-pub(super) struct TemporaryServerRestore<'a> {
-    pub backup: &'a AccessibleBackup,
-    /// Whether to start a server on the restored files. If not, the backup is only unpacked and
-    /// prepared.
-    pub should_start_server: bool,
-    /// The database into which a dump is loaded if the dump does not name one.
-    pub default_database: Option<&'a str>,
-    /// A callback that rejects the backup if its description shows that the command cannot use it.
-    pub validate_description: &'a dyn Fn(&BackupDescription) -> Result<(), Failure>,
-}
-
-impl TemporaryServerRestore<'_> {
-    /// Restores the backup on a temporary server, and runs `work` with that server. Returns the
-    /// backup's description, the duration of the restore in seconds, and the result of `work`.
-    pub(super) async fn run<T>(
-        self,
-        cluster: &ClusterHandle<'_>,
-        helper_args: &HelperPodArgs,
-        printer: &mut Printer,
-        work: impl AsyncFnOnce(&TemporaryServer, &BackupDescription, &mut Printer) -> Result<T, Failure>,
-    ) -> Result<(BackupDescription, u64, T), Failure> {
-        let place = &self.backup.readable_location;
-        let backup = self.backup.describe(cluster).await?;
-        (self.validate_description)(&backup)?;
-
-        printer.print_progress(&format!(
-            "starting a helper pod like those of {}",
-            cluster.target.name
-        ));
-        let helper = cluster
-            .temporary_server_helper(place, &backup, helper_args.image.as_deref())
-            .await?;
-        let restore_and_work = |pod| async {
-            let mut server = TemporaryServer::new(&cluster.api, pod)?;
-            if let Some(name) = self.default_database {
-                name.clone_into(&mut server.default_database);
-            }
-            if let BackupLocation::Pvc(on_pvc) = place {
-                let store = PvcStorage::for_reading(&cluster.api, server.pod.clone())
-                    .with_pvc_name(&on_pvc.pvc_name);
-                store.verify_backup(&place.path(), &mut |_| {}).await?;
-            }
-
-            printer.print_progress(&format!(
-                "restoring {}, as of {}",
-                backup.describe_databases(),
-                backup.as_of()
-            ));
-            let started_at = Instant::now();
-            let restore_result = if self.should_start_server {
-                server.start(&backup, place).await
-            } else {
-                server.prepare_physical_backup(&backup, place).await
-            };
-            restore_result
-                .map_err(|error| explain_restore_error(&error, &backup, &cluster.target.name))?;
-
-            for remark in server.notes_on_loaded_dump() {
-                printer.print_progress(&remark);
-            }
-            Ok((
-                started_at.elapsed().as_secs(),
-                work(&server, &backup, printer).await?,
-            ))
-        };
-
-        let (seconds, result) = cluster
-            .run_in_helper_pod(helper, helper_args, restore_and_work)
-            .await?;
-        Ok((backup, seconds, result))
-    }
-}
-
-/// Builds the failure for a backup that a temporary server could not restore. Its hint warns
-/// against relying on the backup, except if the backup only needs to be converted, or if a
-/// permission is missing.
-fn explain_restore_error(
-    error: &TemporaryServerError,
-    backup: &BackupDescription,
-    cluster_name: &str,
-) -> Failure {
-    if error.needs_conversion() || error.missing_permission().is_some() {
-        return error.to_failure();
-    }
-
-    let version = backup.origin.as_ref().map_or_else(String::new, |origin| {
-        format!(" ({})", origin.server_version)
-    });
-    Failure::other(error.to_string()).with_hint(format!(
-        "if {cluster_name} runs another series than the backup{version}, name an image of that \
-         series with --image; otherwise do not rely on this backup"
-    ))
 }
 
 /// Returns an error message if a database in `expected` is missing from `actual`. Tables are not

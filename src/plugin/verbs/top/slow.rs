@@ -10,7 +10,9 @@ use diagnose::evidence::exit::ensure_exec_is_permitted;
 use diagnose::exit_code_of_unread;
 use diagnose::report::command::{NextCommand, Verb};
 use diagnose::servers::server_choice::ensure_has_members;
-use model::cluster::slow_log::{SlowLogSettings, SlowLogSummary, SlowStatement};
+use model::cluster::slow_log::{
+    SHORT_STATEMENT_BYTES, SlowLogSettings, SlowLogSummary, SlowStatement,
+};
 use model::containers::redaction::may_contain_secret;
 use model::fact::Why;
 use model::failure::{Exit, Failure};
@@ -127,6 +129,7 @@ fn explain_command(cluster: &str, statement: &SlowStatement) -> Option<NextComma
     let text = run
         .text
         .as_ref()
+        .filter(|text| text.len() <= SHORT_STATEMENT_BYTES)
         .filter(|text| !may_contain_secret(text) || !statement.form.contains('?'))?;
     let first_word = statement
         .form

@@ -1,190 +1,323 @@
 //! `upgrade --check`: asks the new version, and changes nothing.
 
 pub mod screen;
+mod statements;
 
-use std::io::Read as _;
-use std::path::Path;
 use std::time::Duration;
 
-use api::process::{Process, run_async, run_until_interrupted, with_time_limit};
+use api::process::deadline::Deadline;
+use api::process::{run_async, run_until_interrupted, with_time_limit};
 use api::{Api, PodRef};
 use diagnose::evidence::exit::ensure_exec_is_permitted;
 use diagnose::manifests::helper::rehearsal::RehearsalRequest;
+use diagnose::report::refusal::Refusal;
+use diagnose::report::rules::operations::IMAGE_UNUSABLE;
 use diagnose::servers::limited_account::limited_account;
 use diagnose::servers::server_choice::{ServerSelector, SqlEffect, choose_server};
+use execute::backup::temporary_server::TemporaryServer;
 use execute::helper::HelperRunner;
-use execute::upgrade_check::{CheckedImage, check_image};
+use execute::upgrade_check::reads::{ComparedReads, compare_reads};
+use execute::upgrade_check::{CheckedImage, check_image, running_image};
+use model::backup::BackupDescription;
 use model::cluster::member_lookup::member_pod;
 use model::cluster::settings::ServerSettings;
 use model::cluster::slow_log::SlowLogSummary;
 use model::cluster::snapshot::Snapshot;
 use model::cluster::upgrade_check::Definitions;
-use model::cluster::upgrade_check::statement_file::add_statement_file;
 use model::fact::{Fact, Why};
-use model::failure::{Exit, Failure};
+use model::failure::{Exit, Failure, FailureKind};
+use model::kubernetes::Pod;
+use model::names::Ordinal;
+use observe::ObserveOptions;
 use observe::inspect::definitions::read_definitions;
-use observe::inspect::slow_log::read_slow_log;
 use observe::next_start::read_server_settings;
 use plan::lifecycle::rehearsal::RehearsalReport;
 
 use self::screen::UpgradeCheck;
-use super::UpgradeArgs;
+use self::statements::{read_server_logs, read_statement_file, watch_servers};
+use super::{UpgradeArgs, upgrade_request};
+use crate::common::backup::accessible::AccessibleBackup;
 use crate::common::backup::cluster::ClusterHandle;
+use crate::common::backup::storages::StorageOpener;
+use crate::common::backup::test_restore::TemporaryServerRestore;
 use crate::common::context::CommandContext;
+use crate::common::operation::stages::find_upgrade_refusal;
+use crate::flags::backup::HelperPodArgs;
+use crate::output::Printer;
 use crate::output::command_line::InheritedFlags;
-use crate::output::progress::with_spinner;
 
-const MAX_FILE_BYTES: u64 = 256 << 20;
 const MAX_SILENCE: Duration = Duration::from_secs(30);
+const MAX_WATCH: Duration = Duration::from_hours(24);
 
 /// What was asked, and what was answered.
-struct Findings<'a> {
-    request: RehearsalRequest<'a>,
+struct Findings {
+    snapshot: Snapshot,
+    /// The member that stands for the cluster.
+    member: Ordinal,
+    pod: Pod,
+    image: String,
+    /// Why `upgrade` would not get as far as its rehearsal.
+    refusal: Option<Refusal>,
     definitions: Definitions,
-    /// A sentence for each kind of SQL that could not be collected.
+    /// Whether the statements are from the logs that the servers had.
+    has_read_logs: bool,
+    /// A sentence for each kind of SQL that those logs lack.
+    gaps_of_logs: Vec<String>,
+    /// A sentence for each other kind of SQL that could not be collected.
     unseen: Vec<String>,
+    /// A clause for each part of the check that has failed.
+    doubts: Vec<String>,
     settings: Fact<ServerSettings>,
     start: RehearsalReport,
     checked: Result<CheckedImage, Why>,
+    reads: Option<ComparedReads>,
+}
+
+const fn start_request<'a>(ordinal: Ordinal, pod: &'a Pod, image: &'a str) -> RehearsalRequest<'a> {
+    RehearsalRequest {
+        ordinal,
+        pod,
+        new_image: Some(image),
+        new_options: &[],
+        checks_passwords: false,
+    }
 }
 
 pub fn run_check(args: &UpgradeArgs, context: &mut CommandContext) -> Result<Exit, Failure> {
+    context.global.backup_key.clone_from(&args.decrypt_with);
     let CommandContext {
         global,
         process,
         printer,
     } = context;
-    let (image, change) = (
-        args.image.as_deref().unwrap_or_default(),
-        &args.cluster_change,
-    );
+    let change = &args.cluster_change;
+    if args
+        .watch_for
+        .is_some_and(|period| period.is_zero() || period > MAX_WATCH)
+    {
+        return Err(Failure::usage(
+            "--watch-for takes a time of up to 24h, such as 5m",
+        ));
+    }
     let mut statements = SlowLogSummary::new(0);
     if let Some(path) = &args.statements {
         read_statement_file(path, &mut statements)?;
     }
 
     let work = async {
+        let deadline = Deadline::after(change.write.timeout, &process.deadline_clock);
         let finding = ClusterHandle::find(global, change.target.as_ref(), None, process);
-        let cluster = run_until_interrupted(process.signals, Box::pin(finding)).await?;
-        let api = &cluster
+        let mut cluster = run_until_interrupted(process.signals, Box::pin(finding)).await?;
+        cluster.api = cluster
             .api
             .clone()
             .with_change_logging(change.write.show_requests);
+        let mut helper_args = HelperPodArgs {
+            like: change.target.clone(),
+            ..HelperPodArgs::default()
+        };
+        let mut backup = None;
+        if let Some(place) = &args.from {
+            let storages = StorageOpener::new(global, &helper_args, process);
+            let accessible = Box::pin(AccessibleBackup::prepare(place, &storages, printer)).await?;
+            Box::pin(accessible.describe(&cluster)).await?;
+            backup = Some(accessible);
+        }
+
         let runner = HelperRunner::new(
-            api,
+            &cluster.api,
             &cluster.target.namespace,
             process.clock,
             process.pace.check,
         )
         .with_removal_wait_skipped(true);
-        let checking = async {
-            let snapshot = cluster.observe(global.pod_timeout).await?;
-            let asking = ask_new_version((api, &runner, process), &snapshot, image, statements);
-            let findings = Box::pin(asking).await?;
-            Ok(UpgradeCheck::new(
-                &snapshot,
-                findings,
-                &InheritedFlags::of(global, false),
-            ))
-        };
-        let checking = with_spinner(
-            process.terminal,
-            "asking the new version",
-            Box::pin(checking),
+        let asking = ask_new_version(
+            (&cluster, &runner),
+            args,
+            global.pod_timeout,
+            statements,
+            printer,
         );
-        let checking = with_time_limit(change.write.timeout, "nothing was changed", checking);
-        let result = run_until_interrupted(process.signals, checking).await;
+        let asking = with_time_limit(
+            change.write.timeout,
+            "nothing was changed",
+            Box::pin(asking),
+        );
+        let result = run_until_interrupted(process.signals, asking).await;
         // A Job that cannot be deleted ends by itself.
         let removing = async { Ok(runner.remove_all_jobs().await) };
         run_until_interrupted(process.signals, removing).await.ok();
-        result
+        let mut findings = result?;
+
+        if let Some(backup) = &backup {
+            helper_args.image = Some(running_image(&findings.snapshot, findings.member));
+            if !change.write.timeout.is_zero() {
+                helper_args.timeout = deadline.remaining().max(Duration::from_secs(1));
+            }
+            match Box::pin(try_backup(
+                &cluster,
+                backup,
+                &helper_args,
+                &findings,
+                printer,
+            ))
+            .await
+            {
+                Ok(reads) => findings.reads = Some(reads),
+                Err(failure) if failure.kind == FailureKind::Interrupted => return Err(failure),
+                Err(failure) => findings.doubts.push(format!(
+                    "the backup could not be tried: {}",
+                    failure.message
+                )),
+            }
+        }
+        Ok(UpgradeCheck::new(
+            &findings,
+            args.allow_lts_skip,
+            &InheritedFlags::of(global, false),
+        ))
     };
     let report = run_async(false, Box::pin(work))?;
     Ok(printer.print_result(&report))
 }
 
-fn read_statement_file(path: &Path, statements: &mut SlowLogSummary) -> Result<(), Failure> {
-    let unusable = |why: &dyn std::fmt::Display| {
-        Failure::usage(format!("{} cannot be read: {why}", path.display()))
-    };
-    let mut bytes = Vec::new();
-    std::fs::File::open(path)
-        .and_then(|file| file.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes))
-        .map_err(|error| unusable(&error))?;
-    if bytes.len() as u64 > MAX_FILE_BYTES {
-        return Err(unusable(&"it has more than 256 MiB").with_hint("name a part of it"));
+async fn ask_new_version(
+    (cluster, runner): (&ClusterHandle<'_>, &HelperRunner<'_>),
+    args: &UpgradeArgs,
+    pod_timeout: Duration,
+    mut statements: SlowLogSummary,
+    printer: &mut Printer,
+) -> Result<Findings, Failure> {
+    let (api, process, image) = (
+        &cluster.api,
+        cluster.process,
+        args.image.clone().unwrap_or_default(),
+    );
+    let mut snapshot = cluster.observe(pod_timeout).await?;
+    ensure_exec_is_permitted(&snapshot)?;
+    let member = choose_server(&snapshot, &ServerSelector::Primary, SqlEffect::ReadsOnly)?.ordinal;
+    let pod = member_pod(&snapshot, member)
+        .ok_or_else(|| Failure::unobserved("the server has no pod"))?
+        .clone();
+    Box::pin(observe::add_backups(api, &mut snapshot, pod_timeout)).await;
+
+    printer.print_progress(&format!("checking the upgrade to {image}"));
+    let (mut refusal, mut doubts) = (None, Vec::new());
+    let (request, options) = (
+        upgrade_request(args),
+        ObserveOptions::new(pod_timeout, process.clock),
+    );
+    match Box::pin(find_upgrade_refusal(
+        (api, process),
+        &cluster.target,
+        &request,
+        options,
+    ))
+    .await
+    {
+        Ok(Some(unusable)) if unusable.rule.code == IMAGE_UNUSABLE.code => {
+            return Err(
+                Failure::unobserved(unusable.summary).with_hint(unusable.evidence.join("; "))
+            );
+        }
+        Ok(found) => refusal = found,
+        Err(failure) => doubts.push(format!(
+            "the upgrade could not be planned: {}",
+            failure.message
+        )),
     }
-    if bytes.iter().take(64).any(|it| *it == 0) {
-        return Err(unusable(&"it is compressed, or no text in UTF-8"));
+
+    let has_read_logs = args.watch_for.is_none() && args.statements.is_none();
+    let mut gaps_of_logs = Vec::new();
+    if let Some(period) = args.watch_for {
+        printer.print_progress(&format!(
+            "watching the statements for {} s: use the application now",
+            period.as_secs()
+        ));
+        doubts.extend(Box::pin(watch_servers(api, &snapshot, period, &mut statements)).await?);
+    } else if has_read_logs {
+        gaps_of_logs = Box::pin(read_server_logs(api, (&snapshot, member), &mut statements)).await;
     }
-    add_statement_file(&String::from_utf8_lossy(&bytes), statements)
-        .map_err(|error| unusable(&format!("line {}: {}", error.line, error.message)))
+    let (definitions, unseen) = Box::pin(collect_sql(api, (&snapshot, member), statements)).await?;
+
+    printer.print_progress("asking the new version");
+    let (run_id, request) = (process.session(), start_request(member, &pod, &image));
+    let (settings, start, checked) = tokio::join!(
+        Box::pin(read_server_settings(api, &snapshot, member, MAX_SILENCE)),
+        Box::pin(runner.rehearse_start(&snapshot, &request, &run_id)),
+        Box::pin(check_image(
+            (api, runner),
+            (&snapshot, member),
+            &image,
+            &definitions,
+            &run_id
+        )),
+    );
+    Ok(Findings {
+        snapshot,
+        member,
+        pod,
+        image,
+        refusal,
+        definitions,
+        has_read_logs,
+        gaps_of_logs,
+        unseen,
+        doubts,
+        settings,
+        start,
+        checked,
+        reads: None,
+    })
 }
 
-async fn ask_new_version<'a>(
-    (api, runner, process): (&Api, &HelperRunner<'_>, &Process),
-    snapshot: &'a Snapshot,
-    image: &'a str,
-    mut statements: SlowLogSummary,
-) -> Result<Findings<'a>, Failure> {
-    ensure_exec_is_permitted(snapshot)?;
-    let member = choose_server(snapshot, &ServerSelector::Primary, SqlEffect::ReadsOnly)?.ordinal;
-    let request = RehearsalRequest {
-        ordinal: member,
-        pod: member_pod(snapshot, member)
-            .ok_or_else(|| Failure::unobserved("the server has no pod"))?,
-        new_image: Some(image),
-        new_options: &[],
-        checks_passwords: false,
-    };
+/// Returns the definitions with the statements, and a sentence for each kind that is left out.
+async fn collect_sql(
+    api: &Api,
+    (snapshot, member): (&Snapshot, Ordinal),
+    statements: SlowLogSummary,
+) -> Result<(Definitions, Vec<String>), Failure> {
     let mut definitions = (read_definitions(api, &PodRef::for_member(snapshot, member)).await)
         .map_err(|why| Failure::unobserved(format!("the definitions cannot be read: {why}")))?;
-
     let mut unseen = Vec::from_iter(
         limited_account(snapshot)
             .map(|user| format!("Accounts, and all that {user} may not read.")),
     );
-    for (member, _) in snapshot.servers_by_member() {
-        let pod = PodRef::for_member(snapshot, member);
-        let gap = match read_slow_log(api, &pod, 0, MAX_SILENCE, &mut statements).await {
-            Err(why) => format!("The slow log of {}: {why}.", pod.name),
-            Ok(log) if !log.is_on || !log.uses_file => {
-                "New statements: the slow log is off.".to_owned()
-            }
-            Ok(log) if log.threshold_seconds > 0.0 => {
-                format!(
-                    "Statements of less than {} s, which the slow log lacks.",
-                    log.threshold_seconds
-                )
-            }
-            Ok(_) => continue,
-        };
-        if !unseen.contains(&gap) {
-            unseen.push(gap);
-        }
+    let untried_count = definitions.add_statements(statements.into_ranking());
+    if untried_count > 0 {
+        unseen.push(format!(
+            "Statements of more than 64 KiB, or beyond 10,000 distinct ones: {untried_count}."
+        ));
     }
-    let long_count = definitions.add_statements(statements.into_ranking());
-    unseen
-        .extend((long_count > 0).then(|| format!("Statements of more than 4 KiB: {long_count}.")));
+    Ok((definitions, unseen))
+}
 
-    let run_id = process.session();
-    let (settings, start, checked) = tokio::join!(
-        read_server_settings(api, snapshot, member, MAX_SILENCE),
-        runner.rehearse_start(snapshot, &request, &run_id),
-        check_image(
-            (api, runner),
-            (snapshot, member),
-            image,
-            &definitions,
-            &run_id
-        ),
-    );
-    Ok(Findings {
-        request,
-        definitions,
-        unseen,
-        settings,
-        start,
-        checked,
-    })
+async fn try_backup(
+    cluster: &ClusterHandle<'_>,
+    backup: &AccessibleBackup,
+    helper_args: &HelperPodArgs,
+    findings: &Findings,
+    printer: &mut Printer,
+) -> Result<ComparedReads, Failure> {
+    let tried = &findings.definitions.tried;
+    let comparing =
+        async |server: &TemporaryServer, _: &BackupDescription, printer: &mut Printer| {
+            let comparing = compare_reads(server, tried, findings.snapshot.taken_at, |step| {
+                printer.print_progress(step)
+            });
+            Box::pin(comparing)
+                .await
+                .map_err(|why| Failure::other(why.to_string()))
+        };
+    let restore = TemporaryServerRestore {
+        backup,
+        should_start_server: true,
+        default_database: findings.definitions.only_database(),
+        successor_image: Some(&findings.image),
+        validate_description: &|_| Ok(()),
+    };
+    let (_, _, reads) = restore
+        .run(cluster, helper_args, printer, comparing)
+        .await?;
+    Ok(reads)
 }

@@ -7,21 +7,22 @@ use serde::Serialize;
 use diagnose::manager::rollout::backup_status_note;
 use diagnose::manifests::helper::rehearsal::RehearsalOutcome;
 use diagnose::report::command::Verb;
+use diagnose::servers::limited_account::limited_account;
 use diagnose::servers::next_start::{
-    SettingChange, lost_settings, noticeable_changes, other_changes,
+    SettingChange, describe_how_to_keep, lost_settings, noticeable_changes, other_changes,
 };
-use model::cluster::snapshot::Snapshot;
 use model::cluster::upgrade_check::{Incompatibility, Subject, count_by_kind};
+use model::fact::Fact;
 use model::failure::Exit;
 
-use super::Findings;
+use super::{Findings, start_request};
 use crate::output::CommandOutput;
 use crate::output::arrow::Arrow;
 use crate::output::command_line::InheritedFlags;
 use crate::output::style::TextStyle;
 use crate::output::styled::{Span, StyledText};
 
-const SHOWN_REJECTIONS: usize = 5;
+const SHOWN_REJECTIONS: usize = 4;
 const LABEL_WIDTH: usize = 11;
 
 /// Whether a cluster and its application would work with another image.
@@ -32,17 +33,26 @@ pub struct UpgradeCheck {
     namespace: String,
     name: String,
     image: String,
-    /// Absent if the start or the definitions could not be tried, and nothing else has failed.
+    /// Absent if a part could not be tried, and nothing else would fail.
     #[serde(skip_serializing_if = "Option::is_none")]
     ready: Option<bool>,
     /// For display.
     summary: String,
-    /// Why the server would not start. For display.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    start_fault: Option<String>,
+    /// Why `upgrade` would be refused, apart from `rejected`. For display.
+    obstacles: Vec<String>,
+    /// What the new version rejects, and the reads that differ on the backup.
     rejected: Vec<RejectedSql>,
     /// The variables that change. Those that applications or backups notice come first.
     settings: Vec<ChangedVariable>,
+    /// How to keep the present values. For display.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    settings_advice: Option<String>,
+    /// An estimate of the time for which a restarted server is not Ready.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    restart_seconds: Option<u32>,
+    /// With `--from`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    backup: Option<TriedBackup>,
     /// The newest backup. For display.
     way_back: String,
     /// What was not tried. For display.
@@ -79,6 +89,15 @@ struct ChangedVariable {
     noticeable: bool,
 }
 
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+struct TriedBackup {
+    /// The first start of the new version on its files, and `mariadb-upgrade`.
+    conversion_seconds: u64,
+    compared_reads: usize,
+}
+
 impl From<Incompatibility> for RejectedSql {
     fn from(Incompatibility { subject, reason }: Incompatibility) -> Self {
         let (kind, name) = (subject.kind().to_owned(), subject.name().to_owned());
@@ -98,87 +117,148 @@ impl From<Incompatibility> for RejectedSql {
     }
 }
 
-impl Findings<'_> {
-    fn changed_variables(&self, snapshot: &Snapshot) -> Vec<ChangedVariable> {
+impl Findings {
+    /// Those that applications or backups notice, and the others.
+    fn changed_settings(&self) -> (Vec<SettingChange>, Vec<SettingChange>) {
         let Some(settings) = self.settings.known() else {
-            return Vec::new();
+            return Default::default();
         };
         let (of_log, others) = other_changes(settings, &self.start.variables);
-        let mut noticed = [noticeable_changes(settings, &self.start.variables), of_log].concat();
-        let mut lost = lost_settings(settings, snapshot);
-        lost.retain(|change| noticed.iter().all(|it| it.name != change.name));
+        let mut noticed = noticeable_changes(settings, &self.start.variables);
+        noticed.extend(of_log);
+        let mut lost = lost_settings(settings, &self.snapshot);
+        lost.retain(|change| noticed.iter().all(|named| named.name != change.name));
         noticed.extend(lost);
-        let variable = |noticeable| {
-            move |SettingChange {
-                      name, description, ..
-                  }| ChangedVariable {
-                name,
-                change: description,
-                noticeable,
-            }
-        };
-        let noticed = noticed.into_iter().map(variable(true));
-        noticed
-            .chain(others.into_iter().map(variable(false)))
-            .collect()
+        (noticed, others)
     }
 
     /// Such as `212 definitions and 41 statements`.
-    fn describe_tried(&self, unjudged: &[Subject]) -> String {
-        let subjects = BTreeSet::from_iter(self.definitions.tried.iter().map(|it| &it.subject));
-        let judged = subjects
-            .into_iter()
-            .filter(|it| unjudged.binary_search(it).is_err());
-        let (statements, definitions): (Vec<_>, Vec<_>) = judged.partition(|it| it.is_statement());
-        format!(
-            "{} definitions and {} statements",
-            definitions.len(),
-            statements.len()
-        )
+    fn describe_tried(&self, unjudged: &BTreeSet<Subject>) -> String {
+        let mut subjects =
+            BTreeSet::from_iter(self.definitions.tried.iter().map(|tried| &tried.subject));
+        subjects.retain(|subject| !unjudged.contains(subject));
+        let statement_count = subjects
+            .iter()
+            .filter(|subject| subject.is_statement())
+            .count();
+        let definition_count = subjects.len() - statement_count;
+        format!("{definition_count} definitions and {statement_count} statements")
+    }
+
+    fn incompatibilities(&self) -> Vec<Incompatibility> {
+        let checked = self.checked.iter();
+        let mut found =
+            Vec::from_iter(checked.flat_map(|checked| checked.incompatibilities.clone()));
+        for difference in self.reads.iter().flat_map(|reads| &reads.differences) {
+            if found
+                .iter()
+                .all(|named| named.subject != difference.subject)
+            {
+                found.push(difference.clone());
+            }
+        }
+        found
+    }
+
+    /// A clause for each part that could not be tried.
+    fn all_doubts(&self) -> Vec<String> {
+        let request = start_request(self.member, &self.pod, &self.image);
+        let mut doubts = self.start.warnings(&self.snapshot, &request);
+        if let Err(why) = &self.checked {
+            doubts.push(format!("the definitions could not be tried: {why}"));
+        }
+        if let Fact::Unknown(why) = &self.settings {
+            doubts.push(format!("the settings could not be read: {why}"));
+        }
+        if self.start.outcome == RehearsalOutcome::Passed && self.start.variables.is_empty() {
+            doubts.push("the new version has not reported its settings".to_owned());
+        }
+        doubts.extend(self.doubts.clone());
+        doubts
+    }
+
+    /// A sentence for each kind of SQL that was not tried in full.
+    fn describe_gaps(&self) -> Vec<String> {
+        let mut gaps = [&self.gaps_of_logs[..], &self.unseen].concat();
+        if let Ok(checked) = &self.checked {
+            gaps.extend(
+                checked
+                    .describe_gaps()
+                    .map(|definitions| format!("The {definitions}.")),
+            );
+            let count = checked
+                .unjudged
+                .iter()
+                .filter(|subject| subject.is_statement())
+                .count();
+            if count > 0 {
+                gaps.push(format!(
+                    "More than the syntax of statements that neither version can prepare, as on a temporary table: {count}."
+                ));
+            }
+        }
+        if let Some(count @ 1..) = self.reads.as_ref().map(|reads| reads.skipped_count) {
+            gaps.push(format!(
+                "The results of reads that fail on the backup, vary, lock rows, or exceed 10,000 rows or 10 s: {count}."
+            ));
+        }
+        gaps
     }
 }
 
 impl UpgradeCheck {
-    pub(super) fn new(snapshot: &Snapshot, findings: Findings<'_>, flags: &InheritedFlags) -> Self {
-        let (target, image) = (&snapshot.target, findings.start.image.clone());
-        let upgrade = format!("{} --image {image}", target.name);
+    pub(super) fn new(findings: &Findings, allows_lts_skip: bool, flags: &InheritedFlags) -> Self {
+        let (snapshot, image) = (&findings.snapshot, &findings.image);
+        let target = &snapshot.target;
+        let skip = if allows_lts_skip {
+            " --allow-lts-skip"
+        } else {
+            ""
+        };
+        let upgrade = format!("{} --image {image}{skip}", target.name);
+        let request = start_request(findings.member, &findings.pod, image);
         let start_refusal =
-            (findings.start).refusal(snapshot, &findings.request, &format!("upgrade {upgrade}"));
-        let mut doubts = findings.start.warnings(snapshot, &findings.request);
-        doubts.extend(
-            (findings.checked.as_ref().err())
-                .map(|why| format!("the definitions could not be tried: {why}")),
-        );
-        doubts.extend(
-            (findings.settings.as_result().err())
-                .map(|why| format!("the settings could not be read: {why}")),
-        );
-
-        if findings.start.outcome == RehearsalOutcome::Passed && findings.start.variables.is_empty()
-        {
-            doubts.push("the new version has not reported its settings".to_owned());
+            (findings.start).refusal(snapshot, &request, &format!("upgrade {upgrade}"));
+        let (found, mut doubts) = (findings.incompatibilities(), findings.all_doubts());
+        if start_refusal.is_some() {
+            doubts.clear();
         }
 
-        let mut not_seen = findings.unseen.clone();
-        let (ready, summary) = match (&findings.checked, &start_refusal) {
-            (Ok(checked), _) if !checked.incompatibilities.is_empty() => {
+        let (ready, summary) = match &findings.checked {
+            Ok(checked) if !found.is_empty() => {
                 let (found, tried) = (
-                    count_by_kind(&checked.incompatibilities),
+                    count_by_kind(&found),
                     findings.describe_tried(&checked.unjudged),
                 );
+                let verb = if findings.reads.is_some() {
+                    "fail or differ"
+                } else {
+                    "fail"
+                };
                 (
                     Some(false),
                     format!(
-                        "Not ready: of {tried}, {found} would fail with {}",
+                        "Not ready: of {tried}, {found} would {verb} with {}",
                         checked.version
                     ),
                 )
             }
-            (_, Some(_)) => (
+            _ if !found.is_empty() => (
+                Some(false),
+                format!(
+                    "Not ready: {} would differ with {image}",
+                    count_by_kind(&found)
+                ),
+            ),
+            _ if start_refusal.is_some() => (
                 Some(false),
                 format!("Not ready: {} would not start with {image}", target.name),
             ),
-            (Ok(checked), None) if doubts.is_empty() => {
+            _ if findings.refusal.is_some() => (
+                Some(false),
+                format!("Not ready: the upgrade to {image} would be refused"),
+            ),
+            Ok(checked) if doubts.is_empty() => {
                 let tried = findings.describe_tried(&checked.unjudged);
                 (
                     Some(true),
@@ -187,42 +267,53 @@ impl UpgradeCheck {
             }
             _ => (None, format!("Unknown: {}", doubts.remove(0))),
         };
-        if let Ok(checked) = &findings.checked {
-            let gaps = checked.describe_gaps(&findings.definitions);
-            not_seen.extend(gaps.map(|it| format!("The {it}.")));
-            let count = checked
-                .unjudged
-                .iter()
-                .filter(|it| it.is_statement())
-                .count();
-            not_seen.extend((count > 0).then(|| {
-                format!("More than the syntax of statements that lack a table, as without a USE: {count}.")
-            }));
-        }
-        not_seen.extend(
-            doubts
-                .into_iter()
-                .filter(|_| start_refusal.is_none())
-                .map(|it| format!("Also, {it}.")),
-        );
+        let mut not_seen = findings.describe_gaps();
+        not_seen.extend(doubts.iter().map(|doubt| format!("Also, {doubt}.")));
 
-        let next =
-            (ready == Some(true)).then(|| Verb::Upgrade.command(&format!("{upgrade} --dry-run")));
+        let mut next = Vec::new();
+        // The logs may also have statements that the application has since corrected.
+        let names_old_statement =
+            findings.has_read_logs && found.iter().any(|named| named.subject.is_statement());
+        let may_watch = limited_account(snapshot).is_none();
+        if may_watch && (names_old_statement || !findings.gaps_of_logs.is_empty()) {
+            next.push(Verb::Upgrade.command(&format!("{upgrade} --check --watch-for 5m")));
+        }
+        // The dry run also explains a refusal, and prints its way on.
+        if ready == Some(true) || findings.refusal.is_some() {
+            next.push(Verb::Upgrade.command(&format!("{upgrade} --dry-run")));
+        }
+
+        let (noticed, others) = findings.changed_settings();
+        let variable = |change: &SettingChange, noticeable| ChangedVariable {
+            name: change.name.clone(),
+            change: change.description.clone(),
+            noticeable,
+        };
+        let mut settings = Vec::from_iter(noticed.iter().map(|change| variable(change, true)));
+        settings.extend(others.iter().map(|change| variable(change, false)));
+        let refusals = findings.refusal.iter().chain(&start_refusal);
         Self {
             namespace: target.namespace.clone(),
             name: target.name.clone(),
-            image,
+            image: image.clone(),
             ready,
             summary,
-            start_fault: start_refusal.map(|it| it.summary),
-            settings: findings.changed_variables(snapshot),
-            rejected: (findings.checked.into_iter())
-                .flat_map(|it| it.incompatibilities)
-                .map(Into::into)
+            obstacles: refusals
+                .map(|refusal| format!("{} ({})", refusal.summary, refusal.rule.code))
                 .collect(),
+            rejected: found.into_iter().map(Into::into).collect(),
+            settings,
+            settings_advice: describe_how_to_keep(&target.name, &noticed),
+            restart_seconds: findings
+                .start
+                .estimate_restart_seconds(snapshot, findings.member),
+            backup: findings.reads.as_ref().map(|reads| TriedBackup {
+                conversion_seconds: reads.conversion_seconds,
+                compared_reads: reads.compared_count,
+            }),
             way_back: backup_status_note(snapshot),
             not_seen,
-            next: flags.format_commands(next.as_slice(), &target.namespace),
+            next: flags.format_commands(&next, &target.namespace),
         }
     }
 }
@@ -239,8 +330,8 @@ impl CommandOutput for UpgradeCheck {
         };
         out.push_wrapped(Vec::new(), TextStyle::Heading, &self.summary);
         out.end_line();
-        if let Some(fault) = &self.start_fault {
-            out.push_wrapped(label("start"), TextStyle::Plain, fault);
+        for obstacle in &self.obstacles {
+            out.push_wrapped(label("obstacle"), TextStyle::Plain, obstacle);
         }
         let shown = if wide { usize::MAX } else { SHOWN_REJECTIONS };
         for it in self.rejected.iter().take(shown) {
@@ -271,11 +362,12 @@ impl CommandOutput for UpgradeCheck {
         let (noticed, others): (Vec<_>, Vec<_>) =
             self.settings.iter().partition(|it| it.noticeable);
         let lines = if wide {
-            Vec::from_iter(
-                self.settings
-                    .iter()
-                    .map(|it| format!("{} {}", it.name, it.change)),
-            )
+            let describe =
+                |variable: &&ChangedVariable| format!("{} {}", variable.name, variable.change);
+            let mut lines = Vec::from_iter(noticed.iter().map(describe));
+            lines.extend(self.settings_advice.clone());
+            lines.extend(others.iter().map(describe));
+            lines
         } else {
             let mut names = Vec::from_iter(noticed.iter().map(|it| it.name.clone()));
             names.extend((!others.is_empty()).then(|| format!("{} that few notice", others.len())));
@@ -286,9 +378,19 @@ impl CommandOutput for UpgradeCheck {
                 )
             }))
         };
+        let outage = (self.restart_seconds)
+            .map(|seconds| format!("About {seconds} s for a restart, or longer with much data."));
+        let backup = self.backup.as_ref().map(|backup| {
+            format!(
+                "It was converted in {} s. Reads compared: {}.",
+                backup.conversion_seconds, backup.compared_reads
+            )
+        });
         let way_back = std::slice::from_ref(&self.way_back);
         for (title, lines) in [
             ("settings", &lines[..]),
+            ("outage", outage.as_slice()),
+            ("backup", backup.as_slice()),
             ("way back", way_back),
             ("not seen", &self.not_seen),
         ] {
