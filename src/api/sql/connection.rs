@@ -23,9 +23,12 @@ pub struct SqlConnection {
     id: u64,
 }
 
-type ResultSet = (Vec<String>, Vec<Vec<SqlValue>>);
+/// The names of its columns, and its rows.
+pub type ResultSet = (Vec<String>, Vec<Vec<SqlValue>>);
 
-fn name_columns((columns, rows): ResultSet) -> Vec<NamedRow> {
+/// Of columns with the same name, the last one stays.
+#[must_use]
+pub fn name_columns((columns, rows): ResultSet) -> Vec<NamedRow> {
     let named = |row| columns.iter().cloned().zip(row).collect();
     rows.into_iter().map(named).collect()
 }
@@ -157,7 +160,7 @@ impl SqlConnection {
     pub async fn try_each(
         &mut self,
         scripts: &[String],
-    ) -> Result<Vec<Result<Vec<NamedRow>, ChangeFailure>>, ChangeFailure> {
+    ) -> Result<Vec<Result<ResultSet, ChangeFailure>>, ChangeFailure> {
         /// A request ends with the script that reaches this size, to fit a small `max_allowed_packet`.
         const REQUEST_BYTES: usize = 64 << 10;
 
@@ -172,7 +175,7 @@ impl SqlConnection {
             let answered = results.len();
             loop {
                 match self.next_result_set().await {
-                    Ok(Some(result)) => results.push(Ok(name_columns(result))),
+                    Ok(Some(result)) => results.push(Ok(result)),
                     Ok(None) if results.len() > answered => break,
                     Ok(None) => {
                         return Err(ChangeFailure::OutcomeUnknown(

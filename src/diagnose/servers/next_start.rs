@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::cluster::settings::{ServerSettings, Variable, canonical_name};
 use model::cluster::snapshot::Snapshot;
+use model::cluster::upgrade_check::WATCH_LOG_FILE;
 use sql::quote::shell_join;
 
 /// The prefixes of variables that describe a role or a passing state. The operator, Galera, backup
@@ -130,7 +131,8 @@ pub fn noticeable_variables() -> impl Iterator<Item = &'static str> {
 }
 
 /// What applications notice of a change of this variable, if anything.
-pub(crate) fn noticeable_effect(name: &str) -> Option<&'static str> {
+#[must_use]
+pub fn noticeable_effect(name: &str) -> Option<&'static str> {
     let row = NOTICEABLE
         .iter()
         .find(|row| canonical_name(row.name) == name)?;
@@ -144,6 +146,30 @@ pub struct SettingChange {
     pub description: String,
     /// `NAME=VALUE`, which keeps the present value. `None` if the value may be secret.
     pub option: Option<String>,
+}
+
+impl SettingChange {
+    /// The name, and the values if backups and replicas depend on them.
+    #[must_use]
+    pub fn headline(&self) -> String {
+        if BINARY_LOG_VARIABLES.contains(&&*self.name) {
+            self.to_string()
+        } else {
+            self.name.clone()
+        }
+    }
+
+    /// `config set` would edit the line in a group that another series does not read.
+    fn with_advice_for(mut self, settings: &ServerSettings) -> Self {
+        if let Some(group) = settings.series_group_of(&self.name) {
+            self.description = format!(
+                "{} (to keep it, move its line from [{group}] to [mariadb])",
+                self.description
+            );
+            self.option = None;
+        }
+        self
+    }
 }
 
 impl std::fmt::Display for SettingChange {
@@ -179,13 +205,22 @@ pub fn lost_settings(settings: &ServerSettings, snapshot: &Snapshot) -> Vec<Sett
         .variables
         .get("innodb_max_dirty_pages_pct")
         .is_some_and(|it| it.is_set_by_sql && is_same_value(it, "0"));
-    // `upgrade --check --watch-for` puts it back, which the server counts as a change.
-    let has_general_log =
-        (settings.variables.get("general_log")).is_some_and(|log| log.value == "ON");
+    // `upgrade --check --watch-for` sets these. The server also counts it as a change that it puts the file's name back.
+    let value_of = |name| {
+        settings
+            .variables
+            .get(name)
+            .map(|variable| variable.value.as_str())
+    };
+    let set_by_watch: &[&str] = match (value_of("general_log"), value_of("general_log_file")) {
+        (_, Some(WATCH_LOG_FILE)) => &["general_log", "general_log_file", "log_output"],
+        (Some("ON"), _) => &[],
+        _ => &["general_log_file"],
+    };
     let is_users_choice = |name: &String| {
         !(RUNTIME_STATE_PREFIXES.iter().any(|it| name.starts_with(it))
             || settings.names_in_init_file.contains(name)
-            || !has_general_log && name == "general_log_file"
+            || set_by_watch.contains(&name.as_str())
             || is_flushing && name == "innodb_io_capacity"
             || logs_rows_for_move && name == "binlog_format"
             || has_operator && name == OPERATOR_VARIABLE)
@@ -304,7 +339,10 @@ pub fn noticeable_changes(
             option: Some(format!("{prefix}{}={present}", canonical_name(row.name))),
         })
     };
-    NOTICEABLE.iter().filter_map(change).collect()
+    let changes = NOTICEABLE.iter().filter_map(change);
+    changes
+        .map(|change| change.with_advice_for(settings))
+        .collect()
 }
 
 /// Compares all other variables with their values after the next start. Returns the changes of the
@@ -316,7 +354,10 @@ pub fn other_changes(
 ) -> (Vec<SettingChange>, Vec<SettingChange>) {
     let change = |(name, next): (&String, &String)| {
         let present = settings.variables.get(name)?;
+        let is_synonym =
+            canonical_name(name) != name && next_values.contains_key(canonical_name(name));
         let is_named_elsewhere = present.is_set_by_sql
+            || is_synonym
             || noticeable_effect(canonical_name(name)).is_some()
             || RUNTIME_STATE_PREFIXES.iter().any(|it| name.starts_with(it))
             || SET_BY_REHEARSAL.iter().any(|it| name.starts_with(it));
@@ -330,5 +371,6 @@ pub fn other_changes(
         })
     };
     let changes = next_values.iter().filter_map(change);
+    let changes = changes.map(|change| change.with_advice_for(settings));
     changes.partition(|it| BINARY_LOG_VARIABLES.contains(&&*it.name))
 }

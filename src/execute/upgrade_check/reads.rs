@@ -6,8 +6,7 @@ use std::time::Instant;
 
 use jiff::Timestamp;
 
-use api::sql::NamedRow;
-use api::sql::connection::SqlConnection;
+use api::sql::connection::{ResultSet, SqlConnection};
 use api::writes::ChangeFailure;
 use diagnose::manifests::helper::TEMPORARY_SERVER_PATH;
 use model::cluster::upgrade_check::reads::{
@@ -46,6 +45,7 @@ pub async fn compare_reads(
 ) -> Result<ComparedReads, Why> {
     let reads = Vec::from_iter(tried.iter().filter(|tried| tried.is_comparable_read()));
     report_progress("running the reads on the present version");
+    remove_remote_engines(server).await?;
     run_function(server, "analyze").await?;
     let first = run_reads(server, &reads, now).await?;
     let old = run_reads(server, &reads, now).await?;
@@ -63,6 +63,7 @@ pub async fn compare_reads(
     .await?;
     let conversion_seconds = began_at.elapsed().as_secs();
     report_progress("running the reads on the new version");
+    remove_remote_engines(&successor).await?;
     let new = run_reads(&successor, &reads, now).await?;
 
     // A statement may have run in two modes.
@@ -99,20 +100,28 @@ async fn run_function(server: &TemporaryServer, function: &str) -> Result<(), Wh
         .map_err(|error| Why::Failed(error.to_string()))
 }
 
+async fn remove_remote_engines(server: &TemporaryServer) -> Result<(), ChangeFailure> {
+    let mut connection = SqlConnection::open(server.api(), &server.pod).await?;
+    let mut statements =
+        Vec::from(REMOTE_ENGINES.map(|engine| format!("UNINSTALL PLUGIN IF EXISTS `{engine}`")));
+    statements.push("FLUSH TABLES".to_owned());
+    connection.execute_all(&statements).await?;
+    connection.close();
+    Ok(())
+}
+
 async fn run_reads(
     server: &TemporaryServer,
     reads: &[&TriedSql],
     now: Timestamp,
 ) -> Result<Vec<ReadRun>, ChangeFailure> {
     let mut connection = SqlConnection::open(server.api(), &server.pod).await?;
-    let mut setup =
-        Vec::from(REMOTE_ENGINES.map(|engine| format!("UNINSTALL PLUGIN IF EXISTS `{engine}`")));
-    setup.push(format!(
-        "FLUSH TABLES; SET SESSION TRANSACTION READ ONLY; \
+    let setup = format!(
+        "SET SESSION TRANSACTION READ ONLY; \
          SET timestamp = {}, sql_select_limit = {MAX_RESULT_ROWS}, max_statement_time = {MAX_READ_SECONDS}",
         now.as_second()
-    ));
-    connection.execute_all(&setup).await?;
+    );
+    connection.execute(&setup).await?;
 
     let mut runs = Vec::new();
     for batch in reads.chunks(READS_PER_REQUEST) {
@@ -125,7 +134,7 @@ async fn run_reads(
         }
         for results in connection.try_each(&scripts).await?.windows(3).step_by(2) {
             let result = match &results[1] {
-                Ok(rows) => Ok(digest_rows(rows)),
+                Ok(result) => Ok(digest_rows(result)),
                 Err(ChangeFailure::SqlError { code, message }) => Err(ServerError {
                     code: *code,
                     message: message.clone(),
@@ -144,23 +153,24 @@ async fn run_reads(
     Ok(runs)
 }
 
-fn digest_rows(rows: &[NamedRow]) -> ResultDigest {
+fn digest_rows((_, rows): &ResultSet) -> ResultDigest {
     let hasher = BuildHasherDefault::<DefaultHasher>::default();
-    let hashes = rows
-        .iter()
-        .map(|row| hasher.hash_one(Vec::from_iter(row.values())));
     ResultDigest {
         row_count: rows.len(),
-        hash: hashes.fold(0, u64::wrapping_add),
+        hash: rows
+            .iter()
+            .map(|row| hasher.hash_one(row))
+            .fold(0, u64::wrapping_add),
     }
 }
 
-fn parse_counter(result: &Result<Vec<NamedRow>, ChangeFailure>) -> Result<u64, ChangeFailure> {
-    let rows = result.as_ref().map_err(Clone::clone)?;
+fn parse_counter(result: &Result<ResultSet, ChangeFailure>) -> Result<u64, ChangeFailure> {
+    let (_, rows) = result.as_ref().map_err(Clone::clone)?;
     let count = rows
         .iter()
-        .flat_map(NamedRow::values)
-        .find_map(|value| value.as_ref()?.parse().ok());
+        .flatten()
+        .flatten()
+        .find_map(|value| value.parse().ok());
     count.ok_or_else(|| {
         ChangeFailure::OutcomeUnknown("the server does not count its rows".to_owned())
     })

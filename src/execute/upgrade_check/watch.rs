@@ -14,6 +14,7 @@ use api::sql::connection::SqlConnection;
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
 use model::cluster::slow_log::SlowLogSummary;
+use model::cluster::upgrade_check::WATCH_LOG_FILE;
 use model::cluster::upgrade_check::statement_file::GeneralLog;
 use model::fact::Why;
 use sql::quote::quote_string;
@@ -21,16 +22,18 @@ use sql::quote::quote_string;
 use crate::lease::{await_condition, run_detached};
 
 const LOCK_NAME: &str = "kubectl-mariadb-watch";
-const FILE_NAME: &str = "kubectl-mariadb-watch.log";
 /// For how long the log outlasts a plugin that is cut off, or that cannot keep up.
 const LEASE: Duration = Duration::from_secs(15);
 const SESSION_SETUP_SQL: &str = "SET SESSION sql_log_off = 1, max_statement_time = 0";
-/// Prints the part that the server has closed, and renames the one that it is writing.
-const ROTATION_SCRIPT: &str =
-    r#"cat "$file.old" 2>/dev/null; mv -f "$file" "$file.old"; printf '\n%s\n' "$mark$?""#;
+/// Prints the part that the server has closed, and renames the one that it is writing. Of a part, only
+/// 4 MiB are printed, so that the files do not outgrow the transfer during a bulk load.
+const ROTATION_SCRIPT: &str = r#"head -c 4194304 "$file.old" 2>/dev/null; cut=$(find "$file.old" -size +4096k 2>/dev/null)
+mv -f "$file" "$file.old"; printf '\n%s\n' "$mark$?${cut:+cut}""#;
 
 pub struct StatementWatch {
     pub pod: PodRef,
+    /// Whether the server has logged more than was read.
+    pub has_skipped: bool,
     owner: SqlConnection,
     shell: LineStream,
     /// Begins the last line of each part.
@@ -52,7 +55,7 @@ impl StatementWatch {
         );
         let Some([own_file, output, datadir, mark]) = owner.query_texts(&query).await?.pop() else {
             return Err(Why::Failed(
-                "its general log is on already; give that file to --statements".to_owned(),
+                "its general log is on already, by another watch or by your setting; --statements takes your own log".to_owned(),
             ));
         };
         // This proves that the name can be put back.
@@ -60,7 +63,7 @@ impl StatementWatch {
             .execute("SET GLOBAL general_log_file = @@global.general_log_file")
             .await?;
 
-        let file = format!("{}/{FILE_NAME}", datadir.trim_end_matches('/'));
+        let file = format!("{}/{WATCH_LOG_FILE}", datadir.trim_end_matches('/'));
         let mut shell = LineStream::open_shell(api, &pod).await?;
         // A server that was killed during an earlier watch has left the files.
         let variables = shell_assignments(&[("file", &file), ("mark", &mark)]);
@@ -72,7 +75,7 @@ impl StatementWatch {
             "SET GLOBAL general_log = OFF; SET GLOBAL log_output = {output}; SET GLOBAL general_log_file = {own_file}"
         );
         let statements = format!(
-            "{SESSION_SETUP_SQL}; SET GLOBAL log_output = 'FILE', GLOBAL general_log_file = '{FILE_NAME}'; \
+            "{SESSION_SETUP_SQL}; SET GLOBAL log_output = 'FILE', GLOBAL general_log_file = '{WATCH_LOG_FILE}'; \
              SET GLOBAL general_log = ON; DO GET_LOCK('{LOCK_NAME}', {}); {restore}",
             period.as_secs().saturating_add(60)
         );
@@ -92,6 +95,7 @@ impl StatementWatch {
             .map(|[id, account, database]| (id, (account, database)));
         Ok(Self {
             pod,
+            has_skipped: false,
             owner,
             shell,
             mark,
@@ -107,7 +111,8 @@ impl StatementWatch {
     /// Adds what was logged before the previous call.
     pub async fn collect(&mut self, summary: &mut SlowLogSummary) -> Result<(), Why> {
         self.shell.send_script(ROTATION_SCRIPT);
-        let part = read_part(&mut self.shell, &self.mark).await?;
+        let (part, is_cut) = read_part(&mut self.shell, &self.mark).await?;
+        self.has_skipped |= is_cut;
         summary.begin_log(&self.pod.name);
         self.log.add_entries(&part, summary);
         let reopening = timeout(LEASE, self.owner.execute("FLUSH LOCAL GENERAL LOGS"));
@@ -131,14 +136,15 @@ impl StatementWatch {
     }
 }
 
-async fn read_part(shell: &mut LineStream, mark: &str) -> Result<String, Why> {
+/// Also returns whether the part is cut.
+async fn read_part(shell: &mut LineStream, mark: &str) -> Result<(String, bool), Why> {
     let reading = async {
         let mut part = String::new();
         loop {
             for line in shell.next_lines().await?.unwrap_or_default() {
                 match line.strip_prefix(mark) {
                     None => part.extend([&line, "\n"]),
-                    Some("0") => return Ok(part),
+                    Some(end @ ("0" | "0cut")) => return Ok((part, end != "0")),
                     Some(_) => {
                         return Err(Why::Failed(
                             "its log has ended, or cannot be renamed".to_owned(),

@@ -254,6 +254,33 @@ impl ServerSettings {
         self.options.insert(name.to_owned(), value);
     }
 
+    /// The group such as `mariadb-10.11` that sets a variable, and that only the running series reads.
+    #[must_use]
+    pub fn series_group_of(&self, variable: &str) -> Option<&str> {
+        let version = &self.variables.get("version")?.value;
+        let is_of_series = |group: &str| {
+            let series = group
+                .split_once('-')
+                .map(|(_, series)| format!("{series}."));
+            is_server_group(group) && series.is_some_and(|series| version.starts_with(&series))
+        };
+        let mut group = "";
+        for line in self.files.values().flat_map(|file| parse_lines(&file.text)) {
+            match line.entry {
+                Entry::Group(name) => group = name,
+                Entry::Option { name, .. } if is_of_series(group) => {
+                    let (name, _) = self.resolve_option(name, None);
+                    let name = name.replace("expire_logs_days", "binlog_expire_logs_seconds");
+                    if name == canonical_name(variable) {
+                        return Some(group);
+                    }
+                }
+                _ => {}
+            }
+        }
+        None
+    }
+
     #[must_use]
     pub fn option(&self, variable: &str) -> Option<&str> {
         self.options

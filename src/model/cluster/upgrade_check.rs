@@ -17,6 +17,8 @@ use sql::statement::values::{error_without_values, without_values};
 use super::slow_log::{OTHER_FORMS, SlowStatement};
 use crate::version::Version;
 
+/// The general log of `--watch-for`, in the data directory.
+pub const WATCH_LOG_FILE: &str = "kubectl-mariadb-watch.log";
 const ER_PARSE_ERROR: u32 = 1064;
 /// With an unknown variable. A server finds these before it misses a table.
 const PARSER_ERRORS: [u32; 2] = [ER_PARSE_ERROR, 1193];
@@ -119,6 +121,20 @@ impl Definitions {
         tables
             .all(|table| table.database == *first)
             .then_some(first)
+    }
+
+    /// Whether a statement has selected or named a database of users, as those of probes do not.
+    #[must_use]
+    pub fn is_of_application(&self, statement: &SlowStatement) -> bool {
+        let form = statement.form.replace('`', "");
+        let mut databases = self
+            .tried
+            .iter()
+            .filter(|tried| tried.subject.kind() == "database");
+        databases.any(|database| {
+            let name = database.subject.name();
+            statement.slowest.database == name || form.contains(&format!("{name}."))
+        })
     }
 
     /// Adds the statements of an application. One that names no database gets the only one that has

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use api::sql::NamedRow;
-use api::sql::connection::SqlConnection;
+use api::sql::connection::{SqlConnection, name_columns};
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
 use model::cluster::upgrade_check::{Definitions, Subject, TriedSql};
@@ -110,7 +109,9 @@ async fn add_objects(
         };
         let (kind, row) = (
             kind.to_lowercase(),
-            result.unwrap_or_default().pop().unwrap_or_default(),
+            name_columns(result.unwrap_or_default())
+                .pop()
+                .unwrap_or_default(),
         );
         let is_text =
             |column: &str| column.starts_with("Create ") || column == "SQL Original Statement";
@@ -163,12 +164,12 @@ async fn read_accounts(
     for [user, host] in &accounts {
         let name = format!("{user}@{host}");
         for list in [&mut creations, &mut grants] {
-            let rows: Vec<NamedRow> = results.next().and_then(Result::ok).unwrap_or_default();
+            let (_, rows) = results.next().and_then(Result::ok).unwrap_or_default();
             let account = format!("account {name}");
             if rows.is_empty() && !unread.contains(&account) {
                 unread.push(account);
             }
-            let texts = rows.into_iter().flat_map(|row| row.into_values().flatten());
+            let texts = rows.into_iter().flatten().flatten();
             // The account of a temporary server may not grant that.
             let texts = texts.filter(|it| !it.starts_with("GRANT PROXY"));
             list.extend(texts.map(|text| {

@@ -131,7 +131,7 @@ fn change_notes(
     let mut notes = Vec::new();
     for (changes, members) in members_by_changes {
         if let Some(details) = describe_changes(prepared, cause, &members, &changes) {
-            let names = Vec::from_iter(changes.iter().map(|change| change.name.as_str()));
+            let names = Vec::from_iter(changes.iter().map(SettingChange::headline));
             let summary = format!("{cause}: {}.", names.join(", "));
             notes.extend([Note::warning(summary), Note::detail(details)]);
         }

@@ -536,6 +536,10 @@ impl ConfigChange {
         let was_declared = own.is_some() || variable.is_set_by_sql;
         if self.undo.iter().all(|undo| undo.name != name) {
             let value = match own {
+                // It counts days, and its twin seconds.
+                Some(own) if (own.name == "expire_logs_days") != (name == "expire_logs_days") => {
+                    Some(variable.value.clone())
+                }
                 // The server may not run with it.
                 Some(own) if !variable.is_set_by_sql && (is_number || name == "log_bin") => {
                     Some(own.value.clone())

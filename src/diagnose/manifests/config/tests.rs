@@ -66,6 +66,7 @@ fn server(path: &str, text: &str, arguments: &[&str]) -> Server {
         ("max_allowed_packet", "BIGINT UNSIGNED", "16777216", 1024),
         ("performance_schema", "BOOLEAN", "OFF", 0),
         ("init_connect", "VARCHAR", "", 0),
+        ("binlog_expire_logs_seconds", "BIGINT UNSIGNED", "604800", 1),
         ("optimizer_switch", "FLAGSET", "index_merge=on,mrr=off", 0),
     ];
     let file = |text: &str| OptionFile {
@@ -232,6 +233,17 @@ fn without_an_administrator_a_dynamic_setting_needs_a_restart() {
     }
     let change = server.plan(&["max_connections=200"]).unwrap();
     assert!(change.live.is_empty() && change.needs_start());
+}
+
+#[test]
+fn the_undo_of_an_expiry_in_seconds_does_not_take_its_days_for_seconds() {
+    let server = server(READ, "[mysqld]\nexpire_logs_days=7\n", &[]);
+    let undo = server
+        .plan(&["binlog_expire_logs_seconds=3600"])
+        .unwrap()
+        .undo;
+    let expected = Assignment::new("binlog_expire_logs_seconds", Some("604800".to_owned()));
+    assert_eq!(Vec::from_iter(undo), [expected]);
 }
 
 #[test]

@@ -1,3 +1,4 @@
+use model::option_file::OptionFile;
 use model::testing::{healthy_galera, operator_managed_galera};
 
 use super::*;
@@ -159,4 +160,41 @@ fn the_capacity_is_not_the_users_while_pages_are_written_for_a_restart() {
         .variables,
     );
     assert_eq!(lost_settings(&settings, &healthy_galera()), []);
+}
+
+#[test]
+fn a_line_that_only_the_present_series_reads_has_to_be_moved() {
+    let mut settings = server(["version", "VARCHAR", "", "10.11.19-MariaDB"], "");
+    let log_bin = Variable {
+        value: "ON".to_owned(),
+        ..Variable::default()
+    };
+    settings.variables.insert("log_bin".to_owned(), log_bin);
+    for (text, is_kept_by_option) in [
+        ("[mariadb]\nlog-bin\n[mariadb-10.11]\n", true),
+        ("[mariadb-10.11]\nlog-bin\n", false),
+    ] {
+        let file = OptionFile {
+            text: text.to_owned(),
+            ..OptionFile::default()
+        };
+        settings.files = [("my.cnf".to_owned(), file)].into();
+        let (of_log, _) = other_changes(&settings, &values([("log_bin", "OFF")]));
+        assert_eq!(of_log[0].option.is_some(), is_kept_by_option);
+        assert!(of_log[0].headline().starts_with("log_bin from ON to OFF"));
+    }
+}
+
+#[test]
+fn the_general_log_of_a_watch_is_no_choice_of_the_user() {
+    for (file, lost_count) in [(WATCH_LOG_FILE, 0), ("db-0.log", 2)] {
+        let mut settings = server(["general_log", "BOOLEAN", "OFF", "ON"], "");
+        settings
+            .variables
+            .extend(server(["general_log_file", "VARCHAR", "", file], "").variables);
+        assert_eq!(
+            lost_settings(&settings, &healthy_galera()).len(),
+            lost_count
+        );
+    }
 }

@@ -16,6 +16,11 @@ static GENERAL_LOG_ENTRY: LazyLock<Regex> = LazyLock::new(|| {
         .expect("the pattern is constant")
 });
 
+/// The lines with which `mariadb-binlog` begins an event.
+static EVENT_HEADER: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"^#( at \d+$|\d{6} [ \d]\d:\d\d:\d\d server id )").expect("the pattern is constant")
+});
+
 /// # Errors
 /// A file of SQL that cannot be split.
 pub fn add_statement_file(text: &str, summary: &mut SlowLogSummary) -> Result<(), SqlSplitError> {
@@ -99,7 +104,7 @@ impl BinaryLogText {
                 summary.add_statement(("", &self.database), &statement);
             }
             select_database(command, &mut self.database);
-        } else if !line.starts_with('#') {
+        } else if !EVENT_HEADER.is_match(line) {
             self.statement.extend([line, "\n"]);
         }
     }

@@ -136,7 +136,7 @@ fn a_binary_log_gives_its_statements_and_the_annotations_of_its_rows() {
     let output = "/*!40019 SET @@session.max_delayed_threads=0*/;\nDELIMITER /*!*/;\n# at 4\n\
         #Q> UPDATE t\n#Q> SET a = 1\n# at 9\n#270108  9:14:00 server id 1 \tTable_map: `shop`.`t` mapped to number 5\n\
         #270108  9:14:00 server id 1 \tTable_map: `log`.`u` mapped to number 6\nCOMMIT/*!*/;\n\
-        use `wiki`/*!*/;\nSET TIMESTAMP=9/*!*/;\nDELETE FROM u\nWHERE b = 2\n/*!*/;\nDELIMITER ;\nROLLBACK;";
+        use `wiki`/*!*/;\nSET TIMESTAMP=9/*!*/;\nDELETE FROM u\nWHERE b = 'x\n#'\n/*!*/;\nDELIMITER ;\nROLLBACK;";
     let (mut log, mut summary) = (BinaryLogText::default(), SlowLogSummary::new(0));
     output
         .lines()

@@ -195,6 +195,13 @@ async fn ask_new_version(
     );
     let mut snapshot = cluster.observe(pod_timeout).await?;
     ensure_exec_is_permitted(&snapshot)?;
+    if let (Some(_), Some(user)) = (args.watch_for, limited_account(&snapshot)) {
+        let message =
+            format!("--watch-for requires root's login, and the pod has only that of {user}");
+        return Err(
+            Failure::unobserved(message).with_hint("add --password-from, or leave out --watch-for")
+        );
+    }
     let member = choose_server(&snapshot, &ServerSelector::Primary, SqlEffect::ReadsOnly)?.ordinal;
     let pod = member_pod(&snapshot, member)
         .ok_or_else(|| Failure::unobserved("the server has no pod"))?
@@ -228,17 +235,23 @@ async fn ask_new_version(
     }
 
     let has_read_logs = args.watch_for.is_none() && args.statements.is_none();
-    let mut gaps_of_logs = Vec::new();
+    let (mut gaps_of_logs, mut unseen) = (Vec::new(), Vec::new());
     if let Some(period) = args.watch_for {
         printer.print_progress(&format!(
             "watching the statements for {} s: use the application now",
             period.as_secs()
         ));
-        doubts.extend(Box::pin(watch_servers(api, &snapshot, period, &mut statements)).await?);
+        let gaps = Box::pin(watch_servers(api, &snapshot, period, &mut statements)).await?;
+        doubts.extend(gaps.faults);
+        unseen.push(gaps.unseen);
     } else if has_read_logs {
         gaps_of_logs = Box::pin(read_server_logs(api, (&snapshot, member), &mut statements)).await;
     }
-    let (definitions, unseen) = Box::pin(collect_sql(api, (&snapshot, member), statements)).await?;
+    let collecting = collect_sql(api, (&snapshot, member), statements, &mut unseen);
+    let (definitions, has_seen_application) = Box::pin(collecting).await?;
+    if args.watch_for.is_some() && !has_seen_application {
+        doubts.push("no statement used your databases during the watch".to_owned());
+    }
 
     printer.print_progress("asking the new version");
     let (run_id, request) = (process.session(), start_request(member, &pod, &image));
@@ -271,25 +284,31 @@ async fn ask_new_version(
     })
 }
 
-/// Returns the definitions with the statements, and a sentence for each kind that is left out.
+/// Returns the definitions with the statements, and whether any of those is an application's. Adds a
+/// sentence to `unseen` for each kind that is left out.
 async fn collect_sql(
     api: &Api,
     (snapshot, member): (&Snapshot, Ordinal),
     statements: SlowLogSummary,
-) -> Result<(Definitions, Vec<String>), Failure> {
+    unseen: &mut Vec<String>,
+) -> Result<(Definitions, bool), Failure> {
     let mut definitions = (read_definitions(api, &PodRef::for_member(snapshot, member)).await)
         .map_err(|why| Failure::unobserved(format!("the definitions cannot be read: {why}")))?;
-    let mut unseen = Vec::from_iter(
+    unseen.extend(
         limited_account(snapshot)
             .map(|user| format!("Accounts, and all that {user} may not read.")),
     );
-    let untried_count = definitions.add_statements(statements.into_ranking());
+    let statements = statements.into_ranking();
+    let has_seen_application = statements
+        .iter()
+        .any(|statement| definitions.is_of_application(statement));
+    let untried_count = definitions.add_statements(statements);
     if untried_count > 0 {
         unseen.push(format!(
             "Statements of more than 64 KiB, or beyond 10,000 distinct ones: {untried_count}."
         ));
     }
-    Ok((definitions, unseen))
+    Ok((definitions, has_seen_application))
 }
 
 async fn try_backup(
@@ -303,7 +322,7 @@ async fn try_backup(
     let comparing =
         async |server: &TemporaryServer, _: &BackupDescription, printer: &mut Printer| {
             let comparing = compare_reads(server, tried, findings.snapshot.taken_at, |step| {
-                printer.print_progress(step)
+                printer.print_progress(step);
             });
             Box::pin(comparing)
                 .await

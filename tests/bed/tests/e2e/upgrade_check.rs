@@ -1,10 +1,14 @@
 //! An upgrade to another series asks the new server first.
 
 use std::fs;
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
-use crate::operations::{describe_output, run_expecting_exit};
+use bed::testing::run::wait_until;
+
+use crate::documents::page::run_in_shell;
+use crate::operations::{describe_output, kill_plugin_when, run_expecting_exit, spawn_plugin};
 use crate::stage::TestStage;
 use crate::upgrade::LONG_POD_TIMEOUT_FLAG;
 
@@ -65,11 +69,88 @@ pub fn names_what_would_fail(stage: &TestStage) -> Result<()> {
         "it has upgraded"
     );
 
-    upgrade(&["--yes", "--allow-rejected"], 0)?;
+    let plan = upgrade(&["--yes", "--allow-rejected"], 0)?;
+    let answers = [
+        "changes settings:",
+        "innodb_snapshot_isolation",
+        "A restart takes about",
+        "1 trigger will fail",
+    ];
+    ensure!(answers.iter().all(|answer| plan.contains(answer)), "{plan}");
     let write = cluster.sql(0, "INSERT wiki.page (id) VALUES (1)");
     ensure!(write.is_err(), "the trigger that was named works");
     stage.record_message(
         "a trigger, two routines and a statement would fail after an upgrade to another series",
         "named these and no others, and upgraded only with `--allow-rejected`",
+    )
+}
+
+/// The application's connection is older than the watch, and never names its database again.
+pub fn watches_and_compares(stage: &TestStage) -> Result<()> {
+    const CHECK: [&str; 5] = [
+        "upgrade",
+        "db",
+        "--image=bed.local/mariadb:11.8",
+        "--check",
+        LONG_POD_TIMEOUT_FLAG,
+    ];
+    const LOG_SETTINGS: &str = "SELECT @@general_log, @@general_log_file, @@log_output";
+    let cluster = &stage.cluster;
+    cluster.sql(
+        0,
+        &format!("{HARMLESS}; INSERT page SELECT seq, seq, seq FROM seq_1_to_50; DROP VIEW broken"),
+    )?;
+    cluster.sql(
+        0,
+        "CREATE DATABASE other; CREATE TABLE other.t (id INT PRIMARY KEY)",
+    )?;
+    let original = cluster.sql(0, LOG_SETTINGS)?;
+    let is_as_before = || {
+        ensure!(
+            cluster.sql(0, LOG_SETTINGS)? == original,
+            "the settings differ"
+        );
+        run_in_shell(
+            stage,
+            "kubectl exec db-0 -- sh -c '! ls /var/lib/mysql/*watch*'",
+            &[0],
+        )
+        .map(drop)
+    };
+
+    kill_plugin_when(
+        spawn_plugin(stage, &[&CHECK[..], &["--watch-for=5m"]].concat())?,
+        "the general log is on",
+        || {
+            ensure!(cluster.sql(0, LOG_SETTINGS)?.starts_with('1'), "it is off");
+            Ok(())
+        },
+    )?;
+    wait_until("the watch has ended", Duration::from_secs(30), is_as_before)?;
+
+    // Only the collation of a conversion differs between the versions.
+    let script = r#"set -e; kubectl mariadb backup create db --to rows.sql; kubectl mariadb backup verify rows.sql --level start
+        (until [ -e end ]; do
+          echo "SELECT vector FROM page WHERE n = 4711; SELECT NOW(), n FROM page; SELECT COLLATION(CONVERT(n USING utf8mb4)) FROM page;"; sleep 0.5
+        done | kubectl mariadb sql db -D wiki) >/dev/null 2>&1 &
+        trap 'touch end' EXIT
+        kubectl mariadb upgrade db --image bed.local/mariadb:11.8 --check --watch-for 4s --from rows.sql"#;
+    let screen =
+        Vec::from_iter(run_in_shell(stage, script, &[3])?.stdout.split_whitespace()).join(" ");
+    let expected = [
+        "2 statements would fail or differ",
+        "quote `vector`",
+        "it returns other values",
+        "a restore test passed",
+    ];
+    ensure!(
+        expected.iter().all(|text| screen.contains(text)) && !screen.contains("4711"),
+        "{screen}"
+    );
+    ensure!(!screen.contains("general_log"), "{screen}");
+    is_as_before()?;
+    stage.record_message(
+        "`upgrade --check --watch-for` is killed; then a read has another result with the new version",
+        "the general log went off by itself; named that read, and no other",
     )
 }

@@ -9,8 +9,10 @@ use diagnose::manifests::helper::rehearsal::RehearsalOutcome;
 use diagnose::report::command::Verb;
 use diagnose::servers::limited_account::limited_account;
 use diagnose::servers::next_start::{
-    SettingChange, describe_how_to_keep, lost_settings, noticeable_changes, other_changes,
+    SettingChange, describe_how_to_keep, lost_settings, noticeable_changes, noticeable_effect,
+    other_changes,
 };
+use model::cluster::settings::canonical_name;
 use model::cluster::upgrade_check::{Incompatibility, Subject, count_by_kind};
 use model::fact::Fact;
 use model::failure::Exit;
@@ -23,6 +25,8 @@ use crate::output::style::TextStyle;
 use crate::output::styled::{Span, StyledText};
 
 const SHOWN_REJECTIONS: usize = 4;
+const EXAMPLE_CHARACTERS: usize = 40;
+const SHOWN_SETTINGS: usize = 5;
 const LABEL_WIDTH: usize = 11;
 
 /// Whether a cluster and its application would work with another image.
@@ -142,7 +146,12 @@ impl Findings {
             .filter(|subject| subject.is_statement())
             .count();
         let definition_count = subjects.len() - statement_count;
-        format!("{definition_count} definitions and {statement_count} statements")
+        let counted = |count, noun| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
+        format!(
+            "{} and {}",
+            counted(definition_count, "definition"),
+            counted(statement_count, "statement")
+        )
     }
 
     fn incompatibilities(&self) -> Vec<Incompatibility> {
@@ -186,14 +195,17 @@ impl Findings {
                     .describe_gaps()
                     .map(|definitions| format!("The {definitions}.")),
             );
-            let count = checked
-                .unjudged
-                .iter()
-                .filter(|subject| subject.is_statement())
-                .count();
-            if count > 0 {
+            let unjudged = Vec::from_iter(
+                checked
+                    .unjudged
+                    .iter()
+                    .filter(|subject| subject.is_statement()),
+            );
+            if let Some(first) = unjudged.first() {
+                let start = String::from_iter(first.name().chars().take(EXAMPLE_CHARACTERS));
                 gaps.push(format!(
-                    "More than the syntax of statements that neither version can prepare, as on a temporary table: {count}."
+                    "More than the syntax of statements that neither version can prepare, such as \"{start}\": {}.",
+                    unjudged.len()
                 ));
             }
         }
@@ -224,6 +236,7 @@ impl UpgradeCheck {
             doubts.clear();
         }
 
+        let (noticed, others) = findings.changed_settings();
         let (ready, summary) = match &findings.checked {
             Ok(checked) if !found.is_empty() => {
                 let (found, tried) = (
@@ -259,10 +272,18 @@ impl UpgradeCheck {
                 format!("Not ready: the upgrade to {image} would be refused"),
             ),
             Ok(checked) if doubts.is_empty() => {
+                let caveat = if noticed.is_empty() {
+                    ""
+                } else {
+                    ", but settings change"
+                };
                 let tried = findings.describe_tried(&checked.unjudged);
                 (
                     Some(true),
-                    format!("Ready: {} starts, and accepts {tried}", checked.version),
+                    format!(
+                        "Ready{caveat}: {} starts, and accepts {tried}",
+                        checked.version
+                    ),
                 )
             }
             _ => (None, format!("Unknown: {}", doubts.remove(0))),
@@ -283,7 +304,6 @@ impl UpgradeCheck {
             next.push(Verb::Upgrade.command(&format!("{upgrade} --dry-run")));
         }
 
-        let (noticed, others) = findings.changed_settings();
         let variable = |change: &SettingChange, noticeable| ChangedVariable {
             name: change.name.clone(),
             change: change.description.clone(),
@@ -368,6 +388,19 @@ impl CommandOutput for UpgradeCheck {
             lines.extend(self.settings_advice.clone());
             lines.extend(others.iter().map(describe));
             lines
+        } else if self.rejected.is_empty() && self.obstacles.is_empty() && !noticed.is_empty() {
+            let describe = |variable: &&ChangedVariable| match noticeable_effect(canonical_name(
+                &variable.name,
+            )) {
+                Some(effect) => format!("{}: {effect}", variable.name),
+                None => format!("{} {}", variable.name, variable.change),
+            };
+            let mut lines = Vec::from_iter(noticed.iter().take(SHOWN_SETTINGS).map(describe));
+            lines.push(format!(
+                "-o wide has all {}, and how to keep the values.",
+                self.settings.len()
+            ));
+            lines
         } else {
             let mut names = Vec::from_iter(noticed.iter().map(|it| it.name.clone()));
             names.extend((!others.is_empty()).then(|| format!("{} that few notice", others.len())));
@@ -382,7 +415,7 @@ impl CommandOutput for UpgradeCheck {
             .map(|seconds| format!("About {seconds} s for a restart, or longer with much data."));
         let backup = self.backup.as_ref().map(|backup| {
             format!(
-                "It was converted in {} s. Reads compared: {}.",
+                "It was converted in {} s. Reads compared: {}; writes and CALLs were not run.",
                 backup.conversion_seconds, backup.compared_reads
             )
         });

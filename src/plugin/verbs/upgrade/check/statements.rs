@@ -81,13 +81,21 @@ pub(super) async fn read_server_logs(
     gaps
 }
 
-/// Collects what all servers run during `period`. Returns a clause for each whose watch has ended early.
+/// What a watch lacks.
+pub(super) struct WatchGaps {
+    /// A sentence.
+    pub unseen: String,
+    /// A clause for each server whose watch has ended early.
+    pub faults: Vec<String>,
+}
+
+/// Collects what all servers run during `period`.
 pub(super) async fn watch_servers(
     api: &Api,
     snapshot: &Snapshot,
     period: Duration,
     statements: &mut SlowLogSummary,
-) -> Result<Vec<String>, Failure> {
+) -> Result<WatchGaps, Failure> {
     let beginnings = snapshot.servers_by_member().map(async |(member, _)| {
         let pod = PodRef::for_member(snapshot, member);
         let failure = format!("{} cannot be watched", pod.name);
@@ -113,6 +121,15 @@ pub(super) async fn watch_servers(
             }
         }
     }
+    let skipped = if watches.iter().any(|watch| watch.has_skipped) {
+        ", or that exceeded 4 MiB in a second"
+    } else {
+        ""
+    };
+    let unseen = format!(
+        "Statements that did not run in these {} s{skipped}.",
+        period.as_secs()
+    );
     for watch in watches {
         let pod = watch.pod.name.clone();
         if let Err(failure) = watch.end().await {
@@ -121,5 +138,5 @@ pub(super) async fn watch_servers(
             ));
         }
     }
-    Ok(faults)
+    Ok(WatchGaps { unseen, faults })
 }

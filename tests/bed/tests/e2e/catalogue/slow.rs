@@ -684,6 +684,11 @@ fn safe_default_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGrou
             crate::upgrade_check::names_what_would_fail,
         ),
         (
+            ClusterShape::new(ClusterKind::Single, MariadbSeries::V10_11),
+            "upgrade_check::watch",
+            crate::upgrade_check::watches_and_compares,
+        ),
+        (
             ClusterShape::operator(ClusterKind::Single, MariadbSeries::V10_11),
             "upgrade_check::operator",
             crate::upgrade_check::names_what_would_fail,
