@@ -10,7 +10,7 @@ use api::sql::connection::{ResultSet, SqlConnection};
 use api::writes::ChangeFailure;
 use diagnose::manifests::helper::TEMPORARY_SERVER_PATH;
 use model::cluster::upgrade_check::reads::{
-    MAX_RESULT_ROWS, ReadComparison, ReadRun, ResultDigest, compare_read,
+    MAX_RESULT_ROWS, Read, ReadComparison, ReadRun, ResultDigest,
 };
 use model::cluster::upgrade_check::{Incompatibility, ServerError, Subject, TriedSql};
 use model::fact::Why;
@@ -43,7 +43,7 @@ pub async fn compare_reads(
     now: Timestamp,
     mut report_progress: impl FnMut(&str),
 ) -> Result<ComparedReads, Why> {
-    let reads = Vec::from_iter(tried.iter().filter(|tried| tried.is_comparable_read()));
+    let reads = Vec::from_iter(tried.iter().flat_map(TriedSql::reads));
     report_progress("running the reads on the present version");
     remove_remote_engines(server).await?;
     run_function(server, "analyze").await?;
@@ -66,11 +66,12 @@ pub async fn compare_reads(
     remove_remote_engines(&successor).await?;
     let new = run_reads(&successor, &reads, now).await?;
 
-    // A statement may have run in two modes.
+    // A statement may have several reads.
     let mut compared: Vec<&Subject> = Vec::new();
     let mut differences: Vec<Incompatibility> = Vec::new();
-    for (index, TriedSql { subject, .. }) in reads.iter().enumerate() {
-        match compare_read([&first[index], &old[index]], &new[index]) {
+    for (index, read) in reads.iter().enumerate() {
+        let subject = &read.tried.subject;
+        match read.compare([&first[index], &old[index]], &new[index]) {
             ReadComparison::Impossible => continue,
             ReadComparison::Same => {}
             ReadComparison::Different(reason) => differences.push(Incompatibility {
@@ -83,7 +84,7 @@ pub async fn compare_reads(
     compared.dedup();
     differences.dedup_by(|one, other| one.subject == other.subject);
     let all_count = reads
-        .chunk_by(|one, other| one.subject == other.subject)
+        .chunk_by(|one, other| one.tried.subject == other.tried.subject)
         .count();
     Ok(ComparedReads {
         conversion_seconds,
@@ -112,7 +113,7 @@ async fn remove_remote_engines(server: &TemporaryServer) -> Result<(), ChangeFai
 
 async fn run_reads(
     server: &TemporaryServer,
-    reads: &[&TriedSql],
+    reads: &[Read],
     now: Timestamp,
 ) -> Result<Vec<ReadRun>, ChangeFailure> {
     let mut connection = SqlConnection::open(server.api(), &server.pod).await?;
@@ -128,7 +129,7 @@ async fn run_reads(
         let mut scripts = vec![ROWS_EXAMINED_QUERY.to_owned()];
         for read in batch {
             scripts.extend([
-                script_of(read, "EXECUTE IMMEDIATE"),
+                script_of(&read.tried, "EXECUTE IMMEDIATE"),
                 ROWS_EXAMINED_QUERY.to_owned(),
             ]);
         }

@@ -1,4 +1,4 @@
-use super::reads::{MAX_RESULT_ROWS, ReadComparison, ReadRun, ResultDigest, compare_read};
+use super::reads::{MAX_RESULT_ROWS, Read, ReadComparison, ReadRun, ResultDigest};
 use super::statement_file::{BinaryLogText, add_statement_file};
 use super::*;
 use crate::cluster::slow_log::SlowLogSummary;
@@ -186,7 +186,7 @@ fn only_reads_of_the_applications_tables_are_compared() {
         ("DELETE FROM t", false),
     ] {
         assert_eq!(
-            definitions_with_statements(sql).tried[0].is_comparable_read(),
+            !definitions_with_statements(sql).tried[0].reads().is_empty(),
             is_compared,
             "{sql}"
         );
@@ -208,10 +208,11 @@ fn a_read_is_named_if_its_result_differs_or_it_examines_far_more_rows() {
     };
     let different = |reason: &str| ReadComparison::Different(reason.to_owned());
     let old = run(2, 7, 100);
+    let read = &definitions_with_statements("SELECT a FROM t").tried[0].reads()[0];
     for (new, expected) in [
         (run(2, 7, 900), ReadComparison::Same),
         (run(2, 8, 100), different("it returns other values")),
-        (run(3, 8, 100), different("it returns 3 rows instead of 2")),
+        (run(3, 8, 100), different("it finds 3 rows instead of 2")),
         (
             run(2, 7, 1100),
             different("it examines 1100 rows instead of 100"),
@@ -223,13 +224,36 @@ fn a_read_is_named_if_its_result_differs_or_it_examines_far_more_rows() {
         ),
         (failed(1969, 50), ReadComparison::Impossible),
     ] {
-        assert_eq!(compare_read([&old, &old], &new), expected);
+        assert_eq!(read.compare([&old, &old], &new), expected);
     }
     let cut = run(MAX_RESULT_ROWS, 7, 100);
     for runs in [[&run(2, 6, 100), &old], [&cut, &cut]] {
         assert_eq!(
-            compare_read(runs, &run(1, 1, 1)),
+            read.compare(runs, &run(1, 1, 1)),
             ReadComparison::Impossible
         );
     }
+}
+
+#[test]
+fn another_pick_among_equal_rows_of_a_limit_is_no_difference() {
+    let reads = |sql| definitions_with_statements(sql).tried[0].reads();
+    let [limited, raised] = &reads("SELECT a FROM t ORDER BY day LIMIT 20, 10")[..] else {
+        panic!("it has two reads");
+    };
+    assert_eq!(raised.tried.text, "SELECT a FROM t ORDER BY day LIMIT 200");
+    let compare = |read: &Read, row_count| {
+        let [old, new] = [1, 2].map(|hash| ReadRun {
+            result: Ok(ResultDigest { row_count, hash }),
+            rows_examined: 50,
+        });
+        read.compare([&old, &old], &new)
+    };
+    assert_eq!(compare(limited, 10), ReadComparison::Same);
+    assert_eq!(compare(raised, 200), ReadComparison::Impossible);
+    assert!(matches!(compare(raised, 50), ReadComparison::Different(_)));
+    assert_eq!(
+        reads("SELECT a FROM (SELECT a FROM t LIMIT 1) u LIMIT 1").len(),
+        1
+    );
 }

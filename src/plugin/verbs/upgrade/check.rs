@@ -41,6 +41,7 @@ use crate::common::backup::cluster::ClusterHandle;
 use crate::common::backup::storages::StorageOpener;
 use crate::common::backup::test_restore::TemporaryServerRestore;
 use crate::common::context::CommandContext;
+use crate::common::operation::context::add_nothing_changed_note;
 use crate::common::operation::stages::find_upgrade_refusal;
 use crate::flags::backup::HelperPodArgs;
 use crate::output::Printer;
@@ -147,7 +148,7 @@ pub fn run_check(args: &UpgradeArgs, context: &mut CommandContext) -> Result<Exi
         // A Job that cannot be deleted ends by itself.
         let removing = async { Ok(runner.remove_all_jobs().await) };
         run_until_interrupted(process.signals, removing).await.ok();
-        let mut findings = result?;
+        let mut findings = result.map_err(add_nothing_changed_note)?;
 
         if let Some(backup) = &backup {
             helper_args.image = Some(running_image(&findings.snapshot, findings.member));
@@ -171,6 +172,8 @@ pub fn run_check(args: &UpgradeArgs, context: &mut CommandContext) -> Result<Exi
                 )),
             }
         }
+        // The ages of backups are as of now.
+        findings.snapshot.taken_at = process.clock.now();
         Ok(UpgradeCheck::new(
             &findings,
             args.allow_lts_skip,
@@ -248,7 +251,14 @@ async fn ask_new_version(
         gaps_of_logs = Box::pin(read_server_logs(api, (&snapshot, member), &mut statements)).await;
     }
     let collecting = collect_sql(api, (&snapshot, member), statements, &mut unseen);
-    let (definitions, has_seen_application) = Box::pin(collecting).await?;
+    let collected = Box::pin(collecting).await;
+    // A server that has stopped during the watch has no definitions to show.
+    let (definitions, has_seen_application) = collected.map_err(|failure| match doubts.last() {
+        Some(doubt) => {
+            Failure::unobserved(doubt).with_hint("repeat the command when `status` is Healthy")
+        }
+        None => failure,
+    })?;
     if args.watch_for.is_some() && !has_seen_application {
         doubts.push("no statement used your databases during the watch".to_owned());
     }
@@ -293,7 +303,12 @@ async fn collect_sql(
     unseen: &mut Vec<String>,
 ) -> Result<(Definitions, bool), Failure> {
     let mut definitions = (read_definitions(api, &PodRef::for_member(snapshot, member)).await)
-        .map_err(|why| Failure::unobserved(format!("the definitions cannot be read: {why}")))?;
+        .map_err(|failure| {
+            Failure::unobserved(format!(
+                "the definitions cannot be read: {}",
+                Why::from(failure)
+            ))
+        })?;
     unseen.extend(
         limited_account(snapshot)
             .map(|user| format!("Accounts, and all that {user} may not read.")),

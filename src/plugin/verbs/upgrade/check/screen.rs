@@ -27,6 +27,8 @@ use crate::output::styled::{Span, StyledText};
 const SHOWN_REJECTIONS: usize = 4;
 const EXAMPLE_CHARACTERS: usize = 40;
 const SHOWN_SETTINGS: usize = 5;
+/// A longer name may be cut on a screen of 80 columns.
+const SHORT_NAME_BYTES: usize = 60;
 const LABEL_WIDTH: usize = 11;
 
 /// Whether a cluster and its application would work with another image.
@@ -121,19 +123,32 @@ impl From<Incompatibility> for RejectedSql {
     }
 }
 
+#[derive(Default)]
+struct ChangedSettings {
+    /// Those that applications or backups notice.
+    noticed: Vec<SettingChange>,
+    others: Vec<SettingChange>,
+    advice: Option<String>,
+}
+
 impl Findings {
-    /// Those that applications or backups notice, and the others.
-    fn changed_settings(&self) -> (Vec<SettingChange>, Vec<SettingChange>) {
+    fn changed_settings(&self) -> ChangedSettings {
         let Some(settings) = self.settings.known() else {
-            return Default::default();
+            return ChangedSettings::default();
         };
         let (of_log, others) = other_changes(settings, &self.start.variables);
         let mut noticed = noticeable_changes(settings, &self.start.variables);
         noticed.extend(of_log);
+        // A SET GLOBAL may be meant for a while only.
+        let advice = describe_how_to_keep(&self.snapshot.target.name, &noticed);
         let mut lost = lost_settings(settings, &self.snapshot);
         lost.retain(|change| noticed.iter().all(|named| named.name != change.name));
         noticed.extend(lost);
-        (noticed, others)
+        ChangedSettings {
+            noticed,
+            others,
+            advice,
+        }
     }
 
     /// Such as `212 definitions and 41 statements`.
@@ -204,7 +219,7 @@ impl Findings {
             if let Some(first) = unjudged.first() {
                 let start = String::from_iter(first.name().chars().take(EXAMPLE_CHARACTERS));
                 gaps.push(format!(
-                    "More than the syntax of statements that neither version can prepare, such as \"{start}\": {}.",
+                    "Statements that the present version cannot prepare either, such as \"{start}\": {}. Only their syntax was tried.",
                     unjudged.len()
                 ));
             }
@@ -236,7 +251,11 @@ impl UpgradeCheck {
             doubts.clear();
         }
 
-        let (noticed, others) = findings.changed_settings();
+        let ChangedSettings {
+            noticed,
+            others,
+            advice,
+        } = findings.changed_settings();
         let (ready, summary) = match &findings.checked {
             Ok(checked) if !found.is_empty() => {
                 let (found, tried) = (
@@ -323,7 +342,7 @@ impl UpgradeCheck {
                 .collect(),
             rejected: found.into_iter().map(Into::into).collect(),
             settings,
-            settings_advice: describe_how_to_keep(&target.name, &noticed),
+            settings_advice: advice,
             restart_seconds: findings
                 .start
                 .estimate_restart_seconds(snapshot, findings.member),
@@ -371,11 +390,22 @@ impl CommandOutput for UpgradeCheck {
             });
             out.push_wrapped(label(""), TextStyle::Plain, &format!("{}{runs}", it.reason));
         }
-        if let Some(more) = self.rejected.len().checked_sub(shown).filter(|it| *it > 0) {
+        let more = self.rejected.len().saturating_sub(shown);
+        let has_long_name = self
+            .rejected
+            .iter()
+            .any(|rejected| rejected.name.len() > SHORT_NAME_BYTES);
+        if more > 0 {
             out.push_wrapped(
                 label(""),
                 TextStyle::Faint,
                 &format!("{more} more with -o wide"),
+            );
+        } else if has_long_name && !wide {
+            out.push_wrapped(
+                label(""),
+                TextStyle::Faint,
+                "-o wide has the whole statements",
             );
         }
 
