@@ -204,7 +204,7 @@ pub fn version_from_image_tag(image: &str) -> Option<Version> {
 
 /// The first two numbers in the tag of an image.
 #[must_use]
-pub fn series_from_image_tag(image: &str) -> Option<Series> {
+pub(crate) fn series_from_image_tag(image: &str) -> Option<Series> {
     let (_, tag) = image.split('@').next()?.rsplit_once(':')?;
     let mut parts = tag.split(['.', '-']);
     Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))

@@ -61,7 +61,10 @@ async fn a_schedule_is_created_changed_shown_and_removed() {
     )
     .await;
     let plan = plan.stdout + &plan.stderr;
-    assert!(plan.contains("ago: cronjob/db-backup"), "{plan}");
+    assert!(
+        plan.contains("no restore test is known: cronjob/db-backup"),
+        "{plan}"
+    );
 
     let plan = run(
         &server,

@@ -116,6 +116,7 @@ const FREE_TEXT_ARGS: &[&str] = &[
     "client",
     "accept_data_loss",
     "words",
+    "watch_for",
     "memory",
     "cpu",
     "secret",

@@ -677,7 +677,7 @@ fn others(version: MariadbSeries) -> Vec<TestGroup> {
 fn safe_default_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
     use safe_defaults::{roles, secrets};
     let of_kind = |kind| ClusterShape::new(kind, other);
-    let trials: [(ClusterShape, &str, Body); 13] = [
+    let trials: [(ClusterShape, &str, Body); 14] = [
         (
             ClusterShape::new(ClusterKind::Single, MariadbSeries::V10_11),
             "upgrade_check::single",
