@@ -132,7 +132,7 @@ pub fn watches_and_compares(stage: &TestStage) -> Result<()> {
     let script = r#"set -e; kubectl mariadb backup create db --to rows.sql; kubectl mariadb backup verify rows.sql --level start
         (until [ -e end ]; do
           echo "SELECT vector FROM page WHERE n = 4711; SELECT NOW(), n FROM page; SELECT COLLATION(CONVERT(n USING utf8mb4)) FROM page;"; sleep 0.5
-        done | kubectl mariadb sql db -D wiki) >/dev/null 2>&1 &
+        done | kubectl exec -i db-0 -- sh -c 'mariadb -uroot -p"$MARIADB_ROOT_PASSWORD" wiki') >/dev/null 2>&1 &
         trap 'touch end' EXIT
         kubectl mariadb upgrade db --image bed.local/mariadb:11.8 --check --watch-for 4s --from rows.sql"#;
     let screen =

@@ -62,6 +62,7 @@ pub fn backups(stage: &TestStage) -> Result<()> {
 /// Starts from an older series: the bed may have only one version of the newest.
 pub fn upgrade(stage: &TestStage) -> Result<()> {
     Recorder::run(stage, |recorder| {
+        recorder.record("upgrade db --image mariadb:11.8.9 --check -y", 0)?;
         recorder.record("upgrade db --image mariadb:11.8.9 --partition 2 -y", 0)?;
         recorder.record("upgrade db --partition 0 -y", 0)
     })
