@@ -37,6 +37,7 @@ use model::fact::Why;
 use model::failure::{Failure, FailureKind};
 use model::names::{Ordinal, Target};
 use observe::ObserveOptions;
+use observe::inspect::client_access::probe_tests::add_probe_tests;
 use plan::engine::decision::action::RequiredSnapshots;
 use plan::engine::decision::{Decision, Plan};
 use plan::lifecycle::application::ApplicationVerdict;
@@ -123,6 +124,14 @@ pub async fn take_cluster_snapshot(
             observe_options,
         )
         .await?;
+        if snapshot.is_scaled_to_zero() {
+            Box::pin(add_probe_tests(
+                api,
+                &mut snapshot,
+                observe_options.pod_timeout,
+            ))
+            .await;
+        }
     }
 
     Ok(snapshot)

@@ -74,9 +74,13 @@ async fn test_probe(
     (member, kind): (Ordinal, ProbeKind),
     limit: Duration,
 ) -> Option<ProbeTest> {
-    member_pod(snapshot, member).filter(|it| it.deletion_timestamp.is_none())?;
+    let running = member_pod(snapshot, member).filter(|it| it.deletion_timestamp.is_none())?;
     snapshot.layout_of(member).probes().next()?;
-    let pod = PodRef::for_member(snapshot, member);
+    // It may be a bootstrap pod.
+    let pod = PodRef {
+        name: running.name.clone(),
+        ..PodRef::for_member(snapshot, member)
+    };
     let object = read_object(api, ResourceKind::Pods, &pod.namespace, &pod.name)
         .await
         .ok()?;

@@ -56,16 +56,26 @@ impl VolumePasswords {
             .collect()
     }
 
-    /// Decides what to do if the server in the bootstrap pod of `member` rejects its password.
+    /// Decides what to do if the server in the bootstrap pod of `member` rejects its password. The
+    /// plugin may have another way in, so the pod's probe counts too.
     pub(crate) fn decide_if_denied(
         &self,
         snapshot: &Snapshot,
         member: Ordinal,
     ) -> Option<Decision> {
         let server = snapshot.members.get(&member)?.server.as_result();
-        server.is_err_and(Why::is_wrong_password).then_some(())?;
+        let is_treated = self.treated.contains(&member);
+        let denial = (snapshot.probe_tests.get(&member)).and_then(|test| test.denial.as_ref());
+        let is_probe_denied =
+            denial.is_some_and(|login| login.user == "root" && login.has_password);
+        // No new password helps a probe that has one of its own.
+        let may_help_probe = is_probe_denied && !is_treated;
+        if !server.is_err_and(Why::is_wrong_password) && !may_help_probe {
+            return None;
+        }
+
         let pod = bootstrap_pod_name(member);
-        if self.treated.contains(&member) {
+        if is_treated {
             let summary = format!("the server in {pod} still rejects the password of root");
             let refusal = Refusal::new(&BOOTSTRAP_ENDED, summary)
                 .with_evidence(self.failures.iter().cloned())
