@@ -355,11 +355,14 @@ impl OperationPreparer<'_> {
         &self,
         workload_json: &Value,
         ready: &mut PreparedOperation,
-    ) -> Option<Refusal> {
-        let (action, saved_tables) = (ready.image_test()?, Cell::default());
+    ) -> Result<Option<Refusal>, ChangeFailure> {
+        let Some(action) = ready.image_test() else {
+            return Ok(None);
+        };
+        let saved_tables = Cell::default();
         let executor = self.executor(workload_json, ready, &saved_tables);
-        let results = Box::pin(executor.execute(&action, &ready.snapshot)).await;
-        ready.record_image_test(&action, &results.ok()?)
+        let results = Box::pin(executor.execute(&action, &ready.snapshot)).await?;
+        Ok(ready.record_image_test(&action, &results))
     }
 
     /// Validates the steps of a plan by server-side dry runs (safety C3). For `stop`, it also

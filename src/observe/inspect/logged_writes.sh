@@ -1,7 +1,7 @@
 # shellcheck shell=sh disable=SC2154
 # Set by the caller: base (the path of the binary logs, without a number), and mark (begins the last line).
 
-# Prints the first 16 MiB of the two newest logs, without their rows. It reads the files, because SHOW BINLOG EVENTS holds up commits.
+# Prints the first 16 MiB of the two newest logs, without their rows.
 print_logged_writes() {
   tool=$(command -v mariadb-binlog || command -v mysqlbinlog) || { echo "${mark}the container has no mariadb-binlog"; return; }
   for file in "$base".[0-9]*[0-9]; do printf '%s\n' "$file"; done | tail -n 2 | while IFS= read -r file; do

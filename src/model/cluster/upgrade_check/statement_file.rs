@@ -55,6 +55,10 @@ impl GeneralLog {
         let arguments = GENERAL_LOG_ENTRY.split(text).skip(1);
         for (head, argument) in GENERAL_LOG_ENTRY.captures_iter(text).zip(arguments) {
             let (_, [connection, command]) = head.extract();
+            if command == "Quit" {
+                self.sessions.remove(connection);
+                continue;
+            }
             let (account, database) = self.sessions.entry(connection.to_owned()).or_default();
             match command {
                 // Such as `shop@10.0.0.7 on shop using TCP/IP`.

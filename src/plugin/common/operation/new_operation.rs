@@ -233,7 +233,7 @@ async fn validate_plan<'a>(
     if dry_run == DryRun::None && is_accepted && validated.prepared.image_test().is_some() {
         let testing = preparation.test_image(&validated.workload_json, &mut validated.prepared);
         let testing = with_spinner(context.process.terminal, "checking the image", testing);
-        if let Some(refusal) = Box::pin(testing).await {
+        if let Ok(Some(refusal)) = Box::pin(testing).await {
             return Ok(ControlFlow::Break(messages.refusal_output(&refusal, false)));
         }
     }

@@ -67,7 +67,7 @@ pub(super) async fn confirm_and_rehearse(
     // The answers of another series are part of the plan.
     let asks_afterwards =
         !context.change_flags.skips_rehearsal && image_to_check(prepared).is_some();
-    let rehearsing = rehearse(context, api, messages, intent, prepared, !asks_afterwards);
+    let rehearsing = rehearse_plan(context, api, messages, intent, prepared, !asks_afterwards);
     let Rehearsed {
         reports,
         mut warnings,
@@ -118,7 +118,7 @@ pub(super) async fn confirm_and_rehearse(
 }
 
 /// Breaks with a refusal, or if the user declines the plan that is shown meanwhile.
-async fn rehearse(
+async fn rehearse_plan(
     context: &mut OperationContext<'_>,
     api: &Api,
     messages: &OperationMessages<'_>,

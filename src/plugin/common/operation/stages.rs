@@ -116,7 +116,10 @@ pub async fn find_upgrade_refusal(
             OperationPreview::Wait { why, .. } => return Err(Failure::unobserved(why)),
             OperationPreview::Refused(refusal) => return Ok(Some(refusal)),
             OperationPreview::ReadyToConfirm(mut prepared) => {
-                return Ok(Box::pin(preparer.test_image(&workload, &mut prepared)).await);
+                let tested = Box::pin(preparer.test_image(&workload, &mut prepared)).await;
+                return tested.map_err(|why| {
+                    Failure::unobserved(format!("its image could not be tested: {why}"))
+                });
             }
         }
     }

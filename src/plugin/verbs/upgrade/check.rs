@@ -164,7 +164,13 @@ pub fn run_check(args: &UpgradeArgs, context: &mut CommandContext) -> Result<Exi
             ))
             .await
             {
-                Ok(reads) => findings.reads = Some(reads),
+                Ok(reads) => {
+                    if reads.compared_count == 0 {
+                        let doubt = "no read of your application could be compared on the backup";
+                        findings.doubts.push(doubt.to_owned());
+                    }
+                    findings.reads = Some(reads);
+                }
                 Err(failure) if failure.kind == FailureKind::Interrupted => return Err(failure),
                 Err(failure) => findings.doubts.push(format!(
                     "the backup could not be tried: {}",
@@ -261,6 +267,10 @@ async fn ask_new_version(
     })?;
     if args.watch_for.is_some() && !has_seen_application {
         doubts.push("no statement used your databases during the watch".to_owned());
+    }
+    let has_statement = (definitions.tried.iter()).any(|tried| tried.subject.is_statement());
+    if args.statements.is_some() && !has_statement {
+        doubts.push("the file has no statement that can be tried".to_owned());
     }
 
     printer.print_progress("asking the new version");

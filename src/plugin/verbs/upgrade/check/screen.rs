@@ -7,6 +7,7 @@ use serde::Serialize;
 use diagnose::manager::rollout::backup_status_note;
 use diagnose::manifests::helper::rehearsal::RehearsalOutcome;
 use diagnose::report::command::Verb;
+use diagnose::report::rules::start::PROTOCOL_TOO_OLD;
 use diagnose::servers::limited_account::limited_account;
 use diagnose::servers::next_start::{
     SettingChange, describe_how_to_keep, lost_settings, noticeable_changes, noticeable_effect,
@@ -248,7 +249,8 @@ impl UpgradeCheck {
             (findings.start).refusal(snapshot, &request, &format!("upgrade {upgrade}"));
         let (found, mut doubts) = (findings.incompatibilities(), findings.all_doubts());
         if start_refusal.is_some() {
-            doubts.clear();
+            // The others follow from a server that does not start.
+            doubts.clone_from(&findings.doubts);
         }
 
         let ChangedSettings {
@@ -318,8 +320,12 @@ impl UpgradeCheck {
         if may_watch && (names_old_statement || !findings.gaps_of_logs.is_empty()) {
             next.push(Verb::Upgrade.command(&format!("{upgrade} --check --watch-for 5m")));
         }
-        // The dry run also explains a refusal, and prints its way on.
-        if ready == Some(true) || findings.refusal.is_some() {
+        // The dry run explains a refusal and prints its way on, but it starts no server.
+        if let Some(refusal) = &findings.refusal
+            && refusal.rule == &PROTOCOL_TOO_OLD
+        {
+            next.push(Verb::Explain.command(refusal.rule.code));
+        } else if ready == Some(true) || findings.refusal.is_some() {
             next.push(Verb::Upgrade.command(&format!("{upgrade} --dry-run")));
         }
 
