@@ -389,7 +389,7 @@ pub async fn record_backup_test(
     workload: &Workload,
     tested_at: Timestamp,
 ) -> Result<(), ChangeFailure> {
-    let data = json!({"backupTested": json!(tested_at).to_string()});
+    let data = json!({"backupTested": json!(tested_at).to_string(), "backupTestedOf": workload.recorded_kind()});
     write_unlocked_keys(api, target, workload, data).await
 }
 

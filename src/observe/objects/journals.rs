@@ -240,9 +240,14 @@ pub async fn inherit_restore(api: &Api, journal: &mut Value) -> Result<(), Failu
 
 fn parse_summary(config_map: &Value, set: &Workload) -> Result<JournalSummary, Why> {
     let data = &config_map["data"];
-    let last_backup = parse_journal_key(config_map, "backup")?
-        .filter(|_| data["backupOf"].as_str() == set.recorded_kind());
-    let backup_tested_at = parse_journal_key(config_map, "backupTested")?;
+    let (mut last_backup, mut backup_tested_at) = (None, None);
+    // A Deployment and a StatefulSet of one name share the ConfigMap.
+    if data["backupOf"].as_str() == set.recorded_kind() {
+        last_backup = parse_journal_key(config_map, "backup")?;
+    }
+    if data["backupTestedOf"].as_str() == set.recorded_kind() {
+        backup_tested_at = parse_journal_key(config_map, "backupTested")?;
+    }
     let gitops_pauses = Vec::from_iter(recorded_pause(config_map).and_then(|record| {
         Some(GitOpsPauseSummary {
             workload: set.name.clone(),

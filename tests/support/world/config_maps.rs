@@ -49,7 +49,15 @@ impl ConfigMapStore {
         // These records depend on nothing else in the ConfigMap, so they need no version.
         let mut keys = patch["data"].as_object().unwrap().keys();
         let is_record = keys.all(|key| {
-            ["backup", "backupOf", "backupTested", "moved", "moving"].contains(&key.as_str())
+            [
+                "backup",
+                "backupOf",
+                "backupTested",
+                "backupTestedOf",
+                "moved",
+                "moving",
+            ]
+            .contains(&key.as_str())
                 || key.starts_with("result.")
         });
         assert!(

@@ -158,7 +158,7 @@ async fn verify_by_restoring(
         Ok(Some((
             table_check,
             select_databases(actual.databases, &[], "the backup")?,
-            rejected_views.map(|view| view.name.to_string()).collect(),
+            Vec::from_iter(rejected_views.map(|view| view.name.to_string())),
         )))
     };
 
@@ -172,7 +172,7 @@ async fn verify_by_restoring(
     .run(&cluster, &args.helper_pod, printer, checking)
     .await?;
 
-    if check_result.is_some() {
+    if matches!(&check_result, Some((_, _, untested_views)) if untested_views.is_empty()) {
         cluster.record_restore_test(&backup).await;
     }
     let report = StoredBackup::new(&args.file, &backup);
