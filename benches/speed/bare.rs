@@ -4,7 +4,6 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
-use api::exec::script::PLAIN_SHELL_ARGV;
 use futures::future::{join, try_join_all};
 use futures::{SinkExt as _, StreamExt as _};
 use kube::api::AttachParams;
@@ -93,7 +92,7 @@ async fn look(client: &Client, ask: &Ask, pod: &str) -> Result<()> {
         .stdin(true);
     let request = Request::new(format!("/api/v1/namespaces/{}/pods", ask.namespace)).exec(
         pod,
-        PLAIN_SHELL_ARGV,
+        ["sh", "-s"],
         &params,
     )?;
     let mut stream = client.connect(request).await?.into_stream();

@@ -22,6 +22,8 @@ use rustls_pki_types::pem::PemObject as _;
 use model::failure::{Failure, FailureKind};
 
 use crate::Api;
+use crate::exec::ShellPool;
+use crate::read_ahead::EarlierChecks;
 use crate::secret::PodMemory;
 use client_provider::ClientProvider;
 use credential::{CredentialPlugin, CredentialSource, OidcProvider, RenewableCredential};
@@ -112,6 +114,9 @@ pub async fn connect(
         db_user: flags.db_user.as_deref().map(Arc::from),
         secret_passwords: PodMemory::default(),
         known_logins: PodMemory::default(),
+        shells: ShellPool::default(),
+        earlier_checks: EarlierChecks::default(),
+        check: None,
         snapshot_at_hand: None,
         mode: crate::Mode::Live,
     })

@@ -7,21 +7,30 @@ pub mod line_stream;
 pub mod pod_log;
 pub mod script;
 pub mod session;
+pub(crate) mod shell;
 pub mod transfer;
 pub use channel::tunnel::Tunnel;
+pub use shell::pool::{ContainerRun, ShellPool};
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use tokio::time::timeout;
+use tokio::time::{timeout, timeout_at};
 
 use model::fact::Why;
 
 use crate::{Api, PodRef};
-use channel::{ConnectionEnd, ExecChannel, ExecFinalStatus, ExecMessage, classify_exec_error};
+use channel::duplex::DuplexChannel;
+use channel::{
+    ConnectionEnd, ExecChannel, ExecFinalStatus, ExecMessage, ExecOpenError, classify_exec_error,
+};
+use shell::Shell;
 
 /// How long to wait for more output after the exit code has arrived. Output can be late because the
 /// API server forwards each stream independently.
 const LATE_OUTPUT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long the end of a script is awaited after its last line, so that its shell can be kept.
+const SCRIPT_END_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// How a command ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,8 +40,8 @@ pub enum ExecOutcome {
         stdout: Vec<u8>,
         stderr: Vec<u8>,
     },
-    /// The command has printed its expected last line. [`exec_until_line`] returns this without
-    /// waiting for the exit code.
+    /// The command has printed its expected last line. [`ScriptRun::run`] returns this
+    /// whatever its exit code is.
     OutputComplete { stdout: Vec<u8> },
     /// The command did not run.
     NotRun(Why),
@@ -54,123 +63,191 @@ pub async fn exec_command(
     limit: Duration,
     max_output: usize,
 ) -> ExecOutcome {
-    exec_with_timeout(api, pod, argv, stdin, None, limit, max_output).await
+    let running = async {
+        let mut channel = match ExecChannel::open(api, pod, argv).await {
+            Ok(channel) => DuplexChannel::new(channel),
+            Err(error) => return error.into(),
+        };
+        channel.queue_stdin(stdin);
+        channel.close_stdin();
+
+        let mut output = CollectedOutput::default();
+        loop {
+            let message = output.with_late_timeout(channel.next_message()).await;
+            if let Some(outcome) = output.add(message, max_output) {
+                return outcome;
+            }
+        }
+    };
+    with_time_limit(api, limit, running).await
 }
 
-/// Like [`exec_command`], but returns [`ExecOutcome::OutputComplete`] as soon as the output ends
-/// with `last_line`. Not waiting for the exit code saves tens of milliseconds.
-pub async fn exec_until_line(
-    api: &Api,
-    pod: &PodRef,
-    argv: &[&str],
-    stdin: &[u8],
-    last_line: &str,
-    limit: Duration,
-    max_output: usize,
-) -> ExecOutcome {
-    exec_with_timeout(api, pod, argv, stdin, Some(last_line), limit, max_output).await
+/// A script without input, which a shell of the container runs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ScriptRun {
+    pub script: String,
+    /// The line with which the script confirms that it has completed.
+    pub last_line: &'static str,
+    /// From the connection to the last byte.
+    pub limit: Duration,
+    /// For both streams together. More results in [`ExecOutcome::MayHaveRun`].
+    pub max_output: usize,
 }
 
-async fn exec_with_timeout(
-    api: &Api,
-    pod: &PodRef,
-    argv: &[&str],
-    stdin: &[u8],
-    last_line: Option<&str>,
-    limit: Duration,
-    max_output: usize,
-) -> ExecOutcome {
-    api.refresh_credential().await;
-    match timeout(
-        limit,
-        exec_and_collect(api, pod, argv, stdin, last_line, max_output),
-    )
-    .await
-    {
-        Ok(end) => end,
-        Err(_) => ExecOutcome::MayHaveRun(Why::TimedOut(limit)),
+impl ScriptRun {
+    /// Runs the script once, also if its shell breaks.
+    pub async fn run(&self, api: &Api, pod: &PodRef) -> ExecOutcome {
+        self.run_timed(api, pod, false).await
+    }
+
+    /// For a script that changes nothing: if a kept shell has broken, a new one runs it again.
+    pub async fn read(&self, api: &Api, pod: &PodRef) -> ExecOutcome {
+        self.run_timed(api, pod, true).await
+    }
+
+    async fn run_timed(&self, api: &Api, pod: &PodRef, may_repeat: bool) -> ExecOutcome {
+        let started_at = Instant::now();
+        let outcome =
+            with_time_limit(api, self.limit, self.run_in_shell(api, pod, may_repeat)).await;
+        if matches!(outcome, ExecOutcome::MayHaveRun(_)) {
+            api.shells.close_idle(pod);
+        }
+        api.log.log_work_in_pod("script", pod, started_at);
+        outcome
+    }
+
+    async fn run_in_shell(&self, api: &Api, pod: &PodRef, mut may_repeat: bool) -> ExecOutcome {
+        loop {
+            let mut shell = match Shell::borrow(api, pod).await {
+                Ok(shell) => shell,
+                Err(error) => return error.into(),
+            };
+            shell.start_script(&self.script);
+            let (outcome, has_shell_ended) = self.collect_output(&mut shell).await;
+
+            if has_shell_ended {
+                api.shells.close_idle(pod);
+                if std::mem::take(&mut may_repeat) && shell.is_reused {
+                    continue;
+                }
+            }
+            // A script that has failed may have left processes, or a part of its text unread.
+            if shell.is_idle() && matches!(outcome, ExecOutcome::OutputComplete { .. }) {
+                shell.give_back();
+            }
+            return outcome;
+        }
+    }
+
+    /// Also returns whether the shell has ended before the script.
+    async fn collect_output(&self, shell: &mut Shell) -> (ExecOutcome, bool) {
+        let mut output = CollectedOutput::default();
+        while !ends_with_line(&output.stdout, self.last_line) {
+            let message = output.with_late_timeout(shell.next_message()).await;
+            let has_exec_ended = message.is_err();
+            if let Some(outcome) = output.add(message, self.max_output) {
+                return (outcome, has_exec_ended);
+            }
+            if shell.is_idle() {
+                return (output.into_outcome(&ConnectionEnd::EndOfStream), false);
+            }
+        }
+
+        if shell.is_on_loan() {
+            let ending = async {
+                while let Ok(ExecMessage::Stdout(_) | ExecMessage::Stderr(_)) =
+                    shell.next_message().await
+                {}
+            };
+            timeout(SCRIPT_END_TIMEOUT, ending).await.ok();
+        }
+        let stdout = output.stdout;
+        (ExecOutcome::OutputComplete { stdout }, false)
     }
 }
 
-/// Why the collection of a command's output has stopped.
-enum OutputEnd {
-    Complete,
-    LimitExceeded,
-    ConnectionEnded(ConnectionEnd),
-    /// The exec's final status has arrived, and the short wait for output that arrives after it is
-    /// over.
-    LateOutputTimedOut,
+async fn with_time_limit(
+    api: &Api,
+    limit: Duration,
+    running: impl Future<Output = ExecOutcome>,
+) -> ExecOutcome {
+    api.refresh_credential().await;
+    let outcome = timeout(limit, running).await;
+    outcome.unwrap_or(ExecOutcome::MayHaveRun(Why::TimedOut(limit)))
 }
 
-async fn exec_and_collect(
-    api: &Api,
-    pod: &PodRef,
-    argv: &[&str],
-    stdin: &[u8],
-    last_line: Option<&str>,
-    max_output: usize,
-) -> ExecOutcome {
-    let channel = match ExecChannel::open(api, pod, argv).await {
-        Ok(channel) => channel,
-        Err(error) if error.is_certain_nothing_ran => return ExecOutcome::NotRun(error.why),
-        Err(error) => return ExecOutcome::MayHaveRun(error.why),
-    };
+impl From<ExecOpenError> for ExecOutcome {
+    fn from(error: ExecOpenError) -> Self {
+        if error.is_certain_nothing_ran {
+            Self::NotRun(error.why)
+        } else {
+            Self::MayHaveRun(error.why)
+        }
+    }
+}
 
-    let mut stdout = Vec::new();
-    let mut stderr = Vec::new();
-    let mut final_status = None;
-    let status_received = tokio::sync::Notify::new();
-    let collecting = channel.send_and_receive(stdin, |exec_message| {
-        match exec_message {
-            Ok(ExecMessage::Stdout(bytes)) => stdout.extend_from_slice(&bytes),
-            Ok(ExecMessage::Stderr(bytes)) => stderr.extend_from_slice(&bytes),
-            Ok(ExecMessage::FinalStatus(end)) => {
-                final_status = Some(end);
-                status_received.notify_one();
+#[derive(Default)]
+struct CollectedOutput {
+    stdout: Vec<u8>,
+    stderr: Vec<u8>,
+    /// With the time until which more output is awaited.
+    final_status: Option<(ExecFinalStatus, tokio::time::Instant)>,
+}
+
+impl CollectedOutput {
+    async fn with_late_timeout(
+        &self,
+        next: impl Future<Output = Result<ExecMessage, ConnectionEnd>>,
+    ) -> Result<ExecMessage, ConnectionEnd> {
+        match self.final_status {
+            Some((_, deadline)) => timeout_at(deadline, next)
+                .await
+                .unwrap_or(Err(ConnectionEnd::EndOfStream)),
+            None => next.await,
+        }
+    }
+
+    /// Returns the outcome if the connection has ended, or the output is too long.
+    fn add(
+        &mut self,
+        message: Result<ExecMessage, ConnectionEnd>,
+        max_output: usize,
+    ) -> Option<ExecOutcome> {
+        match message {
+            Ok(ExecMessage::Stdout(bytes)) => self.stdout.extend_from_slice(&bytes),
+            Ok(ExecMessage::Stderr(bytes)) => self.stderr.extend_from_slice(&bytes),
+            Ok(ExecMessage::FinalStatus(status)) => {
+                let deadline = tokio::time::Instant::now() + LATE_OUTPUT_TIMEOUT;
+                self.final_status = Some((status, deadline));
             }
-            Err(reason) => return Some(OutputEnd::ConnectionEnded(reason)),
+            Err(end) => return Some(std::mem::take(self).into_outcome(&end)),
         }
-        if stdout.len() + stderr.len() > max_output {
-            return Some(OutputEnd::LimitExceeded);
-        }
-        last_line
-            .is_some_and(|last_line| ends_with_line(&stdout, last_line))
-            .then_some(OutputEnd::Complete)
-    });
+        (self.stdout.len() + self.stderr.len() > max_output).then(|| {
+            ExecOutcome::MayHaveRun(Why::Failed(format!(
+                "it wrote more than {max_output} bytes and was stopped"
+            )))
+        })
+    }
 
-    let grace = async {
-        status_received.notified().await;
-        tokio::time::sleep(LATE_OUTPUT_TIMEOUT).await;
-    };
-    let output_end = tokio::select! {
-        output_end = collecting => output_end,
-        () = grace => OutputEnd::LateOutputTimedOut,
-    };
-
-    match (output_end, final_status) {
-        (OutputEnd::LimitExceeded, _) => ExecOutcome::MayHaveRun(Why::Failed(format!(
-            "it wrote more than {max_output} bytes and was stopped"
-        ))),
-        (OutputEnd::Complete, _) => ExecOutcome::OutputComplete { stdout },
-        (_, Some(ExecFinalStatus::Exited(code))) => ExecOutcome::Exited {
-            code,
-            stdout,
-            stderr,
-        },
-        (
-            _,
-            Some(ExecFinalStatus::Error {
+    fn into_outcome(self, end: &ConnectionEnd) -> ExecOutcome {
+        let Some((status, _)) = self.final_status else {
+            return ExecOutcome::MayHaveRun(Why::Failed(format!("no exit code arrived: {end}")));
+        };
+        match status {
+            ExecFinalStatus::Exited(code) => ExecOutcome::Exited {
+                code,
+                stdout: self.stdout,
+                stderr: self.stderr,
+            },
+            ExecFinalStatus::Error {
                 message,
-                is_certain_nothing_ran: true,
-            }),
-        ) => ExecOutcome::NotRun(classify_exec_error(message)),
-        (_, Some(ExecFinalStatus::Error { message, .. })) => {
-            ExecOutcome::MayHaveRun(classify_exec_error(message))
+                is_certain_nothing_ran,
+            } => ExecOpenError {
+                why: classify_exec_error(message),
+                is_certain_nothing_ran,
+            }
+            .into(),
         }
-        (OutputEnd::ConnectionEnded(reason), None) => {
-            ExecOutcome::MayHaveRun(Why::Failed(format!("no exit code arrived: {reason}")))
-        }
-        (OutputEnd::LateOutputTimedOut, None) => unreachable!("the final status was stored first"),
     }
 }
 

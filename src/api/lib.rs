@@ -21,6 +21,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 use connection::client_provider::{ActiveClient, ClientProvider};
 use connection::log::RequestLog;
 use error::ApiError;
+use exec::ShellPool;
+use read_ahead::{Check, EarlierChecks};
 use secret::PodMemory;
 
 use ::sql::quote::shell_quote;
@@ -40,11 +42,12 @@ pub mod watch;
 pub mod writes;
 
 mod error;
+mod read_ahead;
 
 /// Maximum number of retries of one request; kubectl uses the same number.
 const MAX_RETRIES: u32 = 10;
 
-/// A connection to one API server as one user. Clones share connections and credentials.
+/// A connection to one API server as one user. Clones share connections, shells and credentials.
 #[derive(Clone)]
 pub struct Api {
     client_provider: ClientProvider,
@@ -62,6 +65,9 @@ pub struct Api {
     /// password is only ever sent to the pod that names its Secret.
     secret_passwords: PodMemory<Password>,
     known_logins: PodMemory<String>,
+    shells: ShellPool,
+    earlier_checks: EarlierChecks,
+    check: Option<Arc<Check>>,
     snapshot_at_hand: Option<Arc<Snapshot>>,
     mode: Mode,
 }
@@ -284,6 +290,11 @@ impl Api {
         self.password
             .clone()
             .or_else(|| self.secret_passwords.get(pod))
+    }
+
+    #[must_use]
+    pub const fn shells(&self) -> &ShellPool {
+        &self.shells
     }
 
     #[must_use]
@@ -517,21 +528,16 @@ impl Api {
                 None,
             )
         };
-        let response = client
-            .send(request.map(Body::from))
-            .await
-            .map_err(to_error)?;
-        let status = response.status();
-        let retry_after = response
-            .headers()
+        let response = match self.take_response_read_ahead(&request) {
+            Some(response) => response.await,
+            None => send_and_collect(client, request).await,
+        };
+        let (head, body) = response.map_err(to_error)?.into_parts();
+        let status = head.status;
+        let retry_after = head
+            .headers
             .get(http::header::RETRY_AFTER)
             .and_then(|after| after.to_str().ok()?.parse().ok());
-        let body = response
-            .into_body()
-            .collect()
-            .await
-            .map_err(to_error)?
-            .to_bytes();
 
         if status.is_client_error() || status.is_server_error() {
             let api_error = ApiError::from_status(
@@ -552,6 +558,14 @@ impl Api {
 
         String::from_utf8(body.to_vec()).map_err(|problem| to_error(kube::Error::FromUtf8(problem)))
     }
+}
+
+type WholeResponse = kube::Result<http::Response<hyper::body::Bytes>>;
+
+async fn send_and_collect(client: &Client, request: http::Request<Vec<u8>>) -> WholeResponse {
+    let (head, body) = client.send(request.map(Body::from)).await?.into_parts();
+    let body = body.collect().await?.to_bytes();
+    Ok(http::Response::from_parts(head, body))
 }
 
 /// Extracts the message from an error response: that of a `Status` object, or the plain text of a

@@ -178,14 +178,7 @@ impl Process {
     /// Generates a random id that identifies this run of the program.
     #[must_use]
     pub fn session(&self) -> String {
-        use std::hash::{BuildHasher as _, Hasher as _};
-        // Each `RandomState` is seeded with randomness from the operating system.
-        let random_u64 = || {
-            std::collections::hash_map::RandomState::new()
-                .build_hasher()
-                .finish()
-        };
-        format!("{:016x}{:016x}", random_u64(), random_u64())
+        random_id()
     }
 
     /// Creates a process for a test: the given arguments (without the program's name), an empty
@@ -241,6 +234,14 @@ pub fn run_async<T>(
     // A credential plugin that hangs in a thread must not delay the exit.
     runtime.shutdown_background();
     result
+}
+
+/// 32 hexadecimal digits that cannot be guessed.
+pub(crate) fn random_id() -> String {
+    use std::hash::{BuildHasher as _, Hasher as _};
+    // Each `RandomState` is seeded with randomness from the operating system.
+    let random_u64 = || std::hash::RandomState::new().build_hasher().finish();
+    format!("{:016x}{:016x}", random_u64(), random_u64())
 }
 
 /// Listens for Ctrl-C and SIGTERM (on Windows: Ctrl-Break), for code that must react to them

@@ -186,7 +186,7 @@ impl BinlogPurger<'_> {
         }
 
         let script = build_plain_script(&[("files", &paths.join("\n"))], &[], UNLINK_SCRIPT);
-        match run_script(self.api, pod, script.as_bytes(), DELETE_TIMEOUT).await {
+        match run_script(self.api, pod, &script, DELETE_TIMEOUT).await {
             Ok(_) => Ok(()),
             Err(PodScriptError::NotRun { why, .. } | PodScriptError::MayHaveRun { why, .. }) => {
                 Err(why)

@@ -21,8 +21,7 @@ use jiff::Timestamp;
 use tokio::time::{Instant, sleep};
 
 use api::exec::pod_log::{LogPart, read_log_tail};
-use api::exec::script::SCRIPT_LOADER_ARGV;
-use api::exec::{ExecOutcome, exec_until_line};
+use api::exec::{ExecOutcome, ScriptRun};
 use api::permission::MayBeForbidden;
 use api::process::Clock;
 use api::writes::{ChangeFailure, ResourceKind, create_object, read_object};
@@ -343,17 +342,13 @@ impl<'a> HelperRunner<'a> {
             container: HELPER_CONTAINER_NAME.to_owned(),
         };
 
-        match exec_until_line(
-            self.api,
-            &pod,
-            &SCRIPT_LOADER_ARGV,
-            script.as_bytes(),
-            probe::SAMPLE_END_LINE,
-            READ_FILES_TIMEOUT,
-            MAX_OUTPUT_BYTES,
-        )
-        .await
-        {
+        let script = ScriptRun {
+            script,
+            last_line: probe::SAMPLE_END_LINE,
+            limit: READ_FILES_TIMEOUT,
+            max_output: MAX_OUTPUT_BYTES,
+        };
+        match Box::pin(script.read(self.api, &pod)).await {
             ExecOutcome::OutputComplete { stdout }
             | ExecOutcome::Exited {
                 code: 0, stdout, ..

@@ -59,7 +59,9 @@ pub use volumes::claim_nodes::{add_claim_nodes, add_facts_of_endangered_volumes}
 pub use volumes::reserved::{ReservedVolumeLookup, add_reserved_volumes};
 pub use volumes::storage;
 
-use cluster::members::{apply_samples, member_node_names, observe_members, owned_pods};
+use cluster::members::{
+    apply_samples, member_node_names, observe_members, owned_pods, record_container_runs,
+};
 use cluster::peer_sets::{Extent, Neighbours};
 use cluster::{binary_logs, witnesses};
 use objects::declared::read_declared_image;
@@ -180,7 +182,8 @@ pub fn ensure_kind_matches(name: &TargetName, snapshot: &Snapshot) -> Result<(),
     }
 }
 
-/// Observes one cluster with all its StatefulSets. Each takes two rounds of parallel requests.
+/// Observes one cluster with all its StatefulSets. Each takes two rounds of parallel requests the
+/// first time, and then one.
 ///
 /// # Errors
 /// The StatefulSet or its pods cannot be read. Anything else that cannot be read is marked as
@@ -297,6 +300,7 @@ async fn observe_target(
     extent: Extent,
     observe_options: ObserveOptions,
 ) -> Result<ObservedTarget, Failure> {
+    let api = &api.begin_check(target);
     let scope = NamespaceScope::Namespace(&target.namespace);
     let extras = OptionalObjectRequests::spawn(api, scope);
     let manager_lookup = manager::MariaDbObjectRequest::spawn(api, &target.namespace, &target.name);
@@ -337,6 +341,7 @@ async fn observe_target(
     };
 
     let mut snapshot = assemble::initial_snapshot(set, pods, observe_options.clock.now());
+    record_container_runs(api, &snapshot);
     // The execs come first: they reuse the connections of the first round.
     let nodes: Vec<String> = member_node_names(&snapshot);
     let limit = observe_options.pod_timeout;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use api::exec::script::{SCRIPT_LOADER_ARGV, append_minified, shell_assignments};
-use api::exec::{ExecOutcome, exec_until_line};
+use api::exec::script::{append_minified, shell_assignments};
+use api::exec::{ExecOutcome, ScriptRun};
 use api::{Api, PodRef};
 use model::fact::Why;
 
@@ -30,9 +30,13 @@ pub(super) async fn read_with_script(
     }
     script.push_str(&format!("{call}\n--go\n"));
 
-    let input = script.as_bytes();
-    let argv = &SCRIPT_LOADER_ARGV;
-    match exec_until_line(api, pod, argv, input, END_LINE, limit, MAX_OUTPUT_BYTES).await {
+    let script = ScriptRun {
+        script,
+        last_line: END_LINE,
+        limit,
+        max_output: MAX_OUTPUT_BYTES,
+    };
+    match Box::pin(script.read(api, pod)).await {
         ExecOutcome::OutputComplete { stdout } => Ok(String::from_utf8_lossy(&stdout).into_owned()),
         ExecOutcome::Exited { code, stderr, .. } => Err(Why::Failed(format!(
             "reading its files ended with exit code {code}: {}",

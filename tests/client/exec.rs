@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use api::PodRef;
-use api::exec::{ExecOutcome, exec_command, exec_until_line};
+use api::exec::{ExecOutcome, ScriptRun, exec_command};
 use model::fact::Why;
 use tokio::time::Instant;
 
@@ -56,6 +56,15 @@ where
         max,
     )
     .await
+}
+
+fn script() -> ScriptRun {
+    ScriptRun {
+        script: "work\n".to_owned(),
+        last_line: "the end",
+        limit: HANG_TIMEOUT,
+        max_output: MAX,
+    }
 }
 
 /// Runs against a server that refuses.
@@ -214,16 +223,7 @@ async fn the_last_line_is_the_end_whenever_the_exit_code_comes() {
     });
     let server = server.await;
     let started = Instant::now();
-    let end = exec_until_line(
-        &server.connect().await,
-        &pod(),
-        &["sh"],
-        b"",
-        "the end",
-        HANG_TIMEOUT,
-        MAX,
-    )
-    .await;
+    let end = script().run(&server.connect().await, &pod()).await;
     assert_eq!(
         end,
         ExecOutcome::OutputComplete {
@@ -245,16 +245,7 @@ async fn without_its_last_line_a_script_ends_as_any_command() {
             exec.exit(3).await;
         })
     });
-    let end = exec_until_line(
-        &server.await.connect().await,
-        &pod(),
-        &["sh"],
-        b"",
-        "the end",
-        HANG_TIMEOUT,
-        MAX,
-    )
-    .await;
+    let end = script().run(&server.await.connect().await, &pod()).await;
     assert_eq!(end, exited(3, "half of the end", ""));
 }
 

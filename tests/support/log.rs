@@ -23,9 +23,13 @@ struct ReceivedRequest {
 impl ReceivedRequests {
     /// Records a request; returns its index.
     pub fn record_request(&self, request: &Request) -> usize {
+        self.record_line(format_request(request))
+    }
+
+    pub fn record_line(&self, line: String) -> usize {
         let mut entries = self.0.lock().unwrap();
         entries.push(ReceivedRequest {
-            line: format_request(request),
+            line,
             requested_at: Instant::now(),
             responded_at: None,
         });

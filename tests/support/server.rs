@@ -25,7 +25,7 @@ use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
 use super::log::ReceivedRequests;
-use super::streams::{ExecHandler, ExecProtocol, upgrade_to_exec};
+use super::streams::{Distance, ExecHandler, ExecProtocol, upgrade_to_exec};
 use super::time::wait_until;
 use super::tls::TestCertificates;
 
@@ -102,6 +102,7 @@ pub type RequestHandler = dyn Fn(&Request) -> FakeResponse + Send + Sync;
 /// Settings of a server; `start` runs it.
 pub struct FakeServerBuilder {
     delay: Duration,
+    delays_input: bool,
     first_round_size: usize,
     protocol: ExecProtocol,
     certificates: Option<TestCertificates>,
@@ -112,6 +113,12 @@ impl FakeServerBuilder {
     pub fn delay(mut self, delay: Duration) -> Self {
         self.delay = delay;
         self
+    }
+
+    /// Like [`Self::delay`], and the input of execs is delayed and logged like a request.
+    pub fn round_trip(mut self, time: Duration) -> Self {
+        self.delays_input = true;
+        self.delay(time)
     }
 
     /// Holds back all responses until this many requests have arrived.
@@ -140,6 +147,7 @@ impl FakeServerBuilder {
         let state = Arc::new(ServerState {
             handler: Box::new(handler),
             delay: self.delay,
+            delays_input: self.delays_input,
             first_round_size: self.first_round_size,
             protocol: self.protocol,
             log: ReceivedRequests::default(),
@@ -179,6 +187,7 @@ impl Drop for FakeApiServer {
 struct ServerState {
     handler: Box<RequestHandler>,
     delay: Duration,
+    delays_input: bool,
     first_round_size: usize,
     protocol: ExecProtocol,
     log: ReceivedRequests,
@@ -189,6 +198,7 @@ impl FakeApiServer {
     pub const fn builder() -> FakeServerBuilder {
         FakeServerBuilder {
             delay: Duration::ZERO,
+            delays_input: false,
             first_round_size: 0,
             protocol: ExecProtocol::V5,
             certificates: None,
@@ -317,8 +327,20 @@ async fn serve_http(
 type ResponseBody = BoxBody<Bytes, std::io::Error>;
 
 impl ServerState {
+    fn distance_of_input(&self, exec: &Request) -> Distance {
+        let (log, delay) = (self.log.clone(), self.delay);
+        let line = format!("INPUT {}", exec.exec_pod().unwrap_or_default());
+        Arc::new(move || {
+            let (log, index) = (log.clone(), log.record_line(line.clone()));
+            Box::pin(async move {
+                tokio::time::sleep(delay).await;
+                log.record_response(index);
+            })
+        })
+    }
+
     async fn respond(
-        &self,
+        self: &Arc<Self>,
         mut request: hyper::Request<Incoming>,
     ) -> hyper::Response<ResponseBody> {
         // Keep the request itself intact, because an exec upgrades it.
@@ -369,7 +391,18 @@ impl ServerState {
             FakeResponse::Truncated(start) => truncated_response(start),
             FakeResponse::Stream(pieces) => streaming_response(pieces),
             FakeResponse::Exec(handler) => {
-                upgrade_to_exec(request, &parsed, self.protocol, handler)
+                let parsed = Arc::new(parsed);
+                let (state, same) = (Arc::clone(self), Arc::clone(&parsed));
+                let respond_again = move || (state.handler)(&same);
+                let distance = self.delays_input.then(|| self.distance_of_input(&parsed));
+                upgrade_to_exec(
+                    request,
+                    &parsed,
+                    self.protocol,
+                    handler,
+                    respond_again,
+                    distance,
+                )
             }
             FakeResponse::Hang => unreachable!("it hangs above"),
         }

@@ -4,8 +4,10 @@ use std::collections::VecDeque;
 use std::future::Future;
 use std::io::BufRead as _;
 use std::pin::Pin;
+use std::sync::Arc;
 
-use futures::{SinkExt as _, StreamExt as _};
+use futures::future::BoxFuture;
+use futures::{FutureExt as _, SinkExt as _, StreamExt as _};
 use http_body_util::combinators::BoxBody;
 use hyper::body::{Bytes, Incoming};
 use hyper::upgrade::Upgraded;
@@ -13,11 +15,14 @@ use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
 use tokio_tungstenite::WebSocketStream;
-use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
+use tokio_tungstenite::tungstenite::{Error, Message};
 
 use super::server::{FakeResponse, Request, build_response};
+use shell::ShellProgram;
+
+mod shell;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ExecProtocol {
@@ -50,14 +55,30 @@ pub struct FakeExec {
     pub protocol: ExecProtocol,
     socket: WebSocketStream<TokioIo<Upgraded>>,
     stdin_buffer: VecDeque<u8>,
+    /// Set while this is one of several programs of a shell.
+    program: Option<ShellProgram>,
+    /// Set if input takes time, and counts as a request.
+    distance: Option<Distance>,
+    /// The messages that have travelled with an earlier one.
+    arrived: VecDeque<Option<Result<Message, Error>>>,
 }
+
+/// Waits for one round trip, and logs it.
+pub type Distance = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
 impl FakeExec {
     /// Reads the next stdin frame. Returns `None` at the end of stdin (v5), or when the client is
     /// gone.
     pub async fn read_stdin_frame(&mut self) -> Option<Vec<u8>> {
+        if self
+            .program
+            .as_ref()
+            .is_some_and(|program| !program.has_input)
+        {
+            return None;
+        }
         loop {
-            match self.socket.next().await? {
+            match self.next_message().await? {
                 Ok(Message::Binary(frame)) if frame.first() == Some(&0) => {
                     return Some(frame[1..].to_vec());
                 }
@@ -69,6 +90,19 @@ impl FakeExec {
                 Ok(_) => {}
             }
         }
+    }
+
+    async fn next_message(&mut self) -> Option<Result<Message, Error>> {
+        if self.arrived.is_empty() {
+            self.arrived.push_back(self.socket.next().await);
+            if let Some(distance) = &self.distance {
+                distance().await;
+                while let Some(Some(Ok(message))) = self.socket.next().now_or_never() {
+                    self.arrived.push_back(Some(Ok(message)));
+                }
+            }
+        }
+        self.arrived.pop_front()?
     }
 
     /// Reads stdin to its end (v5 only).
@@ -95,7 +129,13 @@ impl FakeExec {
             let mut line = Vec::new();
             self.stdin_buffer.read_until(b'\n', &mut line).unwrap();
             if line.pop_if(|last| *last == b'\n').is_some() {
-                return Some(String::from_utf8(line).unwrap());
+                let line = String::from_utf8(line).unwrap();
+                let key = self.program.as_ref().map(|program| &program.key);
+                match key.and_then(|key| line.strip_prefix(key)) {
+                    Some(" close") => return None,
+                    Some(" stream") => continue,
+                    _ => return Some(line),
+                }
             }
             // Put the partial line back, because the caller may drop this future while it waits.
             self.stdin_buffer = line.into();
@@ -143,6 +183,9 @@ impl FakeExec {
 
     /// Ends the command with this exit code: sends the status frame and closes the socket.
     pub async fn exit(mut self, code: i32) {
+        if let Some(program) = self.program.take() {
+            return program.end(self, code).await;
+        }
         self.send_exit_status(code).await;
         self.close().await;
     }
@@ -207,12 +250,15 @@ impl FakeExec {
     }
 }
 
-/// Answers 101 and hands the socket to `handler`.
+/// Answers 101 and hands the socket to `handler`. If the command is a shell that runs several
+/// programs, `respond_again` is asked for each further one, as if that were a new exec.
 pub fn upgrade_to_exec(
     mut request: hyper::Request<Incoming>,
     parsed: &Request,
     newest: ExecProtocol,
     handler: ExecHandler,
+    respond_again: impl Fn() -> FakeResponse + Send + 'static,
+    distance: Option<Distance>,
 ) -> hyper::Response<BoxBody<Bytes, std::io::Error>> {
     let offered = parsed.header_values("sec-websocket-protocol").join(",");
     let offers = |protocol: ExecProtocol| {
@@ -245,12 +291,15 @@ pub fn upgrade_to_exec(
             protocol,
             socket,
             stdin_buffer: VecDeque::new(),
+            program: None,
+            distance,
+            arrived: VecDeque::new(),
         };
         for stream in [0, 1, 2, 3] {
             // The API server opens each stream with an empty frame.
             exec.send_frame(stream, b"").await;
         }
-        handler(exec).await;
+        shell::run(exec, handler, respond_again).await;
     });
 
     let mut response = build_response(101, "text/plain", String::new());

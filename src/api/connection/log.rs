@@ -66,6 +66,14 @@ impl RequestLog {
         }
     }
 
+    /// Logs a round trip to a container, which is no request if it goes through a kept shell.
+    pub(crate) fn log_work_in_pod(&self, kind: &str, pod: &crate::PodRef, started_at: Instant) {
+        self.write_line(VERBOSITY_REQUESTS, || {
+            let elapsed_ms = started_at.elapsed().as_millis();
+            format!("{kind} in {} in {elapsed_ms} ms", pod.name)
+        });
+    }
+
     pub(crate) fn log_notice(&self, line: &str) {
         self.write_line(0, || line.to_owned());
     }

@@ -90,12 +90,7 @@ impl ExecChannel {
         pod: &PodRef,
         argv: &[&str],
     ) -> Result<Self, ExecOpenError> {
-        if api.mode == (crate::Mode::DryRun { may_exec: false }) {
-            return Err(ExecOpenError {
-                why: Why::Failed(format!("a dry run runs nothing in {}", pod.name)),
-                is_certain_nothing_ran: true,
-            });
-        }
+        api.ensure_can_exec(pod)?;
         let api_request = ApiRequest::get_core("pods/exec", Some(&pod.namespace), &pod.name);
         let to_open_error = |api_error: ApiError| ExecOpenError {
             is_certain_nothing_ran: proves_command_did_not_run(&api_error),
@@ -139,41 +134,17 @@ impl ExecChannel {
             }
         }
     }
+}
 
-    /// Sends `bytes` to the command's stdin, and closes stdin if the protocol supports that. Every
-    /// message from the command is passed to `on_message`. The call ends when `on_message` returns
-    /// `Some`.
-    pub(super) async fn send_and_receive<T>(
-        self,
-        bytes: &[u8],
-        mut on_message: impl FnMut(Result<ExecMessage, ConnectionEnd>) -> Option<T>,
-    ) -> T {
-        let (mut sink, mut stream) = self.socket.split();
-        let close_message = self
-            .can_close_stdin
-            .then(|| Message::binary(vec![CLOSE_STREAM_MARKER, STDIN_STREAM]));
-        let mut sending = std::pin::pin!(async move {
-            for message in stdin_messages(bytes).chain(close_message) {
-                sink.feed(message).await?;
-            }
-            sink.flush().await?;
-            // Keep the sink alive: on v4, dropping one half could close the connection while the
-            // command runs.
-            Ok::<_, SocketError>(sink)
-        });
-
-        let mut sent = None;
-        loop {
-            tokio::select! {
-                // If sending fails, the reading side may still receive the reason.
-                result = &mut sending, if sent.is_none() => sent = Some(result),
-                message = stream.next() => match decode_message(message) {
-                    Ok(None) => {}
-                    Ok(Some(exec_message)) => if let Some(done) = on_message(Ok(exec_message)) { return done },
-                    Err(reason) => if let Some(done) = on_message(Err(reason)) { return done },
-                },
-            }
+impl Api {
+    pub(super) fn ensure_can_exec(&self, pod: &PodRef) -> Result<(), ExecOpenError> {
+        if self.mode == (crate::Mode::DryRun { may_exec: false }) {
+            return Err(ExecOpenError {
+                why: Why::Failed(format!("a dry run runs nothing in {}", pod.name)),
+                is_certain_nothing_ran: true,
+            });
         }
+        Ok(())
     }
 }
 

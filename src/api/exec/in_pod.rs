@@ -6,9 +6,9 @@ use std::time::Duration;
 use model::containers::shell::{CLIENT_SHELL_FUNCTIONS, COMMON_SHELL_FUNCTIONS};
 use model::fact::Why;
 
-use crate::exec::script::{SCRIPT_LOADER_ARGV, append_minified, shell_assignments};
+use crate::exec::script::{append_minified, shell_assignments};
 use crate::exec::transfer::find_reported_cause;
-use crate::exec::{ExecOutcome, exec_until_line};
+use crate::exec::{ExecOutcome, ScriptRun};
 use crate::permission::MayBeForbidden;
 use crate::writes::ChangeFailure;
 use crate::{Api, Password, PodRef};
@@ -139,7 +139,7 @@ pub async fn run_script_for_text(
     script: &str,
     limit: Duration,
 ) -> Result<String, PodScriptError> {
-    let stdout = run_script(api, pod, script.as_bytes(), limit).await?;
+    let stdout = run_script(api, pod, script, limit).await?;
     Ok(String::from_utf8_lossy(&stdout).into_owned())
 }
 
@@ -148,20 +148,16 @@ pub async fn run_script_for_text(
 pub async fn run_script(
     api: &Api,
     pod: &PodRef,
-    script: &[u8],
+    script: &str,
     limit: Duration,
 ) -> Result<Vec<u8>, PodScriptError> {
-    match exec_until_line(
-        api,
-        pod,
-        &SCRIPT_LOADER_ARGV,
-        script,
-        DONE_LINE,
+    let script = ScriptRun {
+        script: script.to_owned(),
+        last_line: DONE_LINE,
         limit,
-        MAX_OUTPUT_BYTES,
-    )
-    .await
-    {
+        max_output: MAX_OUTPUT_BYTES,
+    };
+    match Box::pin(script.run(api, pod)).await {
         ExecOutcome::OutputComplete { stdout }
         | ExecOutcome::Exited {
             code: 0, stdout, ..

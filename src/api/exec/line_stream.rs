@@ -9,9 +9,10 @@ use kube::api::LogParams;
 use model::fact::Why;
 
 use super::channel::duplex::DuplexChannel;
-use super::channel::{ExecChannel, ExecFinalStatus, ExecMessage, classify_exec_error};
+use super::channel::{ExecFinalStatus, ExecMessage, classify_exec_error};
 use super::pod_log::{missing_log_reason, open_log, printable_text};
 use super::script::SCRIPT_LOADER_ARGV;
+use super::shell::open_loader;
 use crate::{Api, PodRef};
 
 /// The length at which a line is cut. A statement in a log may have a gigabyte.
@@ -71,8 +72,7 @@ impl LineStream {
 
     /// Starts a shell in a container, which runs the script of [`Self::send_script`].
     pub async fn open_shell(api: &Api, pod: &PodRef) -> Result<Self, Why> {
-        let opened = ExecChannel::open(api, pod, &SCRIPT_LOADER_ARGV).await;
-        let channel = DuplexChannel::new(opened.map_err(|error| error.why)?);
+        let channel = open_loader(api, pod).await.map_err(|error| error.why)?;
         Ok(Self::new(Transport::Script(Box::new(channel))))
     }
 

@@ -14,10 +14,6 @@ pub const SCRIPT_LOADER_ARGV: [&str; 3] = [
     "s=; while IFS= read -r l && [ \"$l\" != --go ]; do s=\"$s$l\n\"; done; eval \"$s\"",
 ];
 
-/// The command for a script that has no input, and that exits by itself. The shell may read it in
-/// blocks, which saves 15 ms (dash) to 70 ms (bash) for the probe script.
-pub const PLAIN_SHELL_ARGV: [&str; 2] = ["sh", "-s"];
-
 /// Formats shell variables as `name='value'` lines, followed by the lists of the image profiles.
 /// A value may contain any character except NUL.
 #[must_use]

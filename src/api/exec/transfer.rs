@@ -14,8 +14,8 @@ use model::fact::Why;
 use sql::quote::to_hex;
 
 use super::channel::duplex::DuplexChannel;
-use super::channel::{ConnectionEnd, ExecChannel, ExecFinalStatus, ExecMessage};
-use super::script::SCRIPT_LOADER_ARGV;
+use super::channel::{ConnectionEnd, ExecFinalStatus, ExecMessage};
+use super::shell::open_loader;
 use crate::{Api, PodRef};
 
 pub mod chunks;
@@ -149,13 +149,11 @@ pub(super) async fn start_script(
     script: &str,
 ) -> Result<DuplexChannel, TransferError> {
     api.refresh_credential().await;
-    let channel = match ExecChannel::open(api, pod, &SCRIPT_LOADER_ARGV).await {
-        Ok(channel) => channel,
+    let mut exec = match open_loader(api, pod).await {
+        Ok(exec) => exec,
         Err(error) if error.is_certain_nothing_ran => return Err(TransferError::NotRun(error.why)),
         Err(error) => return Err(TransferError::MayHaveRun(error.why)),
     };
-
-    let mut exec = DuplexChannel::new(channel);
     exec.queue_stdin(script.as_bytes());
     Ok(exec)
 }

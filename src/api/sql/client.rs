@@ -16,9 +16,10 @@ use model::fact::{SqlObstacle, Why};
 use sql::statement::Quoting;
 use sql::statement::split::{CLIENT_DELIMITER, escape_delimiter_word_in_bytes};
 
-use crate::exec::channel::duplex::DuplexChannel;
-use crate::exec::channel::{ExecChannel, ExecFinalStatus, ExecMessage, classify_exec_error};
+use crate::connection::log::RequestLog;
+use crate::exec::channel::{ConnectionEnd, ExecFinalStatus, ExecMessage, classify_exec_error};
 use crate::exec::script;
+use crate::exec::shell::Shell;
 use crate::{Api, PodRef};
 
 pub use self::error::SqlSessionError;
@@ -124,7 +125,13 @@ pub struct SessionStatus {
 /// An open session of the `mariadb` client in a pod. When it is dropped, the connection to the
 /// server closes after the running statement, if any.
 pub struct ClientSession {
-    duplex: DuplexChannel,
+    /// `None` once it is closed.
+    shell: Option<Shell>,
+    pod: PodRef,
+    log: RequestLog,
+    sent_at: Instant,
+    /// Whether the status that follows the login has not been read yet.
+    is_logging_in: bool,
     reader: XmlReader,
     stderr: Vec<u8>,
     current_result_source: ResultSetOrigin,
@@ -142,11 +149,14 @@ pub struct ClientSession {
     pipeline: Option<Pipeline>,
 }
 
-/// What the client does after a statement has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum OnError {
-    Continue,
-    Exit,
+pub(super) enum SessionKind {
+    /// For the plugin's own statements. Its shell is used again afterwards.
+    Brief,
+    /// For a user's statements, and for results of any size.
+    Lasting,
+    /// Like `Lasting`, but the client exits at the first error.
+    Pipelined,
 }
 
 /// Identifies the query that produced the result set being read: the caller's statement, the status
@@ -171,63 +181,114 @@ impl ClientSession {
         read_only: bool,
         limit: Duration,
     ) -> Result<(Self, SessionStatus), SqlSessionError> {
-        Self::start(api, pod, login, read_only, OnError::Continue, limit).await
+        Self::open_as(api, pod, (login, read_only), SessionKind::Lasting, limit).await
     }
 
-    async fn start(
+    pub(super) async fn open_as(
         api: &Api,
         pod: &PodRef,
-        login: &SqlLogin,
-        read_only: bool,
-        on_error: OnError,
+        (login, read_only): (&SqlLogin, bool),
+        kind: SessionKind,
         limit: Duration,
     ) -> Result<(Self, SessionStatus), SqlSessionError> {
-        api.refresh_credential().await;
-        let opening = async {
-            let channel = ExecChannel::open(api, pod, &script::SCRIPT_LOADER_ARGV)
-                .await
-                .map_err(|error| SqlSessionError::NotStarted(error.why))?;
-            let mut session = Self {
-                duplex: DuplexChannel::new(channel),
-                reader: XmlReader::default(),
-                stderr: Vec::new(),
-                current_result_source: ResultSetOrigin::Statement,
-                has_uncleared_warnings: false,
-                is_statement_running: false,
-                outcome: None,
-                login: login.clone(),
-                lines_sent: 0,
-                pipeline: None,
-            };
-
-            let script = api.known_login_line(pod)
-                + &client_script(&login.with_root_password_for(api, pod), on_error);
-            session.duplex.queue_stdin(script.as_bytes());
-            if read_only {
-                session.send_statement("SET SESSION autocommit = 1");
-                session.send_statement("SET SESSION TRANSACTION READ ONLY");
-            }
-            if let Some(setup) = login.setup {
-                session.send_statement(setup);
-            }
-            session.send_statement(STATEMENT_STATUS_QUERY);
-
+        let deadline = Instant::now() + limit;
+        let mut session = Self::start(api, pod, (login, read_only), kind, limit).await?;
+        session.is_logging_in = false;
+        let logging_in = async {
             loop {
-                match session.next_output().await? {
-                    StatementOutput::Done(StatementOutcome {
-                        error: Some(error), ..
-                    }) => {
-                        return Err(SqlSessionError::StatementRejected(error));
-                    }
-                    StatementOutput::Done(outcome) => return Ok((session, outcome.session_status)),
-                    _ => {}
+                if let StatementOutput::Done(outcome) = session.next_output().await? {
+                    return match outcome.error {
+                        Some(error) => Err(SqlSessionError::StatementRejected(error)),
+                        None => Ok(outcome.session_status),
+                    };
                 }
             }
         };
+        let remaining = deadline.saturating_duration_since(Instant::now());
+        let status = timeout(remaining, logging_in)
+            .await
+            .map_err(|_| SqlSessionError::TimedOut(limit))??;
+        Ok((session, status))
+    }
 
-        timeout(limit, opening)
+    /// Starts a client, and does not wait for its login: the first statement can travel with it.
+    /// Call [`Self::await_login`] before that statement's results are read.
+    pub(super) async fn start(
+        api: &Api,
+        pod: &PodRef,
+        (login, read_only): (&SqlLogin, bool),
+        kind: SessionKind,
+        limit: Duration,
+    ) -> Result<Self, SqlSessionError> {
+        api.refresh_credential().await;
+        let mut shell = timeout(limit, Shell::borrow(api, pod))
             .await
             .map_err(|_| SqlSessionError::TimedOut(limit))?
+            .map_err(|error| SqlSessionError::NotStarted(error.why))?;
+        let script = api.known_login_line(pod)
+            + &client_script(&login.with_root_password_for(api, pod), kind);
+        match kind {
+            SessionKind::Brief => shell.start_session(&script),
+            SessionKind::Lasting | SessionKind::Pipelined => shell.start_last_session(&script),
+        }
+
+        let mut session = Self {
+            shell: Some(shell),
+            pod: pod.clone(),
+            log: api.log.clone(),
+            sent_at: Instant::now(),
+            is_logging_in: true,
+            reader: XmlReader::default(),
+            stderr: Vec::new(),
+            current_result_source: ResultSetOrigin::Statement,
+            has_uncleared_warnings: false,
+            is_statement_running: true,
+            outcome: None,
+            login: login.clone(),
+            lines_sent: 0,
+            pipeline: None,
+        };
+        if read_only {
+            session.send_statement("SET SESSION autocommit = 1");
+            session.send_statement("SET SESSION TRANSACTION READ ONLY");
+        }
+        if let Some(setup) = login.setup {
+            session.send_statement(setup);
+        }
+        session.send_statement(STATEMENT_STATUS_QUERY);
+        if let Some(shell) = &mut session.shell {
+            shell.send_now();
+        }
+        Ok(session)
+    }
+
+    /// Waits for the login that [`Self::start`] has begun. `None` if that has been done.
+    pub(super) async fn await_login(
+        &mut self,
+        limit: Duration,
+    ) -> Result<Option<SessionStatus>, SqlSessionError> {
+        if !self.is_logging_in {
+            return Ok(None);
+        }
+        let logging_in = async {
+            loop {
+                match self.reader.next_item() {
+                    Some(XmlItem::Row(row)) => self.outcome = Some(parse_status_row(&row)?),
+                    Some(XmlItem::EndOfResultSet) => return Ok(self.outcome.take()),
+                    Some(XmlItem::Columns(_)) => {}
+                    None => self.receive().await?,
+                }
+            }
+        };
+        let outcome: Result<_, SqlSessionError> = timeout(limit, logging_in)
+            .await
+            .map_err(|_| SqlSessionError::TimedOut(limit))?;
+        let outcome = outcome?.ok_or(SqlSessionError::InvalidStatusRow(Vec::new()))?;
+        if let Some(error) = outcome.error {
+            return Err(SqlSessionError::StatementRejected(error));
+        }
+        self.is_logging_in = false;
+        Ok(Some(outcome.session_status))
     }
 
     /// Sends a statement. Call [`Self::next_output`] until it returns [`StatementOutput::Done`]
@@ -236,7 +297,7 @@ impl ClientSession {
         if std::mem::take(&mut self.has_uncleared_warnings) {
             self.send_statement(CLEAR_WARNINGS_SQL);
         }
-        self.is_statement_running = true;
+        (self.is_statement_running, self.sent_at) = (true, Instant::now());
         self.send_statement(escape_delimiter_word_in_bytes(statement.as_ref(), quoting));
         self.send_statement(STATEMENT_STATUS_QUERY);
     }
@@ -255,19 +316,31 @@ impl ClientSession {
             if let Some(output) = output {
                 return Ok(output);
             }
-
-            match self.duplex.next_message().await {
-                Ok(ExecMessage::Stdout(bytes)) => self.reader.push(&bytes),
-                Ok(ExecMessage::Stderr(bytes)) => self.handle_stderr(&bytes)?,
-                Ok(ExecMessage::FinalStatus(ExecFinalStatus::Exited(code))) => {
-                    return Err(SqlSessionError::ClientEnded(self.client_exit_reason(code)));
-                }
-                Ok(ExecMessage::FinalStatus(ExecFinalStatus::Error { message, .. })) => {
-                    return Err(SqlSessionError::ClientEnded(classify_exec_error(message)));
-                }
-                Err(end) => return Err(end.into()),
-            }
+            self.receive().await?;
         }
+    }
+
+    /// Waits for more output of the client. After an error, its shell is not used again.
+    async fn receive(&mut self) -> Result<(), SqlSessionError> {
+        let shell = self.shell.as_mut().ok_or(ConnectionEnd::Closed)?;
+        let received = match shell.next_message().await {
+            Ok(ExecMessage::Stdout(bytes)) => {
+                self.reader.push(&bytes);
+                Ok(())
+            }
+            Ok(ExecMessage::Stderr(bytes)) => self.handle_stderr(&bytes),
+            Ok(ExecMessage::FinalStatus(ExecFinalStatus::Exited(code))) => {
+                Err(SqlSessionError::ClientEnded(self.client_exit_reason(code)))
+            }
+            Ok(ExecMessage::FinalStatus(ExecFinalStatus::Error { message, .. })) => {
+                Err(SqlSessionError::ClientEnded(classify_exec_error(message)))
+            }
+            Err(end) => Err(end.into()),
+        };
+        if received.is_err() {
+            self.shell = None;
+        }
+        received
     }
 
     /// Whether the end of the last statement was read, so that another one may be sent.
@@ -276,10 +349,13 @@ impl ClientSession {
         !self.is_statement_running
     }
 
-    /// Closes the stdin of the `mariadb` client, which exits after it has run the remaining
-    /// statements.
+    /// Ends the input of the `mariadb` client, which exits after it has run the remaining statements.
     pub fn close(&mut self) {
-        self.duplex.close_stdin();
+        if let Some(shell) = self.shell.take()
+            && !self.is_statement_running
+        {
+            shell.give_back();
+        }
     }
 
     fn send_statement(&mut self, statement: impl AsRef<[u8]>) {
@@ -291,7 +367,9 @@ impl ClientSession {
         ]
         .concat();
         self.lines_sent += memchr::memchr_iter(b'\n', &input).count() as u64;
-        self.duplex.queue_stdin(&input);
+        if let Some(shell) = &mut self.shell {
+            shell.queue_lines(&input);
+        }
     }
 
     fn parse_buffered_output(&mut self) -> Result<Option<StatementOutput>, SqlSessionError> {
@@ -350,6 +428,7 @@ impl ClientSession {
     fn finish_statement(&mut self) -> Result<StatementOutput, SqlSessionError> {
         self.current_result_source = ResultSetOrigin::Statement;
         self.is_statement_running = false;
+        self.log.log_work_in_pod("SQL", &self.pod, self.sent_at);
         self.stderr.clear();
         self.outcome
             .take()
@@ -405,6 +484,12 @@ impl ClientSession {
             }
             why => why,
         }
+    }
+}
+
+impl Drop for ClientSession {
+    fn drop(&mut self) {
+        self.close();
     }
 }
 
@@ -490,10 +575,10 @@ async fn kill_and_wait(
 
 /// Builds the shell script that starts the `mariadb` client in the pod. The SQL statements are sent
 /// after it on the same stdin.
-fn client_script(login: &SqlLogin, on_error: OnError) -> String {
-    let on_error = match on_error {
-        OnError::Continue => "--force",
-        OnError::Exit => "--skip-force --loose-skip-print-query-on-error",
+fn client_script(login: &SqlLogin, kind: SessionKind) -> String {
+    let on_error = match kind {
+        SessionKind::Brief | SessionKind::Lasting => "--force",
+        SessionKind::Pipelined => "--skip-force --loose-skip-print-query-on-error",
     };
     let memory_limit = login.memory_limit.map(|it| (it >> 10).to_string());
     let settings = [

@@ -6,7 +6,9 @@ use std::time::Duration;
 use sql::statement::Quoting;
 
 use super::NamedRow;
-use super::client::{ClientSession, SqlDiagnostic, SqlLogin, StatementOutput};
+use super::client::{
+    ClientSession, SessionKind, SqlDiagnostic, SqlLogin, SqlSessionError, StatementOutput,
+};
 use super::xml::SqlValue;
 use crate::writes::ChangeFailure;
 use crate::{Api, PodRef};
@@ -37,7 +39,7 @@ impl SqlConnection {
     /// Opens a read-write SQL connection to the server in `pod`. A failure is reported as
     /// [`ChangeFailure::OutcomeUnknown`].
     pub async fn open(api: &Api, pod: &PodRef) -> Result<Self, ChangeFailure> {
-        Self::connect(api, pod, false, None).await
+        Self::connect(api, pod, None).await
     }
 
     /// Like [`Self::open`], with a statement that changes settings of the session.
@@ -46,13 +48,19 @@ impl SqlConnection {
         pod: &PodRef,
         setup: &'static str,
     ) -> Result<Self, ChangeFailure> {
-        Self::connect(api, pod, false, Some(setup)).await
+        Self::connect(api, pod, Some(setup)).await
     }
 
-    /// Opens a read-only SQL connection to the server in `pod`. A failure is reported as
-    /// [`ChangeFailure::OutcomeUnknown`].
+    /// Opens a read-only SQL connection to the server in `pod`. Its first statement travels with the
+    /// login, and fails if that does. A failure is reported as [`ChangeFailure::OutcomeUnknown`].
     pub async fn open_read_only(api: &Api, pod: &PodRef) -> Result<Self, ChangeFailure> {
-        Self::connect(api, pod, true, None).await
+        let login = (&own_login(api, None), true);
+        let starting = ClientSession::start(api, pod, login, SessionKind::Brief, CONNECT_TIMEOUT);
+        Ok(Self {
+            session: Box::pin(starting).await.map_err(unknown_outcome)?,
+            quoting: Quoting::from_sql_mode(""),
+            id: 0,
+        })
     }
 
     /// Runs `query`, or `fallback` if the account lacks a privilege for it.
@@ -70,17 +78,11 @@ impl SqlConnection {
     async fn connect(
         api: &Api,
         pod: &PodRef,
-        read_only: bool,
         setup: Option<&'static str>,
     ) -> Result<Self, ChangeFailure> {
-        let login = SqlLogin {
-            password: api.password().map(|password| password.reveal().to_owned()),
-            setup,
-            ..SqlLogin::default()
-        };
-        let opened = ClientSession::open(api, pod, &login, read_only, CONNECT_TIMEOUT).await;
-        let (session, status) =
-            opened.map_err(|error| ChangeFailure::OutcomeUnknown(error.to_string()))?;
+        let login = (&own_login(api, setup), false);
+        let opening = ClientSession::open_as(api, pod, login, SessionKind::Brief, CONNECT_TIMEOUT);
+        let (session, status) = Box::pin(opening).await.map_err(unknown_outcome)?;
 
         Ok(Self {
             session,
@@ -199,10 +201,14 @@ impl SqlConnection {
 
     /// Waits for the column names and the rows of the next result.
     pub async fn next_result_set(&mut self) -> Result<Option<ResultSet>, ChangeFailure> {
+        let login = self.session.await_login(CONNECT_TIMEOUT).await;
+        if let Some(status) = login.map_err(unknown_outcome)? {
+            self.id = status.connection_id;
+        }
+
         let (mut names, mut rows) = (Vec::new(), Vec::new());
         loop {
-            let output = self.session.next_output().await;
-            match output.map_err(|error| ChangeFailure::OutcomeUnknown(error.to_string()))? {
+            match self.session.next_output().await.map_err(unknown_outcome)? {
                 StatementOutput::Columns(columns) => names = columns,
                 StatementOutput::Row(row) => rows.push(row),
                 StatementOutput::EndOfResultSet => return Ok(Some((names, rows))),
@@ -219,7 +225,7 @@ impl SqlConnection {
         }
     }
 
-    /// The server's id of this connection.
+    /// The server's id of this connection. A read-only one knows it after its first statement.
     #[must_use]
     pub const fn id(&self) -> u64 {
         self.id
@@ -228,4 +234,17 @@ impl SqlConnection {
     pub fn close(mut self) {
         self.session.close();
     }
+}
+
+fn own_login(api: &Api, setup: Option<&'static str>) -> SqlLogin {
+    SqlLogin {
+        password: api.password().map(|password| password.reveal().to_owned()),
+        setup,
+        ..SqlLogin::default()
+    }
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "it is passed to `map_err`")]
+fn unknown_outcome(error: SqlSessionError) -> ChangeFailure {
+    ChangeFailure::OutcomeUnknown(error.to_string())
 }

@@ -86,7 +86,7 @@ async fn write_operator_files(
         let variables = [("file", OPERATOR_DONORS_FILE), ("text", text)];
         let script = script_variable_assignments(&variables) + WRITE_FILE_SCRIPT;
         let pod = PodRef::for_member(snapshot, member);
-        let result = run_script(api, &pod, script.as_bytes(), POD_TIMEOUT).await;
+        let result = run_script(api, &pod, &script, POD_TIMEOUT).await;
         result.map(drop).map_err(|error| {
             error.into_change_failure(&format!("writing {OPERATOR_DONORS_FILE} of {}", pod.name))
         })

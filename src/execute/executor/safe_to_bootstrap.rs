@@ -26,7 +26,7 @@ pub(crate) async fn clear_safe_to_bootstrap(
         "{}{CLEAR_SAFE_TO_BOOTSTRAP_SCRIPT}",
         script_variable_assignments(&[("datadir", datadir)])
     );
-    let result = run_script(api, pod, script.as_bytes(), WRITE_TIMEOUT).await;
+    let result = run_script(api, pod, &script, WRITE_TIMEOUT).await;
     result.map(drop).map_err(|error| {
         error.into_change_failure(&format!("writing grastate.dat of {}", pod.name))
     })

@@ -32,7 +32,7 @@ pub(crate) async fn run_mariadb_upgrade(
     datadir: &str,
 ) -> Result<(), ChangeFailure> {
     let script = build_sql_script(api, pod, &[("home", datadir)], &[UPGRADE_SCRIPT], "convert");
-    let upgrading = Box::pin(run_script(api, pod, script.as_bytes(), Duration::MAX));
+    let upgrading = Box::pin(run_script(api, pod, &script, Duration::MAX));
     let result = tokio::select! {
         result = while_progressing(api, pod, upgrading) => result,
         stall = Box::pin(wait_for_blocked_upgrade(api, pod)) => Err(stall),

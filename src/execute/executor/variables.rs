@@ -64,13 +64,7 @@ async fn load_time_zones(api: &Api, pod: &PodRef) -> Result<(), ChangeFailure> {
         &[include_str!("time_zones.sh")],
         "load_time_zones",
     );
-    let loading = Box::pin(run_script(
-        api,
-        pod,
-        script.as_bytes(),
-        Duration::from_mins(10),
-    ))
-    .await;
+    let loading = Box::pin(run_script(api, pod, &script, Duration::from_mins(10))).await;
     loading.map(drop).map_err(|error| {
         error.into_change_failure(&format!("loading the time zones in {}", pod.name))
     })

@@ -30,7 +30,7 @@ pub(crate) async fn sst_account_refusal(
 
     let logins = donors_using_sst_account(snapshot, member).map(|donor| {
         let pod = snapshot.pod_name(donor);
-        let script = script.as_bytes();
+        let script = script.as_str();
         let container = snapshot.layout_of(member).server_container.clone();
         let pod_ref = PodRef {
             namespace: snapshot.target.namespace.clone(),

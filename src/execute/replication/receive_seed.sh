@@ -11,10 +11,10 @@ await_folder() {
   until [ -d "$signals" ]; do sleep 0.2; done
 }
 
-# Writes the replication source, which comes from stdin and has $size bytes: older exec protocols cannot close stdin.
+# Writes the replication source, whose bytes are the escapes in $in_octal.
 write_source_file() {
   await_folder
-  head -c "$size" >"$seed/master.info" && echo "$done"
+  printf %b "$in_octal" >"$seed/master.info" && echo "$done"
 }
 
 unpack_copy() {

@@ -399,7 +399,7 @@ impl StepExecutor<'_> {
         let result = run_script(
             self.api,
             &pod,
-            master_info_script(self.api, snapshot, ordinal, "keep")?.as_bytes(),
+            &master_info_script(self.api, snapshot, ordinal, "keep")?,
             MASTER_INFO_TIMEOUT,
         )
         .await;

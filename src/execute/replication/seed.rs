@@ -363,12 +363,10 @@ async fn write_master_info(
     datadir: &str,
     master_info: &MasterInfo,
 ) -> Result<(), PodScriptError> {
-    let size = master_info.as_bytes().len().to_string();
-    let settings = [("datadir", datadir), ("size", &size)];
-    let mut script =
-        in_pod::build_plain_script(&settings, &[RECEIVE_SEED_SCRIPT], "write_source_file")
-            .into_bytes();
-    script.extend_from_slice(master_info.as_bytes());
+    let bytes = master_info.as_bytes().iter();
+    let in_octal = String::from_iter(bytes.map(|byte| format!("\\0{byte:03o}")));
+    let settings = [("datadir", datadir), ("in_octal", &in_octal)];
+    let script = in_pod::build_plain_script(&settings, &[RECEIVE_SEED_SCRIPT], "write_source_file");
 
     run_script(api, to, &script, MASTER_INFO_TIMEOUT)
         .await

@@ -91,7 +91,7 @@ impl StepExecutor<'_> {
                 let variables = [("datadir", datadir_of(snapshot, member)?)];
                 let script = build_plain_script(&variables, &[START_MARK_SHELL_FUNCTIONS], &call);
                 let pod = PodRef::for_member(snapshot, member);
-                Box::pin(run_script(self.api, &pod, script.as_bytes(), EXEC_TIMEOUT))
+                Box::pin(run_script(self.api, &pod, &script, EXEC_TIMEOUT))
                     .await
                     .ok()
             });

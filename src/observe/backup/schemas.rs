@@ -136,7 +136,7 @@ async fn list_folders(
 
     let script =
         in_pod::build_plain_script(&[("datadir", &datadir)], &[SHARED_SHELL_FUNCTIONS], script);
-    let listing = in_pod::run_script(api, pod, script.as_bytes(), LISTING_TIMEOUT)
+    let listing = in_pod::run_script(api, pod, &script, LISTING_TIMEOUT)
         .await
         .map_err(|error| {
             error.into_change_failure(&format!("listing {datadir} in {}", pod.name))

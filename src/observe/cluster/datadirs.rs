@@ -196,7 +196,7 @@ pub async fn sample_crash_looping_members(
         });
         let checks = running.map(|ordinal| {
             let pod = database_container(snapshot, *ordinal);
-            let script = script.as_bytes();
+            let script = script.as_str();
             async move {
                 (
                     *ordinal,

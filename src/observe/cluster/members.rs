@@ -1,18 +1,17 @@
-//! Selects the pods of a StatefulSet, and checks each with one exec.
+//! Selects the pods of a StatefulSet, and checks each with one script.
 
 use std::time::Duration;
 
 use futures::future::join_all;
 use tokio::sync::Semaphore;
 
-use api::exec::script::PLAIN_SHELL_ARGV;
-use api::exec::{ExecOutcome, exec_until_line};
+use api::exec::{ContainerRun, ExecOutcome, ScriptRun};
 use api::objects::OwnedPod;
 use api::secret::read_password;
 use api::{Api, Lateness, Password, PodRef};
 use model::cluster::snapshot::Snapshot;
 use model::fact::{Fact, Why};
-use model::kubernetes::{Pod, PodLayout, Workload};
+use model::kubernetes::{ContainerState, Pod, PodLayout, Workload};
 use model::names::Ordinal;
 
 use crate::options::ObserveOptions;
@@ -37,6 +36,22 @@ pub(crate) fn member_node_names(snapshot: &Snapshot) -> Vec<String> {
         .collect::<std::collections::BTreeSet<_>>()
         .into_iter()
         .collect()
+}
+
+/// Lets `api` keep shells in the containers that run now, and in no others of their names.
+pub(crate) fn record_container_runs(api: &Api, snapshot: &Snapshot) {
+    for (ordinal, member) in &snapshot.members {
+        let name = PodRef::for_member(snapshot, *ordinal);
+        let run = member.pod.as_ref().and_then(|pod| {
+            let mut containers = pod.containers.iter();
+            let container = containers.find(|container| container.name == name.container)?;
+            matches!(container.state, ContainerState::Running { .. }).then(|| ContainerRun {
+                pod_uid: pod.uid.clone(),
+                restart_count: container.restart_count,
+            })
+        });
+        api.shells().record_run(&name, run);
+    }
 }
 
 /// Queries every member whose database container is running. The queries run in parallel, limited
@@ -103,15 +118,7 @@ pub async fn sample_member(
             api.db_user(),
             password,
         );
-        async move {
-            Box::pin(sample_patiently(
-                api,
-                pod,
-                script.as_bytes(),
-                observe_options,
-            ))
-            .await
-        }
+        async move { Box::pin(sample_patiently(api, pod, &script, observe_options)).await }
     };
 
     let mut sample = sample_with(api.password_for(pod).as_deref()).await;
@@ -152,7 +159,7 @@ pub async fn sample_member(
 async fn sample_patiently(
     api: &Api,
     pod: &PodRef,
-    script: &[u8],
+    script: &str,
     options: ObserveOptions,
 ) -> PodSample {
     let sample = sample_pod(api, pod, script, options).await;
@@ -191,7 +198,7 @@ async fn sample_patiently(
 pub async fn sample_pod(
     api: &Api,
     pod: &PodRef,
-    script: &[u8],
+    script: &str,
     observe_options: ObserveOptions,
 ) -> PodSample {
     let requested_at = observe_options.clock.now();
@@ -207,17 +214,13 @@ pub async fn sample_pod(
         "client_seconds={seconds} wait_seconds={}\n",
         wait_seconds.max(2)
     ) + &api.known_login_line(pod);
-    match exec_until_line(
-        api,
-        pod,
-        &PLAIN_SHELL_ARGV,
-        &[setting.as_bytes(), script].concat(),
-        SAMPLE_END_LINE,
-        observe_options.pod_timeout,
-        MAX_OUTPUT_BYTES,
-    )
-    .await
-    {
+    let script = ScriptRun {
+        script: setting + script,
+        last_line: SAMPLE_END_LINE,
+        limit: observe_options.pod_timeout,
+        max_output: MAX_OUTPUT_BYTES,
+    };
+    match Box::pin(api.read_in_each_check(pod, script)).await {
         ExecOutcome::OutputComplete { stdout }
         | ExecOutcome::Exited {
             code: 0, stdout, ..

@@ -257,20 +257,15 @@ impl SharedWorld {
             return self.unpack_copy(exec, &set, ordinal, &script).await;
         }
 
-        let size = script
+        let in_octal = script
             .iter()
-            .find_map(|line| line.strip_prefix("size='")?.strip_suffix('\''))
-            .expect("how much comes");
-        let size = size.parse::<usize>().unwrap();
-        let mut file = Vec::new();
-        while file
-            .iter()
-            .map(|line: &String| line.len() + 1)
-            .sum::<usize>()
-            < size
-        {
-            file.push(exec.read_line().await.unwrap());
-        }
+            .find_map(|line| line.strip_prefix("in_octal='\\")?.strip_suffix('\''))
+            .expect("the content of the file");
+        let bytes = in_octal
+            .split('\\')
+            .map(|digits| u8::from_str_radix(digits, 8).unwrap());
+        let text = String::from_utf8(bytes.collect()).unwrap();
+        let file = Vec::from_iter(text.lines().map(str::to_owned));
         assert!(
             file[3].starts_with(&set)
                 && file[5] == REPLICATION_PASSWORD

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 
 use futures::{SinkExt as _, StreamExt as _};
 use tokio_tungstenite::tungstenite::Message;
@@ -73,10 +73,21 @@ impl DuplexChannel {
         }
     }
 
+    /// Sends the queued input as far as that takes no waiting, and returns whether all of it is sent.
+    pub(crate) fn try_flush(&mut self) -> bool {
+        self.poll_send(&mut Context::from_waker(Waker::noop()));
+        self.unsent_messages.is_empty() && !self.needs_flush
+    }
+
     fn poll_socket(
         &mut self,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Message, tokio_tungstenite::tungstenite::Error>>> {
+        self.poll_send(context);
+        self.channel.socket.poll_next_unpin(context)
+    }
+
+    fn poll_send(&mut self, context: &mut Context<'_>) {
         let socket = &mut self.channel.socket;
         while !self.unsent_messages.is_empty() {
             match socket.poll_ready_unpin(context) {
@@ -96,6 +107,5 @@ impl DuplexChannel {
         if self.needs_flush && socket.poll_flush_unpin(context).is_ready() {
             self.needs_flush = false;
         }
-        socket.poll_next_unpin(context)
     }
 }

@@ -11,7 +11,7 @@ use crate::sql::xml::{XmlItem, XmlReader};
 use crate::{Api, PodRef};
 
 use super::{
-    CLEAR_WARNINGS_SQL, ClientSession, OnError, ResultSetOrigin, STATUS_QUERY_MARKER_COLUMN,
+    CLEAR_WARNINGS_SQL, ClientSession, ResultSetOrigin, STATUS_QUERY_MARKER_COLUMN, SessionKind,
     SessionStatus, SqlDiagnostic, SqlLogin, SqlSessionError, StatementOutcome, StatementOutput,
     parse_diagnostic,
 };
@@ -40,7 +40,7 @@ impl ClientSession {
         limit: Duration,
     ) -> Result<(Self, SessionStatus), SqlSessionError> {
         let (mut session, status) =
-            Self::start(api, pod, login, read_only, OnError::Exit, limit).await?;
+            Self::open_as(api, pod, (login, read_only), SessionKind::Pipelined, limit).await?;
         session.pipeline = Some(Pipeline::new(status.clone()));
         Ok((session, status))
     }

@@ -11,7 +11,7 @@ fn the_password_is_in_no_debug_text_and_the_script_ends_once() {
         database: Some("a b".into()),
     };
     assert!(!format!("{login:?}").contains("hush"));
-    let text = client_script(&login, OnError::Continue);
+    let text = client_script(&login, SessionKind::Brief);
     assert!(
         text.contains("\ngiven_user='eve'\ngiven='hush'\\''\n'\ndatabase='a b'\n"),
         "{text}"

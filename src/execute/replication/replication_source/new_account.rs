@@ -32,7 +32,7 @@ impl StepExecutor<'_> {
     ) -> Result<(), ChangeFailure> {
         let pod = PodRef::for_member(snapshot, primary);
         let run = async |script: String| {
-            let result = run_script(self.api, &pod, script.as_bytes(), MASTER_INFO_TIMEOUT).await;
+            let result = run_script(self.api, &pod, &script, MASTER_INFO_TIMEOUT).await;
             result
                 .map_err(|error| error.into_change_failure(&format!("master.info of {}", pod.name)))
         };
