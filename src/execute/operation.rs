@@ -17,10 +17,10 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use api::Api;
 use api::process::Pace;
 use api::process::deadline::Deadline;
 use api::process::presence::SleepDetector;
+use api::{Api, CheckKind};
 use diagnose::galera::component::has_arbitrator;
 use diagnose::galera::signs::has_signs_of_galera;
 use diagnose::manager::has_operator;
@@ -124,7 +124,7 @@ pub async fn take_cluster_snapshot(
             observe_options,
         )
         .await?;
-        if snapshot.is_scaled_to_zero() {
+        if snapshot.target_workload().replicas == 0 {
             Box::pin(add_probe_tests(
                 api,
                 &mut snapshot,
@@ -149,6 +149,7 @@ pub async fn take_snapshot_for_goal(
     observe_options: ObserveOptions,
     bootstrap_node: Option<Ordinal>,
 ) -> Result<Snapshot, Failure> {
+    let api = &api.begin_check(CheckKind::Snapshot, target);
     let mut snapshot = Box::pin(take_cluster_snapshot(
         goal,
         api,

@@ -73,7 +73,8 @@ async fn a_bootstrap_node_that_ends_is_not_started_again_blindly() {
     );
     // Read and elected again, as requested; and the new bootstrap node ends as well.
     let run = played(&server, RESUME, 5).await;
-    insta::assert_snapshot!("bootstrap_node_ends_always", run.snapshot_text(&server));
+    let text = without_waits(&run.snapshot_text(&server));
+    insta::assert_snapshot!("bootstrap_node_ends_always", text);
 }
 
 #[tokio::test]
