@@ -4,12 +4,18 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use http_body_util::BodyExt as _;
+use hyper_timeout::TimeoutConnector;
+use hyper_util::client::legacy::{self, connect::HttpConnector};
+use hyper_util::rt::TokioExecutor;
 use kube::Client;
-use kube::client::ClientBuilder;
+use kube::client::{Body, ClientBuilder, ConfigExt as _, DynBody};
 use kube::config::Config;
 use tokio::sync::Mutex;
 use tower::buffer::BufferLayer;
 use tower::filter::AsyncFilterLayer;
+use tower::util::BoxService;
+use tower::{BoxError, ServiceBuilder};
 
 use model::failure::{Failure, FailureKind};
 
@@ -123,7 +129,7 @@ async fn build_client(
     }
 
     let built = tokio::task::spawn_blocking(move || -> kube::Result<Client> {
-        let builder = ClientBuilder::try_from(config)?.with_layer(&log);
+        let builder = client_builder(config)?.with_layer(&log);
         Ok(match credential {
             // The layer requires a service that can be cloned, which the one of kube cannot.
             Some(credential) => builder
@@ -149,4 +155,33 @@ async fn build_client(
         )
         .with_hint("see `kubectl config view --minify`")
     })
+}
+
+type HttpService = BoxService<http::Request<Body>, http::Response<Box<DynBody>>, BoxError>;
+
+/// kube cannot set `TCP_NODELAY`. Without it, the first request of a connection, and each message
+/// that closely follows another, waits for a further round trip. Proxies are left to kube.
+fn client_builder(config: Config) -> kube::Result<ClientBuilder<HttpService>> {
+    if config.proxy_url.is_some() {
+        return ClientBuilder::try_from(config);
+    }
+    let mut tcp = HttpConnector::new();
+    tcp.enforce_http(false);
+    tcp.set_nodelay(true);
+    let mut connector = TimeoutConnector::new(config.rustls_https_connector_with_connector(tcp)?);
+    connector.set_connect_timeout(config.connect_timeout);
+    connector.set_read_timeout(config.read_timeout);
+
+    let box_body = |response: http::Response<hyper::body::Incoming>| {
+        response.map(|body| Box::new(body.map_err(BoxError::from)) as Box<DynBody>)
+    };
+    let service = ServiceBuilder::new()
+        .map_response(box_body)
+        .layer(config.base_uri_layer())
+        .option_layer(config.auth_layer()?)
+        .layer(config.extra_headers_layer()?)
+        .map_err(BoxError::from)
+        .service(legacy::Client::builder(TokioExecutor::new()).build(connector));
+    let service = BoxService::new(service);
+    Ok(ClientBuilder::new(service, config.default_namespace))
 }
