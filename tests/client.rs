@@ -6,3 +6,4 @@ pub mod objects;
 pub mod oidc;
 pub mod requests;
 pub mod session;
+mod shells;

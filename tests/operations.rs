@@ -38,6 +38,7 @@ mod replica;
 mod replica_logins;
 mod restore;
 mod roles;
+mod round_trips;
 mod scale;
 mod scale_by_operator;
 mod screens;

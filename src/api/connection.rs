@@ -21,10 +21,8 @@ use rustls_pki_types::pem::PemObject as _;
 
 use model::failure::{Failure, FailureKind};
 
-use crate::Api;
-use crate::exec::ShellPool;
-use crate::read_ahead::EarlierChecks;
 use crate::secret::PodMemory;
+use crate::{Api, EarlierChecks, ShellPool};
 use client_provider::ClientProvider;
 use credential::{CredentialPlugin, CredentialSource, OidcProvider, RenewableCredential};
 use flags::ConnectionFlags;

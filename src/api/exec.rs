@@ -82,9 +82,10 @@ pub async fn exec_command(
     with_time_limit(api, limit, running).await
 }
 
-/// A script without input, which a shell of the container runs.
+/// A script that a shell of the container runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScriptRun {
+    /// What follows a line `--go` is its input.
     pub script: String,
     /// The line with which the script confirms that it has completed.
     pub last_line: &'static str,

@@ -44,6 +44,8 @@ pub mod writes;
 mod error;
 mod read_ahead;
 
+pub use read_ahead::CheckKind;
+
 /// Maximum number of retries of one request; kubectl uses the same number.
 const MAX_RETRIES: u32 = 10;
 

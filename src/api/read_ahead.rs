@@ -12,9 +12,21 @@ use model::names::Target;
 use crate::exec::{ContainerRun, ExecOutcome, ScriptRun};
 use crate::{Api, PodRef, WholeResponse, send_and_collect};
 
-/// What the last check of each cluster has read. Clones share it.
+/// As many as a check uses at once.
+const SPARE_CONNECTION_COUNT: usize = 9;
+
+/// What a check reads of a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum CheckKind {
+    Snapshot,
+    Credentials,
+}
+
+/// What the last check of each kind and cluster has read. Clones share it.
 #[derive(Clone, Default)]
-pub(crate) struct EarlierChecks(Arc<Mutex<BTreeMap<Target, Arc<Mutex<Reads>>>>>);
+pub(crate) struct EarlierChecks(Arc<Mutex<BTreeMap<(CheckKind, Target), SharedReads>>>);
+
+type SharedReads = Arc<Mutex<Reads>>;
 
 #[derive(Default)]
 struct Reads {
@@ -26,7 +38,7 @@ struct Reads {
 
 /// A running check. What it has not asked for is cancelled when it ends.
 pub(crate) struct Check {
-    reads: Arc<Mutex<Reads>>,
+    reads: SharedReads,
     responses: Mutex<BTreeMap<String, RemoteHandle<WholeResponse>>>,
     scripts: Mutex<BTreeMap<PodRef, StartedScript>>,
 }
@@ -38,16 +50,37 @@ struct StartedScript {
 }
 
 impl Api {
+    /// For a command that sends a single request before its first check: the connections for that
+    /// check are opened meanwhile, each by a request for the API server's version.
+    pub fn open_spare_connections(&self) {
+        for _ in 0..SPARE_CONNECTION_COUNT {
+            let mut request = http::Request::default();
+            *request.uri_mut() = http::Uri::from_static("/version");
+            tokio::spawn(self.send_unchecked(request));
+        }
+    }
+
+    fn send_unchecked(
+        &self,
+        request: http::Request<Vec<u8>>,
+    ) -> impl Future<Output = WholeResponse> + use<> {
+        let provider = self.client_provider.clone();
+        async move { send_and_collect(&provider.active_client().await.client, request).await }
+    }
+
     /// Returns this connection for one check of a cluster, and starts the reads of the check before.
+    /// A check within another one is a part of that.
     #[must_use]
-    pub fn begin_check(&self, target: &Target) -> Self {
-        let reads = Arc::<Mutex<Reads>>::default();
-        let earlier = lock(&self.earlier_checks.0).insert(target.clone(), Arc::clone(&reads));
+    pub fn begin_check(&self, kind: CheckKind, target: &Target) -> Self {
+        let mut api = self.clone();
+        // With a snapshot at hand, nothing is read.
+        if api.check.is_some() || api.snapshot_at_hand.is_some() {
+            return api;
+        }
+        let reads = SharedReads::default();
+        let earlier =
+            lock(&self.earlier_checks.0).insert((kind, target.clone()), Arc::clone(&reads));
         let earlier = earlier.map_or_else(Reads::default, |old| std::mem::take(&mut *lock(&old)));
-        let mut api = Self {
-            check: None,
-            ..self.clone()
-        };
 
         let mut scripts = BTreeMap::new();
         // Without a shell, the container may have ended.
@@ -56,13 +89,8 @@ impl Api {
                 scripts.insert(pod.clone(), api.start_script(pod, script));
             }
         }
-        let responses = earlier.requests.into_iter().map(|(url, request)| {
-            let provider = api.client_provider.clone();
-            let sending = async move {
-                send_and_collect(&provider.active_client().await.client, request).await
-            };
-            (url, spawn(sending))
-        });
+        let requests = earlier.requests.into_iter();
+        let responses = requests.map(|(url, request)| (url, spawn(api.send_unchecked(request))));
 
         let responses = Mutex::new(responses.collect());
         api.check = Some(Arc::new(Check {

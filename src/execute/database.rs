@@ -125,31 +125,33 @@ impl DatabaseCreator<'_> {
     pub async fn create_on_server(&self, password: &SecretText) -> Result<String, ChangeFailure> {
         let mut connection =
             SqlConnection::open(&self.api.clone().with_change_logging(false), self.primary).await?;
-        let mut query = async |statement: &str| {
-            let rows = connection.execute(statement).await?;
-            Ok::<_, ChangeFailure>(
-                rows.into_iter()
-                    .flatten()
-                    .flatten()
-                    .next()
-                    .unwrap_or_default(),
-            )
-        };
-        query("SET SESSION sql_mode = 'NO_AUTO_CREATE_USER', sql_log_off = 1, slow_query_log = 0")
-            .await?;
-        let is_utf8mb4 = query("SELECT @@character_set_server").await? == "utf8mb4";
-        let needs_stand_in = query(&format!("SELECT {VALIDATES_PASSWORDS}")).await? == "1";
+        let setup =
+            "SET SESSION sql_mode = 'NO_AUTO_CREATE_USER', sql_log_off = 1, slow_query_log = 0";
+        let query = format!("SELECT @@character_set_server, {VALIDATES_PASSWORDS}");
+        let settings = connection
+            .execute_all(&[setup, &query])
+            .await?
+            .concat()
+            .concat();
+        let setting = |column: usize| settings.get(column).and_then(Option::as_deref);
+        let (is_utf8mb4, needs_stand_in) = (setting(0) == Some("utf8mb4"), setting(1) == Some("1"));
         let stand_in = generate_password().filter(|_| needs_stand_in);
-        for statement in self
-            .new
-            .statements(password, stand_in.as_deref(), is_utf8mb4)
-        {
-            query(statement.reveal()).await?;
-        }
+        let creation = (self.new).statements(password, stand_in.as_deref(), is_utf8mb4);
         let name = quote_string(&self.new.database);
-        let collation = query(&format!("SELECT DEFAULT_COLLATION_NAME FROM information_schema.SCHEMATA WHERE SCHEMA_NAME = {name}")).await;
+        let query = format!(
+            "SELECT DEFAULT_COLLATION_NAME FROM information_schema.SCHEMATA WHERE SCHEMA_NAME = {name}"
+        );
+
+        let mut statements = Vec::from_iter(creation.iter().map(SecretText::reveal));
+        statements.push(&query);
+        let results = connection.execute_all(&statements).await?;
         connection.close();
-        collation
+        Ok(results
+            .concat()
+            .concat()
+            .pop()
+            .flatten()
+            .unwrap_or_default())
     }
 
     pub async fn create_operator_objects(&self, collation: &str) -> Result<(), ChangeFailure> {

@@ -27,9 +27,9 @@ mod referenced_data;
 use futures::future::LocalBoxFuture;
 use futures::future::{join, join3, join5};
 
-use api::Api;
 use api::lookup::workloads::{get_workload, list_pods_of};
 use api::objects::{NamespaceScope, PodFilter, list_pods};
+use api::{Api, CheckKind};
 use diagnose::pvc::removed_replicas::may_have_removed_replicas;
 use model::cluster::manager::ClusterManager;
 use model::cluster::snapshot::Snapshot;
@@ -222,6 +222,7 @@ async fn observe_with_primary_record(
     {
         return Ok(at_hand.clone());
     }
+    let api = &api.begin_check(CheckKind::Snapshot, target);
     let mut snapshot = observe_without_journal(api, target, extent, observe_options).await?;
     Box::pin(volumes::sharing::mark_unshared_claims(api, &mut snapshot)).await;
     // The journals of a cluster with peers have been read already.
@@ -300,7 +301,7 @@ async fn observe_target(
     extent: Extent,
     observe_options: ObserveOptions,
 ) -> Result<ObservedTarget, Failure> {
-    let api = &api.begin_check(target);
+    let api = &api.begin_check(CheckKind::Snapshot, target);
     let scope = NamespaceScope::Namespace(&target.namespace);
     let extras = OptionalObjectRequests::spawn(api, scope);
     let manager_lookup = manager::MariaDbObjectRequest::spawn(api, &target.namespace, &target.name);

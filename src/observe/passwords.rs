@@ -11,7 +11,7 @@ use futures::future::join_all;
 use serde_json::Value;
 
 use api::writes::ResourceKind;
-use api::{Api, PodRef};
+use api::{Api, CheckKind, PodRef};
 use model::cluster::snapshot::Snapshot;
 use model::containers::image_profile::{
     EMPTY_ROOT_VARIABLES, RANDOM_ROOT_VARIABLES, all_login_variables,
@@ -43,6 +43,7 @@ pub async fn check_credentials(
     snapshot: &Snapshot,
     limit: Duration,
 ) -> CheckedCredentials {
+    let api = &api.begin_check(CheckKind::Credentials, &snapshot.target);
     let mut reader = Box::pin(CredentialReader::read(api, snapshot, limit)).await;
     Box::pin(reader.add_further_accounts()).await;
     Box::pin(reader.complete_from_containers()).await;
@@ -85,6 +86,7 @@ pub async fn read_application_credentials(
     snapshot: &Snapshot,
     limit: Duration,
 ) -> Vec<Credential> {
+    let api = &api.begin_check(CheckKind::Credentials, &snapshot.target);
     let mut reader = Box::pin(CredentialReader::read_definitions(api, snapshot, limit)).await;
     if reader.definitions.may_name_application() {
         Box::pin(reader.resolve()).await;

@@ -83,9 +83,9 @@ async fn requests_are_printed_on_stderr_without_secrets() {
     let lines = run_plugin(&server, &["status", "db", "-v"]).await.stderr;
     assert!(
         lines.lines().count() > 5
-            && lines
-                .lines()
-                .all(|line| line.starts_with("GET http://") && line.ends_with(" ms")),
+            && lines.lines().all(|line| (line.starts_with("GET http://")
+                || line.starts_with("script in db-"))
+                && line.ends_with(" ms")),
         "{lines}"
     );
     assert_eq!(

@@ -56,12 +56,17 @@ impl Shell {
         })
     }
 
-    /// Starts a script that has no input. The text may end with the loader's line `--go`.
-    pub(crate) fn start_script(&mut self, script: &str) {
-        let script = shell_quote(script.strip_suffix("--go\n").unwrap_or(script));
-        self.connection.queue_request("script");
+    /// Starts a script that is given as for the loader, with all of its input.
+    pub(crate) fn start_script(&mut self, text: &str) {
         // As one command, it is read in blocks, and to its end before any part of it runs.
-        let command = format!("eval {script} </dev/null; exit\n");
+        let command = match text.split_once("\n--go\n").unwrap_or((text, "")) {
+            (script, "") => format!("eval {} </dev/null; exit\n", shell_quote(script)),
+            (script, input) => {
+                let (script, input) = (shell_quote(script), shell_quote(input));
+                format!("printf %s {input} |\neval {script}; exit\n")
+            }
+        };
+        self.connection.queue_request("script");
         self.connection.channel.queue_stdin(command.as_bytes());
     }
 

@@ -78,7 +78,8 @@ pub async fn get_workload_of_kind(
     Err(Failure::usage(message).with_hint("rename one of them"))
 }
 
-async fn find_workload(
+/// Like [`get_workload`], and also returns the complete JSON.
+pub async fn find_workload(
     api: &Api,
     namespace: &str,
     name: &str,

@@ -1,6 +1,7 @@
 //! A connection to the server of a pod, for statements whose results are small.
 
 use std::borrow::Borrow;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use sql::statement::Quoting;
@@ -23,6 +24,8 @@ pub struct SqlConnection {
     session: ClientSession,
     quoting: Quoting,
     id: u64,
+    /// The results of [`Self::read_ahead`] that have not been asked for yet, by query.
+    results_ahead: BTreeMap<String, Result<ResultSet, ChangeFailure>>,
 }
 
 /// The names of its columns, and its rows.
@@ -60,6 +63,7 @@ impl SqlConnection {
             session: Box::pin(starting).await.map_err(unknown_outcome)?,
             quoting: Quoting::from_sql_mode(""),
             id: 0,
+            results_ahead: BTreeMap::new(),
         })
     }
 
@@ -88,6 +92,7 @@ impl SqlConnection {
             session,
             quoting: status.quoting,
             id: status.connection_id,
+            results_ahead: BTreeMap::new(),
         })
     }
 
@@ -125,6 +130,9 @@ impl SqlConnection {
 
     /// Runs a statement, and returns its column names and its rows.
     async fn query_table(&mut self, statement: &str) -> Result<ResultSet, ChangeFailure> {
+        if let Some(result) = self.results_ahead.remove(statement) {
+            return result;
+        }
         self.session.start_statement(statement, self.quoting);
         let (mut names, mut rows) = (Vec::new(), Vec::new());
         while let Some((columns, more)) = self.next_result_set().await? {
@@ -132,6 +140,15 @@ impl SqlConnection {
             rows.extend(more);
         }
         Ok((names, rows))
+    }
+
+    /// Runs queries together. The next call that executes one of them gets its result or its error,
+    /// without a round trip.
+    pub async fn read_ahead(&mut self, queries: &[&str]) -> Result<(), ChangeFailure> {
+        let queries = Vec::from_iter(queries.iter().map(|query| (*query).to_owned()));
+        let results = self.try_each(&queries).await?;
+        self.results_ahead = queries.into_iter().zip(results).collect();
+        Ok(())
     }
 
     /// Runs queries in one round trip, and returns the rows of each.

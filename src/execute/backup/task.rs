@@ -47,7 +47,7 @@ pub async fn read_server_contents(
     pod: &PodRef,
     awaited: &CatchUpTarget,
 ) -> Result<BackupContents, ChangeFailure> {
-    let mut connection = SqlConnection::open(api, pod).await?;
+    let mut connection = SqlConnection::open_read_only(api, pod).await?;
     match awaited {
         CatchUpTarget::Nothing => {}
         // With this setting, the next query waits until the member has caught up.
@@ -121,7 +121,7 @@ async fn ask_for_enabled_events(
     let sources = (snapshot.servers_by_member()).filter(|(_, server)| server.channels.is_empty());
     let queries = sources.map(async |(member, _)| {
         let mut connection =
-            SqlConnection::open(api, &PodRef::for_member(snapshot, member)).await?;
+            SqlConnection::open_read_only(api, &PodRef::for_member(snapshot, member)).await?;
         let rows = connection.execute(QUERY).await?;
         connection.close();
         let names = rows.into_iter().filter_map(|row| {

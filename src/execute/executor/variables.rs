@@ -81,8 +81,6 @@ pub(super) async fn set_variables(
         load_time_zones(api, &pod).await?;
     }
     let mut connection = SqlConnection::open(api, &pod).await?;
-    // Backslashes in the values are escaped.
-    connection.execute("SET SESSION sql_mode = ''").await?;
     let result = connection.execute(&set_global_sql(values)).await;
     connection.close();
 

@@ -45,7 +45,7 @@ pub async fn read_creation_time(
 pub async fn read_data_directories(api: &Api, snapshot: &Snapshot) -> String {
     let queries = snapshot.servers_by_member().map(async |(member, server)| {
         let mut connection =
-            SqlConnection::open(api, &PodRef::for_member(snapshot, member)).await?;
+            SqlConnection::open_read_only(api, &PodRef::for_member(snapshot, member)).await?;
         let query = if server.limited_account.is_some() {
             TABLE_TIMES_QUERY
         } else {
@@ -64,7 +64,7 @@ pub async fn read_server_settings(
     api: &Api,
     pod: &PodRef,
 ) -> Result<Option<ServerSettings>, ChangeFailure> {
-    let mut connection = SqlConnection::open(api, pod).await?;
+    let mut connection = SqlConnection::open_read_only(api, pod).await?;
     let lines = Vec::from_iter(SETTINGS_QUERY.lines().filter(|it| !it.starts_with("--")));
     let text = match read_values(&mut connection, &lines.join(" ")).await {
         Err(ChangeFailure::SqlError { .. }) => None,

@@ -154,7 +154,7 @@ pub async fn read_hidden_databases(
         .next()
         .ok_or_else(|| ChangeFailure::NotRun("the server does not respond".to_owned()))?;
     let pod = PodRef::for_member(snapshot, member);
-    let mut connection = SqlConnection::open(api, &pod).await?;
+    let mut connection = SqlConnection::open_read_only(api, &pod).await?;
     let hidden = list_hidden_databases(api, &pod, &mut connection).await;
     connection.close();
     hidden

@@ -22,9 +22,25 @@ const PRIVILEGES_QUERY: &str = "SELECT GRANTEE, PRIVILEGE_TYPE, NULL, NULL FROM 
     UNION ALL SELECT CONCAT('''', User, '''@''', Host, ''''), UPPER(Proc_priv), Db, Routine_name \
     FROM mysql.procs_priv JOIN mysql.global_priv USING (User, Host)";
 
+const DATABASES_QUERY: &str = "SHOW DATABASES";
+const FILES_QUERY: &str = "SELECT NAME, FILE_SIZE FROM information_schema.INNODB_SYS_TABLESPACES";
+const ADMINISTRATOR_QUERY: &str = "SELECT 1 FROM mysql.global_priv LIMIT 1";
+
 pub async fn query_catalog(connection: &mut SqlConnection) -> Result<Catalog, ChangeFailure> {
+    let sizes = format!(
+        "SELECT TABLE_SCHEMA, TABLE_NAME, IFNULL(DATA_LENGTH + INDEX_LENGTH, 0) FROM information_schema.TABLES WHERE {OF_USERS}"
+    );
+    let queries = [
+        DATABASES_QUERY,
+        FILES_QUERY,
+        &sizes,
+        ADMINISTRATOR_QUERY,
+        PRIVILEGES_QUERY,
+    ];
+    connection.read_ahead(&queries).await?;
+
     let names = connection
-        .execute("SHOW DATABASES")
+        .execute(DATABASES_QUERY)
         .await?
         .into_iter()
         .flatten()
@@ -34,16 +50,8 @@ pub async fn query_catalog(connection: &mut SqlConnection) -> Result<Catalog, Ch
             .filter(|name| is_user_database(name))
             .map(|name| (name, Vec::new())),
     );
-    let sizes = format!(
-        "SELECT TABLE_SCHEMA, TABLE_NAME, IFNULL(DATA_LENGTH + INDEX_LENGTH, 0) FROM information_schema.TABLES WHERE {OF_USERS}"
-    );
     // The statistics of a table can be far behind its file.
-    let files = connection
-        .query_or_fall_back(
-            "SELECT NAME, FILE_SIZE FROM information_schema.INNODB_SYS_TABLESPACES",
-            "DO 0",
-        )
-        .await?;
+    let files = connection.query_or_fall_back(FILES_QUERY, "DO 0").await?;
     let file_sizes = BTreeMap::from_iter(files.into_iter().filter_map(
         |row| match <[_; 2]>::try_from(row) {
             Ok([Some(path), Some(bytes)]) => Some((path, bytes.parse::<u64>().ok()?)),
@@ -66,10 +74,7 @@ pub async fn query_catalog(connection: &mut SqlConnection) -> Result<Catalog, Ch
     }
 
     // Another account would be shown only its own privileges.
-    let accounts = match connection
-        .execute("SELECT 1 FROM mysql.global_priv LIMIT 1")
-        .await
-    {
+    let accounts = match connection.execute(ADMINISTRATOR_QUERY).await {
         Err(error) if error.is_missing_privilege() => {
             Fact::Unknown(Why::Failed("no administrator can log in".to_owned()))
         }

@@ -113,11 +113,11 @@ pub async fn find_unparsed(
          FROM information_schema.SCHEMATA WHERE SCHEMA_NAME {condition}"
     );
     let plain_mode = "SET @own_mode = @@sql_mode, sql_mode = 0";
+    // The client reads a request in the mode of the one before.
     connection.execute(plain_mode).await?;
-    connection.execute(&selection).await?;
-    connection.execute("USE information_schema").await?;
+    let parsing = PARSING_SQL.trim_end_matches([';', '\n']);
     connection
-        .execute(PARSING_SQL.trim_end_matches([';', '\n']))
+        .execute_all(&[selection.as_str(), "USE information_schema", parsing])
         .await?;
     let rows = connection.execute("EXECUTE IMMEDIATE @find_unparsed").await;
     connection
@@ -162,6 +162,9 @@ pub(crate) async fn query_programs(
         return Ok(found);
     }
 
+    connection
+        .read_ahead(&[BODIES_QUERY, ACCOUNTS_QUERY])
+        .await?;
     find_mixed_collations(connection, &mut found).await?;
 
     let names = connection

@@ -6,7 +6,7 @@ use tokio::sync::oneshot;
 
 use super::{ExecHandler, FakeExec, FakeResponse};
 
-const SCRIPT_END: &[u8] = b"' </dev/null; exit\n";
+const SCRIPT_ENDS: [&[u8]; 2] = [b"' </dev/null; exit\n", b"'; exit\n"];
 
 pub(super) struct ShellProgram {
     pub key: String,
@@ -81,13 +81,18 @@ pub(super) async fn run(
 /// Replaces the command that evaluates a script by that script, as the loader would get it.
 async fn unquote_script(exec: &mut FakeExec) {
     let mut command = Vec::new();
-    while !command.ends_with(SCRIPT_END) {
+    while !SCRIPT_ENDS.iter().any(|end| command.ends_with(end)) {
         let Some(bytes) = exec.read_available().await else {
             return;
         };
         command.extend(bytes);
     }
-    let quoted = &command["eval '".len()..command.len() - SCRIPT_END.len()];
-    let script = str::from_utf8(quoted).unwrap().replace(r"'\''", "'");
-    exec.stdin_buffer = format!("{script}--go\n").into_bytes().into();
+    let command = String::from_utf8(command).unwrap();
+    let (input, script) = match command.strip_prefix("printf %s '") {
+        Some(piped) => piped.split_once("' |\neval '").unwrap(),
+        None => ("", command.strip_prefix("eval '").unwrap()),
+    };
+    let (script, _) = script.rsplit_once('\'').unwrap();
+    let loaded = format!("{script}\n--go\n{input}").replace(r"'\''", "'");
+    exec.stdin_buffer = loaded.into_bytes().into();
 }

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use api::Api;
 use api::connection::connect;
-use api::lookup::workloads::get_workload;
+use api::lookup::workloads::{find_workload, get_workload};
 use api::process::Process;
 use api::secret::with_password_from_secret;
 use api::writes::{ChangeFailure, ResourceKind, read_object};
@@ -16,7 +16,6 @@ use diagnose::manifests::helper::{
 };
 use diagnose::operation::lock::{Conflict, ensure_unlocked};
 use execute::operation::journal::{record_backup, record_backup_test};
-use execute::operation::prepare::read_workload_json;
 use model::backup::encryption::KeySource;
 use model::backup::place::BackupLocation;
 use model::backup::{BackupDescription, LastBackup};
@@ -72,6 +71,7 @@ impl<'a> ClusterHandle<'a> {
         process: &'a Process,
     ) -> Result<Self, Failure> {
         let api = connect_to_api(global, process).await?;
+        api.open_spare_connections();
         let api = with_password_from_secret(api, global.password_from.as_ref(), false).await?;
 
         let target = match (requested_name, origin_name) {
@@ -93,8 +93,8 @@ impl<'a> ClusterHandle<'a> {
     }
 
     pub async fn new(api: Api, target: Target, process: &'a Process) -> Result<Self, Failure> {
-        let stateful_set = get_workload(&api, &target.namespace, &target.name).await?;
-        let workload_json = read_workload_json(&api, &target).await?;
+        let finding = find_workload(&api, &target.namespace, &target.name);
+        let (stateful_set, workload_json) = Box::pin(finding).await?;
         Ok(Self {
             api,
             target,

@@ -120,6 +120,7 @@ impl<'a> OperationRequest<'a> {
                 process.home.as_deref(),
             )
             .await?;
+            api.open_spare_connections();
             let api = with_password_from_secret(api, global.password_from.as_ref(), false)
                 .await?
                 .with_change_logging(self.flags.show_requests);

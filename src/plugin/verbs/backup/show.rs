@@ -57,12 +57,19 @@ pub fn run_backup_show(
         };
 
         let snapshot = cluster.observe_with_binary_logs(global.pod_timeout).await?;
-        let cron_jobs = list_backup_cron_jobs(&cluster.api, &snapshot).await;
-        let window = find_restore_window(&cluster, &snapshot, args, &helper_args, printer).await?;
-        let restores = list_restores(&cluster.api, &snapshot)
-            .await
-            .map_err(Into::into);
-        Ok(BackupSummary::new(&snapshot, &cron_jobs, window).with_restores(restores))
+        let (cron_jobs, window, restores) = tokio::join!(
+            list_backup_cron_jobs(&cluster.api, &snapshot),
+            Box::pin(find_restore_window(
+                &cluster,
+                &snapshot,
+                args,
+                &helper_args,
+                printer
+            )),
+            list_restores(&cluster.api, &snapshot),
+        );
+        let summary = BackupSummary::new(&snapshot, &cron_jobs, window?);
+        Ok(summary.with_restores(restores.map_err(Into::into)))
     };
 
     let summary = run_async(false, work)?;
