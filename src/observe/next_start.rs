@@ -12,6 +12,7 @@ use model::fact::{Fact, Why};
 use model::kubernetes::PodLayout;
 use model::names::Ordinal;
 use model::option_file::{Entry, OptionFile, parse_lines};
+use sql::quote::quote_string;
 
 use crate::reading_script::read_with_script;
 
@@ -33,7 +34,7 @@ pub async fn read_server_settings(
         let mut unread_config_maps = Vec::new();
         let layout = snapshot.layout_of(member);
         let (settings, declared) = tokio::join!(
-            query_variables(api, pod),
+            query_variables(api, pod, VARIABLES_QUERY),
             read_declared_options(api, &pod.namespace, layout, &mut unread_config_maps)
         );
         let mut settings = ServerSettings {
@@ -70,10 +71,25 @@ pub async fn try_options(
     Ok((code.ok_or_else(failure)?, log.to_owned()))
 }
 
-/// Reads only the variables.
-pub async fn query_variables(api: &Api, pod: &PodRef) -> Result<ServerSettings, ChangeFailure> {
+/// Reads only the variables with these names. All of them are hundreds of kilobytes.
+pub async fn query_named_variables(
+    api: &Api,
+    pod: &PodRef,
+    names: impl Iterator<Item = &str>,
+) -> Result<ServerSettings, ChangeFailure> {
+    // An empty list is a syntax error.
+    let names = Vec::from_iter(names.chain([""]).map(quote_string)).join(", ");
+    let query = format!("{VARIABLES_QUERY} AND VARIABLE_NAME IN ({names})");
+    query_variables(api, pod, &query).await
+}
+
+async fn query_variables(
+    api: &Api,
+    pod: &PodRef,
+    query: &str,
+) -> Result<ServerSettings, ChangeFailure> {
     let mut connection = SqlConnection::open_read_only(api, pod).await?;
-    let rows = connection.execute(VARIABLES_QUERY).await;
+    let rows = connection.execute(query).await;
     connection.close();
     let variables = rows?.into_iter().filter_map(|row| {
         let row: [Option<String>; 12] = row.try_into().ok()?;

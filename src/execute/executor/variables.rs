@@ -11,7 +11,7 @@ use diagnose::manifests::config::values::has_value;
 use model::cluster::settings::VariableValue;
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
-use observe::next_start::query_variables;
+use observe::next_start::query_named_variables;
 use plan::engine::decision::action_results::ActionResults;
 use sql::quote::{quote_name, quote_string};
 
@@ -41,7 +41,8 @@ async fn find_difference(
     pod: &PodRef,
     values: &[VariableValue],
 ) -> Result<Option<String>, ChangeFailure> {
-    let variables = query_variables(api, pod).await?.variables;
+    let names = values.iter().map(|value| value.name.as_str());
+    let variables = query_named_variables(api, pod, names).await?.variables;
     Ok(values.iter().find_map(|VariableValue { name, value, .. }| {
         let (wanted, pod) = (value.as_ref()?, &pod.name);
         match variables.get(name) {

@@ -149,7 +149,7 @@ pub(crate) async fn read_master_info(
     pod: &PodRef,
     script: &str,
 ) -> Result<MasterInfo, ChangeFailure> {
-    let result = run_script(api, pod, &script, MASTER_INFO_TIMEOUT).await;
+    let result = run_script(api, pod, script, MASTER_INFO_TIMEOUT).await;
     let stdout = result.map_err(|error| ChangeFailure::Rejected(error.to_string()))?;
 
     let end_marker = format!("\n{DONE_LINE}\n");
