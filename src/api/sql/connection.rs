@@ -16,6 +16,9 @@ use crate::{Api, PodRef};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// A query can fail after its first rows. The server runs this one only if the one before has not.
+const CONFIRMATION_QUERY: &str = "SELECT 1 AS km_confirmed";
+
 /// The error code for a lock that another client held for too long.
 pub const ER_LOCK_WAIT_TIMEOUT: u32 = 1205;
 
@@ -190,10 +193,11 @@ impl SqlConnection {
                 size += script.len();
                 size - script.len() < REQUEST_BYTES
             });
-            self.start(&rest[..fitting.count()]);
+            let request = fitting.flat_map(|script| [script.as_str(), CONFIRMATION_QUERY]);
+            self.start(&Vec::from_iter(request));
             let answered = results.len();
             loop {
-                match self.next_result_set().await {
+                match self.next_confirmed_result_set().await {
                     Ok(Some(result)) => results.push(Ok(result)),
                     Ok(None) if results.len() > answered => break,
                     Ok(None) => {
@@ -207,6 +211,13 @@ impl SqlConnection {
             }
         }
         Ok(results)
+    }
+
+    async fn next_confirmed_result_set(&mut self) -> Result<Option<ResultSet>, ChangeFailure> {
+        let Some(result) = self.next_result_set().await? else {
+            return Ok(None);
+        };
+        Ok(self.next_result_set().await?.map(|_| result))
     }
 
     /// Sends statements in one request. Call [`Self::next_result_set`] until it returns `None` or

@@ -243,6 +243,11 @@ impl ClientSession {
                 .await;
             return true;
         }
+        if text == "SELECT 1 AS km_confirmed" {
+            exec.write_stdout(render_xml(&["km_confirmed"], &[vec![Some("1".to_owned())]]))
+                .await;
+            return true;
+        }
         if text.starts_with("DO (") {
             self.warnings.clear();
             return true;
