@@ -96,9 +96,10 @@ struct TableChecker {
 impl TableChecker {
     async fn open(api: &Api, pod: &PodRef) -> Result<Self, ChangeFailure> {
         let open = || SqlConnection::open_read_only(api, pod);
-        let (mut connection, watcher) = tokio::try_join!(open(), open())?;
+        let (mut connection, mut watcher) = tokio::try_join!(open(), open())?;
         let limit = format!("SET SESSION lock_wait_timeout = {MAX_LOCK_WAIT_SECONDS}");
-        connection.execute(&limit).await?;
+        // No check may begin before both have logged in.
+        tokio::try_join!(connection.execute(&limit), watcher.execute(&limit))?;
         Ok(Self {
             connection,
             watcher,
