@@ -146,8 +146,13 @@ impl ScriptRun {
         while !ends_with_line(&output.stdout, self.last_line) {
             let message = output.with_late_timeout(shell.next_message()).await;
             let has_exec_ended = message.is_err();
-            if let Some(outcome) = output.add(message, self.max_output) {
-                return (outcome, has_exec_ended);
+            match output.add(message, self.max_output) {
+                Some(ExecOutcome::Exited { code: 0, .. }) => {
+                    let why = Why::Failed("the shell in the container has ended".to_owned());
+                    return (ExecOutcome::MayHaveRun(why), true);
+                }
+                Some(outcome) => return (outcome, has_exec_ended),
+                None => {}
             }
             if shell.is_idle() {
                 return (output.into_outcome(&ConnectionEnd::EndOfStream), false);

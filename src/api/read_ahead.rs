@@ -6,10 +6,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures::FutureExt as _;
 use futures::future::RemoteHandle;
+use jiff::Timestamp;
 
 use model::names::Target;
 
 use crate::exec::{ContainerRun, ExecOutcome, ScriptRun};
+use crate::process::Clock;
 use crate::{Api, PodRef, WholeResponse, send_and_collect};
 
 /// As many as a check uses at once.
@@ -33,7 +35,7 @@ struct Reads {
     /// By URL.
     requests: BTreeMap<String, http::Request<Vec<u8>>>,
     /// The last one of each container.
-    scripts: BTreeMap<PodRef, ScriptRun>,
+    scripts: BTreeMap<PodRef, (ScriptRun, Clock)>,
 }
 
 /// A running check. What it has not asked for is cancelled when it ends.
@@ -46,6 +48,7 @@ pub(crate) struct Check {
 struct StartedScript {
     script: ScriptRun,
     container: Option<ContainerRun>,
+    started_at: Timestamp,
     outcome: RemoteHandle<ExecOutcome>,
 }
 
@@ -84,9 +87,9 @@ impl Api {
 
         let mut scripts = BTreeMap::new();
         // Without a shell, the container may have ended.
-        for (pod, script) in earlier.scripts {
+        for (pod, (script, clock)) in earlier.scripts {
             if api.shells.has_idle(&pod) {
-                scripts.insert(pod.clone(), api.start_script(pod, script));
+                scripts.insert(pod.clone(), api.start_script(pod, script, clock));
             }
         }
         let requests = earlier.requests.into_iter();
@@ -101,30 +104,37 @@ impl Api {
         api
     }
 
-    fn start_script(&self, pod: PodRef, script: ScriptRun) -> StartedScript {
+    fn start_script(&self, pod: PodRef, script: ScriptRun, clock: Clock) -> StartedScript {
         let api = self.clone();
         StartedScript {
             script: script.clone(),
             container: self.shells.run_of(&pod),
+            started_at: clock.now(),
             outcome: spawn(async move { script.read(&api, &pod).await }),
         }
     }
 
-    /// Like [`ScriptRun::read`], for the script that each check runs in the container.
-    pub async fn read_in_each_check(&self, pod: &PodRef, script: ScriptRun) -> ExecOutcome {
+    /// Like [`ScriptRun::read`], for the script that each check runs in the container. Also returns
+    /// when it was started, which may be before this call.
+    pub async fn read_in_each_check(
+        &self,
+        pod: &PodRef,
+        script: ScriptRun,
+        clock: Clock,
+    ) -> (Timestamp, ExecOutcome) {
         if let Some(check) = &self.check {
             lock(&check.reads)
                 .scripts
-                .insert(pod.clone(), script.clone());
+                .insert(pod.clone(), (script.clone(), clock));
             let started = lock(&check.scripts).remove(pod);
             if let Some(started) = started
                 && started.script == script
                 && started.container == self.shells.run_of(pod)
             {
-                return started.outcome.await;
+                return (started.started_at, started.outcome.await);
             }
         }
-        script.read(self, pod).await
+        (clock.now(), script.read(self, pod).await)
     }
 
     /// Notes a request for the next check, and returns its response if it has been sent already.

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use api::exec::{ContainerRun, ExecOutcome, ScriptRun};
+use api::process::Clock;
 use api::{Api, CheckKind, PodRef};
 use model::names::Target;
 
@@ -108,6 +109,18 @@ async fn only_a_read_is_sent_again_if_a_kept_shell_breaks() {
 }
 
 #[tokio::test]
+async fn the_exit_code_of_the_shell_is_not_that_of_its_script() {
+    let server = FakeApiServer::start(|_| {
+        FakeResponse::exec(|mut exec: FakeExec| async move {
+            exec.send_exit_status(0).await;
+            exec.close().await;
+        })
+    });
+    let outcome = script().run(&server.await.connect().await, &pod()).await;
+    assert!(matches!(outcome, ExecOutcome::MayHaveRun(_)), "{outcome:?}");
+}
+
+#[tokio::test]
 async fn a_dry_run_gets_no_kept_shell() {
     let (server, count) = serve(0).await;
     let api = server.connect().await;
@@ -132,15 +145,21 @@ async fn a_check_takes_no_result_of_an_earlier_check_or_container() {
         tokio::time::sleep(Duration::from_millis(10)).await;
         check
     };
-    let read = async |check: &Api| check.read_in_each_check(&pod(), script()).await;
+    let read = async |check: &Api| {
+        check
+            .read_in_each_check(&pod(), script(), Clock::System)
+            .await
+    };
 
     record_run(&api, "a", 0);
-    assert_eq!(read(&begin(0).await).await, output_of_run(1));
+    assert_eq!(read(&begin(0).await).await.1, output_of_run(1));
     let second = begin(2).await;
-    assert_eq!(read(&second).await, output_of_run(2));
-    assert_eq!(read(&second).await, output_of_run(3));
+    let asked_at = Clock::System.now();
+    let (started_at, outcome) = read(&second).await;
+    assert_eq!((started_at < asked_at, outcome), (true, output_of_run(2)));
+    assert_eq!(read(&second).await.1, output_of_run(3));
 
     let after_replacement = begin(4).await;
     record_run(&api, "b", 0);
-    assert_eq!(read(&after_replacement).await, output_of_run(5));
+    assert_eq!(read(&after_replacement).await.1, output_of_run(5));
 }

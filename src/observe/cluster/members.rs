@@ -201,7 +201,6 @@ pub async fn sample_pod(
     script: &str,
     observe_options: ObserveOptions,
 ) -> PodSample {
-    let requested_at = observe_options.clock.now();
     // The client ends before the exec does, so that the files are known even if it hangs.
     let client_timeout =
         Duration::from_secs(observe_options.pod_timeout.as_secs().saturating_mul(5) / 6)
@@ -220,7 +219,9 @@ pub async fn sample_pod(
         limit: observe_options.pod_timeout,
         max_output: MAX_OUTPUT_BYTES,
     };
-    match Box::pin(api.read_in_each_check(pod, script)).await {
+    let reading = api.read_in_each_check(pod, script, observe_options.clock);
+    let (requested_at, outcome) = Box::pin(reading).await;
+    match outcome {
         ExecOutcome::OutputComplete { stdout }
         | ExecOutcome::Exited {
             code: 0, stdout, ..
