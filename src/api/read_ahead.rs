@@ -32,8 +32,8 @@ type SharedReads = Arc<Mutex<Reads>>;
 
 #[derive(Default)]
 struct Reads {
-    /// By URL.
-    requests: BTreeMap<String, http::Request<Vec<u8>>>,
+    /// In their order, in which they also get connections.
+    requests: Vec<http::Request<Vec<u8>>>,
     /// The last one of each container.
     scripts: BTreeMap<PodRef, (ScriptRun, Clock)>,
 }
@@ -93,7 +93,12 @@ impl Api {
             }
         }
         let requests = earlier.requests.into_iter();
-        let responses = requests.map(|(url, request)| (url, spawn(api.send_unchecked(request))));
+        let responses = requests.map(|request| {
+            (
+                request.uri().to_string(),
+                spawn(api.send_unchecked(request)),
+            )
+        });
 
         let responses = Mutex::new(responses.collect());
         api.check = Some(Arc::new(Check {
@@ -146,10 +151,11 @@ impl Api {
         if request.method() != http::Method::GET {
             return None;
         }
-        let url = request.uri().to_string();
-        let response = lock(&check.responses).remove(&url);
-        lock(&check.reads).requests.insert(url, request.clone());
-        response
+        let requests = &mut lock(&check.reads).requests;
+        if requests.iter().all(|other| other.uri() != request.uri()) {
+            requests.push(request.clone());
+        }
+        lock(&check.responses).remove(&request.uri().to_string())
     }
 }
 
