@@ -215,7 +215,8 @@ pub fn failed_backup_says_why(stage: &TestStage) -> Result<()> {
         "spec": {"schedule": "* * * * *", "jobTemplate": {"spec": {"backoffLimit": 0, "template": {"spec": {"restartPolicy": "Never",
             "containers": [{"name": "dump", "image": image, "command": ["sh", "-c", script]}]}}}}},
     })])?;
-    wait_until("the Job has failed", 2 * DEFAULT_WAIT_TIMEOUT, || {
+    // The Job may begin only after a minute.
+    wait_until("the Job has failed", 4 * DEFAULT_WAIT_TIMEOUT, || {
         run_in_shell(stage, "kubectl mariadb backup show db", &[3]).map(drop)
     })?;
     let words = ["did not succeed; its log: mariadb-dump: Got error: 1045"];
