@@ -191,7 +191,7 @@ impl ClientSession {
         kind: SessionKind,
         limit: Duration,
     ) -> Result<(Self, SessionStatus), SqlSessionError> {
-        let deadline = Instant::now() + limit;
+        let started_at = Instant::now();
         let mut session = Self::start(api, pod, (login, read_only), kind, limit).await?;
         session.is_logging_in = false;
         let logging_in = async {
@@ -204,7 +204,7 @@ impl ClientSession {
                 }
             }
         };
-        let remaining = deadline.saturating_duration_since(Instant::now());
+        let remaining = limit.saturating_sub(started_at.elapsed());
         let status = timeout(remaining, logging_in)
             .await
             .map_err(|_| SqlSessionError::TimedOut(limit))??;

@@ -26,7 +26,7 @@ pub const ER_LOCK_WAIT_TIMEOUT: u32 = 1205;
 pub struct SqlConnection {
     session: ClientSession,
     quoting: Quoting,
-    id: u64,
+    id: Option<u64>,
     /// The results of [`Self::read_ahead`] that have not been asked for yet, by query.
     results_ahead: BTreeMap<String, Result<ResultSet, ChangeFailure>>,
 }
@@ -65,7 +65,7 @@ impl SqlConnection {
         Ok(Self {
             session: Box::pin(starting).await.map_err(unknown_outcome)?,
             quoting: Quoting::from_sql_mode(""),
-            id: 0,
+            id: None,
             results_ahead: BTreeMap::new(),
         })
     }
@@ -94,7 +94,7 @@ impl SqlConnection {
         Ok(Self {
             session,
             quoting: status.quoting,
-            id: status.connection_id,
+            id: Some(status.connection_id),
             results_ahead: BTreeMap::new(),
         })
     }
@@ -231,7 +231,7 @@ impl SqlConnection {
     pub async fn next_result_set(&mut self) -> Result<Option<ResultSet>, ChangeFailure> {
         let login = self.session.await_login(CONNECT_TIMEOUT).await;
         if let Some(status) = login.map_err(unknown_outcome)? {
-            self.id = status.connection_id;
+            self.id = Some(status.connection_id);
         }
 
         let (mut names, mut rows) = (Vec::new(), Vec::new());
@@ -255,7 +255,7 @@ impl SqlConnection {
 
     /// The server's id of this connection. A read-only one knows it after its first statement.
     #[must_use]
-    pub const fn id(&self) -> u64 {
+    pub const fn id(&self) -> Option<u64> {
         self.id
     }
 

@@ -90,6 +90,7 @@ pub async fn check_tables(
 /// `max_statement_time`. So a second connection cancels it when sessions wait.
 struct TableChecker {
     connection: SqlConnection,
+    connection_id: u64,
     watcher: SqlConnection,
 }
 
@@ -100,7 +101,9 @@ impl TableChecker {
         let limit = format!("SET SESSION lock_wait_timeout = {MAX_LOCK_WAIT_SECONDS}");
         // No check may begin before both have logged in.
         tokio::try_join!(connection.execute(&limit), watcher.execute(&limit))?;
+        let has_no_id = || ChangeFailure::NotRun("the server reports no connection id".to_owned());
         Ok(Self {
+            connection_id: connection.id().ok_or_else(has_no_id)?,
             connection,
             watcher,
         })
@@ -134,7 +137,7 @@ impl TableChecker {
         table: &StoredTable,
         report_progress: &mut impl FnMut(&StoredTable),
     ) -> Result<TableCondition, ChangeFailure> {
-        let id = self.connection.id();
+        let id = self.connection_id;
         let mut running = pin!(self.connection.next_result_set());
         let mut is_cancelled = false;
         let result = loop {
