@@ -82,8 +82,9 @@ impl Api {
         }
         let reads = SharedReads::default();
         let earlier =
-            lock(&self.earlier_checks.0).insert((kind, target.clone()), Arc::clone(&reads));
-        let earlier = earlier.map_or_else(Reads::default, |old| std::mem::take(&mut *lock(&old)));
+            lock_state(&self.earlier_checks.0).insert((kind, target.clone()), Arc::clone(&reads));
+        let earlier =
+            earlier.map_or_else(Reads::default, |old| std::mem::take(&mut *lock_state(&old)));
 
         let mut scripts = BTreeMap::new();
         // Without a shell, the container may have ended.
@@ -96,7 +97,7 @@ impl Api {
         let responses = requests.map(|request| {
             (
                 request.uri().to_string(),
-                spawn(api.send_unchecked(request)),
+                spawn_until_dropped(api.send_unchecked(request)),
             )
         });
 
@@ -115,7 +116,7 @@ impl Api {
             script: script.clone(),
             container: self.shells.run_of(&pod),
             started_at: clock.now(),
-            outcome: spawn(async move { script.read(&api, &pod).await }),
+            outcome: spawn_until_dropped(async move { script.read(&api, &pod).await }),
         }
     }
 
@@ -128,10 +129,10 @@ impl Api {
         clock: Clock,
     ) -> (Timestamp, ExecOutcome) {
         if let Some(check) = &self.check {
-            lock(&check.reads)
+            lock_state(&check.reads)
                 .scripts
                 .insert(pod.clone(), (script.clone(), clock));
-            let started = lock(&check.scripts).remove(pod);
+            let started = lock_state(&check.scripts).remove(pod);
             if let Some(started) = started
                 && started.script == script
                 && started.container == self.shells.run_of(pod)
@@ -151,20 +152,22 @@ impl Api {
         if request.method() != http::Method::GET {
             return None;
         }
-        let requests = &mut lock(&check.reads).requests;
+        let requests = &mut lock_state(&check.reads).requests;
         if requests.iter().all(|other| other.uri() != request.uri()) {
             requests.push(request.clone());
         }
-        lock(&check.responses).remove(&request.uri().to_string())
+        lock_state(&check.responses).remove(&request.uri().to_string())
     }
 }
 
-fn spawn<T: Send + 'static>(work: impl Future<Output = T> + Send + 'static) -> RemoteHandle<T> {
+fn spawn_until_dropped<T: Send + 'static>(
+    work: impl Future<Output = T> + Send + 'static,
+) -> RemoteHandle<T> {
     let (task, handle) = work.remote_handle();
     tokio::spawn(task);
     handle
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+fn lock_state<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

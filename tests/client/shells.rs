@@ -45,7 +45,7 @@ fn output_of_run(number: usize) -> ExecOutcome {
 
 /// Each script prints its number, except that the connection breaks during `broken`. Also returns
 /// the number of scripts so far.
-async fn serve(broken: usize) -> (FakeApiServer, Arc<AtomicUsize>) {
+async fn serve_numbered_scripts(broken: usize) -> (FakeApiServer, Arc<AtomicUsize>) {
     let count = Arc::new(AtomicUsize::new(0));
     let counter = Arc::clone(&count);
     let server = FakeApiServer::start(move |_| {
@@ -63,7 +63,7 @@ async fn serve(broken: usize) -> (FakeApiServer, Arc<AtomicUsize>) {
 
 #[tokio::test]
 async fn scripts_share_an_exec_until_the_container_is_another_one() {
-    let (server, _) = serve(0).await;
+    let (server, _) = serve_numbered_scripts(0).await;
     let api = server.connect().await;
     let runs = [
         ("a", 0, 1),
@@ -81,7 +81,7 @@ async fn scripts_share_an_exec_until_the_container_is_another_one() {
 
 #[tokio::test]
 async fn no_shell_is_kept_in_a_container_that_is_not_known_to_run() {
-    let (server, _) = serve(0).await;
+    let (server, _) = serve_numbered_scripts(0).await;
     let api = server.connect().await;
     record_run(&api, "a", 0);
     script().run(&api, &pod()).await;
@@ -93,7 +93,7 @@ async fn no_shell_is_kept_in_a_container_that_is_not_known_to_run() {
 
 #[tokio::test]
 async fn only_a_read_is_sent_again_if_a_kept_shell_breaks() {
-    let (server, count) = serve(2).await;
+    let (server, count) = serve_numbered_scripts(2).await;
     let api = server.connect().await;
     record_run(&api, "a", 0);
     script().run(&api, &pod()).await;
@@ -101,7 +101,7 @@ async fn only_a_read_is_sent_again_if_a_kept_shell_breaks() {
     assert!(matches!(outcome, ExecOutcome::MayHaveRun(_)), "{outcome:?}");
     assert_eq!(count.load(Ordering::SeqCst), 2);
 
-    let (server, _) = serve(2).await;
+    let (server, _) = serve_numbered_scripts(2).await;
     let api = server.connect().await;
     record_run(&api, "a", 0);
     script().run(&api, &pod()).await;
@@ -122,7 +122,7 @@ async fn the_exit_code_of_the_shell_is_not_that_of_its_script() {
 
 #[tokio::test]
 async fn a_dry_run_gets_no_kept_shell() {
-    let (server, count) = serve(0).await;
+    let (server, count) = serve_numbered_scripts(0).await;
     let api = server.connect().await;
     record_run(&api, "a", 0);
     script().run(&api, &pod()).await;
@@ -133,7 +133,7 @@ async fn a_dry_run_gets_no_kept_shell() {
 
 #[tokio::test]
 async fn a_check_takes_no_result_of_an_earlier_check_or_container() {
-    let (server, count) = serve(0).await;
+    let (server, count) = serve_numbered_scripts(0).await;
     let api = server.connect().await;
     let target = Target {
         namespace: "shop".into(),

@@ -66,20 +66,20 @@ impl Shell {
                 format!("printf %s {input} |\neval {script}; exit\n")
             }
         };
-        self.connection.queue_request("script");
+        self.connection.queue_program("script");
         self.connection.channel.queue_stdin(command.as_bytes());
     }
 
     /// Starts a script, given as for the loader, that reads the lines of [`Self::queue_lines`].
     pub(crate) fn start_session(&mut self, script: &str) {
-        self.connection.queue_request("session");
+        self.connection.queue_program("session");
         self.connection.channel.queue_stdin(script.as_bytes());
     }
 
     /// Like [`Self::start_session`], for much input. The shell ends with the script.
     pub(crate) fn start_last_session(&mut self, script: &str) {
         (self.loan, self.input) = (None, InputMode::Streamed);
-        self.connection.queue_request("last");
+        self.connection.queue_program("last");
         self.connection.channel.queue_stdin(script.as_bytes());
     }
 
@@ -104,7 +104,7 @@ impl Shell {
 
     /// Whether the shell has reported the end of the program, rather than ended itself.
     pub(crate) const fn is_idle(&self) -> bool {
-        self.connection.unfinished_count == 0
+        self.connection.is_idle
     }
 
     /// Whether [`Self::give_back`] would keep it.
@@ -118,7 +118,7 @@ impl Shell {
         let (mut connection, Some(loan)) = (self.connection, self.loan) else {
             return;
         };
-        if connection.unfinished_count > 0 {
+        if !connection.is_idle {
             connection.queue_request("close");
         }
         if connection.channel.try_flush() {
@@ -140,7 +140,7 @@ pub(crate) async fn open_loader(api: &Api, pod: &PodRef) -> Result<DuplexChannel
     if let Some(mut idle) = api.shells.take_idle(pod)
         && idle.skip_earlier_output().await
     {
-        idle.queue_request("last");
+        idle.queue_program("last");
         return Ok(idle.channel);
     }
     let channel = ExecChannel::open(api, pod, &SCRIPT_LOADER_ARGV).await?;
@@ -154,15 +154,15 @@ struct ShellConnection {
     stdout: ProgramOutput,
     stderr: ProgramOutput,
     started_count: usize,
-    /// The programs whose end has not arrived on both streams.
-    unfinished_count: usize,
+    /// Whether the end of the newest program has been passed on.
+    is_idle: bool,
 }
 
 impl ShellConnection {
     async fn open(api: &Api, pod: &PodRef) -> Result<Self, ExecOpenError> {
         let mut channel =
             DuplexChannel::new(ExecChannel::open(api, pod, &SCRIPT_LOADER_ARGV).await?);
-        // Nobody else knows the key, so no row and no statement can contain it.
+        // The key is random, so that rows and statements cannot contain it.
         let key = format!("shell-{}", random_id());
         let mut script = format!("shell_key={key}\n");
         append_minified(&mut script, include_str!("shell.sh"));
@@ -175,15 +175,17 @@ impl ShellConnection {
             stdout: ProgramOutput::default(),
             stderr: ProgramOutput::default(),
             started_count: 0,
-            unfinished_count: 0,
+            is_idle: true,
         })
     }
 
+    fn queue_program(&mut self, request: &str) {
+        self.started_count += 1;
+        self.is_idle = false;
+        self.queue_request(request);
+    }
+
     fn queue_request(&mut self, request: &str) {
-        if !matches!(request, "close" | "stream") {
-            self.started_count += 1;
-            self.unfinished_count += 1;
-        }
         let line = format!("{} {request}\n", self.key);
         self.channel.queue_stdin(line.as_bytes());
     }
@@ -191,8 +193,8 @@ impl ShellConnection {
     async fn next_message(&mut self) -> Result<ExecMessage, ConnectionEnd> {
         loop {
             let ended_count = self.stdout.ended_count.min(self.stderr.ended_count);
-            if self.unfinished_count > 0 && ended_count == self.started_count {
-                self.unfinished_count = 0;
+            if !self.is_idle && ended_count == self.started_count {
+                self.is_idle = true;
                 let status = ExecFinalStatus::Exited(self.stdout.exit_code);
                 return Ok(ExecMessage::FinalStatus(status));
             }
@@ -216,24 +218,23 @@ impl ShellConnection {
 
     /// Waits until all programs have ended. Returns `false` if the shell has ended instead.
     async fn skip_earlier_output(&mut self) -> bool {
-        while self.unfinished_count > 0 {
+        while !self.is_idle {
             match self.next_message().await {
                 Ok(ExecMessage::Stdout(_) | ExecMessage::Stderr(_)) => {}
                 Ok(ExecMessage::FinalStatus(_)) | Err(_) => break,
             }
         }
-        self.unfinished_count == 0
+        self.is_idle
     }
 
     /// Whether the end of the exec has arrived, as it does when the container stops.
     fn has_ended(&mut self) -> bool {
         loop {
-            let was_idle = self.unfinished_count == 0;
+            let was_idle = self.is_idle;
             match self.next_message().now_or_never() {
                 None => return false,
                 Some(Ok(ExecMessage::Stdout(_) | ExecMessage::Stderr(_))) => {}
-                Some(Ok(ExecMessage::FinalStatus(_)))
-                    if !was_idle && self.unfinished_count == 0 => {}
+                Some(Ok(ExecMessage::FinalStatus(_))) if !was_idle && self.is_idle => {}
                 Some(Ok(ExecMessage::FinalStatus(_)) | Err(_)) => return true,
             }
         }

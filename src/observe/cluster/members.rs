@@ -43,8 +43,7 @@ pub(crate) fn record_container_runs(api: &Api, snapshot: &Snapshot) {
     for (ordinal, member) in &snapshot.members {
         let name = PodRef::for_member(snapshot, *ordinal);
         let run = member.pod.as_ref().and_then(|pod| {
-            let mut containers = pod.containers.iter();
-            let container = containers.find(|container| container.name == name.container)?;
+            let container = snapshot.server_container_in(pod)?;
             matches!(container.state, ContainerState::Running { .. }).then(|| ContainerRun {
                 pod_uid: pod.uid.clone(),
                 restart_count: container.restart_count,

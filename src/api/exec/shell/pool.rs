@@ -8,7 +8,7 @@ use super::ShellConnection;
 use crate::PodRef;
 
 const MAX_IDLE_SHELLS: usize = 4;
-/// A connection can break without a word, as when a laptop sleeps, so an older shell is not trusted.
+/// A connection can break unnoticed, as when a laptop sleeps, so an older shell is not trusted.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(20);
 
 /// One start of a container. On a node that is cut off, an earlier one may still respond.
@@ -24,7 +24,7 @@ pub struct ShellPool(Arc<Mutex<BTreeMap<PodRef, KnownContainer>>>);
 
 struct KnownContainer {
     run: ContainerRun,
-    /// Each with the time of its return, by the clock that goes on while the machine sleeps.
+    /// Each with the wall-clock time of its return, which also advances while the machine sleeps.
     idle_shells: Vec<(ShellConnection, SystemTime)>,
 }
 

@@ -29,7 +29,7 @@ fn only_short_plain_text_is_passed_by_the_shell() {
 
 /// What the machine's shells make of these requests: stdout, and the exit code.
 #[cfg(unix)]
-fn serve(requests: &str) -> Vec<(String, Option<i32>)> {
+fn run_in_local_shells(requests: &str) -> Vec<(String, Option<i32>)> {
     use std::io::Write as _;
     use std::process::{Command, Stdio};
 
@@ -61,7 +61,7 @@ fn a_session_leaves_nothing_to_the_next_and_its_input_is_never_run() {
                     KEY session\necho \"[$secret]\"; exit 3\n--go\nKEY close\n\
                     KEY last\ncat; exit 4\n--go\nKEY close\n";
     let expected = " $(echo a) \\n\n--go\nKEY 0\n[]\nKEY 3\nKEY close\n";
-    for (stdout, code) in serve(requests) {
+    for (stdout, code) in run_in_local_shells(requests) {
         assert_eq!((stdout.as_str(), code), (expected, Some(4)));
     }
 }
