@@ -1,4 +1,4 @@
-//! Each command on a single server, against what its user would type instead. The results are kept
+//! Each command against what its user would type instead. The results are kept
 //! in `benches/commands.json`, from which the table in `docs/performance.md` is written.
 
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ const ALL: &[&str] = &[SMALL, FAR, MANY, LARGE];
 /// For commands whose work does not depend on the rows, and for those that do not read tables either.
 const BY_TABLES: &[&str] = &[SMALL, FAR, MANY];
 const FIXED: &[&str] = &[SMALL, FAR];
-/// A longer pair is not repeated.
+/// With a large input, a longer pair is not repeated.
 const LONG_PAIR: f64 = 5.0;
 
 /// By command and input: the seconds of the plugin and by hand, for each pair of runs.
@@ -145,6 +145,57 @@ const COMPARISONS: &[Comparison] = &[
     compare("version", FIXED, "version", "k version; sql 'SELECT VERSION()'"),
 ];
 
+/// For clusters of three members. `on N SQL` runs statements on one of them.
+const CLUSTER_FUNCTIONS: &str = concat!(
+    "benches=",
+    env!("CARGO_MANIFEST_DIR"),
+    r#"/benches
+on() { k exec "db-$1" -- env MYSQL_PWD=speed mariadb -uroot -Ne "$2"; }
+create() { kubectl delete namespace "$ns" --ignore-not-found; kubectl create namespace "$ns"; sed "s|IMAGE|${SPEED_TAGS% *}|" "$benches/$1" | k create -f -; }
+image() { k get statefulset db -o 'jsonpath={.spec.template.spec.containers[0].image}'; }
+follow() { echo "CHANGE MASTER TO MASTER_HOST='db-$1.db', MASTER_USER='copier', MASTER_PASSWORD='speed', MASTER_USE_GTID=slave_pos,
+  MASTER_CONNECT_RETRY=2, MASTER_SSL_VERIFY_SERVER_CERT=0; START SLAVE"; }
+settle() {
+  for member in 0 1 2; do [ -z "$(on $member 'SHOW SLAVE STATUS')" ] || on $member 'SET GLOBAL read_only = ON'; done
+  "$program" -n "$ns" wait db --for=healthy --timeout=5m
+}
+"#
+);
+const CREATE_GALERA: &str = r#"create galera-recovery/cluster.yaml
+for members in 1 2 3; do k scale statefulset/db --replicas=$members; ready; done"#;
+const CREATE_REPLICATION: &str = r#"create speed/replication.yaml; ready
+on 0 "CREATE USER copier IDENTIFIED BY 'speed'; GRANT REPLICATION REPLICA ON *.* TO copier"
+on 1 "$(follow 0)"; on 2 "$(follow 0)""#;
+/// Galera can reject an older patch release, so the two images are tags of one version.
+const CHOOSE_OTHER_IMAGE: &str =
+    r#"settle; printf '%s\n' $SPEED_TAGS | grep -vxF "$(image)" >image"#;
+const UPGRADE: &str = r#"upgrade db --image "$(cat image)" -y"#;
+const UPGRADE_BY_HAND: &str = r#"k set image statefulset/db "mariadb=$(cat image)"; ready"#;
+
+#[rustfmt::skip]
+const CLUSTERS: &[(&str, &[Comparison])] = &[
+    (CREATE_GALERA, &[
+        compare("status, Galera", &[FAR], "status db",
+            "k get statefulsets,pods,services,pvc; for member in 0 1 2; do on $member 'SHOW GLOBAL STATUS'; done").after("settle"),
+        compare("upgrade, Galera", &[FAR], UPGRADE, UPGRADE_BY_HAND).after(CHOOSE_OTHER_IMAGE),
+        compare("galera recover", &[FAR], "galera recover db -y",
+            r#""$benches/galera-recovery/by-hand.sh" "$ns" "$(cat image)"; k wait statefulset/db --for='jsonpath={.status.readyReplicas}=3' --timeout=5m"#)
+            .after("settle; image >image; k delete pod --selector app=db --wait=false; sleep 30"),
+    ]),
+    (CREATE_REPLICATION, &[
+        compare("status, replication", &[FAR], "status db",
+            "k get statefulsets,pods,services,pvc; for member in 0 1 2; do on $member 'SHOW GLOBAL STATUS; SHOW ALL SLAVES STATUS'; done").after("settle"),
+        compare("switchover", &[FAR], "switchover db --to db-1 -y",
+            r#"position=$(on 0 'SET GLOBAL read_only = ON; SELECT @@gtid_binlog_pos')
+            [ "$(on 1 "SELECT MASTER_GTID_WAIT('$position', 10)")" = 0 ]
+            on 1 'STOP SLAVE; RESET SLAVE ALL; SET GLOBAL read_only = OFF'
+            k patch service db-client -p '{"spec": {"selector": {"statefulset.kubernetes.io/pod-name": "db-1"}}}'
+            on 0 "SET GLOBAL gtid_slave_pos = @@gtid_current_pos; $(follow 1)"; on 2 "STOP SLAVE; $(follow 1)""#)
+            .after(r#"settle; "$program" -n "$ns" switchover db --to db-0 -y"#),
+        compare("upgrade, replication", &[FAR], UPGRADE, UPGRADE_BY_HAND).after(CHOOSE_OTHER_IMAGE),
+    ]),
+];
+
 /// `SPEED_COMMANDS` and `SPEED_INPUTS` select rows and columns by their titles, separated by `;`.
 fn is_selected(variable: &str, title: &str) -> bool {
     std::env::var(variable).map_or(true, |titles| titles.split(';').any(|it| it == title))
@@ -163,40 +214,71 @@ pub fn measure(
     run(&format!("ns=$target{CREATE_SERVER}"))?;
     let far = runtime.block_on(Far::from(place, Duration::from_millis(100)))?;
 
-    for &input in ALL.iter().filter(|it| is_selected("SPEED_INPUTS", it)) {
+    let mut record = |it: &Comparison, input: &str, context: &str| {
+        let distance = match input {
+            FAR => format!("export KUBECONFIG={}\n", far.kubeconfig.display()),
+            _ => String::new(),
+        };
+        let time = |script: &str| {
+            run(&format!("{context}{}\n({SETTLE}) || true", it.preparation))?;
+            let cost = run(&format!("{context}{distance}{script}"))?;
+            anyhow::Ok((cost.taken.as_secs_f64() * 1e3).round() / 1e3)
+        };
+        let pairs =
+            time_pairs(it, input, time).with_context(|| format!("{}, {input}", it.title))?;
+        let what = format!("{}, {input}: {pairs:.2?} s", it.title);
+        report.line(what, ratio(&pairs), 2, " ×", Bar::None);
+        let row = records.entry(it.title.to_owned()).or_default();
+        row.insert(input.to_owned(), pairs);
+        save(&records)
+    };
+
+    for &input in ALL {
+        let chosen = select(COMPARISONS, input);
         match input {
+            _ if chosen.is_empty() => continue,
             MANY => run(CREATE_MANY_TABLES).map(drop)?,
             LARGE => tpch::create_shop(&bench, 1.0)?,
             _ => tpch::create_shop(&bench, 0.01)?,
         }
         run(SAVE_SHOP)?;
-        let distance = match input {
-            FAR => format!("export KUBECONFIG={}\n", far.kubeconfig.display()),
-            _ => String::new(),
-        };
-        let chosen = COMPARISONS.iter().filter(|it| it.inputs.contains(&input));
-        for it in chosen.filter(|it| is_selected("SPEED_COMMANDS", it.title)) {
-            let time = |script: &str| {
-                run(&format!("{}\n({SETTLE}) || true", it.preparation))?;
-                anyhow::Ok(run(&format!("{distance}{script}"))?.taken.as_secs_f64())
-            };
-            let mut pairs: Vec<(f64, f64)> = Vec::new();
-            while (pairs.len() as u64) < setting("SPEED_TURNS", TURNS)?
-                && pairs.iter().all(|(own, other)| own + other < LONG_PAIR)
-            {
-                let own = time(&format!("plugin {}", it.arguments));
-                let pair = own.and_then(|own| Ok((own, time(it.by_hand)?)));
-                let (own, other) = pair.with_context(|| format!("{}, {input}", it.title))?;
-                pairs.push(((own * 1e3).round() / 1e3, (other * 1e3).round() / 1e3));
-            }
-            let what = format!("{}, {input}: {pairs:.2?} s", it.title);
-            report.line(what, ratio(&pairs), 2, " ×", Bar::None);
-            let row = records.entry(it.title.to_owned()).or_default();
-            row.insert(input.to_owned(), pairs);
-            save(&records)?;
+        chosen.iter().try_for_each(|it| record(it, input, ""))?;
+    }
+    let context = format!("ns=$target {CLUSTER_FUNCTIONS}");
+    for (creation, comparisons) in CLUSTERS {
+        let chosen = select(comparisons, FAR);
+        if !chosen.is_empty() {
+            run(&format!("{context}{creation}"))?;
         }
+        chosen.iter().try_for_each(|it| record(it, FAR, &context))?;
     }
     Ok(())
+}
+
+fn select<'a>(comparisons: &'a [Comparison], input: &str) -> Vec<&'a Comparison> {
+    let is_chosen = |it: &&Comparison| {
+        it.inputs.contains(&input)
+            && is_selected("SPEED_INPUTS", input)
+            && is_selected("SPEED_COMMANDS", it.title)
+    };
+    comparisons.iter().filter(is_chosen).collect()
+}
+
+fn time_pairs(
+    comparison: &Comparison,
+    input: &str,
+    time: impl Fn(&str) -> Result<f64>,
+) -> Result<Vec<(f64, f64)>> {
+    let mut pairs = Vec::new();
+    for _ in 0..setting("SPEED_TURNS", TURNS)? {
+        let own = time(&format!("plugin {}", comparison.arguments))?;
+        let other = time(comparison.by_hand)?;
+        pairs.push((own, other));
+        if !FIXED.contains(&input) && own + other >= LONG_PAIR {
+            break;
+        }
+    }
+    Ok(pairs)
 }
 
 fn ratio(pairs: &[(f64, f64)]) -> f64 {
@@ -213,7 +295,8 @@ fn save(records: &Records) -> Result<()> {
         format!("| command | {} |", ALL.join(" | ")),
         format!("|---|{}", "---:|".repeat(ALL.len())),
     ];
-    for Comparison { title, .. } in COMPARISONS {
+    let of_clusters = CLUSTERS.iter().flat_map(|cluster| cluster.1);
+    for Comparison { title, .. } in COMPARISONS.iter().chain(of_clusters) {
         let cell = |input: &&str| {
             let pairs = records.get(*title)?.get(*input)?;
             let seconds = median(pairs.iter().map(|pair| pair.0));
