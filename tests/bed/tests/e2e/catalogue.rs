@@ -18,6 +18,7 @@ use bed::testing::shape::{
 use crate::contract;
 use crate::grastate;
 use crate::groups::{Scenario, TestGroup};
+use crate::kept_shells;
 use crate::mixes;
 use crate::operations;
 use crate::permissions;
@@ -626,7 +627,27 @@ fn lonely_groups(one: MariadbSeries, other: MariadbSeries) -> Vec<TestGroup> {
             promises::forgotten_faults_are_undone,
         )],
     );
-    [nodes, faults]
+    let shells = group(
+        ClusterShape::new(ClusterKind::Single, one),
+        &[
+            (
+                "kept_shells::api_server_killed",
+                KEEPS,
+                kept_shells::api_server_killed,
+            ),
+            (
+                "kept_shells::container_restarted",
+                KEEPS,
+                kept_shells::container_restarted,
+            ),
+            (
+                "kept_shells::pod_replaced",
+                KEEPS,
+                kept_shells::pod_replaced,
+            ),
+        ],
+    );
+    [nodes, faults, shells]
         .into_iter()
         .map(|group| TestGroup {
             is_exclusive: true,

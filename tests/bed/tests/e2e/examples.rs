@@ -5,7 +5,7 @@ mod animation;
 pub mod galera;
 mod recorder;
 pub mod replication;
-mod screencast;
+pub mod screencast;
 mod shop;
 
 use std::path::{Path, PathBuf};

@@ -37,6 +37,7 @@ mod groups;
 mod imports;
 mod in_place;
 mod instant;
+mod kept_shells;
 mod krew;
 mod load;
 mod logs;

@@ -139,7 +139,7 @@ fn letters(screen: &vt100::Screen) -> String {
     text
 }
 
-fn terminal_command(command: &Command) -> CommandBuilder {
+pub fn terminal_command(command: &Command) -> CommandBuilder {
     let mut builder = CommandBuilder::new(command.get_program());
     builder.args(command.get_args());
     builder.env_clear();
@@ -152,7 +152,7 @@ fn terminal_command(command: &Command) -> CommandBuilder {
     builder
 }
 
-fn read_in_background(mut reader: Box<dyn Read + Send>) -> Receiver<Vec<u8>> {
+pub fn read_in_background(mut reader: Box<dyn Read + Send>) -> Receiver<Vec<u8>> {
     let (sender, receiver) = channel();
     thread::spawn(move || {
         let mut buffer = [0; 4096];
