@@ -316,16 +316,6 @@ impl Api {
         format!("known_login={}\n", shell_quote(&self.known_login(pod)))
     }
 
-    /// This client, with what another one of the same command has learned about logins.
-    #[must_use]
-    pub fn with_logins_of(&self, other: &Self) -> Self {
-        Self {
-            secret_passwords: other.secret_passwords.clone(),
-            known_logins: other.known_logins.clone(),
-            ..self.clone()
-        }
-    }
-
     pub fn remember_login(&self, pod: &PodRef, login: String) {
         self.known_logins.remember(pod, login);
     }

@@ -6,6 +6,7 @@
 pub mod deadline;
 pub mod keys;
 pub mod presence;
+pub mod progress;
 pub mod windows;
 
 use std::collections::BTreeMap;

@@ -28,6 +28,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use api::process::Clock;
+use api::process::progress::Progress;
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
 use model::backup::BackupFileInfo;
@@ -52,10 +53,10 @@ use crate::client_site::{ClientSite, ClientTarget};
 use crate::executor::StepExecutor;
 use crate::executor::server::execute_idempotent;
 
-use crate::backup::loader::{InputEncoding, LoadError, load_statements};
+use crate::backup::loader::{InputEncoding, LoadError, count_bytes, load_statements};
 use crate::backup::reader::{dump_size_and_sha256, read_dump_with};
 use crate::backup::run_in_thread;
-use session::RestoreSession;
+use session::{RestoreSession, tables_query};
 
 /// How long a replica may stay at one transaction, such as the build of an index. After that, the
 /// setting that was changed to allow the restored stored functions is reverted.
@@ -202,6 +203,11 @@ impl Restorer<'_> {
         if step.swaps_tables() {
             self.wait_for_earlier_script(session).await?;
         }
+        let mut queries = vec![tables_query(&self.job.scope.control_database)];
+        if matches!(step, SwapTables | DropStagingAfterSuccess) {
+            queries.push(self.swap_records_query());
+        }
+        session.read_ahead(queries).await?;
         let marker = self.read_progress_marker(session).await?;
         if matches!(
             step,
@@ -331,6 +337,7 @@ impl Restorer<'_> {
         inventory: &Arc<DumpInventory>,
         pass: LoadTask,
         route: (&ClientSite, InputEncoding),
+        progress: &Arc<Progress>,
         epilogue: Vec<OutgoingStatement>,
     ) -> Result<(), LoadError> {
         let translator = LoadTaskTranslator::new(self.job, inventory, pass);
@@ -339,13 +346,14 @@ impl Restorer<'_> {
             script.extend(epilogue);
             return self.run_script(script).await;
         }
-        self.load_file(translator, route, epilogue).await
+        self.load_file(translator, route, progress, epilogue).await
     }
 
     async fn load_file(
         &self,
         translator: LoadTaskTranslator,
         (site, encoding): (&ClientSite, InputEncoding),
+        progress: &Arc<Progress>,
         epilogue: Vec<OutgoingStatement>,
     ) -> Result<(), LoadError> {
         let statements = read_dump_with(Path::new(&self.job.dump_path), &self.job.read_options)?;
@@ -353,7 +361,7 @@ impl Restorer<'_> {
             .loader_prologue()
             .into_iter()
             .map(Ok)
-            .chain(translator.translate_file(statements))
+            .chain(count_bytes(translator.translate_file(statements), progress))
             .chain(epilogue.into_iter().map(Ok));
         load_statements(self.api, site, encoding, script).await
     }

@@ -44,8 +44,8 @@ pub async fn check_credentials(
     limit: Duration,
 ) -> CheckedCredentials {
     let api = &api.begin_check(CheckKind::Credentials, &snapshot.target);
-    let mut reader = Box::pin(CredentialReader::read(api, snapshot, limit)).await;
-    Box::pin(reader.add_further_accounts()).await;
+    let mut reader = Box::pin(CredentialReader::read_all_definitions(api, snapshot, limit)).await;
+    Box::pin(reader.resolve()).await;
     Box::pin(reader.complete_from_containers()).await;
     Box::pin(reader.check()).await
 }
@@ -87,11 +87,11 @@ pub async fn read_application_credentials(
     limit: Duration,
 ) -> Vec<Credential> {
     let api = &api.begin_check(CheckKind::Credentials, &snapshot.target);
-    let mut reader = Box::pin(CredentialReader::read_definitions(api, snapshot, limit)).await;
-    if reader.definitions.may_name_application() {
+    let mut reader = Box::pin(CredentialReader::read_all_definitions(api, snapshot, limit)).await;
+    let definitions = &reader.definitions;
+    if definitions.may_name_application() || !definitions.users_by_secret.is_empty() {
         Box::pin(reader.resolve()).await;
     }
-    Box::pin(reader.add_further_accounts()).await;
     reader.credentials.retain(|it| it.role.is_of_application());
     reader.credentials
 }
@@ -267,29 +267,34 @@ impl<'a> CredentialReader<'a> {
         }
     }
 
-    /// Without the permission to read the list, the cluster's own accounts are still checked.
-    async fn add_further_accounts(&mut self) {
-        let target = &self.snapshot.target;
+    /// Also reads the list of further accounts. Without the permission for that, the cluster's own
+    /// accounts are still checked.
+    async fn read_all_definitions(api: &'a Api, snapshot: &'a Snapshot, limit: Duration) -> Self {
+        let target = &snapshot.target;
         let read = async |name: &str| {
-            let (api, kind) = (self.api, ResourceKind::ConfigMaps);
-            read_or_null(api, kind, &target.namespace, name, self.limit).await
+            read_or_null(
+                api,
+                ResourceKind::ConfigMaps,
+                &target.namespace,
+                name,
+                limit,
+            )
+            .await
         };
         let list = further_accounts_name(&target.name);
-        let monitors = self.snapshot.workloads().map(async |set| {
+        let monitors = snapshot.workloads().map(async |set| {
             let name = monitor_object_name(&set.name);
             let has_exporters = (read(&name).await.known())
                 .is_some_and(|it| it["data"][EXPORTER_CONFIG_KEY].is_string());
             has_exporters.then_some(name)
         });
-        let (list, monitors) = tokio::join!(read(&list), join_all(monitors));
+        let own = Box::pin(Self::read_definitions(api, snapshot, limit));
+        let (mut reader, list, monitors) = tokio::join!(own, read(&list), join_all(monitors));
         let users =
             (list.known()).and_then(|list| serde_json::from_value(list["data"].clone()).ok());
-        let exporter_secret = monitors.into_iter().flatten().next();
-        if users.is_some() || exporter_secret.is_some() {
-            self.definitions.users_by_secret = users.unwrap_or_default();
-            self.definitions.exporter_secret = exporter_secret;
-            self.resolve().await;
-        }
+        reader.definitions.users_by_secret = users.unwrap_or_default();
+        reader.definitions.exporter_secret = monitors.into_iter().flatten().next();
+        reader
     }
 
     async fn resolve(&mut self) {

@@ -75,6 +75,7 @@ fn run_on_this_thread(mut process: Process) -> Exit {
         printer.set_connection_flags(InheritedFlags::of(&global, false));
     }
 
+    let _watch = (!verb.may_be_silent()).then(|| printer.watch_silence());
     let mut context = CommandContext {
         global,
         process,

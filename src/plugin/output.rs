@@ -15,6 +15,7 @@ pub mod operator_restore;
 pub mod progress;
 pub mod prompt;
 pub mod session;
+mod silence;
 pub mod structured;
 pub mod style;
 pub mod styled;
@@ -35,10 +36,13 @@ use self::checklist::{Checklist, Symbols};
 use self::command_line::InheritedFlags;
 use self::live::LiveScreen;
 use self::log::SharedStream;
+use self::silence::SilenceWatch;
 use self::structured::FailureReport;
 use self::style::TextStyle;
 use self::styled::StyledText;
 use crate::flags::global::{ColourMode, OutputArgs, OutputFormat};
+
+const TIMESTAMP_FORMAT: &str = "%FT%TZ ";
 
 /// The result of a command: one value that is printed as text for users, or as a document for
 /// programs.
@@ -112,6 +116,10 @@ impl Printer {
             .iter()
             .find_map(|name| process.env.get(*name).filter(|value| !value.is_empty()));
         let has_unicode = locale.is_some_and(|locale| locale.to_lowercase().contains("utf"));
+        let mut stdout = std::mem::replace(&mut process.stdout, Box::new(io::sink()));
+        if process.terminal.stdout_is {
+            stdout = Box::new(SharedStream::new(stdout, false));
+        }
         Self {
             options,
             checklist: None,
@@ -127,12 +135,25 @@ impl Printer {
             connection_flags: InheritedFlags::default(),
             has_stdout_colour: uses_colour(process.terminal.stdout_is),
             has_stderr_colour: uses_colour(process.terminal.stderr_is),
-            stdout: std::mem::replace(&mut process.stdout, Box::new(io::sink())),
+            stdout,
             stderr: SharedStream::new(
                 std::mem::replace(&mut process.stderr, Box::new(io::sink())),
                 process.terminal.own && process.terminal.stderr_is,
             ),
         }
+    }
+
+    /// Shows that the command works whenever it prints nothing, until the result is dropped.
+    #[must_use]
+    pub fn watch_silence(&self) -> Option<SilenceWatch> {
+        let (stderr, clock) = (self.stderr.clone(), self.clock);
+        let print_line = move |text: &str| {
+            let line = format!("{}{text}\n", clock.now().strftime(TIMESTAMP_FORMAT));
+            // If stderr is closed, the failure cannot be reported.
+            let _ = stderr.write_aside(line.as_bytes());
+        };
+        let can_redraw = self.terminal.stderr_is && self.can_move_cursor;
+        (self.terminal.own).then(|| SilenceWatch::start(can_redraw, print_line))
     }
 
     /// Sets the flags that are added to the commands that messages quote.
@@ -342,7 +363,7 @@ impl Printer {
 
     fn timestamp_prefix(&self) -> String {
         if self.is_stderr_redirected() {
-            self.clock.now().strftime("%FT%TZ ").to_string()
+            self.clock.now().strftime(TIMESTAMP_FORMAT).to_string()
         } else {
             String::new()
         }

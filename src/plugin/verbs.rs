@@ -100,6 +100,14 @@ pub enum Verb {
 }
 
 impl Verb {
+    /// Whether the verb follows something for as long as the user likes, and so may be silent.
+    pub const fn may_be_silent(&self) -> bool {
+        matches!(
+            self,
+            Self::Status(_) | Self::Top(_) | Self::Logs(_) | Self::Sql(_) | Self::PortForward(_)
+        )
+    }
+
     /// Whether the verb waits for a slow server. The others report that it does not respond.
     pub const fn needs_server(&self) -> bool {
         !matches!(

@@ -42,7 +42,7 @@ async fn commands_that_read() {
         (&["top", "db"], 4, 3),
         (&["logs", "db"], 5, 3),
         (&["sql", "db", "-e", "SELECT 1"], 6, 3),
-        (&["pvc", "list", "db"], 10, 3),
+        (&["pvc", "list", "db"], 5, 3),
     ] {
         assert_within(|| cluster(true), limits).await;
     }

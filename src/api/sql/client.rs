@@ -55,7 +55,7 @@ pub struct SqlLogin {
     /// That of the container in bytes, if rows may be large enough for it to matter.
     pub memory_limit: Option<u64>,
     /// A statement that is sent with the login, which saves a round trip.
-    pub setup: Option<&'static str>,
+    pub setup: Option<String>,
 }
 
 impl SqlLogin {
@@ -252,7 +252,7 @@ impl ClientSession {
             session.send_statement("SET SESSION autocommit = 1");
             session.send_statement("SET SESSION TRANSACTION READ ONLY");
         }
-        if let Some(setup) = login.setup {
+        if let Some(setup) = &login.setup {
             session.send_statement(setup);
         }
         session.send_statement(STATEMENT_STATUS_QUERY);

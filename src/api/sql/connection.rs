@@ -19,6 +19,11 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(20);
 /// A query can fail after its first rows. The server runs this one only if the one before has not.
 const CONFIRMATION_QUERY: &str = "SELECT 1 AS km_confirmed";
 
+/// The client repeats the text of a request before each of its results, up to the first NUL.
+const END_OF_REPEATED_TEXT: &str = "DO '\0'\n;\n";
+/// Less costs less than the exec for the next shell, because one that is sent a NUL is not kept.
+const MAX_REPEATED_BYTES: usize = 256 << 10;
+
 /// The error code for a lock that another client held for too long.
 pub const ER_LOCK_WAIT_TIMEOUT: u32 = 1205;
 
@@ -49,18 +54,23 @@ impl SqlConnection {
     }
 
     /// Like [`Self::open`], with a statement that changes settings of the session.
-    pub async fn open_with(
-        api: &Api,
-        pod: &PodRef,
-        setup: &'static str,
-    ) -> Result<Self, ChangeFailure> {
+    pub async fn open_with(api: &Api, pod: &PodRef, setup: &str) -> Result<Self, ChangeFailure> {
         Self::connect(api, pod, Some(setup)).await
     }
 
     /// Opens a read-only SQL connection to the server in `pod`. Its first statement travels with the
     /// login, and fails if that does. A failure is reported as [`ChangeFailure::OutcomeUnknown`].
     pub async fn open_read_only(api: &Api, pod: &PodRef) -> Result<Self, ChangeFailure> {
-        let login = (&own_login(api, None), true);
+        Self::open_read_only_with(api, pod, None).await
+    }
+
+    /// Like [`Self::open_read_only`], with a statement that changes settings of the session.
+    pub async fn open_read_only_with(
+        api: &Api,
+        pod: &PodRef,
+        setup: Option<&str>,
+    ) -> Result<Self, ChangeFailure> {
+        let login = (&own_login(api, setup), true);
         let starting = ClientSession::start(api, pod, login, SessionKind::Brief, CONNECT_TIMEOUT);
         Ok(Self {
             session: Box::pin(starting).await.map_err(unknown_outcome)?,
@@ -82,11 +92,7 @@ impl SqlConnection {
         }
     }
 
-    async fn connect(
-        api: &Api,
-        pod: &PodRef,
-        setup: Option<&'static str>,
-    ) -> Result<Self, ChangeFailure> {
+    async fn connect(api: &Api, pod: &PodRef, setup: Option<&str>) -> Result<Self, ChangeFailure> {
         let login = (&own_login(api, setup), false);
         let opening = ClientSession::open_as(api, pod, login, SessionKind::Brief, CONNECT_TIMEOUT);
         let (session, status) = Box::pin(opening).await.map_err(unknown_outcome)?;
@@ -136,7 +142,7 @@ impl SqlConnection {
         if let Some(result) = self.results_ahead.remove(statement) {
             return result;
         }
-        self.session.start_statement(statement, self.quoting);
+        self.start(&[statement]);
         let (mut names, mut rows) = (Vec::new(), Vec::new());
         while let Some((columns, more)) = self.next_result_set().await? {
             names = columns;
@@ -145,12 +151,15 @@ impl SqlConnection {
         Ok((names, rows))
     }
 
-    /// Runs queries together. The next call that executes one of them gets its result or its error,
-    /// without a round trip.
-    pub async fn read_ahead(&mut self, queries: &[&str]) -> Result<(), ChangeFailure> {
-        let queries = Vec::from_iter(queries.iter().map(|query| (*query).to_owned()));
+    /// Runs queries together, except those that have been read ahead already. The next call that
+    /// executes one of them gets its result or its error, without a round trip. Any statement but a
+    /// `SELECT` discards the results, and so the caller must use them before another session writes.
+    pub async fn read_ahead(&mut self, queries: &[impl Borrow<str>]) -> Result<(), ChangeFailure> {
+        let queries = queries.iter().map(|query| query.borrow().to_owned());
+        let queries = Vec::from_iter(queries.filter(|it| !self.results_ahead.contains_key(it)));
+        let earlier = std::mem::take(&mut self.results_ahead);
         let results = self.try_each(&queries).await?;
-        self.results_ahead = queries.into_iter().zip(results).collect();
+        self.results_ahead = queries.into_iter().zip(results).chain(earlier).collect();
         Ok(())
     }
 
@@ -223,7 +232,14 @@ impl SqlConnection {
     /// Sends statements in one request. Call [`Self::next_result_set`] until it returns `None` or
     /// an error, after which the server runs no further one.
     pub fn start(&mut self, statements: &[impl Borrow<str>]) {
-        let request = statements.join("\n;\n");
+        let is_query = |statement: &str| statement.starts_with("SELECT ");
+        if !statements.iter().all(|it| is_query(it.borrow())) {
+            self.results_ahead.clear();
+        }
+        let mut request = statements.join("\n;\n");
+        if statements.len() > 1 && statements.len() * request.len() > MAX_REPEATED_BYTES {
+            request.insert_str(0, END_OF_REPEATED_TEXT);
+        }
         self.session.start_statement(request, self.quoting);
     }
 
@@ -264,10 +280,10 @@ impl SqlConnection {
     }
 }
 
-fn own_login(api: &Api, setup: Option<&'static str>) -> SqlLogin {
+fn own_login(api: &Api, setup: Option<&str>) -> SqlLogin {
     SqlLogin {
         password: api.password().map(|password| password.reveal().to_owned()),
-        setup,
+        setup: setup.map(str::to_owned),
         ..SqlLogin::default()
     }
 }

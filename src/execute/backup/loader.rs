@@ -10,6 +10,7 @@ use tokio::sync::mpsc;
 use api::exec::feed::{ScriptInputError, run_script_with_input};
 use api::exec::in_pod;
 use api::exec::transfer::{TransferError, find_reported_value};
+use api::process::progress::Progress;
 use api::{Api, PodRef};
 use sql::dump::{DumpError, DumpLocation, OutgoingStatement};
 use sql::statement::split::CLIENT_DELIMITER;
@@ -122,6 +123,15 @@ pub(crate) async fn measure_sort_folder(api: &Api, pod: &PodRef) -> Option<(u64,
     let (total, available) = find_reported_value(output.as_ref().ok()?, "disk")?.split_once(' ')?;
     let bytes = |kibibytes: &str| Some(kibibytes.parse::<u64>().ok()? << 10);
     bytes(total).zip(bytes(available))
+}
+
+/// Adds each statement to `progress` when it is read.
+pub(crate) fn count_bytes<I: Iterator<Item = Result<OutgoingStatement, DumpError>>>(
+    statements: I,
+    progress: &Arc<Progress>,
+) -> impl Iterator<Item = I::Item> + use<I> {
+    let progress = Arc::clone(progress);
+    statements.inspect(move |it| progress.add_bytes(it.as_ref().map_or(0, |it| it.text.len())))
 }
 
 /// Runs `statements` in one session, and stops at the first error. The iterator is read on another

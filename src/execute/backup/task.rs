@@ -25,7 +25,7 @@ use model::galera::position::GaleraPosition;
 use model::names::Ordinal;
 use model::replication::log_event::LogPosition;
 
-use observe::backup::schemas::ServerSchemas;
+use observe::backup::schemas::{SCHEMAS_QUERY, ServerSchemas};
 
 use super::dump_script::DumpAttempt;
 use super::dump_script::{DumpOptions, RUN_DUMP_SCRIPT, compare_unreplicated_tables};
@@ -72,12 +72,14 @@ pub async fn read_server_contents(
         }
     }
 
+    let setting_query = "SELECT @@lower_case_table_names";
+    connection
+        .read_ahead(&[SCHEMAS_QUERY, setting_query])
+        .await?;
     let databases = ServerSchemas::read(api, pod, &mut connection)
         .await?
         .databases;
-    let setting_rows = connection
-        .execute("SELECT @@lower_case_table_names")
-        .await?;
+    let setting_rows = connection.execute(setting_query).await?;
     connection.close();
 
     let lower_case_table_names = setting_rows

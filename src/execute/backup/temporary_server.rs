@@ -198,7 +198,7 @@ impl TemporaryServer {
 
         self.run_script(&self.build_script(&settings, function))
             .await?;
-        let loaded = Box::pin(self.load_dump(&input)).await?;
+        let loaded = Box::pin(self.load_dump(&input, &backup.file)).await?;
         self.loaded_dump.get_or_init(|| loaded);
         Ok(())
     }

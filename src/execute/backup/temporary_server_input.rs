@@ -12,6 +12,7 @@ use tokio::sync::oneshot;
 
 use api::exec::transfer::chunks::{self, ChunkWriter};
 use api::exec::transfer::find_reported_value;
+use api::process::progress::{ExpectedSize, Progress};
 use api::sql::connection::SqlConnection;
 use diagnose::backup::trial_load::{DumpedView, TemporaryServerDumpTranslator};
 use model::backup::BackupFileInfo;
@@ -50,6 +51,7 @@ impl TemporaryServer {
     pub(super) async fn load_dump(
         &self,
         input: &BackupInput<'_>,
+        file: &BackupFileInfo,
     ) -> Result<LoadedDump, TemporaryServerError> {
         let has_extended_time = self
             .run_select_query("1 FROM DUAL WHERE FROM_UNIXTIME(4000000000) IS NOT NULL")
@@ -60,26 +62,31 @@ impl TemporaryServer {
         );
         let rehearsal = Arc::new(Mutex::new(rehearsal));
 
-        let load = async |open: Box<dyn FnOnce() -> Result<DumpReader, DumpError> + Send>| {
-            let statements = translated_statements(open, Arc::clone(&rehearsal));
-            let loaded = loader::load_statements(
-                self.api(),
-                &ClientSite::beside(&self.pod, None),
-                loader::InputEncoding::Plain,
-                statements,
-            )
-            .await;
+        let encoding = loader::InputEncoding::of_container(self.api(), &self.pod).await?;
+        let load = async |statements| {
+            let site = ClientSite::beside(&self.pod, None);
+            let loaded = loader::load_statements(self.api(), &site, encoding, statements).await;
             loaded.map_err(TemporaryServerError::DumpLoadFailed)
         };
+        let load_stream = |stream: ByteStream| {
+            let progress = Progress::start("loading", ExpectedSize::Approximate(file.size_bytes));
+            let open = || read_dump_stream(Box::new(CountedStream(stream, progress)));
+            load(translated_statements(open, Arc::clone(&rehearsal)))
+        };
         match input {
+            // The backups of this plugin are one file, and name no others.
+            BackupInput::Local(path) if file.sha256.is_some() => {
+                let opened = File::open(path).map_err(TemporaryServerError::UnreadableBackup)?;
+                load_stream(Box::new(opened)).await?;
+            }
             BackupInput::Local(path) => {
                 let path = path.to_path_buf();
-                load(Box::new(move || read_dump(&path))).await?;
+                let progress = Progress::start("loading", ExpectedSize::Unknown);
+                let statements =
+                    translated_statements(move || read_dump(&path), Arc::clone(&rehearsal));
+                load(Box::new(loader::count_bytes(statements, &progress))).await?;
             }
-            BackupInput::MountedPath(path) => {
-                self.with_mounted_file(path, |file| load(Box::new(|| read_dump_stream(file))))
-                    .await?;
-            }
+            BackupInput::MountedPath(path) => self.with_mounted_file(path, load_stream).await?,
         }
 
         let rehearsal =
@@ -231,7 +238,7 @@ impl TemporaryServer {
 fn translated_statements(
     open: impl FnOnce() -> Result<DumpReader, DumpError> + Send + 'static,
     rehearsal: Arc<Mutex<TemporaryServerDumpTranslator>>,
-) -> impl Iterator<Item = Result<OutgoingStatement, DumpError>> + Send + 'static {
+) -> Box<dyn Iterator<Item = Result<OutgoingStatement, DumpError>> + Send> {
     let statements = std::iter::once_with(open).flat_map(|opened| {
         let error = opened.as_ref().err().cloned().map(Err);
         opened.into_iter().flatten().chain(error)
@@ -248,10 +255,16 @@ fn translated_statements(
         }
         Err(error) => vec![Err(error)],
     });
-    TemporaryServerDumpTranslator::prologue()
-        .map(Ok)
-        .chain(translated)
-        .chain(epilogue.flatten().map(Ok))
+    let prologue = TemporaryServerDumpTranslator::prologue().map(Ok);
+    Box::new(prologue.chain(translated).chain(epilogue.flatten().map(Ok)))
+}
+
+struct CountedStream(ByteStream, Arc<Progress>);
+
+impl Read for CountedStream {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.read(buffer).inspect(|size| self.1.add_bytes(*size))
+    }
 }
 
 fn copy_local_backup(

@@ -50,15 +50,27 @@ impl VolumeLister<'_> {
         confirm: &mut impl AsyncFnMut(&Target, &[Helper]) -> Consent,
     ) -> Result<VolumeInventory, Failure> {
         let limit = self.observe_options.pod_timeout;
-        let volumes = list_pvc_details_by_namespace(self.api, self.scope)
-            .await
-            .as_result()
-            .cloned()
-            .map_err(pvc_list_failure)?;
-        let mounts =
-            unknown_on_timeout(limit, list_pvc_mounts_by_namespace(self.api, self.scope)).await;
-        let sets = unknown_on_timeout(limit, list_stateful_set_names(self.api, self.scope)).await;
-        let mut clusters = self.observe_clusters(&volumes).await?;
+        let volumes = async {
+            let listed = list_pvc_details_by_namespace(self.api, self.scope).await;
+            let volumes = listed.as_result().cloned().map_err(pvc_list_failure)?;
+            let reclaim = unknown_on_timeout(limit, self.read_reclaim_policies(&volumes)).await;
+            Ok::<_, Failure>((volumes, reclaim))
+        };
+        let (volumes, mounts, sets, clusters) = tokio::join!(
+            Box::pin(volumes),
+            unknown_on_timeout(limit, list_pvc_mounts_by_namespace(self.api, self.scope)),
+            unknown_on_timeout(limit, list_stateful_set_names(self.api, self.scope)),
+            Box::pin(self.observe_clusters())
+        );
+        let (volumes, reclaim) = volumes?;
+        let mut clusters = match clusters {
+            Err(failure)
+                if failure.kind == FailureKind::NotFound && self.has_leftovers(&volumes) =>
+            {
+                Vec::new()
+            }
+            clusters => clusters?,
+        };
         let peers: Vec<_> = clusters
             .iter()
             .flat_map(Snapshot::with_each_peer_as_target)
@@ -108,7 +120,6 @@ impl VolumeLister<'_> {
             }
         }
 
-        let reclaim = unknown_on_timeout(limit, self.read_reclaim_policies(&volumes)).await;
         let cluster_name = self.cluster_filter.map(TargetName::name);
         let entries: Vec<ClaimEntry> = volumes
             .iter()
@@ -172,12 +183,15 @@ impl VolumeLister<'_> {
         })
     }
 
-    /// Observes the selected clusters. The name may be that of a deleted StatefulSet whose volumes
-    /// still exist.
-    async fn observe_clusters(
-        &self,
-        volumes: &ByNamespace<PvcDetails>,
-    ) -> Result<Vec<Snapshot>, Failure> {
+    /// Whether the name may be that of a deleted StatefulSet whose volumes still exist.
+    fn has_leftovers(&self, volumes: &ByNamespace<PvcDetails>) -> bool {
+        self.cluster_filter.is_some_and(|name| {
+            let infix = format!("-{}-", name.name());
+            (volumes.values().flatten()).any(|volume| volume.name.contains(&infix))
+        })
+    }
+
+    async fn observe_clusters(&self) -> Result<Vec<Snapshot>, Failure> {
         let Some(name) = self.cluster_filter else {
             return Box::pin(observe::observe_clusters(
                 self.api,
@@ -188,28 +202,8 @@ impl VolumeLister<'_> {
             .await
             .map(|fleet| fleet.clusters);
         };
-        match Box::pin(observe::observe_named_cluster(
-            self.api,
-            name,
-            self.observe_options,
-        ))
-        .await
-        {
-            Ok(snapshot) => Ok(vec![snapshot]),
-            Err(failure) if failure.kind == FailureKind::NotFound => {
-                let name_infix = format!("-{}-", name.name());
-                if volumes
-                    .values()
-                    .flatten()
-                    .any(|volume| volume.name.contains(&name_infix))
-                {
-                    Ok(Vec::new())
-                } else {
-                    Err(failure)
-                }
-            }
-            Err(failure) => Err(failure),
-        }
+        let observing = observe::observe_named_cluster(self.api, name, self.observe_options);
+        Ok(vec![Box::pin(observing).await?])
     }
 
     /// Reads the reclaim policies of the volumes. For all namespaces it lists them in one request,

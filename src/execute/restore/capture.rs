@@ -11,9 +11,9 @@ use sql::quote::{quote_name, quote_qualified_name, quote_string, to_hex};
 use crate::backup::read_enabled_events;
 
 use super::Restorer;
-use super::session::{RestoreSession, unreadable_result_error};
+use super::session::{RestoreSession, database_options_query, unreadable_result_error};
 use super::stage::SWAP_RECORDS_TABLE;
-use super::survey::read_database_objects;
+use super::survey::{objects_query, read_database_objects};
 
 /// The columns of `SHOW CREATE` that hold the session settings of a stored program.
 const SESSION_SETTING_COLUMNS: [&str; 4] = [
@@ -27,17 +27,18 @@ const SESSION_SETTING_COLUMNS: [&str; 4] = [
 const SWAP_RECORD_CHUNK_BYTES: usize = 256 << 10;
 
 impl Restorer<'_> {
+    pub(super) fn swap_records_query(&self) -> String {
+        let table = quote_qualified_name(&self.job.scope.control_database, SWAP_RECORDS_TABLE);
+        format!("SELECT TO_BASE64(text) FROM {table} ORDER BY id")
+    }
+
     /// Reads the records that describe what swapping in the restored tables changes in each
     /// database. They are stored on the server. The list is empty if the swap has not begun.
     pub(super) async fn read_swap_records(
         &self,
         session: &mut RestoreSession,
     ) -> Result<Vec<DatabaseSwapRecord>, ChangeFailure> {
-        let query = format!(
-            "SELECT TO_BASE64(text) FROM {} ORDER BY id",
-            quote_qualified_name(&self.job.scope.control_database, SWAP_RECORDS_TABLE)
-        );
-
+        let query = self.swap_records_query();
         let mut json = Vec::new();
         for piece in session.query_column(&query).await? {
             let piece = piece.replace('\n', "");
@@ -99,7 +100,10 @@ impl Restorer<'_> {
         inventory: &DumpInventory,
         database: &RestoredDatabase,
     ) -> Result<DatabaseSwapRecord, ChangeFailure> {
-        let live_objects = read_database_objects(session, &database.name_on_cluster).await?;
+        let name = &database.name_on_cluster;
+        (session.read_ahead([objects_query(name), database_options_query(name)])).await?;
+        let live_objects = read_database_objects(session, name).await?;
+        let previous_options = session.read_database_options(name).await?;
         let replaced_objects = database.objects_to_replace_or_drop(inventory, &live_objects);
 
         // The triggers of a table fire in the order of their creation.
@@ -110,12 +114,11 @@ impl Restorer<'_> {
         keys.sort_by_key(|key| live_objects[key].trigger_order);
         let mut unparsed = Vec::new();
         if !keys.is_empty() {
-            let name = Some(database.name_on_cluster.as_str());
-            unparsed = find_unparsed(&mut session.connection, name).await?;
+            unparsed = find_unparsed(&mut session.connection, Some(name)).await?;
             // With this, `SHOW CREATE VIEW` omits the database name for tables of the same
             // database.
             session
-                .execute(&format!("USE {}", quote_name(&database.name_on_cluster)))
+                .execute(&format!("USE {}", quote_name(name)))
                 .await?;
         }
 
@@ -130,9 +133,7 @@ impl Restorer<'_> {
 
         Ok(DatabaseSwapRecord {
             database: database.clone(),
-            previous_options: session
-                .read_database_options(&database.name_on_cluster)
-                .await?,
+            previous_options,
             restored_objects: database.objects_to_create(inventory),
             replaced_objects,
             replaced_programs,

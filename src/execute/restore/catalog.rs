@@ -10,8 +10,8 @@ use plan::operations::restore::logical::swap_script::hiding::{HIDDEN_NAMES_TABLE
 use sql::quote::{quote_qualified_name, quote_string};
 
 use super::Restorer;
-use super::session::{RestoreSession, require_columns};
-use super::survey::read_database_objects;
+use super::session::RestoreSession;
+use super::survey::{objects_query, read_database_objects};
 
 /// The databases of children and of their parents. InnoDB's own list is read without opening every
 /// table of the server.
@@ -24,43 +24,59 @@ const VISIBLE_RELATED_DATABASES_QUERY: &str = "SELECT DISTINCT CONSTRAINT_SCHEMA
     FROM information_schema.REFERENTIAL_CONSTRAINTS";
 
 impl Restorer<'_> {
+    /// The queries of [`Self::read_catalog`] that depend on no other.
+    pub(super) fn catalog_queries(&self) -> impl Iterator<Item = String> {
+        let databases = self.job.scope.databases.iter();
+        let objects = databases.map(|it| objects_query(&it.name_on_cluster));
+        let defaults = self.live_and_staging_names();
+        std::iter::once(RELATED_DATABASES_QUERY.to_owned())
+            .chain(objects)
+            .chain(defaults.map(|name| self.sequence_defaults_query(&name)))
+    }
+
+    pub(super) fn live_and_staging_names(&self) -> impl Iterator<Item = String> {
+        let scope = &self.job.scope;
+        (scope.databases.iter())
+            .flat_map(|it| [it.name_on_cluster.clone(), scope.staging_database_name(it)])
+    }
+
+    fn sequence_defaults_query(&self, database: &str) -> String {
+        format!(
+            "SELECT TABLE_NAME, COLUMN_NAME, COLUMN_DEFAULT FROM information_schema.COLUMNS \
+             WHERE TABLE_SCHEMA = {} AND LOCATE('`{}', COLUMN_DEFAULT)",
+            quote_string(database),
+            self.job.scope.control_database
+        )
+    }
+
     pub(super) async fn read_catalog(
         &self,
         session: &mut RestoreSession,
     ) -> Result<SwapCatalog, ChangeFailure> {
         let scope = &self.job.scope;
         let control = &scope.control_database;
+        session.read_ahead(self.catalog_queries()).await?;
         let mut catalog = SwapCatalog {
             foreign_keys: self.read_foreign_keys(session).await?,
             is_galera: self.is_galera(),
             ..SwapCatalog::default()
         };
 
-        let mut names = Vec::new();
         for database in &scope.databases {
             let live = &database.name_on_cluster;
             catalog
                 .live
                 .insert(live.clone(), read_database_objects(session, live).await?);
-            names.extend([live.clone(), scope.staging_database_name(database)]);
         }
 
-        let queries = Vec::from_iter(names.iter().map(|name| {
-            format!(
-                "SELECT TABLE_NAME, COLUMN_NAME, COLUMN_DEFAULT FROM information_schema.COLUMNS \
-                 WHERE TABLE_SCHEMA = {} AND LOCATE('`{control}', COLUMN_DEFAULT)",
-                quote_string(name)
-            )
-        }));
-        for (name, rows) in names
-            .iter()
-            .zip(session.query_rows_of_each(&queries).await?)
-        {
+        for name in self.live_and_staging_names() {
+            let query = self.sequence_defaults_query(&name);
+            let rows = session.query_rows(&query).await?;
             if rows.is_empty() {
                 continue;
             }
             // A view shows the defaults of its tables.
-            let tables = session.list_tables(name).await?;
+            let tables = session.list_tables(&name).await?;
             for [table, column, expression] in rows {
                 if tables.contains(&table) {
                     let table = (name.clone(), table);
@@ -167,6 +183,8 @@ impl Restorer<'_> {
         let involved = pairs.iter().flatten().filter(is_involved);
         let databases = find_connected(involved, pairs.iter().map(<[String; 2]>::each_ref));
 
+        let queries = databases.iter().flat_map(|name| key_queries(name));
+        session.read_ahead(queries).await?;
         let mut keys = Vec::new();
         for database in databases {
             keys.extend(read_keys_of_database(session, database).await?);
@@ -175,10 +193,7 @@ impl Restorer<'_> {
     }
 }
 
-async fn read_keys_of_database(
-    session: &mut RestoreSession,
-    database: &str,
-) -> Result<Vec<ForeignKey>, ChangeFailure> {
+fn key_queries(database: &str) -> [String; 3] {
     let literal = quote_string(database);
     let index_query = format!(
         "SELECT TABLE_NAME, INDEX_NAME FROM information_schema.STATISTICS WHERE TABLE_SCHEMA = {literal} \
@@ -192,18 +207,22 @@ async fn read_keys_of_database(
         "SELECT TABLE_NAME, CONSTRAINT_NAME, COLUMN_NAME, REFERENCED_COLUMN_NAME FROM information_schema.KEY_COLUMN_USAGE \
          WHERE TABLE_SCHEMA = {literal} AND REFERENCED_COLUMN_NAME IS NOT NULL ORDER BY ORDINAL_POSITION"
     );
+    [index_query, rule_query, column_query]
+}
 
-    let queries = [index_query.as_str(), &rule_query, &column_query];
-    let [index_rows, rule_rows, column_rows] = session.connection.query_each(queries).await?;
-
+async fn read_keys_of_database(
+    session: &mut RestoreSession,
+    database: &str,
+) -> Result<Vec<ForeignKey>, ChangeFailure> {
+    let [index_query, rule_query, column_query] = key_queries(database);
     let mut indexes: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for [table, index] in require_columns(index_rows, &index_query)? {
+    for [table, index] in session.query_rows(&index_query).await? {
         indexes.entry(table).or_default().push(index);
     }
 
     let mut keys = BTreeMap::new();
     for [table, name, parent_database, parent, on_update, on_delete] in
-        require_columns(rule_rows, &rule_query)?
+        session.query_rows(&rule_query).await?
     {
         let key = ForeignKey {
             name: name.clone(),
@@ -216,7 +235,7 @@ async fn read_keys_of_database(
         };
         keys.insert((table, name), key);
     }
-    for [table, name, column, parent_column] in require_columns(column_rows, &column_query)? {
+    for [table, name, column, parent_column] in session.query_rows(&column_query).await? {
         if let Some(key) = keys.get_mut(&(table, name)) {
             key.child_columns.push(column);
             key.parent_columns.push(parent_column);

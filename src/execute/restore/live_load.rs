@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use api::process::progress::{ExpectedSize, Progress};
 use api::writes::ChangeFailure;
 use plan::operations::restore::logical::affected_tables::AffectedTables;
 use plan::operations::restore::logical::load_plan::LoadTask;
@@ -158,7 +159,9 @@ impl Restorer<'_> {
             let own = read_write_counts(&mut session.connection, CountedSessions::Own).await?;
             let translator = LoadTaskTranslator::new(self.job, inventory, LoadTask::InPlace)
                 .over(remaining.live, counts.map(|it| it + own));
-            let load = self.load_file(translator, route, Vec::new());
+            let size = ExpectedSize::Approximate(self.job.bytes_to_stage(inventory));
+            let progress = Progress::start("loading", size);
+            let load = self.load_file(translator, route, &progress, Vec::new());
             self.while_others_are_read_only(session, Box::pin(load))
                 .await?;
             drop_programs(session, &remaining.obsolete_routines).await?;

@@ -26,11 +26,21 @@ pub(super) struct RestoreSession {
 
 impl RestoreSession {
     pub(super) async fn open(api: &Api, pod: &PodRef) -> Result<Self, ChangeFailure> {
-        Ok(Self {
-            connection: SqlConnection::open_with(api, pod, SESSION_SETUP_SQL).await?,
+        let connection = SqlConnection::open_with(api, pod, SESSION_SETUP_SQL).await?;
+        Ok(Self::new(connection))
+    }
+
+    /// Its first query travels with the login.
+    pub(super) async fn open_read_only(api: &Api, pod: &PodRef) -> Result<Self, ChangeFailure> {
+        Ok(Self::new(SqlConnection::open_read_only(api, pod).await?))
+    }
+
+    const fn new(connection: SqlConnection) -> Self {
+        Self {
+            connection,
             side_notes: Vec::new(),
             may_have_hidden_tables: false,
-        })
+        }
     }
 
     /// Opens a session on a Galera member whose queries see all that the cluster has committed.
@@ -103,14 +113,20 @@ impl RestoreSession {
         &mut self,
         queries: &[String],
     ) -> Result<Vec<Vec<[String; N]>>, ChangeFailure> {
-        let mut results = self.execute_all(queries).await?.into_iter();
-        let rows_of = |query: &String| {
-            let rows = results
-                .next()
-                .ok_or_else(|| unreadable_result_error(query))?;
-            require_columns(rows, query)
-        };
-        queries.iter().map(rows_of).collect()
+        self.connection.read_ahead(queries).await?;
+        let mut results = Vec::new();
+        for query in queries {
+            results.push(self.query_rows(query).await?);
+        }
+        Ok(results)
+    }
+
+    /// See [`SqlConnection::read_ahead`].
+    pub(super) async fn read_ahead(
+        &mut self,
+        queries: impl IntoIterator<Item = String>,
+    ) -> Result<(), ChangeFailure> {
+        self.connection.read_ahead(&Vec::from_iter(queries)).await
     }
 
     /// Returns the rows of a query with `N` columns, none of which may be NULL.
@@ -211,7 +227,7 @@ pub(super) fn database_options_query(database: &str) -> String {
 }
 
 /// The rows of `query`, which must have `N` columns without NULL.
-pub(super) fn require_columns<const N: usize>(
+fn require_columns<const N: usize>(
     rows: Vec<Vec<SqlValue>>,
     query: &str,
 ) -> Result<Vec<[String; N]>, ChangeFailure> {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use futures::future::try_join_all;
 
+use api::process::progress::{ExpectedSize, Progress};
 use api::writes::ChangeFailure;
 use model::cluster::member_lookup::responding_server;
 use plan::operations::restore::logical::accounts::system_rows_query;
@@ -117,11 +118,17 @@ impl Restorer<'_> {
                     pending =
                         Box::pin(self.defer_indexes(session, indexed_tables, round.len())).await?;
                 }
-                let passes = round
-                    .iter()
-                    .map(|pass| self.load_part_of_dump(inventory, *pass, route, Vec::new()));
-                try_join_all(passes).await?;
+                let progress = if round[0].reads_rows() {
+                    let size = ExpectedSize::Approximate(self.job.bytes_to_stage(inventory));
+                    Progress::start("loading the rows", size)
+                } else {
+                    Progress::start("loading the definitions", ExpectedSize::Unknown)
+                };
+                let load =
+                    |pass| self.load_part_of_dump(inventory, pass, route, &progress, Vec::new());
+                try_join_all(round.iter().copied().map(load)).await?;
                 if let Some(pending) = pending {
+                    let _progress = Progress::start("building the indexes", ExpectedSize::Unknown);
                     Box::pin(self.build_indexes(session, pending)).await?;
                 }
                 add_keys(session, &detached).await?;
@@ -341,9 +348,10 @@ impl Restorer<'_> {
             ];
             self.with_load_site(&inventory, async |site, encoding| {
                 let task = LoadTask::AppendToExistingTables;
+                let progress = Progress::start("adding the rows", ExpectedSize::Unknown);
                 let epilogue = epilogue.map(OutgoingStatement::from).into();
                 Ok(self
-                    .load_part_of_dump(&inventory, task, (site, encoding), epilogue)
+                    .load_part_of_dump(&inventory, task, (site, encoding), &progress, epilogue)
                     .await?)
             })
             .await?;
@@ -430,9 +438,6 @@ impl Restorer<'_> {
              AND USER = SUBSTRING_INDEX(USER(), '@', 1) \
              AND LOCATE({prefix}, DB) = 1"
         );
-        session.end_loaders(&loaders).await?;
-        self.detach_from_live_parents(session).await?;
-
         let data_databases = scope.databases.iter().flat_map(|it| {
             [
                 scope.staging_database_name(it),
@@ -441,6 +446,9 @@ impl Restorer<'_> {
         });
         let names = Vec::from_iter(data_databases.chain([scope.control_database.clone()]));
         let queries = Vec::from_iter(names.iter().map(|name| tables_query(name)));
+        (session.read_ahead([loaders.clone()].into_iter().chain(queries.clone()))).await?;
+        session.end_loaders(&loaders).await?;
+        self.detach_from_live_parents(session).await?;
         let tables_of_each = session.query_rows_of_each(&queries).await?;
 
         let mut drops = Vec::new();

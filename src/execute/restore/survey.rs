@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::{join_all, try_join_all};
 
+use api::sql::connection::SqlConnection;
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
 use model::cluster::snapshot::Snapshot;
 use model::names::Ordinal;
 use observe::backup::privileges::obstacles_to_replacing;
-use observe::backup::provenance::read_creation_time;
-use observe::backup::schemas::ServerSchemas;
+use observe::backup::provenance::{CREATION_TIME_QUERY, read_creation_time};
+use observe::backup::schemas::{SCHEMAS_QUERY, ServerSchemas};
 use observe::inspect::programs::find_unparsed;
 use plan::operations::restore::logical::portability::DefaultCollations;
 use plan::operations::restore::logical::survey::{
@@ -28,6 +29,7 @@ use super::session::{RestoreSession, unreadable_result_error};
 
 const ACCOUNTS_QUERY: &str =
     "SELECT CONVERT(User USING utf8mb4), LOWER(CONVERT(Host USING utf8mb4)) FROM mysql.global_priv";
+const BINLOG_QUERY: &str = "SHOW MASTER STATUS";
 const REFERENCES_QUERY: &str = "SELECT TABLE_SCHEMA, TABLE_NAME, COLUMN_NAME, REFERENCED_TABLE_SCHEMA, REFERENCED_TABLE_NAME, \
     REFERENCED_COLUMN_NAME FROM information_schema.KEY_COLUMN_USAGE WHERE REFERENCED_COLUMN_NAME IS NOT NULL";
 const SETTINGS_QUERY: &str = "SELECT @@GLOBAL.max_allowed_packet, @@log_bin AND NOT @@GLOBAL.log_bin_trust_function_creators, \
@@ -113,13 +115,15 @@ pub async fn find_unknown_collations(
     if names.is_empty() {
         return Ok(unknown);
     }
-    let mut session = RestoreSession::open(api, pod).await?;
     // The server's lists lack its aliases.
-    let mut is_known =
-        async |name: &str| match session.execute(&format!("DO '' COLLATE {name}")).await {
-            Err(ChangeFailure::SqlError { code, .. }) => Ok(code != ER_UNKNOWN_COLLATION),
-            other => other.map(|()| true),
-        };
+    let query = |name: &str| format!("SELECT '' COLLATE {name}");
+    let mut session = RestoreSession::open_read_only(api, pod).await?;
+    let checked = names.iter().take(MAX_CHECKED);
+    session.read_ahead(checked.map(|name| query(name))).await?;
+    let mut is_known = async |name: &str| match session.execute(&query(name)).await {
+        Err(ChangeFailure::SqlError { code, .. }) => Ok(code != ER_UNKNOWN_COLLATION),
+        other => other.map(|()| true),
+    };
     for name in names.into_iter().take(MAX_CHECKED) {
         if is_known(&name).await? {
             continue;
@@ -139,24 +143,19 @@ pub async fn read_default_collations(
     api: &Api,
     pod: &PodRef,
 ) -> Result<DefaultCollations, ChangeFailure> {
-    let mut session = RestoreSession::open(api, pod).await?;
-    let query = "SELECT SCHEMA_NAME, DEFAULT_COLLATION_NAME FROM information_schema.SCHEMATA";
-    let rows = session.connection.execute(query).await?;
-    let by_database = rows.into_iter().filter_map(|row| {
-        let [name, collation] = row.try_into().ok()?;
-        name.zip(collation)
-    });
+    let mut connection = SqlConnection::open_read_only(api, pod).await?;
+    let of_databases =
+        "SELECT SCHEMA_NAME, DEFAULT_COLLATION_NAME FROM information_schema.SCHEMATA";
+    let of_sets = "SELECT @@global.collation_server, COLLATION(CONVERT('' USING utf8mb4)), COLLATION(CONVERT('' USING utf8))";
+    connection.read_ahead(&[of_databases, of_sets]).await?;
+    let databases = connection.query_texts::<2>(of_databases).await?;
+    let sets = connection.query_texts(of_sets).await?.pop();
+    let [of_server, of_utf8mb4, of_utf8] = sets.ok_or_else(|| unreadable_result_error(of_sets))?;
     Ok(DefaultCollations {
-        by_database: by_database.collect(),
-        of_server: session
-            .query_value("SELECT @@global.collation_server")
-            .await?,
-        of_utf8mb4: session
-            .query_value("SELECT COLLATION(CONVERT('' USING utf8mb4))")
-            .await?,
-        of_utf8: session
-            .query_value("SELECT COLLATION(CONVERT('' USING utf8))")
-            .await?,
+        by_database: databases.into_iter().map(Into::into).collect(),
+        of_server,
+        of_utf8mb4,
+        of_utf8,
     })
 }
 
@@ -203,6 +202,13 @@ async fn read_server_contents(
     session: &mut RestoreSession,
     detailed_databases: &[&str],
 ) -> Result<PreRestoreState, ChangeFailure> {
+    let queries = [
+        SCHEMAS_QUERY,
+        ACCOUNTS_QUERY,
+        CREATION_TIME_QUERY,
+        BINLOG_QUERY,
+    ];
+    session.connection.read_ahead(&queries).await?;
     let schemas = ServerSchemas::read(api, pod, &mut session.connection).await?;
     let mut survey = PreRestoreState {
         non_database_folders: schemas.non_database_folders,
@@ -216,6 +222,8 @@ async fn read_server_contents(
     {
         survey.has_tables |= database.table_count > 0;
         let objects = if detailed_databases.contains(&database.name.as_str()) {
+            let queries = size_queries(&database.name).into_iter();
+            (session.read_ahead(queries.chain([objects_query(&database.name)]))).await?;
             let sizes = read_table_bytes(session, &database.name).await?;
             survey.table_bytes.insert(database.name.clone(), sizes);
             read_database_objects(session, &database.name).await?
@@ -258,10 +266,7 @@ async fn read_server_contents(
         .collect();
 
     survey.created_at = read_creation_time(&mut session.connection).await?;
-    let status = session
-        .connection
-        .query_named_rows("SHOW MASTER STATUS")
-        .await?;
+    let status = session.connection.query_named_rows(BINLOG_QUERY).await?;
     let filters = status
         .iter()
         .flat_map(|row| [row.get("Binlog_Do_DB"), row.get("Binlog_Ignore_DB")]);
@@ -270,30 +275,40 @@ async fn read_server_contents(
     Ok(survey)
 }
 
+fn tables_and_triggers_query(literal: &str) -> String {
+    format!(
+        "SELECT IF(TABLE_TYPE IN ('VIEW', 'SEQUENCE'), CAST(TABLE_TYPE AS CHAR), 'TABLE'), \
+         CAST(TABLE_NAME AS CHAR), CAST(COALESCE(ENGINE, '') AS CHAR), 0 \
+         FROM information_schema.TABLES WHERE TABLE_SCHEMA = {literal} \
+         UNION ALL SELECT 'TRIGGER', CAST(TRIGGER_NAME AS CHAR), CAST(EVENT_OBJECT_TABLE AS CHAR), ACTION_ORDER \
+         FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = {literal}"
+    )
+}
+
+pub(super) fn objects_query(database: &str) -> String {
+    let name = quote_string(database);
+    let tables = tables_and_triggers_query(&name);
+    format!(
+        "{tables} UNION ALL SELECT CAST(type AS CHAR), CAST(name AS CHAR), \
+         IF(is_deterministic = 'NO' AND sql_data_access IN ('CONTAINS_SQL', 'MODIFIES_SQL_DATA'), 'unsafe', ''), 0 \
+         FROM mysql.proc WHERE db = {name} \
+         UNION ALL SELECT 'EVENT', CAST(name AS CHAR), '', 0 FROM mysql.event WHERE db = {name}"
+    )
+}
+
 /// Lists the objects of one database. The list is empty if the database does not exist.
 pub(super) async fn read_database_objects(
     session: &mut RestoreSession,
     database: &str,
 ) -> Result<LiveDatabaseObjects, ChangeFailure> {
     let name = quote_string(database);
-    let tables = format!(
-        "SELECT IF(TABLE_TYPE IN ('VIEW', 'SEQUENCE'), CAST(TABLE_TYPE AS CHAR), 'TABLE'), \
-         CAST(TABLE_NAME AS CHAR), CAST(COALESCE(ENGINE, '') AS CHAR), 0 \
-         FROM information_schema.TABLES WHERE TABLE_SCHEMA = {name} \
-         UNION ALL SELECT 'TRIGGER', CAST(TRIGGER_NAME AS CHAR), CAST(EVENT_OBJECT_TABLE AS CHAR), ACTION_ORDER \
-         FROM information_schema.TRIGGERS WHERE EVENT_OBJECT_SCHEMA = {name}"
-    );
+    let tables = tables_and_triggers_query(&name);
     let unprivileged_query = format!(
         "{tables} UNION ALL SELECT CAST(ROUTINE_TYPE AS CHAR), CAST(ROUTINE_NAME AS CHAR), '', 0 \
          FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA = {name} \
          UNION ALL SELECT 'EVENT', CAST(EVENT_NAME AS CHAR), '', 0 FROM information_schema.EVENTS WHERE EVENT_SCHEMA = {name}"
     );
-    let query = format!(
-        "{tables} UNION ALL SELECT CAST(type AS CHAR), CAST(name AS CHAR), \
-         IF(is_deterministic = 'NO' AND sql_data_access IN ('CONTAINS_SQL', 'MODIFIES_SQL_DATA'), 'unsafe', ''), 0 \
-         FROM mysql.proc WHERE db = {name} \
-         UNION ALL SELECT 'EVENT', CAST(name AS CHAR), '', 0 FROM mysql.event WHERE db = {name}"
-    );
+    let query = objects_query(database);
 
     let parse_object = |[kind, name, detail, position]: [String; 4]| {
         let is_sequence = kind == "SEQUENCE";
@@ -319,12 +334,9 @@ pub(super) async fn read_database_objects(
         .ok_or_else(|| unreadable_result_error(&query))
 }
 
-/// The size of each table of a database. InnoDB's statistics lag behind its files, which only an
-/// account with the `PROCESS` privilege may list.
-async fn read_table_bytes(
-    session: &mut RestoreSession,
-    database: &str,
-) -> Result<BTreeMap<ObjectKey, u64>, ChangeFailure> {
+/// InnoDB's statistics lag behind its files, which only an account with the `PROCESS` privilege may
+/// list.
+fn size_queries(database: &str) -> [String; 2] {
     let name = quote_string(database);
     let statistics_query = format!(
         "SELECT CAST(TABLE_NAME AS CHAR), COALESCE(DATA_LENGTH + INDEX_LENGTH, 0) \
@@ -338,7 +350,15 @@ async fn read_table_bytes(
          WHERE BINARY SUBSTRING_INDEX(NAME, '/', 1) = BINARY CONVERT({name} USING filename)\
          ) AS km_files GROUP BY km_file"
     );
+    [statistics_query, files_query]
+}
 
+/// The size of each table of a database.
+async fn read_table_bytes(
+    session: &mut RestoreSession,
+    database: &str,
+) -> Result<BTreeMap<ObjectKey, u64>, ChangeFailure> {
+    let [statistics_query, files_query] = size_queries(database);
     let statistics = session.query_rows(&statistics_query).await?;
     let files = match session.query_rows(&files_query).await {
         Err(ChangeFailure::SqlError { .. }) => Vec::new(),
@@ -366,7 +386,7 @@ async fn read_settings(
     pod: &PodRef,
     is_galera: bool,
 ) -> Result<RestoreServerSettings, ChangeFailure> {
-    let mut session = RestoreSession::open(api, pod).await?;
+    let mut session = RestoreSession::open_read_only(api, pod).await?;
     let [packet_size, distrusts, annotates, revokes, engine] = session
         .query_rows(SETTINGS_QUERY)
         .await?

@@ -21,7 +21,7 @@ use crate::backup::loader::LoadError;
 
 use super::blockers::{Blockers, LOCK_ERROR_CODES};
 use super::new_database::drop_unused_database;
-use super::session::RestoreSession;
+use super::session::{RestoreSession, database_options_query, tables_query};
 use super::survey::read_database_objects;
 use super::{RestoreStepError, Restorer};
 
@@ -52,6 +52,8 @@ impl Restorer<'_> {
             records = self
                 .write_swap_records(session, &inventory, &records)
                 .await?;
+            let names = self.live_and_staging_names();
+            (session.read_ahead(names.map(|name| database_options_query(&name)))).await?;
             for database in &scope.databases {
                 let options = session
                     .read_database_options(&scope.staging_database_name(database))
@@ -213,6 +215,8 @@ impl Restorer<'_> {
     ) -> Result<(), RestoreStepError> {
         let mut blockers = Blockers::default();
         loop {
+            let marker_query = tables_query(&self.job.scope.control_database);
+            (session.read_ahead([marker_query].into_iter().chain(self.catalog_queries()))).await?;
             let marker = self.read_progress_marker(session).await?.ok_or_else(|| {
                 ChangeFailure::Rejected(
                     "another client has dropped the staging databases".to_owned(),

@@ -99,6 +99,9 @@ impl Restorer<'_> {
                 self.pod.name
             )));
         }
+        if !self.is_galera() {
+            return Ok(());
+        }
         let marker = self.read_progress_marker(session).await?;
         for pod in self.other_galera_members() {
             let reading = async {

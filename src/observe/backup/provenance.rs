@@ -13,7 +13,7 @@ use model::cluster::snapshot::Snapshot;
 
 /// Aria keeps this time within its files, so a physical copy has the same. `list_data_directories` in
 /// `backup.sh` has the same two queries.
-const CREATION_TIME_QUERY: &str = "SELECT /* backup */ UNIX_TIMESTAMP(MIN(CREATE_TIME)) FROM information_schema.TABLES \
+pub const CREATION_TIME_QUERY: &str = "SELECT /* backup */ UNIX_TIMESTAMP(MIN(CREATE_TIME)) FROM information_schema.TABLES \
     WHERE TABLE_SCHEMA = 'mysql' AND ENGINE IN ('Aria', 'MyISAM')";
 /// An application's account sees only its own tables.
 const TABLE_TIMES_QUERY: &str = "SELECT /* backup */ DISTINCT UNIX_TIMESTAMP(CREATE_TIME) FROM information_schema.TABLES \

@@ -13,7 +13,7 @@ use model::cluster::snapshot::Snapshot;
 use sql::statement::database_name::{is_builtin_database, is_database_name};
 
 /// Selects the name, the number of tables (without views) and the size of every schema.
-const SCHEMAS_QUERY: &str = "SELECT km_s.SCHEMA_NAME, COUNT(km_t.TABLE_NAME), COALESCE(SUM(km_t.DATA_LENGTH), 0) FROM information_schema.SCHEMATA km_s LEFT JOIN \
+pub const SCHEMAS_QUERY: &str = "SELECT km_s.SCHEMA_NAME, COUNT(km_t.TABLE_NAME), COALESCE(SUM(km_t.DATA_LENGTH), 0) FROM information_schema.SCHEMATA km_s LEFT JOIN \
                        information_schema.TABLES km_t ON km_t.TABLE_SCHEMA = km_s.SCHEMA_NAME AND km_t.TABLE_TYPE <> 'VIEW' \
                        GROUP BY km_s.SCHEMA_NAME ORDER BY km_s.SCHEMA_NAME";
 

@@ -1,4 +1,4 @@
-//! Reads the configuration that `doctor` audits, in one round of parallel requests, and then the load.
+//! Reads the configuration that `doctor` audits, with parallel requests.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -21,7 +21,7 @@ use model::cluster::audit::{
     AuditFacts, GlobalVariables, ProvisioningClass, SetDefinition, UnusualTable, UnusualTables,
 };
 use model::cluster::dropped_clients::DroppedClient;
-use model::cluster::member_lookup::{galera_state_of, responding_server};
+use model::cluster::member_lookup::galera_state_of;
 use model::cluster::programs::ServerPrograms;
 use model::cluster::settings::ConfigSources;
 use model::cluster::snapshot::Snapshot;
@@ -34,7 +34,6 @@ use model::passwords::account::IS_LOADED_ACCOUNT;
 
 use crate::ObserveOptions;
 use crate::config::read_config_sources;
-use crate::inspect::load::read_load;
 use crate::inspect::logs::{LogQuery, LogUpdate, MergedLogs};
 use crate::next_start::read_server_settings;
 
@@ -67,7 +66,7 @@ const MAX_LOG_LINES: u32 = 10_000;
 
 const ER_STATEMENT_TIMEOUT: u32 = 1969;
 
-/// Reads what an audit requires beside `snapshot`. What is not read within `limit` is unknown.
+/// Reads the configuration that an audit requires beside `snapshot`. What is not read within `limit` is unknown.
 /// `nodes` and `classes` are shared by all clusters.
 pub async fn read_audit_facts(
     api: &Api,
@@ -77,34 +76,49 @@ pub async fn read_audit_facts(
     limit: Duration,
 ) -> AuditFacts {
     let scope = NamespaceScope::Namespace(&snapshot.target.namespace);
-    let ordinals = snapshot.members.keys().copied();
-    let variables = ordinals
-        .filter(|ordinal| responding_server(snapshot, *ordinal).is_some())
-        .map(|ordinal| async move {
-            let variables = read_within(limit, query_variables(api, snapshot, ordinal));
-            let variables = variables.await;
-            let settings = match &variables {
-                Fact::Known(_) => read_server_settings(api, snapshot, ordinal, limit).await,
+    let of_servers = async {
+        let queries = snapshot.servers_by_member().map(async |(member, _)| {
+            (
+                member,
+                read_within(limit, query_variables(api, snapshot, member)).await,
+            )
+        });
+        let variables = BTreeMap::from_iter(join_all(queries).await);
+        let settings = variables.iter().map(async |(member, variables)| {
+            let settings = match variables {
+                Fact::Known(_) => read_server_settings(api, snapshot, *member, limit).await,
                 Fact::Unknown(why) => Fact::Unknown(why.clone()),
             };
-            ((ordinal, variables), (ordinal, settings))
+            (*member, settings)
         });
+        let dropped = read_dropped_clients(api, snapshot, &variables, limit);
+        let (settings, dropped) = tokio::join!(
+            join_all(settings),
+            Box::pin(unknown_on_timeout(limit, dropped))
+        );
+        (variables, BTreeMap::from_iter(settings), dropped)
+    };
+    let of_sources = async {
+        let sources = read_within(limit, read_config_sources(api, snapshot)).await;
+        let release = unknown_on_timeout(limit, read_release_of(api, &sources)).await;
+        (sources, release)
+    };
 
     let (
         unusual_tables,
-        variables,
+        (variables, settings, dropped_clients),
         definitions,
         budgets,
         backup_cron_jobs,
         nodes,
         provisioning_classes,
         credentials,
-        config_sources,
+        (config_sources, release),
         programs,
         open_accounts,
     ) = tokio::join!(
         Box::pin(read_unusual_tables(api, snapshot, limit)),
-        join_all(variables),
+        Box::pin(of_servers),
         Box::pin(read_within(limit, read_definitions(api, snapshot))),
         Box::pin(unknown_on_timeout(
             limit,
@@ -117,25 +131,16 @@ pub async fn read_audit_facts(
         nodes,
         classes,
         Box::pin(check_stored_logins(api, snapshot, limit)),
-        Box::pin(read_within(limit, read_config_sources(api, snapshot))),
+        Box::pin(of_sources),
         Box::pin(read_programs(api, snapshot, limit)),
         Box::pin(read_within(limit, query_open_accounts(api, snapshot))),
-    );
-    let (variables, settings) = variables.into_iter().unzip();
-    let dropped = read_dropped_clients(api, snapshot, &variables, limit);
-    let (dropped_clients, release) = tokio::join!(
-        Box::pin(unknown_on_timeout(limit, dropped)),
-        Box::pin(unknown_on_timeout(
-            limit,
-            read_release_of(api, &config_sources)
-        )),
     );
     AuditFacts {
         dropped_clients,
         release,
         credentials,
         open_accounts,
-        load: Box::pin(read_load(api, snapshot, limit)).await,
+        load: BTreeMap::new(),
         programs,
         definitions,
         memory_limits: Fact::Known(
@@ -288,10 +293,8 @@ async fn open_with_limit(
     limit: Duration,
 ) -> Result<SqlConnection, ChangeFailure> {
     let pod = PodRef::for_member(snapshot, member);
-    let mut connection = SqlConnection::open_read_only(api, &pod).await?;
     let set_limit = format!("SET SESSION max_statement_time = {}", limit.as_secs_f64());
-    connection.execute(&set_limit).await?;
-    Ok(connection)
+    SqlConnection::open_read_only_with(api, &pod, Some(&set_limit)).await
 }
 
 async fn read_programs(

@@ -116,14 +116,13 @@ pub async fn find_unparsed(
     // The client reads a request in the mode of the one before.
     connection.execute(plain_mode).await?;
     let parsing = PARSING_SQL.trim_end_matches([';', '\n']);
-    connection
-        .execute_all(&[selection.as_str(), "USE information_schema", parsing])
-        .await?;
-    let rows = connection.execute("EXECUTE IMMEDIATE @find_unparsed").await;
+    let finding = "EXECUTE IMMEDIATE @find_unparsed";
+    let statements = [&selection, "USE information_schema", parsing, finding];
+    let results = connection.execute_all(&statements).await;
     connection
         .execute("SET SESSION sql_mode = @own_mode")
         .await?;
-    let rows = rows?;
+    let rows = results?.concat();
     let list = rows.last().and_then(|row| row.first()?.as_deref());
     serde_json::from_str(list.unwrap_or_default()).map_err(|_| {
         ChangeFailure::OutcomeUnknown("the list of programs is not readable".to_owned())

@@ -13,8 +13,10 @@ use indicatif::{ProgressState, ProgressStyle};
 use super::age::format_duration;
 use super::operation::{PlannedPhase, ProgressEvent};
 use super::progress::LiveLines;
+use super::silence::ScreenInUse;
 use super::style::TextStyle;
 use super::styled::{Span, StyledText};
+use super::transfer::describe_current_progress;
 
 /// The times stand in this column, unless a title is longer.
 const TITLE_WIDTH: usize = 44;
@@ -41,7 +43,7 @@ pub(super) const ASCII: Symbols = Symbols {
 pub(super) struct Checklist {
     state: Arc<Mutex<State>>,
     /// `None` while a question is asked.
-    live: Option<LiveLines>,
+    live: Option<(ScreenInUse, LiveLines)>,
 }
 
 struct State {
@@ -72,10 +74,12 @@ impl Checklist {
         self.live.get_or_insert_with(|| {
             // The width is measured for each frame, because the terminal may have been resized.
             let draw = move |_: &ProgressState, out: &mut dyn std::fmt::Write| {
-                let _ = out.write_str(&lock(&state).render(Term::stderr().size().1));
+                let (width, progress) = (Term::stderr().size().1, describe_current_progress());
+                let _ = out.write_str(&lock(&state).render(width, progress.as_deref()));
             };
             let style = ProgressStyle::with_template("{list}");
-            LiveLines::start(style.ok().map(|style| style.with_key("list", draw)))
+            let style = style.ok().map(|style| style.with_key("list", draw));
+            (ScreenInUse::begin(), LiveLines::start(style))
         });
         ended
     }
@@ -125,7 +129,7 @@ impl State {
         line + "\n"
     }
 
-    fn render(&self, width: u16) -> String {
+    fn render(&self, width: u16, progress: Option<&str>) -> String {
         let frame = self.since.elapsed().as_millis() as usize / 100;
         let spinner = self.symbols.spinner[frame % self.symbols.spinner.len()];
         let mut rest = StyledText::new(Some(width - 1));
@@ -136,6 +140,9 @@ impl State {
         {
             let indent = vec![Span::plain("    ")];
             rest.push_shortened(indent, TextStyle::Faint, &self.activity, MAX_ACTIVITY_LINES);
+        }
+        if let Some(progress) = progress {
+            rest.push_shortened(vec![Span::plain("    ")], TextStyle::Faint, progress, 1);
         }
         for phase in self.phases.iter().skip(1) {
             rest.push_line(TextStyle::Faint, format!("  {}", phase.title));

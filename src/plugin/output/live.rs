@@ -9,6 +9,8 @@ mod tests;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use super::silence::ScreenInUse;
+
 /// Escape codes that switch to the alternate screen, hide the cursor, and cut long lines instead of
 /// wrapping them.
 const ENTER_LIVE_SCREEN_CODES: &str = "\x1b[?1049h\x1b[?25l\x1b[?7l";
@@ -41,6 +43,7 @@ pub(super) fn screen_restore_codes_for_exit() -> &'static str {
 pub struct LiveScreen {
     lines: Vec<String>,
     is_active: bool,
+    screen: Option<ScreenInUse>,
 }
 
 impl LiveScreen {
@@ -51,6 +54,7 @@ impl LiveScreen {
         let mut out = String::from(SYNC_BEGIN_AND_END_CODES[0]);
         if !self.is_active {
             IS_LIVE_SCREEN_SHOWN.store(true, Ordering::Relaxed);
+            self.screen = Some(ScreenInUse::begin());
             out.push_str(ENTER_LIVE_SCREEN_CODES);
         }
         if self.lines.is_empty() {
@@ -87,6 +91,7 @@ impl LiveScreen {
     /// Returns the escape codes that restore the normal screen.
     pub fn leave(&mut self) -> &'static str {
         IS_LIVE_SCREEN_SHOWN.store(false, Ordering::Relaxed);
+        self.screen = None;
         if std::mem::take(&mut self.is_active) {
             LEAVE_LIVE_SCREEN_CODES
         } else {

@@ -1,4 +1,4 @@
-//! The lines of `-v`, on stderr.
+//! The streams that a user reads, with the lines of `-v`.
 
 use std::io;
 use std::io::Write;
@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use api::connection::log::RequestLog;
 
 use super::progress::above_live_lines;
+use super::silence::end_silence;
 
 /// A stream that several parts of the program write whole lines to.
 #[derive(Clone)]
@@ -31,16 +32,22 @@ impl SharedStream {
             let _ = stream.clone().write_all(format!("{line}\n").as_bytes());
         })
     }
-}
 
-impl Write for SharedStream {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+    /// Writes without ending a silence.
+    pub(super) fn write_aside(&self, bytes: &[u8]) -> io::Result<usize> {
         let mut stream = self.stream.lock().unwrap_or_else(PoisonError::into_inner);
         if self.may_have_live_lines {
             above_live_lines(|| stream.write(bytes))
         } else {
             stream.write(bytes)
         }
+    }
+}
+
+impl Write for SharedStream {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        end_silence();
+        self.write_aside(bytes)
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -4,9 +4,13 @@ use std::cell::{Cell, RefCell};
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
+use indicatif::{MultiProgress, ProgressBar, ProgressState, ProgressStyle};
 
 use api::process::Terminal;
+
+use super::age::format_duration;
+use super::silence::ScreenInUse;
+use super::transfer::describe_current_progress;
 
 /// How long to wait before showing the spinner. Most commands finish sooner, and a line that
 /// appears for a moment only distracts.
@@ -29,7 +33,7 @@ pub struct WaitIndicator {
     terminal: Terminal,
     message: &'static str,
     is_hidden: Cell<bool>,
-    spinner: RefCell<Option<LiveLines>>,
+    spinner: RefCell<Option<(ScreenInUse, LiveLines)>>,
 }
 
 impl WaitIndicator {
@@ -52,9 +56,9 @@ impl WaitIndicator {
             loop {
                 tokio::time::sleep(SPINNER_DELAY).await;
                 if !self.is_hidden.get() && self.spinner.borrow().is_none() {
-                    let template = format!("{{spinner}} {} ({{elapsed}})", self.message);
-                    let style = ProgressStyle::with_template(&template).ok();
-                    *self.spinner.borrow_mut() = Some(LiveLines::start(style));
+                    let screen = ScreenInUse::begin();
+                    let spinner = LiveLines::spinner(self.message, Duration::ZERO);
+                    *self.spinner.borrow_mut() = Some((screen, spinner));
                 }
             }
         };
@@ -92,6 +96,17 @@ pub(super) fn above_live_lines<T>(write: impl FnOnce() -> T) -> T {
 pub(super) struct LiveLines(ProgressBar);
 
 impl LiveLines {
+    /// One line with the progress of the current work, or else with `message`.
+    pub fn spinner(message: &'static str, waited: Duration) -> Self {
+        let draw = move |state: &ProgressState, out: &mut dyn std::fmt::Write| {
+            let text = describe_current_progress().unwrap_or_else(|| message.to_owned());
+            let time = format_duration((waited + state.elapsed()).as_secs());
+            let _ = write!(out, "{text} ({time})");
+        };
+        let style = ProgressStyle::with_template("{spinner} {text}").ok();
+        Self::start(style.map(|style| style.with_key("text", draw)))
+    }
+
     pub fn start(style: Option<ProgressStyle>) -> Self {
         let style = style.unwrap_or_else(ProgressStyle::default_spinner);
         let bar = LIVE_AREA.add(ProgressBar::new_spinner().with_style(style));

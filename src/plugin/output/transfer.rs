@@ -1,45 +1,40 @@
-//! Progress lines of a long transfer.
+//! The text that tells how far long work has come.
 
 #[cfg(test)]
 mod tests;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+pub use api::process::progress::ExpectedSize;
+use api::process::progress::Progress;
 use model::cluster::transfer::{ByteSize, is_past_warm_up};
 
-use super::Printer;
 use super::age::format_duration;
 
-/// The minimum time between two progress lines.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
-
-/// The size that a transfer is expected to have.
-#[derive(Clone, Copy, Debug)]
-pub enum ExpectedSize {
-    /// The approximate size, taken from the file itself or from the previous backup.
-    Approximate(u64),
-    /// The size of the data before compression.
-    Uncompressed(u64),
+/// Returns a callback that takes the number of bytes transferred.
+pub fn report_transfer(expected: ExpectedSize) -> impl FnMut(u64) {
+    let progress = Progress::start("", expected);
+    move |size| progress.set_bytes(size)
 }
 
-impl Printer {
-    /// Returns a callback that takes the number of bytes transferred, and prints a progress line
-    /// from time to time.
-    pub fn transfer_progress_reporter(&mut self, expected: ExpectedSize) -> impl FnMut(u64) {
-        let started = Instant::now();
-        let mut last_report = Instant::now();
-        move |size: u64| {
-            if last_report.elapsed() >= PROGRESS_INTERVAL {
-                last_report = Instant::now();
-                self.print_progress(&progress_line(size, started.elapsed(), expected));
-            }
-        }
+/// `None` if no work has anything to report.
+pub(super) fn describe_current_progress() -> Option<String> {
+    let progress = Progress::current()?;
+    let (size, elapsed) = (progress.bytes(), progress.elapsed());
+    let has_rate = size > 0 && elapsed.as_secs() > 0;
+    let amount = has_rate.then(|| progress_line(size, elapsed, progress.expected));
+    let subject = progress.subject.replace(char::is_control, " ");
+    match amount {
+        Some(amount) if subject.is_empty() => Some(amount),
+        Some(amount) => Some(format!("{subject}: {amount}")),
+        None => Some(subject).filter(|it| !it.is_empty()),
     }
 }
 
 fn progress_line(size: u64, elapsed: Duration, expected: ExpectedSize) -> String {
-    let rate = size / elapsed.as_secs().max(1);
+    let rate = (size as f64 / elapsed.as_secs_f64()) as u64;
     let estimate = match expected {
+        ExpectedSize::Unknown => String::new(),
         ExpectedSize::Approximate(total) => total
             .checked_sub(size)
             .filter(|_| is_past_warm_up(size, total, elapsed.as_secs()))

@@ -46,7 +46,7 @@ use crate::common::operation::request::OperationRequest;
 use crate::flags::global::GlobalArgs;
 use crate::flags::write::{ClusterChangeArgs, DryRun};
 use crate::output::operation::{OperationOutput, OperationReport, PlanOutput, ProgressEvent};
-use crate::output::transfer::ExpectedSize;
+use crate::output::transfer::{ExpectedSize, report_transfer};
 use crate::verbs::restore::args::{RestoreArgs, RestoreMethod};
 use crate::verbs::restore::logical::{LocalRestoreFiles, RestoreSource};
 
@@ -473,9 +473,8 @@ impl<'a> CopyRun<'a> {
         let dumping = async {
             let mut task = self.backup_task().await?;
             task.key = Some(self.dump_key.clone());
-            let report_bytes = context
-                .printer
-                .transfer_progress_reporter(ExpectedSize::Uncompressed(task.contents.data_bytes()));
+            let report_bytes =
+                report_transfer(ExpectedSize::Uncompressed(task.contents.data_bytes()));
             Ok(task.create_local_file(file, report_bytes).await?)
         };
         limits.apply(dumping).await.map_err(|it| {

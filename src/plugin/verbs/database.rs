@@ -255,8 +255,11 @@ fn create_database(
         let snapshot = Box::pin(observe_with_journal(&api, &target, options)).await?;
         let member = writable_member(&snapshot)?;
         let primary = PodRef::for_member(&snapshot, member);
-        let catalog = read_catalog(&api, &primary).await.map_err(read_failure)?;
-        let address = read_address(&api, &snapshot, member).await?;
+        let (catalog, address) = tokio::join!(
+            read_catalog(&api, &primary),
+            read_address(&api, &snapshot, member)
+        );
+        let (catalog, address) = (catalog.map_err(read_failure)?, address?);
         let creator = DatabaseCreator {
             api: &api,
             snapshot: &snapshot,

@@ -3,8 +3,7 @@
 pub mod args;
 pub mod screen;
 
-use std::time::{Duration, Instant};
-
+use api::process::progress::{ExpectedSize, Progress};
 use api::process::{run_async, with_time_limit};
 use api::{Api, PodRef};
 use diagnose::evidence::exit::ensure_exec_is_permitted;
@@ -18,7 +17,7 @@ use model::fact::Why;
 use model::failure::{Exit, Failure};
 use model::names::Ordinal;
 use observe::ObserveOptions;
-use observe::inspect::verify_data::table_check::{check_tables, list_checkable_tables};
+use observe::inspect::verify_data::table_check::check_tables;
 use observe::inspect::verify_data::{
     ComparedServerConnection, add_extra_definitions, compare_table,
 };
@@ -29,11 +28,7 @@ use self::screen::VerifyDataReport;
 use self::screen::checked_tables::TableCheckReport;
 use crate::common::cluster::{connect_with_password, select_target_to_change};
 use crate::common::context::CommandContext;
-use crate::output::Printer;
 use crate::output::command_line::InheritedFlags;
-
-/// Minimum interval between two progress lines.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Runs `verify-data`: compares the rows of all servers, and checks their tables on request.
 pub fn run_verify_data(
@@ -56,10 +51,10 @@ pub fn run_verify_data(
         ensure_exec_is_permitted(&snapshot)?;
         if args.check_tables {
             let flags = InheritedFlags::of(global, false);
-            let check = Box::pin(check_and_compare(&api, &snapshot, args, &flags, printer));
+            let check = Box::pin(check_and_compare(&api, &snapshot, args, &flags));
             return with_time_limit(args.timeout, "not all tables were read", check).await;
         }
-        let comparison = Box::pin(compare_servers(&api, &snapshot, &args.database, printer));
+        let comparison = Box::pin(compare_servers(&api, &snapshot, &args.database));
         with_time_limit(args.timeout, "not all tables were compared", comparison).await
     };
 
@@ -72,12 +67,11 @@ async fn check_and_compare(
     snapshot: &Snapshot,
     args: &VerifyDataArgs,
     flags: &InheritedFlags,
-    printer: &mut Printer,
 ) -> Result<VerifyDataReport, Failure> {
     let mut members = Vec::new();
     for (ordinal, member) in snapshot.expected_members() {
         let checked = match member.server.as_result() {
-            Ok(server) => check_member(api, &PodRef::for_member(snapshot, ordinal), args, printer)
+            Ok(server) => check_member(api, &PodRef::for_member(snapshot, ordinal), args)
                 .await
                 .map(|tables| {
                     let account = server
@@ -127,7 +121,7 @@ async fn check_and_compare(
     );
     // Reading a damaged table would start the server's automatic repair, which can lose rows.
     let mut report = if replicates && members.len() > 1 && check.is_intact != Some(false) {
-        let compared = compare_servers(api, snapshot, &args.database, printer).await;
+        let compared = compare_servers(api, snapshot, &args.database).await;
         compared.unwrap_or_else(|failure| {
             VerifyDataReport::without_comparison(
                 &snapshot.target,
@@ -145,26 +139,17 @@ async fn check_member(
     api: &Api,
     pod: &PodRef,
     args: &VerifyDataArgs,
-    printer: &mut Printer,
 ) -> Result<Vec<(StoredTable, TableCondition)>, Why> {
-    let mut tables = list_checkable_tables(api, pod).await?;
-    tables.retain(|table| {
+    let is_selected = |table: &StoredTable| {
         is_database_name(&table.database)
             && (args.database.is_empty() || args.database.contains(&table.database))
-    });
-
-    let mut last_report = Instant::now();
-    let report_progress = |table: &StoredTable| {
-        if last_report.elapsed() >= PROGRESS_INTERVAL {
-            last_report = Instant::now();
-            printer.print_progress(&format!(
-                "checking {} on {}",
-                table.qualified_name(),
-                pod.name
-            ));
-        }
     };
-    Ok(check_tables(api, pod, tables, report_progress).await?)
+    let mut progress = None;
+    let report_progress = |table: &StoredTable| {
+        let subject = format!("checking {} on {}", table.qualified_name(), pod.name);
+        progress.replace(Progress::start(subject, ExpectedSize::Unknown));
+    };
+    Ok(check_tables(api, pod, is_selected, report_progress).await?)
 }
 
 fn nothing_to_compare(snapshot: &Snapshot, message: String) -> Failure {
@@ -193,7 +178,6 @@ pub(super) async fn compare_servers(
     api: &Api,
     snapshot: &Snapshot,
     databases: &[String],
-    printer: &mut Printer,
 ) -> Result<VerifyDataReport, Failure> {
     ensure_comparable(snapshot)?;
     let is_galera = Topology::from_snapshot(snapshot) == Topology::Galera;
@@ -253,22 +237,16 @@ pub(super) async fn compare_servers(
     }
     let tables: Vec<_> = tables.into_iter().filter(is_selected).collect();
 
-    let mut last_report = Instant::now();
-    let mut rows = 0;
+    let (mut rows, mut progress) = (0, None);
     let mut compared = Vec::new();
     for (index, table) in tables.iter().enumerate() {
         let report_progress = |count: u64| {
             rows += count;
-            if last_report.elapsed() >= PROGRESS_INTERVAL {
-                last_report = Instant::now();
-                printer.print_progress(&format!(
-                    "{rows} rows so far; table {} of {}: {}.{}",
-                    index + 1,
-                    tables.len(),
-                    table.database,
-                    table.name
-                ));
-            }
+            let (number, total) = (index + 1, tables.len());
+            let (database, name) = (&table.database, &table.name);
+            let subject =
+                format!("{rows} rows so far; table {number} of {total}: {database}.{name}");
+            progress.replace(Progress::start(subject, ExpectedSize::Unknown));
         };
         compared.push(compare_table(&mut reference, &mut others, table, report_progress).await);
     }

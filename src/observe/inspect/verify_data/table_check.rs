@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 use api::sql::connection::SqlConnection;
+use api::sql::xml::SqlValue;
 use api::writes::ChangeFailure;
 use api::{Api, PodRef};
 use model::cluster::verify_data::table_check::{StoredTable, TableCondition};
@@ -30,15 +31,7 @@ const TABLES_QUERY: &str = "SELECT TABLE_SCHEMA, TABLE_NAME, ENGINE FROM informa
     WHERE TABLE_TYPE IN ('BASE TABLE', 'SYSTEM VERSIONED') \
     AND TABLE_SCHEMA NOT IN ('information_schema', 'performance_schema') ORDER BY 1, 2";
 
-/// Lists the tables of a server that can be checked, including the system tables.
-pub async fn list_checkable_tables(
-    api: &Api,
-    pod: &PodRef,
-) -> Result<Vec<StoredTable>, ChangeFailure> {
-    let mut connection = SqlConnection::open_read_only(api, pod).await?;
-    let rows = connection.execute(TABLES_QUERY).await?;
-    connection.close();
-
+fn parse_checkable_tables(rows: Vec<Vec<SqlValue>>) -> Vec<StoredTable> {
     let tables = rows.into_iter().filter_map(|row| {
         let mut values = row.into_iter();
         Some(StoredTable {
@@ -47,18 +40,19 @@ pub async fn list_checkable_tables(
             engine: values.next()?,
         })
     });
-    Ok(tables.filter(StoredTable::can_be_checked).collect())
+    tables.filter(StoredTable::can_be_checked).collect()
 }
 
-/// Checks the tables one at a time, and returns each with its condition. `report_progress` gets
-/// the current table, also while its check runs.
+/// Checks the selected tables one at a time, including the system tables, and returns each with its
+/// condition. `report_progress` gets the current table.
 pub async fn check_tables(
     api: &Api,
     pod: &PodRef,
-    tables: Vec<StoredTable>,
+    is_selected: impl Fn(&StoredTable) -> bool,
     mut report_progress: impl FnMut(&StoredTable),
 ) -> Result<Vec<(StoredTable, TableCondition)>, ChangeFailure> {
-    let mut checker = TableChecker::open(api, pod).await?;
+    let (mut checker, mut tables) = TableChecker::open(api, pod).await?;
+    tables.retain(is_selected);
     let mut conditions = Vec::new();
     while conditions.len() < tables.len() {
         let rest = &tables[conditions.len()..];
@@ -95,18 +89,22 @@ struct TableChecker {
 }
 
 impl TableChecker {
-    async fn open(api: &Api, pod: &PodRef) -> Result<Self, ChangeFailure> {
+    /// Also lists the tables of the server.
+    async fn open(api: &Api, pod: &PodRef) -> Result<(Self, Vec<StoredTable>), ChangeFailure> {
         let open = || SqlConnection::open_read_only(api, pod);
         let (mut connection, mut watcher) = tokio::try_join!(open(), open())?;
         let limit = format!("SET SESSION lock_wait_timeout = {MAX_LOCK_WAIT_SECONDS}");
         // No check may begin before both have logged in.
-        tokio::try_join!(connection.execute(&limit), watcher.execute(&limit))?;
+        let listing = [TABLES_QUERY, &limit];
+        let (listed, _) =
+            tokio::try_join!(connection.execute_all(&listing), watcher.execute(&limit))?;
         let has_no_id = || ChangeFailure::NotRun("the server reports no connection id".to_owned());
-        Ok(Self {
+        let checker = Self {
             connection_id: connection.id().ok_or_else(has_no_id)?,
             connection,
             watcher,
-        })
+        };
+        Ok((checker, parse_checkable_tables(listed.concat())))
     }
 
     /// Adds the conditions of the tables, up to the one whose statement fails.
@@ -140,8 +138,8 @@ impl TableChecker {
         let id = self.connection_id;
         let mut running = pin!(self.connection.next_result_set());
         let mut is_cancelled = false;
+        report_progress(table);
         let result = loop {
-            report_progress(table);
             if let Ok(result) = timeout(WATCH_INTERVAL, &mut running).await {
                 break result;
             }

@@ -55,7 +55,7 @@ pub struct ClusterHandle<'a> {
     pub api: Api,
     pub target: Target,
     pub process: &'a Process,
-    pub(super) backup_key: Option<KeySource>,
+    pub backup_key: Option<KeySource>,
     pub stateful_set: Workload,
     /// The complete StatefulSet, as the API server returned it.
     pub workload_json: Value,

@@ -33,7 +33,7 @@ use crate::common::cluster::select_target_to_change;
 use crate::flags::backup::HelperPodArgs;
 use crate::flags::global::GlobalArgs;
 use crate::output::Printer;
-use crate::output::transfer::ExpectedSize;
+use crate::output::transfer::{ExpectedSize, report_transfer};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StorageAccess {
@@ -266,10 +266,7 @@ impl<'a> StorageOpener<'a> {
             if storage.is_local() && key.is_none() {
                 if stored.description.is_some() {
                     storage
-                        .verify_backup(
-                            &path,
-                            &mut printer.transfer_progress_reporter(expected_size),
-                        )
+                        .verify_backup(&path, &mut report_transfer(expected_size))
                         .await?;
                 }
                 return Ok(LocalBackup {
@@ -294,7 +291,7 @@ impl<'a> StorageOpener<'a> {
                 &stored,
                 key.as_ref(),
                 &copy,
-                printer.transfer_progress_reporter(expected_size),
+                report_transfer(expected_size),
             )
             .await?;
             Ok(LocalBackup {

@@ -34,8 +34,8 @@ fn a_wait_shows_its_cause_in_any_width_and_cannot_control_the_terminal() {
     let why = "its log ends with: \x1b[2J no space left on device";
     state.advance(&ProgressEvent::new(&OperationEvent::Waiting { why }));
 
-    let wide = state.render(80);
+    let wide = state.render(80, None);
     assert!(words(&wide).ends_with("no space left on device replace db-2 convert db-2"));
     assert!(wide.is_ascii() && !wide.contains('\x1b'), "{wide}");
-    assert!(state.render(30).lines().all(|line| line.len() < 30));
+    assert!(state.render(30, None).lines().all(|line| line.len() < 30));
 }

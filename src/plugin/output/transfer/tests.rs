@@ -5,7 +5,7 @@ fn an_estimate_is_given_only_while_it_can_be_true() {
     let line = |size: u64| {
         progress_line(
             size << 20,
-            PROGRESS_INTERVAL,
+            Duration::from_secs(10),
             ExpectedSize::Approximate(400 << 20),
         )
     };
@@ -18,7 +18,7 @@ fn an_estimate_is_given_only_while_it_can_be_true() {
 
     let compressed = progress_line(
         100 << 20,
-        PROGRESS_INTERVAL,
+        Duration::from_secs(10),
         ExpectedSize::Uncompressed(5 << 30),
     );
     assert!(!compressed.contains("left"), "{compressed}");

@@ -36,7 +36,7 @@ use crate::common::context::CommandContext;
 use crate::flags::backup::HelperPodArgs;
 use crate::flags::global::GlobalArgs;
 use crate::output::Printer;
-use crate::output::transfer::ExpectedSize;
+use crate::output::transfer::{ExpectedSize, report_transfer};
 
 /// Runs `backup create`.
 pub fn run_backup_create(
@@ -337,9 +337,7 @@ async fn create_backup_at(
         _ if place.is_stdin_or_stdout() => {
             let stdout = StreamWriter(printer.take_stdout());
             let work_in_progress = async {
-                let result = task
-                    .stream_to(stdout, printer.transfer_progress_reporter(expected_size))
-                    .await;
+                let result = task.stream_to(stdout, report_transfer(expected_size)).await;
                 result.map_err(|error| explain(error.into()))
             };
             await_or_cancel(process, args.timeout, Box::pin(work_in_progress)).await
@@ -351,11 +349,7 @@ async fn create_backup_at(
                     return Err(StorageError::AlreadyExists(place.to_string()).into());
                 }
                 let result = task
-                    .create_in_storage(
-                        storage,
-                        &path,
-                        printer.transfer_progress_reporter(expected_size),
-                    )
+                    .create_in_storage(storage, &path, report_transfer(expected_size))
                     .await;
                 result.map_err(|error| explain(error.into()))
             };

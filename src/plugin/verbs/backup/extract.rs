@@ -33,7 +33,7 @@ use crate::common::backup::test_restore::TemporaryServerRestore;
 use crate::common::context::CommandContext;
 use crate::flags::backup::HelperPodArgs;
 use crate::output::Printer;
-use crate::output::transfer::ExpectedSize;
+use crate::output::transfer::{ExpectedSize, report_transfer};
 
 /// Runs `backup extract`.
 pub fn run_backup_extract(
@@ -120,8 +120,7 @@ async fn extract_from_own_dump(
         };
 
         let stdout = (args.to == Path::new("-")).then(|| printer.take_stdout());
-        let report_bytes =
-            printer.transfer_progress_reporter(ExpectedSize::Approximate(stored.size_bytes));
+        let report_bytes = report_transfer(ExpectedSize::Approximate(stored.size_bytes));
         Ok(Some(match stdout {
             Some(stdout) => extraction.stream_to(stdout, report_bytes).await?,
             None => extraction.create_local_file(&args.to, report_bytes).await?,
@@ -164,86 +163,86 @@ impl DumpExtraction<'_> {
             None => None,
         };
 
-        let dump_from_server =
-            async |server: &TemporaryServer, backup: &BackupDescription, printer: &mut Printer| {
-                let as_of = match &changes {
-                    Some((until, changes)) => (
-                        *until,
-                        Some(apply_binlog_changes(server, changes, printer).await?),
-                    ),
-                    None => (backup.as_of(), backup.gtid.clone()),
-                };
-
-                let mut contents = server
-                    .read_contents()
-                    .await
-                    .map_err(|error| error.to_failure())?;
-                contents.databases =
-                    select_databases(contents.databases, self.databases, "the backup")?;
-                contents.has_all_databases = Some(
-                    self.databases.is_empty()
-                        && BackupScope::from_backup(backup).has_all_user_databases(),
-                );
-                contents.events.clone_from(&backup.contents.events);
-                contents
-                    .qualified_events
-                    .clone_from(&backup.contents.qualified_events);
-                contents.forget_events_of_other_databases();
-                contents
-                    .data_directories
-                    .clone_from(&backup.contents.data_directories);
-                contents.server_settings = changes
-                    .as_ref()
-                    .and_then(|(_, it)| it.settings.last())
-                    .or(backup.contents.server_settings.as_ref())
-                    .cloned();
-
-                let names: Vec<&str> = contents
-                    .databases
-                    .iter()
-                    .map(|database| database.name.as_str())
-                    .collect();
-                printer.print_progress(&format!(
-                    "dumping {} from the temporary server to {}",
-                    join_database_names(&names),
-                    self.output_path.display()
-                ));
-
-                let stdout = (self.output_path == Path::new("-")).then(|| printer.take_stdout());
-                let report_bytes = printer
-                    .transfer_progress_reporter(ExpectedSize::Uncompressed(contents.data_bytes()));
-                let loaded = server.loaded_dump.get();
-                let task = BackupTask {
-                    key: None,
-                    api: server.api(),
-                    pod: server.pod.clone(),
-                    member: None,
-                    method: BackupCreationMethod::Logical,
-                    has_binlog: false,
-                    contents,
-                    options: DumpOptions {
-                        accounts_to_include: AccountScope::for_databases(self.databases),
-                        has_no_concurrent_writes: true,
-                        is_partial: loaded.is_some_and(|loaded| !loaded.drops_databases),
-                        extra_views: loaded
-                            .map_or_else(Vec::new, |loaded| loaded.rejected_views.clone()),
-                        omissions_of_original_backup: backup.omissions.clone(),
-                        is_original_backup_incomplete: backup.is_incomplete,
-                        ..DumpOptions::default()
-                    },
-                    origin: backup.origin.clone(),
-                    galera_position: backup.galera_position,
-                    data_time_and_gtid: Some(as_of),
-                    clock: cluster.process.clock,
-                };
-
-                if let Some(stdout) = stdout {
-                    return Ok(task.stream_to(StreamWriter(stdout), report_bytes).await?);
-                }
-                task.create_local_file(self.output_path, report_bytes)
-                    .await
-                    .map_err(|error| error.to_failure())
+        let dump_from_server = async |server: &TemporaryServer,
+                                      backup: &BackupDescription,
+                                      printer: &mut Printer| {
+            let as_of = match &changes {
+                Some((until, changes)) => (
+                    *until,
+                    Some(apply_binlog_changes(server, changes, printer).await?),
+                ),
+                None => (backup.as_of(), backup.gtid.clone()),
             };
+
+            let mut contents = server
+                .read_contents()
+                .await
+                .map_err(|error| error.to_failure())?;
+            contents.databases =
+                select_databases(contents.databases, self.databases, "the backup")?;
+            contents.has_all_databases = Some(
+                self.databases.is_empty()
+                    && BackupScope::from_backup(backup).has_all_user_databases(),
+            );
+            contents.events.clone_from(&backup.contents.events);
+            contents
+                .qualified_events
+                .clone_from(&backup.contents.qualified_events);
+            contents.forget_events_of_other_databases();
+            contents
+                .data_directories
+                .clone_from(&backup.contents.data_directories);
+            contents.server_settings = changes
+                .as_ref()
+                .and_then(|(_, it)| it.settings.last())
+                .or(backup.contents.server_settings.as_ref())
+                .cloned();
+
+            let names: Vec<&str> = contents
+                .databases
+                .iter()
+                .map(|database| database.name.as_str())
+                .collect();
+            printer.print_progress(&format!(
+                "dumping {} from the temporary server to {}",
+                join_database_names(&names),
+                self.output_path.display()
+            ));
+
+            let stdout = (self.output_path == Path::new("-")).then(|| printer.take_stdout());
+            let report_bytes = report_transfer(ExpectedSize::Uncompressed(contents.data_bytes()));
+            let loaded = server.loaded_dump.get();
+            let task = BackupTask {
+                key: None,
+                api: server.api(),
+                pod: server.pod.clone(),
+                member: None,
+                method: BackupCreationMethod::Logical,
+                has_binlog: false,
+                contents,
+                options: DumpOptions {
+                    accounts_to_include: AccountScope::for_databases(self.databases),
+                    has_no_concurrent_writes: true,
+                    is_partial: loaded.is_some_and(|loaded| !loaded.drops_databases),
+                    extra_views: loaded
+                        .map_or_else(Vec::new, |loaded| loaded.rejected_views.clone()),
+                    omissions_of_original_backup: backup.omissions.clone(),
+                    is_original_backup_incomplete: backup.is_incomplete,
+                    ..DumpOptions::default()
+                },
+                origin: backup.origin.clone(),
+                galera_position: backup.galera_position,
+                data_time_and_gtid: Some(as_of),
+                clock: cluster.process.clock,
+            };
+
+            if let Some(stdout) = stdout {
+                return Ok(task.stream_to(StreamWriter(stdout), report_bytes).await?);
+            }
+            task.create_local_file(self.output_path, report_bytes)
+                .await
+                .map_err(|error| error.to_failure())
+        };
 
         let (_, _, extracted_backup) = TemporaryServerRestore {
             backup: self.backup,

@@ -21,7 +21,7 @@ use crate::flags::global::GlobalArgs;
 use crate::flags::write::DryRun;
 use crate::output::Printer;
 use crate::output::prompt::Prompter;
-use crate::output::transfer::ExpectedSize;
+use crate::output::transfer::{ExpectedSize, report_transfer};
 
 /// Runs `backup prune`.
 pub fn run_backup_prune(
@@ -121,8 +121,7 @@ async fn plan_prune(
 
         let place = args.folder.join(&backup.name);
         printer.print_progress(&format!("verifying {place}"));
-        let mut report_bytes =
-            printer.transfer_progress_reporter(ExpectedSize::Approximate(backup.size_bytes));
+        let mut report_bytes = report_transfer(ExpectedSize::Approximate(backup.size_bytes));
         match storage
             .verify_backup(&place.path(), &mut report_bytes)
             .await

@@ -20,7 +20,7 @@ use crate::common::backup::test_restore::TemporaryServerRestore;
 use crate::common::context::CommandContext;
 use crate::flags::global::GlobalArgs;
 use crate::output::Printer;
-use crate::output::transfer::ExpectedSize;
+use crate::output::transfer::{ExpectedSize, report_transfer};
 
 /// Runs `backup verify`.
 pub fn run_backup_verify(
@@ -61,8 +61,7 @@ async fn verify_checksum(
     let path = single_backup_path(place)?;
     let checking = async |storage: &dyn Storage| {
         let file = storage.require_file(&path).await?;
-        let mut report_bytes =
-            printer.transfer_progress_reporter(ExpectedSize::Approximate(file.size_bytes));
+        let mut report_bytes = report_transfer(ExpectedSize::Approximate(file.size_bytes));
         let (backup, key) = if args.decrypt_with.is_some() {
             storages.describe_with_key(storage, place).await?
         } else {

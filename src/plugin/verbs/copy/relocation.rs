@@ -24,7 +24,7 @@ use super::screen::move_plan::MoveOutline;
 use super::{CopyRun, EarlyEnd, Limits};
 use crate::common::operation::context::OperationContext;
 use crate::output::operation::{OperationReport, PlanOutput};
-use crate::output::transfer::ExpectedSize;
+use crate::output::transfer::{ExpectedSize, report_transfer};
 
 pub(super) struct Relocation<'a> {
     run: &'a CopyRun<'a>,
@@ -208,7 +208,7 @@ impl<'a> Relocation<'a> {
         let following = async {
             run.announce(context, CopyStep::CatchUp);
             let mut follower = {
-                let progress = &mut bytes_reporter(context);
+                let progress = &mut report_transfer(ExpectedSize::Unknown);
                 Box::pin(Follower::catch_up(
                     self.servers,
                     (plan, open),
@@ -218,14 +218,17 @@ impl<'a> Relocation<'a> {
                 .await?
             };
             run.announce(context, CopyStep::Compare);
-            let differences = Box::pin(follower.compare(&mut bytes_reporter(context))).await?;
+            let differences =
+                Box::pin(follower.compare(&mut report_transfer(ExpectedSize::Unknown))).await?;
             self.add_checks(checked, &differences).await?;
-            Box::pin(follower.prove_later_changes(&mut bytes_reporter(context))).await?;
+            Box::pin(follower.prove_later_changes(&mut report_transfer(ExpectedSize::Unknown)))
+                .await?;
             if !run.args.is_final {
                 return Ok(Instant::now());
             }
             run.announce(context, CopyStep::Pause);
-            Box::pin(follower.close_source(pauses, &mut bytes_reporter(context))).await
+            Box::pin(follower.close_source(pauses, &mut report_transfer(ExpectedSize::Unknown)))
+                .await
         };
         let setback = match limits.apply(async { Ok(following.await) }).await {
             Ok(Ok(paused_at)) => return Ok((report, paused_at)),
@@ -314,8 +317,4 @@ impl<'a> Relocation<'a> {
         let switches = Box::pin(checking).await;
         (self.run.messages).add_checks(report, differences, switches, self.run.args.ignore_clients)
     }
-}
-
-fn bytes_reporter<'a>(context: &'a mut OperationContext<'_>) -> impl FnMut(u64) + 'a {
-    (context.printer).transfer_progress_reporter(ExpectedSize::Approximate(0))
 }

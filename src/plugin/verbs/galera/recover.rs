@@ -218,7 +218,7 @@ async fn are_rows_identical(
         context
             .printer
             .print_progress("the cluster has a zero UUID: comparing the rows of its members");
-        let report = compare_servers(api, &snapshot, &[], context.printer).await?;
+        let report = compare_servers(api, &snapshot, &[]).await?;
         context
             .printer
             .print_to_stderr(|out| report.render(false, out));

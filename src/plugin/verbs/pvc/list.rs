@@ -47,7 +47,6 @@ pub fn run_pvc_list(args: &PvcListArgs, context: &mut CommandContext) -> Result<
             process.home.as_deref(),
         ))
         .await?;
-        api.open_spare_connections();
         let api =
             with_password_from_secret(api, global.password_from.as_ref(), args.all_namespaces)
                 .await?

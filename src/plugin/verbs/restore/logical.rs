@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use api::PodRef;
-use api::process::{Process, run_async, run_until_interrupted};
+use api::process::{Process, run_until_interrupted};
 use diagnose::report::command::NextCommand;
 use diagnose::report::refusal::Refusal;
 use execute::backup::storage::local::{PartialFile, remove_local_backup};
@@ -49,42 +49,40 @@ use crate::verbs::backup::extract::DumpExtraction;
 const RESTORE_ID_LENGTH: usize = 6;
 
 pub(super) fn run_logical_restore(args: &RestoreArgs, context: &mut CommandContext) -> Exit {
-    let CommandContext {
-        global,
-        process,
-        printer,
-    } = context;
     let mut temporary_files = Vec::new();
-    let prepared = LocalRestoreFiles::from_args(args, process).and_then(|files| {
-        let backup_location = spool_stdin(args, &files, process, &mut temporary_files)?;
-        let mut preparation = LogicalRestorePreparation {
-            global,
-            args,
-            backup_location,
-            files,
-            temporary_files: &mut temporary_files,
-            later_time_note: None,
-            key_source: None,
-        };
-        run_async(false, async {
-            let site =
-                ClusterHandle::find(global, args.cluster_change.target.as_ref(), None, process)
-                    .await?;
-            let api = site.api.clone();
-            Ok((
-                Box::pin(preparation.prepare_request(&site, None, printer)).await?,
-                api,
-            ))
-        })
+    let located = LocalRestoreFiles::from_args(args, &context.process).and_then(|files| {
+        let place = spool_stdin(args, &files, &mut context.process, &mut temporary_files)?;
+        Ok((place, files))
     });
-
-    let (exit, may_be_resumed) = match prepared {
-        Ok((restore, earlier_api)) => {
-            let intent = Intent::LogicalRestore(Box::new(restore));
-            run_restore_operation(&intent, args, Some(&earlier_api), context)
-        }
-        Err(failure) => (printer.conclude(Err(failure)), false),
+    let (backup_location, files) = match located {
+        Ok(located) => located,
+        Err(failure) => return context.printer.conclude(Err(failure)),
     };
+
+    let (exit, may_be_resumed) = run_restore_operation(
+        async |context, api, target| {
+            let mut site = ClusterHandle::new(api.clone(), target.clone(), context.process).await?;
+            site.backup_key.clone_from(&context.global.backup_key);
+            let mut preparation = LogicalRestorePreparation {
+                global: context.global,
+                args,
+                backup_location,
+                files,
+                temporary_files: &mut temporary_files,
+                later_time_note: None,
+                key_source: None,
+            };
+            let preparing = preparation.prepare_request(&site, None, context.printer);
+            let request = Box::pin(preparing).await?;
+            if context.interrupt_count.get() > 0 {
+                let message = "interrupted; nothing was changed";
+                return Err(Failure::new(FailureKind::Interrupted, message));
+            }
+            Ok(Intent::LogicalRestore(Box::new(request)))
+        },
+        args,
+        context,
+    );
 
     for file in &temporary_files {
         if may_be_resumed {

@@ -257,7 +257,7 @@ impl RestoreJob {
     /// Returns the total size in bytes of the dump's statements that insert rows into the staging
     /// databases.
     #[must_use]
-    pub(crate) fn bytes_to_stage(&self, inventory: &DumpInventory) -> u64 {
+    pub fn bytes_to_stage(&self, inventory: &DumpInventory) -> u64 {
         let staged = self.scope.databases.iter().flat_map(|database| {
             database
                 .selected_objects(inventory)
