@@ -4,6 +4,7 @@ pub mod connect;
 pub mod exec;
 pub mod objects;
 pub mod oidc;
+mod reading_ahead;
 pub mod requests;
 pub mod session;
 mod shells;

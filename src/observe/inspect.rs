@@ -4,7 +4,7 @@ pub mod catalog;
 pub mod client_access;
 pub mod definitions;
 pub mod doctor;
-pub mod load;
+pub(crate) mod load;
 pub mod logged_writes;
 pub mod logs;
 pub mod programs;

@@ -2,11 +2,15 @@
 
 use super::*;
 use crate::support::world::client::SqlReply;
+use crate::support::world::tables::render_dump;
 
 /// A command, and its limits for the round trips in a row and for the execs.
-type Limits = (&'static [&'static str], usize, usize);
+type Limits<'a> = (&'a [&'a str], usize, usize);
 
-async fn assert_within(cluster: fn() -> SimCluster, (args, max_rounds, max_execs): Limits) {
+async fn assert_within(
+    cluster: impl Fn() -> SimCluster,
+    (args, max_rounds, max_execs): Limits<'_>,
+) {
     let mut log = String::new();
     // On a busy machine, the requests of one round can arrive far apart.
     for milliseconds in [20, 100, 500] {
@@ -53,6 +57,21 @@ async fn commands_that_change_galera() {
     for limits in [(STOP, 120, 15), (&["restart", "db", "-y"], 62, 6)] {
         assert_within(|| cluster(true), limits).await;
     }
+}
+
+#[tokio::test]
+async fn a_restore() {
+    let folder = tempfile::tempdir().unwrap();
+    let dump = folder.path().join("dump");
+    let args = ["restore", "db", "--from", dump.to_str().unwrap(), "-y"];
+    let cluster = || {
+        // An earlier attempt has saved the replaced tables there.
+        std::fs::remove_dir_all(&folder).unwrap();
+        std::fs::create_dir(&folder).unwrap();
+        std::fs::write(&dump, render_dump("shop", "older rows")).unwrap();
+        SimCluster::replication("shop", "db", 1)
+    };
+    assert_within(cluster, (&args, 70, 5)).await;
 }
 
 #[tokio::test]

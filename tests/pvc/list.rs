@@ -109,6 +109,7 @@ async fn what_a_left_over_volume_is_worth_depends_on_the_members() {
     );
     // In use while its pod is crash-looping, and wanted without a pod.
     assert_eq!(json["items"][1]["verdict"], "inUse");
+    world.lock().cluster("db").controller.is_active = false;
     world.lock().cluster("db").member(1).pod = PodState::Absent;
     let (_, json) = document(&world, &["pvc", "list", "db"]).await;
     assert_eq!(json["items"][1]["verdict"], "wanted");

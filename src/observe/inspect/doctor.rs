@@ -1,4 +1,4 @@
-//! Reads the configuration that `doctor` audits, with parallel requests.
+//! Reads the configuration that `doctor` audits, with parallel requests, and then the load.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -34,6 +34,7 @@ use model::passwords::account::IS_LOADED_ACCOUNT;
 
 use crate::ObserveOptions;
 use crate::config::read_config_sources;
+use crate::inspect::load::read_load;
 use crate::inspect::logs::{LogQuery, LogUpdate, MergedLogs};
 use crate::next_start::read_server_settings;
 
@@ -66,7 +67,7 @@ const MAX_LOG_LINES: u32 = 10_000;
 
 const ER_STATEMENT_TIMEOUT: u32 = 1969;
 
-/// Reads the configuration that an audit requires beside `snapshot`. What is not read within `limit` is unknown.
+/// Reads what an audit requires beside `snapshot`. What is not read within `limit` is unknown.
 /// `nodes` and `classes` are shared by all clusters.
 pub async fn read_audit_facts(
     api: &Api,
@@ -140,7 +141,7 @@ pub async fn read_audit_facts(
         release,
         credentials,
         open_accounts,
-        load: BTreeMap::new(),
+        load: Box::pin(read_load(api, snapshot, limit)).await,
         programs,
         definitions,
         memory_limits: Fact::Known(

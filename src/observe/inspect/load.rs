@@ -23,7 +23,7 @@ const COUNTERS_QUERY: &str = "SHOW GLOBAL STATUS WHERE Variable_name RLIKE \
 
 /// Reads all servers that respond, and watches them if one is suspect. Nothing else should run in
 /// their containers meanwhile.
-pub async fn read_load(
+pub(crate) async fn read_load(
     api: &Api,
     snapshot: &Snapshot,
     limit: Duration,

@@ -174,6 +174,13 @@ pub async fn connect_with_password(
     with_password_from_secret(api, global.password_from.as_ref(), is_all_namespaces).await
 }
 
+/// Like [`connect_with_password`], for a command that sends a single request before its first check.
+pub async fn connect_for_checks(global: &GlobalArgs, process: &Process) -> Result<Api, Failure> {
+    let api = connect_with_password(global, process, false).await?;
+    api.open_spare_connections();
+    Ok(api)
+}
+
 /// Connects to the API server, and selects the cluster for a command that only reads it: the named
 /// one, that of a named pod, or the only one.
 pub async fn connect_and_select(

@@ -27,7 +27,6 @@ use model::names::secret_key::SecretKey;
 use model::schedules::BackupCronJob;
 use observe::backup::schemas::read_hidden_databases;
 use observe::inspect::doctor::read_audit_facts;
-use observe::inspect::load::read_load;
 use observe::{Fleet, ObserveOptions};
 use plan::inspect::doctor::{Audit, audit_cluster, audit_without_stateful_set};
 
@@ -148,8 +147,7 @@ async fn read_clusters(
                     .into();
             }
             facts.missing_backup_keys = find_missing_keys(&api, snapshot, &facts).await;
-            (facts.load, facts.helper_rejection, facts.next_pod_rejection) = tokio::join!(
-                Box::pin(read_load(&api, snapshot, limit)),
+            (facts.helper_rejection, facts.next_pod_rejection) = tokio::join!(
                 observe::unknown_on_timeout(
                     limit,
                     Box::pin(try_helper(&api, snapshot, &facts, process)).map(Into::into)

@@ -18,7 +18,6 @@ use model::backup::BackupCreationMethod;
 use model::backup::place::BackupLocation;
 use model::cluster::snapshot::Snapshot;
 use model::failure::{Exit, Failure};
-use model::names::Target;
 use observe::{ObserveOptions, observe_if_it_has_peers};
 use plan::engine::decision::physical_restore::RestorePoint;
 use plan::lifecycle::intent::Intent;
@@ -32,7 +31,6 @@ use self::source::resolve_restore_source;
 use crate::common::backup::accessible::AccessibleBackup;
 use crate::common::backup::cluster::ClusterHandle;
 use crate::common::context::CommandContext;
-use crate::common::operation::context::OperationContext;
 use crate::common::operation::new_operation::begin_operation;
 use crate::common::operation::request::OperationRequest;
 use crate::flags::backup::HelperPodArgs;
@@ -65,7 +63,7 @@ fn run_physical_restore(args: &RestoreArgs, context: &mut CommandContext) -> Res
     let (restore_request, local_copy) = run_async(false, preparing)?;
 
     let intent = Intent::PhysicalRestore(Box::new(restore_request));
-    let (exit, may_be_resumed) = run_restore_operation(async |_, _, _| Ok(intent), args, context);
+    let (exit, may_be_resumed) = run_restore_operation(async |_| Ok((intent, None)), args, context);
     if let Some(copy) = local_copy.filter(|_| may_be_resumed) {
         if copy.readable_location != copy.original_location {
             announce_kept_file(&copy.readable_location, &mut context.printer);
@@ -78,24 +76,28 @@ fn run_physical_restore(args: &RestoreArgs, context: &mut CommandContext) -> Res
 /// Shows the result or the failure at once. Also returns whether `operation resume` may still need
 /// the local copy of the backup, which can take further requests.
 fn run_restore_operation(
-    prepare: impl AsyncFnOnce(&mut OperationContext<'_>, &Api, &Target) -> Result<Intent, Failure>,
+    prepare: impl AsyncFnOnce(&mut CommandContext) -> Result<(Intent, Option<Api>), Failure>,
     args: &RestoreArgs,
     context: &mut CommandContext,
 ) -> (Exit, bool) {
     let change = args.cluster_change.skipping_rehearsal(args.skip_rehearsal);
     let mut may_have_begun = false;
-    let result = OperationRequest::new(
-        (change.target.as_ref(), change.write),
-        async |context, api, target| {
-            let intent = &prepare(context, api, target).await?;
-            // An interruption can cancel the next call.
-            may_have_begun = true;
-            let output = begin_operation(context, api, target, intent, change.gitops_paused).await;
-            may_have_begun = context.may_have_begun;
-            Ok(Box::pin(admit_application(context, api, target, output?)).await)
-        },
-    )
-    .run(context);
+    let work = async {
+        let (intent, connected) = Box::pin(prepare(context)).await?;
+        let request = OperationRequest::new(
+            (change.target.as_ref(), change.write),
+            async |context, api, target| {
+                // An interruption can cancel the next call.
+                may_have_begun = true;
+                let output =
+                    begin_operation(context, api, target, &intent, change.gitops_paused).await;
+                may_have_begun = context.may_have_begun;
+                Ok(Box::pin(admit_application(context, api, target, output?)).await)
+            },
+        );
+        Box::pin(request.run_with(connected, context)).await
+    };
+    let result = run_async(false, work);
     let exit = context.printer.conclude(result);
     (
         exit,

@@ -331,7 +331,7 @@ impl ClientSession {
                 .into_iter()
                 .map(|row| row.into_iter().map(Some).collect())
                 .collect();
-            if text.starts_with("SELECT") {
+            if text.starts_with("SELECT") || text.starts_with("SHOW") {
                 let columns = &["a", "b", "c", "d", "e"][..rows.first().map_or(0, Vec::len)];
                 exec.write_stdout(render_xml(columns, &rows)).await;
             }

@@ -8,7 +8,6 @@ use api::Api;
 use api::connection::connect;
 use api::lookup::workloads::{find_workload, get_workload};
 use api::process::Process;
-use api::secret::with_password_from_secret;
 use api::writes::{ChangeFailure, ResourceKind, read_object};
 use diagnose::manifests::helper::{
     Helper, HelperBuilder, HelperKind, PodTemplateError, TemporaryServerVolume, clone_claim_spec,
@@ -28,7 +27,7 @@ use observe::ObserveOptions;
 use observe::volumes::new_volume::provisioned_spec;
 
 use super::helper_pod::{helper_name_suffix, with_helper_pod};
-use crate::common::cluster::select_target_to_change;
+use crate::common::cluster::{connect_for_checks, select_target_to_change};
 use crate::flags::backup::HelperPodArgs;
 use crate::flags::global::GlobalArgs;
 
@@ -55,7 +54,7 @@ pub struct ClusterHandle<'a> {
     pub api: Api,
     pub target: Target,
     pub process: &'a Process,
-    pub backup_key: Option<KeySource>,
+    pub(super) backup_key: Option<KeySource>,
     pub stateful_set: Workload,
     /// The complete StatefulSet, as the API server returned it.
     pub workload_json: Value,
@@ -70,9 +69,7 @@ impl<'a> ClusterHandle<'a> {
         origin_name: Option<&str>,
         process: &'a Process,
     ) -> Result<Self, Failure> {
-        let api = connect_to_api(global, process).await?;
-        api.open_spare_connections();
-        let api = with_password_from_secret(api, global.password_from.as_ref(), false).await?;
+        let api = connect_for_checks(global, process).await?;
 
         let target = match (requested_name, origin_name) {
             (None, Some(name)) if get_workload(&api, api.namespace(), name).await.is_ok() => {

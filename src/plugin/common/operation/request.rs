@@ -5,10 +5,8 @@ use std::cell::Cell;
 use futures::future::LocalBoxFuture;
 
 use api::Api;
-use api::connection::connect;
 use api::lookup::workloads::get_workload;
 use api::process::{SignalListener, run_async};
-use api::secret::with_password_from_secret;
 use model::failure::{Exit, Failure, FailureKind};
 use model::kubernetes::target_name::TargetName;
 use model::names::{Target, stateful_set_of_pod};
@@ -16,7 +14,7 @@ use plan::lifecycle::intent::Intent;
 
 use super::context::OperationContext;
 use super::new_operation::begin_operation;
-use crate::common::cluster::select_target_to_change;
+use crate::common::cluster::{connect_for_checks, select_target_to_change};
 use crate::common::context::CommandContext;
 use crate::common::planners::Planners;
 use crate::flags::global::OutputFormat;
@@ -100,6 +98,15 @@ impl<'a> OperationRequest<'a> {
 
     /// Connects, finds the cluster, does the work, and shows its result.
     pub fn run(self, command: &mut CommandContext) -> Result<Exit, Failure> {
+        run_async(false, Box::pin(self.run_with(None, command)))
+    }
+
+    /// Like [`Self::run`], with the connection that the command has used so far, if any.
+    pub async fn run_with(
+        self,
+        connected: Option<Api>,
+        command: &mut CommandContext,
+    ) -> Result<Exit, Failure> {
         let CommandContext {
             global,
             process,
@@ -114,16 +121,11 @@ impl<'a> OperationRequest<'a> {
         );
 
         let work = async {
-            let api = connect(
-                &(&global.connection).into(),
-                &process.env,
-                process.home.as_deref(),
-            )
-            .await?;
-            api.open_spare_connections();
-            let api = with_password_from_secret(api, global.password_from.as_ref(), false)
-                .await?
-                .with_change_logging(self.flags.show_requests);
+            let api = match connected {
+                Some(api) => api,
+                None => connect_for_checks(global, process).await?,
+            };
+            let api = api.with_change_logging(self.flags.show_requests);
             let named = self.target.as_ref();
             let target =
                 select_target_to_change(&api, named, self.flags.yes, process.terminal).await?;
@@ -143,12 +145,9 @@ impl<'a> OperationRequest<'a> {
             &interrupt_count,
             work,
         ));
-        let output = run_async(false, async {
-            let (api, mut output, flags) = running.await?;
-            let planners = Planners::new((global, process), &api, None);
-            Box::pin(planners.correct_output(&mut output, &flags)).await;
-            Ok(output)
-        })?;
+        let (api, mut output, flags) = running.await?;
+        let planners = Planners::new((global, process), &api, None);
+        Box::pin(planners.correct_output(&mut output, &flags)).await;
 
         Ok(print_operation_output(output, printer))
     }

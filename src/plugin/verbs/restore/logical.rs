@@ -50,39 +50,25 @@ const RESTORE_ID_LENGTH: usize = 6;
 
 pub(super) fn run_logical_restore(args: &RestoreArgs, context: &mut CommandContext) -> Exit {
     let mut temporary_files = Vec::new();
-    let located = LocalRestoreFiles::from_args(args, &context.process).and_then(|files| {
-        let place = spool_stdin(args, &files, &mut context.process, &mut temporary_files)?;
-        Ok((place, files))
-    });
-    let (backup_location, files) = match located {
-        Ok(located) => located,
-        Err(failure) => return context.printer.conclude(Err(failure)),
+    let prepare = async |context: &mut CommandContext| {
+        let (global, process) = (&context.global, &mut context.process);
+        let files = LocalRestoreFiles::from_args(args, process)?;
+        let mut preparation = LogicalRestorePreparation {
+            global,
+            args,
+            backup_location: spool_stdin(args, &files, process, &mut temporary_files)?,
+            files,
+            temporary_files: &mut temporary_files,
+            later_time_note: None,
+            key_source: None,
+        };
+        let named = args.cluster_change.target.as_ref();
+        let site = ClusterHandle::find(global, named, None, process).await?;
+        let preparing = preparation.prepare_request(&site, None, &mut context.printer);
+        let request = Box::pin(preparing).await?;
+        Ok((Intent::LogicalRestore(Box::new(request)), Some(site.api)))
     };
-
-    let (exit, may_be_resumed) = run_restore_operation(
-        async |context, api, target| {
-            let mut site = ClusterHandle::new(api.clone(), target.clone(), context.process).await?;
-            site.backup_key.clone_from(&context.global.backup_key);
-            let mut preparation = LogicalRestorePreparation {
-                global: context.global,
-                args,
-                backup_location,
-                files,
-                temporary_files: &mut temporary_files,
-                later_time_note: None,
-                key_source: None,
-            };
-            let preparing = preparation.prepare_request(&site, None, context.printer);
-            let request = Box::pin(preparing).await?;
-            if context.interrupt_count.get() > 0 {
-                let message = "interrupted; nothing was changed";
-                return Err(Failure::new(FailureKind::Interrupted, message));
-            }
-            Ok(Intent::LogicalRestore(Box::new(request)))
-        },
-        args,
-        context,
-    );
+    let (exit, may_be_resumed) = run_restore_operation(prepare, args, context);
 
     for file in &temporary_files {
         if may_be_resumed {
