@@ -85,7 +85,7 @@ pub fn print_early_exit(
 /// Writes output and failures in the requested format. It owns the streams, so that no other code
 /// can write to them.
 pub struct Printer {
-    stdout: Box<dyn Write + Send>,
+    stdout: SharedStream,
     stderr: SharedStream,
     options: OutputArgs,
     terminal: Terminal,
@@ -116,10 +116,7 @@ impl Printer {
             .iter()
             .find_map(|name| process.env.get(*name).filter(|value| !value.is_empty()));
         let has_unicode = locale.is_some_and(|locale| locale.to_lowercase().contains("utf"));
-        let mut stdout = std::mem::replace(&mut process.stdout, Box::new(io::sink()));
-        if process.terminal.stdout_is {
-            stdout = Box::new(SharedStream::new(stdout, false));
-        }
+        let stdout = std::mem::replace(&mut process.stdout, Box::new(io::sink()));
         Self {
             options,
             checklist: None,
@@ -135,7 +132,7 @@ impl Printer {
             connection_flags: InheritedFlags::default(),
             has_stdout_colour: uses_colour(process.terminal.stdout_is),
             has_stderr_colour: uses_colour(process.terminal.stderr_is),
-            stdout,
+            stdout: SharedStream::new(stdout, false),
             stderr: SharedStream::new(
                 std::mem::replace(&mut process.stderr, Box::new(io::sink())),
                 process.terminal.own && process.terminal.stderr_is,
@@ -152,7 +149,9 @@ impl Printer {
             // If stderr is closed, the failure cannot be reported.
             let _ = stderr.write_aside(line.as_bytes());
         };
-        let can_redraw = self.terminal.stderr_is && self.can_move_cursor;
+        // Another program of a pipeline may ask for a password, which a spinner would erase.
+        let is_alone = self.terminal.stdin_is && self.terminal.stdout_is;
+        let can_redraw = is_alone && self.terminal.stderr_is && self.can_move_cursor;
         (self.terminal.own).then(|| SilenceWatch::start(can_redraw, print_line))
     }
 
@@ -164,7 +163,13 @@ impl Printer {
     /// Takes stdout away from the printer, so that a backup can be streamed to it. Anything printed
     /// to stdout afterwards is discarded.
     pub fn take_stdout(&mut self) -> Box<dyn Write + Send> {
-        std::mem::replace(&mut self.stdout, Box::new(io::sink()))
+        let stream = self.stdout.take_stream();
+        // What goes to a file or a pipe must not hide the progress.
+        if self.terminal.stdout_is {
+            Box::new(SharedStream::new(stream, false))
+        } else {
+            stream
+        }
     }
 
     /// Returns a logger that writes the verbose (`-v`) request log to stderr.

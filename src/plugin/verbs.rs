@@ -104,7 +104,7 @@ impl Verb {
     pub const fn may_be_silent(&self) -> bool {
         matches!(
             self,
-            Self::Status(_) | Self::Top(_) | Self::Logs(_) | Self::Sql(_) | Self::PortForward(_)
+            Self::Status(_) | Self::Top(_) | Self::Logs(_) | Self::PortForward(_)
         )
     }
 

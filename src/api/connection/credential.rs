@@ -25,6 +25,7 @@ use tokio::sync::Mutex;
 use tower::BoxError;
 use tower::filter::AsyncPredicate;
 
+use crate::process::progress::ScreenInUse;
 use crate::process::windows::resolve_program;
 
 pub(crate) use self::oidc::OidcProvider;
@@ -273,15 +274,17 @@ impl CredentialPlugin {
             UNATTENDED_PLUGIN_TIMEOUT
         };
 
-        let output = tokio::time::timeout(limit, self.build_command(is_interactive)?.output())
-            .await
-            .map_err(|_| {
-                CredentialError::new(format!(
-                    "the credential plugin {} did not end within {}s",
-                    self.program(),
-                    limit.as_secs()
-                ))
-            })?;
+        let _screen = is_interactive.then(ScreenInUse::begin);
+        let mut command = self.build_command(is_interactive)?;
+        // `output` would capture stderr, with the plugin's questions.
+        let running = async { command.spawn()?.wait_with_output().await };
+        let output = tokio::time::timeout(limit, running).await.map_err(|_| {
+            CredentialError::new(format!(
+                "the credential plugin {} did not end within {}s",
+                self.program(),
+                limit.as_secs()
+            ))
+        })?;
         let output = output.map_err(|problem| CredentialError {
             message: format!(
                 "the credential plugin {} cannot be run: {problem}",

@@ -1,11 +1,36 @@
 //! How far the running work has come. The work only counts; the output decides when to show that.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
 /// In the order of their start. A process has one stderr, and so one of these lists.
 static RUNNING: Mutex<Vec<Weak<Progress>>> = Mutex::new(Vec::new());
+
+static SCREEN_USER_COUNT: AtomicUsize = AtomicUsize::new(0);
+
+/// While it exists, something is at the end of the screen that no progress may disturb, such as a
+/// question.
+#[derive(Debug)]
+pub struct ScreenInUse(());
+
+impl ScreenInUse {
+    #[must_use]
+    pub fn begin() -> Self {
+        SCREEN_USER_COUNT.fetch_add(1, Ordering::SeqCst);
+        Self(())
+    }
+
+    pub fn exists() -> bool {
+        SCREEN_USER_COUNT.load(Ordering::SeqCst) > 0
+    }
+}
+
+impl Drop for ScreenInUse {
+    fn drop(&mut self) {
+        SCREEN_USER_COUNT.fetch_sub(1, Ordering::SeqCst);
+    }
+}
 
 /// The size that a transfer is expected to have.
 #[derive(Clone, Copy, Debug)]

@@ -10,10 +10,12 @@ use std::time::Instant;
 use dialoguer::console::{Term, truncate_str};
 use indicatif::{ProgressState, ProgressStyle};
 
+use api::process::progress::ScreenInUse;
+
 use super::age::format_duration;
 use super::operation::{PlannedPhase, ProgressEvent};
 use super::progress::LiveLines;
-use super::silence::ScreenInUse;
+use super::silence::take_screen;
 use super::style::TextStyle;
 use super::styled::{Span, StyledText};
 use super::transfer::describe_current_progress;
@@ -79,7 +81,7 @@ impl Checklist {
             };
             let style = ProgressStyle::with_template("{list}");
             let style = style.ok().map(|style| style.with_key("list", draw));
-            (ScreenInUse::begin(), LiveLines::start(style))
+            (take_screen(), LiveLines::start(style))
         });
         ended
     }

@@ -9,7 +9,9 @@ mod tests;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::silence::ScreenInUse;
+use api::process::progress::ScreenInUse;
+
+use super::silence::take_screen;
 
 /// Escape codes that switch to the alternate screen, hide the cursor, and cut long lines instead of
 /// wrapping them.
@@ -54,7 +56,7 @@ impl LiveScreen {
         let mut out = String::from(SYNC_BEGIN_AND_END_CODES[0]);
         if !self.is_active {
             IS_LIVE_SCREEN_SHOWN.store(true, Ordering::Relaxed);
-            self.screen = Some(ScreenInUse::begin());
+            self.screen = Some(take_screen());
             out.push_str(ENTER_LIVE_SCREEN_CODES);
         }
         if self.lines.is_empty() {

@@ -5,9 +5,10 @@ use std::io::Write;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use api::connection::log::RequestLog;
+use api::process::progress::ScreenInUse;
 
 use super::progress::above_live_lines;
-use super::silence::end_silence;
+use super::silence::take_screen;
 
 /// A stream that several parts of the program write whole lines to.
 #[derive(Clone)]
@@ -33,6 +34,12 @@ impl SharedStream {
         })
     }
 
+    /// Leaves a stream that discards everything.
+    pub(super) fn take_stream(&self) -> Box<dyn Write + Send> {
+        let mut stream = self.stream.lock().unwrap_or_else(PoisonError::into_inner);
+        std::mem::replace(&mut stream, Box::new(io::sink()))
+    }
+
     /// Writes without ending a silence.
     pub(super) fn write_aside(&self, bytes: &[u8]) -> io::Result<usize> {
         let mut stream = self.stream.lock().unwrap_or_else(PoisonError::into_inner);
@@ -46,11 +53,13 @@ impl SharedStream {
 
 impl Write for SharedStream {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        end_silence();
+        // A pager blocks the write for as long as the user reads.
+        let _screen = take_screen();
         self.write_aside(bytes)
     }
 
     fn flush(&mut self) -> io::Result<()> {
+        let _screen = ScreenInUse::begin();
         self.stream
             .lock()
             .unwrap_or_else(PoisonError::into_inner)

@@ -7,9 +7,10 @@ use std::time::Duration;
 use indicatif::{MultiProgress, ProgressBar, ProgressState, ProgressStyle};
 
 use api::process::Terminal;
+use api::process::progress::ScreenInUse;
 
 use super::age::format_duration;
-use super::silence::ScreenInUse;
+use super::silence::take_screen;
 use super::transfer::describe_current_progress;
 
 /// How long to wait before showing the spinner. Most commands finish sooner, and a line that
@@ -56,7 +57,7 @@ impl WaitIndicator {
             loop {
                 tokio::time::sleep(SPINNER_DELAY).await;
                 if !self.is_hidden.get() && self.spinner.borrow().is_none() {
-                    let screen = ScreenInUse::begin();
+                    let screen = take_screen();
                     let spinner = LiveLines::spinner(self.message, Duration::ZERO);
                     *self.spinner.borrow_mut() = Some((screen, spinner));
                 }

@@ -15,7 +15,7 @@ use api::process::{Process, Terminal, keys};
 
 use super::Printer;
 use super::operation::PlanOutput;
-use super::silence::ScreenInUse;
+use super::silence::take_screen;
 
 /// With less room for the answer, it gets a line of its own.
 const ANSWER_COLUMNS: usize = 6;
@@ -26,7 +26,7 @@ const ANSWER_COLUMNS: usize = 6;
 /// # Errors
 /// If there is no terminal, or it is closed.
 pub fn prompt_password(question: &str) -> io::Result<String> {
-    let _screen = ScreenInUse::begin();
+    let _screen = take_screen();
     rpassword::prompt_password(format!("{question}: "))
 }
 
@@ -233,7 +233,7 @@ async fn run_terminal_prompt<T: Send + 'static>(
     ask: impl FnOnce() -> dialoguer::Result<T> + Send + 'static,
 ) -> Option<T> {
     // If the program ends before the answer, the thread cannot clean up.
-    let _screen = ScreenInUse::begin();
+    let _screen = take_screen();
     let _terminal_guard = keys::TerminalGuard::save();
     let (sender, receiver) = oneshot::channel();
     std::thread::spawn(move || sender.send(ask()));

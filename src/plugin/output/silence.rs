@@ -8,6 +8,8 @@ use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use api::process::progress::ScreenInUse;
+
 use super::age::format_duration;
 use super::progress::LiveLines;
 use super::transfer::describe_current_progress;
@@ -17,47 +19,28 @@ const LINE_INTERVAL: Duration = Duration::from_secs(4);
 const TICK: Duration = Duration::from_millis(200);
 const WITHOUT_PROGRESS: &str = "still working";
 
-static SILENCE: Mutex<Silence> = Mutex::new(Silence {
-    since: None,
-    lines_printed: 0,
-    spinner: None,
-    screen_user_count: 0,
-});
+static SILENCE: Mutex<Silence> = Mutex::new(Silence::ENDED);
 
 struct Silence {
     /// `None` from an output until the next tick.
     since: Option<Instant>,
     lines_printed: u32,
     spinner: Option<LiveLines>,
-    screen_user_count: usize,
 }
 
 fn lock_silence() -> MutexGuard<'static, Silence> {
     SILENCE.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Call this before anything is written to the screen.
-pub(super) fn end_silence() {
-    let mut silence = lock_silence();
-    (silence.since, silence.lines_printed, silence.spinner) = (None, 0, None);
+fn end_silence() {
+    *lock_silence() = Silence::ENDED;
 }
 
-/// While it exists, something else is at the end of the screen, such as a question or a checklist.
-#[derive(Debug)]
-pub(super) struct ScreenInUse(());
-
-impl ScreenInUse {
-    pub fn begin() -> Self {
-        lock_silence().screen_user_count += 1;
-        end_silence();
-        Self(())
-    }
-}
-
-impl Drop for ScreenInUse {
-    fn drop(&mut self) {
-        lock_silence().screen_user_count -= 1;
-    }
+/// Ends the silence, and shows none until the result is dropped. Call it before any output.
+pub(super) fn take_screen() -> ScreenInUse {
+    let screen = ScreenInUse::begin();
+    end_silence();
+    screen
 }
 
 /// Watches the output until it is dropped. It has a thread, because work may block the main one.
@@ -73,7 +56,12 @@ impl SilenceWatch {
         let (stop, stopped) = channel();
         std::thread::spawn(move || {
             while stopped.recv_timeout(TICK) == Err(RecvTimeoutError::Timeout) {
-                lock_silence().show_if_due(Instant::now(), can_redraw, &mut print_line);
+                let mut silence = lock_silence();
+                if ScreenInUse::exists() {
+                    *silence = Silence::ENDED;
+                } else {
+                    silence.show_if_due(Instant::now(), can_redraw, &mut print_line);
+                }
             }
         });
         Self { _stop: stop }
@@ -87,10 +75,13 @@ impl Drop for SilenceWatch {
 }
 
 impl Silence {
+    const ENDED: Self = Self {
+        since: None,
+        lines_printed: 0,
+        spinner: None,
+    };
+
     fn show_if_due(&mut self, now: Instant, can_redraw: bool, print_line: &mut impl FnMut(&str)) {
-        if self.screen_user_count > 0 {
-            return;
-        }
         let elapsed = now - *self.since.get_or_insert(now);
         if can_redraw {
             if elapsed >= SPINNER_DELAY && self.spinner.is_none() {

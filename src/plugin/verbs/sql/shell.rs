@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use api::PodRef;
 use api::lookup::workloads::list_pods_of;
+use api::process::progress::ScreenInUse;
 use api::process::{SignalListener, run_async};
 use diagnose::servers::server_choice::{
     ChosenServerRole, ServerSelector, SqlEffect, ensure_no_data_change, ensure_only_reads,
@@ -48,6 +49,7 @@ pub fn run_shell(args: &SqlArgs, context: &mut CommandContext) -> Result<Exit, F
         process,
         printer,
     } = context;
+    let _screen = ScreenInUse::begin();
     let task_printer = &mut *printer;
     let work = async {
         let mut interrupts = SignalListener::new(process.signals);
