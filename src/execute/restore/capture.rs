@@ -3,6 +3,7 @@
 use api::writes::ChangeFailure;
 use observe::inspect::programs::find_unparsed;
 use plan::operations::restore::logical::scope::RestoredDatabase;
+use plan::operations::restore::logical::survey::LiveDatabaseObjects;
 use plan::operations::restore::logical::swap::{DatabaseSwapRecord, StoredProgram};
 use sql::dump::inventory::{DumpInventory, ObjectKey};
 use sql::dump::meaning::ObjectKind;
@@ -78,8 +79,39 @@ impl Restorer<'_> {
         }
         self.mark_events_enabled_elsewhere(&mut records).await;
 
+        self.store_swap_records(session, &records).await?;
+        Ok(records)
+    }
+
+    /// Adds the triggers of the restored tables to `records`, because the swap back drops them.
+    pub(super) async fn record_reverted_triggers(
+        &self,
+        session: &mut RestoreSession,
+        records: &mut [DatabaseSwapRecord],
+    ) -> Result<(), ChangeFailure> {
+        // An earlier attempt may have dropped some.
+        if records.iter().all(|it| it.reverted_triggers.is_some()) {
+            return Ok(());
+        }
+        for record in records.iter_mut() {
+            let name = &record.database.name_on_cluster;
+            let mut objects = read_database_objects(session, name).await?;
+            objects.retain(|_, object| {
+                let table = object.trigger_table.as_deref().map(ObjectKey::table);
+                table.is_some_and(|table| record.restored_objects.contains(&table))
+            });
+            record.reverted_triggers = Some(read_stored_programs(session, name, &objects).await?);
+        }
+        self.store_swap_records(session, records).await
+    }
+
+    async fn store_swap_records(
+        &self,
+        session: &mut RestoreSession,
+        records: &[DatabaseSwapRecord],
+    ) -> Result<(), ChangeFailure> {
         let table = quote_qualified_name(&self.job.scope.control_database, SWAP_RECORDS_TABLE);
-        let json = serde_json::to_vec(&records).expect("a record has only string keys");
+        let json = serde_json::to_vec(records).expect("a record has only string keys");
         let mut statements = vec![
             "START TRANSACTION".to_owned(),
             format!("DELETE FROM {table}"),
@@ -89,9 +121,7 @@ impl Restorer<'_> {
             statements.push(format!("INSERT INTO {table} VALUES ({id}, X'{bytes}')"));
         }
         statements.push("COMMIT".to_owned());
-        session.execute_all(&statements).await?;
-
-        Ok(records)
+        session.execute_all(&statements).await.map(drop)
     }
 
     async fn build_swap_record(
@@ -102,41 +132,20 @@ impl Restorer<'_> {
     ) -> Result<DatabaseSwapRecord, ChangeFailure> {
         let name = &database.name_on_cluster;
         (session.read_ahead([objects_query(name), database_options_query(name)])).await?;
-        let live_objects = read_database_objects(session, name).await?;
+        let mut live_objects = read_database_objects(session, name).await?;
         let previous_options = session.read_database_options(name).await?;
         let replaced_objects = database.objects_to_replace_or_drop(inventory, &live_objects);
 
-        // The triggers of a table fire in the order of their creation.
-        let mut keys: Vec<&ObjectKey> = replaced_objects
-            .iter()
-            .filter(|key| key.kind != ObjectKind::Table)
-            .collect();
-        keys.sort_by_key(|key| live_objects[key].trigger_order);
-        let mut unparsed = Vec::new();
-        if !keys.is_empty() {
-            unparsed = find_unparsed(&mut session.connection, Some(name)).await?;
-            // With this, `SHOW CREATE VIEW` omits the database name for tables of the same
-            // database.
-            session
-                .execute(&format!("USE {}", quote_name(name)))
-                .await?;
-        }
-
-        let mut replaced_programs = Vec::new();
-        for key in keys {
-            let is_unparsed = unparsed.iter().any(|it| {
-                it.kind.eq_ignore_ascii_case(key.kind.keyword())
-                    && ObjectKey::new(key.kind, &it.name) == *key
-            });
-            replaced_programs.push(read_stored_program(session, key, is_unparsed).await?);
-        }
+        live_objects
+            .retain(|key, _| key.kind != ObjectKind::Table && replaced_objects.contains(key));
 
         Ok(DatabaseSwapRecord {
             database: database.clone(),
             previous_options,
             restored_objects: database.objects_to_create(inventory),
             replaced_objects,
-            replaced_programs,
+            replaced_programs: read_stored_programs(session, name, &live_objects).await?,
+            reverted_triggers: None,
         })
     }
 
@@ -171,6 +180,32 @@ impl Restorer<'_> {
             }
         }
     }
+}
+
+async fn read_stored_programs(
+    session: &mut RestoreSession,
+    database: &str,
+    programs: &LiveDatabaseObjects,
+) -> Result<Vec<StoredProgram>, ChangeFailure> {
+    if programs.is_empty() {
+        return Ok(Vec::new());
+    }
+    let unparsed = find_unparsed(&mut session.connection, Some(database)).await?;
+    // With this, `SHOW CREATE VIEW` omits the database name for tables of the same database.
+    (session.execute(&format!("USE {}", quote_name(database)))).await?;
+
+    // The triggers of a table fire in the order of their creation.
+    let mut keys = Vec::from_iter(programs.keys());
+    keys.sort_by_key(|key| programs[key].trigger_order);
+    let mut definitions = Vec::new();
+    for key in keys {
+        let is_unparsed = unparsed.iter().any(|it| {
+            it.kind.eq_ignore_ascii_case(key.kind.keyword())
+                && ObjectKey::new(key.kind, &it.name) == *key
+        });
+        definitions.push(read_stored_program(session, key, is_unparsed).await?);
+    }
+    Ok(definitions)
 }
 
 /// Reads the definition of a stored program or view of the current database.

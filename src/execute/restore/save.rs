@@ -56,7 +56,7 @@ impl Restorer<'_> {
     ) -> Result<RestoreStepResult, ChangeFailure> {
         let mut records = self.read_swap_records(session).await?;
         for record in &mut records {
-            record.replaced_programs.clear();
+            record.replaced_programs = record.reverted_triggers.take().unwrap_or_default();
             record.database.is_replaced_entirely = false;
         }
 

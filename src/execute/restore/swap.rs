@@ -122,7 +122,10 @@ impl Restorer<'_> {
             return Ok(Vec::new());
         }
 
-        let records = self.read_swap_records(session).await?;
+        let mut records = self.read_swap_records(session).await?;
+        if marker == Some(RestoreProgressMarker::Swapped) {
+            self.record_reverted_triggers(session, &mut records).await?;
+        }
         // Programs keep the collation that their database has when they are created.
         self.restore_database_options(session, &records).await?;
         let mut remarks = self.restore_original_objects(session, &records).await?;

@@ -171,7 +171,7 @@ impl<'a> Briefer<'a> {
         let (kind, traits) = (self.goal.kind(), self.task.traits());
         let run = |words: String| format!("`kubectl mariadb {words}`");
         if self.is_aborting {
-            "Run the command again.".to_owned()
+            format!("Repeat the {}.", self.goal.command_name())
         } else if let Some(text) = own_way_back.or(kind.way_back.map(str::to_owned)) {
             text
         } else if let Some(opposite) = kind.opposite_command {

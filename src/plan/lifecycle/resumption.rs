@@ -16,7 +16,7 @@ use diagnose::operation::goal::Goal;
 use super::journal::{LockHolder, Operation};
 use super::task::Task;
 use crate::engine::decision::memo::VolumeReadResults;
-use crate::engine::decision::{Decision, Plan};
+use crate::engine::decision::{Decision, Note, Plan};
 use crate::operations::galera::chosen_bootstrap_node::RecoveryRequest;
 use crate::operations::galera::progress::BootstrapProgress;
 use crate::operations::galera::recover::keep_one::new_state_uuid;
@@ -130,6 +130,11 @@ impl Operation {
                     .suggest(Verb::Status, name)
                     .into())
             }
+            Decision::Wait { why, .. } if self.is_aborting => Ok(Plan {
+                steps: Vec::new(),
+                notes: vec![Note::warning(format!("The abort has to wait: {why}."))],
+                ..self.confirmed_plan.clone()
+            }),
             Decision::Wait { .. } => {
                 let mut plan = self.confirmed_plan.clone();
                 // A step that timed out counts as done once it is taken back, but is due again.
@@ -138,9 +143,8 @@ impl Operation {
                     Some(last) if last + 1 < started.len() => &started[..last],
                     _ => started,
                 };
-                plan.steps.retain(|step| {
-                    !self.is_aborting && !completed.iter().any(|it| it.id == step.id && it.is_done)
-                });
+                (plan.steps)
+                    .retain(|step| !completed.iter().any(|it| it.id == step.id && it.is_done));
                 Ok(plan)
             }
         }

@@ -312,7 +312,13 @@ impl Procedure for StagedRestore {
             saves_tables.then_some(&self.pre_restore_dump_path),
             Some(&self.job),
         );
-        if !saves_tables && outlook.has_step(&StepId::StageBackup) {
+        if outlook.is_aborting && self.may_have_swapped_tables() {
+            let file = self.output_file_for_step(RestoreStep::SaveRevertedTables);
+            wording.data = Some(format!(
+                "The former tables return. What clients have written to the restored ones \
+                 leaves the server, and is saved to {file}."
+            ));
+        } else if !saves_tables && outlook.has_step(&StepId::StageBackup) {
             wording.way_back = Some("Nothing is replaced: drop what was created.".to_owned());
         }
         wording

@@ -397,6 +397,8 @@ pub fn under_writers(stage: &TestStage) -> Result<()> {
 /// Ctrl-C while a dump is staged, and a kill after the swap. Each is aborted without the dump and
 /// without the files of the first command, as from another machine.
 pub fn interrupted(stage: &TestStage) -> Result<()> {
+    const TRIGGER_QUERY: &str = "SHOW TRIGGERS FROM shop WHERE `Trigger` = 'doubled'";
+
     let primary = writable_ordinal(stage)?;
     reset(stage)?;
     let before = contents(stage, primary)?;
@@ -408,7 +410,8 @@ pub fn interrupted(stage: &TestStage) -> Result<()> {
         fs::create_dir_all(&first_machine)?;
         let statements = format!(
             "USE shop;\nDROP TABLE queue;\nCREATE TABLE queue (slow INT PRIMARY KEY);\n\
-             INSERT INTO queue VALUES (SLEEP({seconds}));\n"
+             INSERT INTO queue VALUES (SLEEP({seconds}));\n\
+             CREATE TRIGGER doubled BEFORE INSERT ON queue FOR EACH ROW SET NEW.slow = 2 * NEW.slow;\n"
         );
         fs::write(&dump, statements)?;
         let from = format!("--from={}", dump.display());
@@ -452,6 +455,18 @@ pub fn interrupted(stage: &TestStage) -> Result<()> {
         has_row("SHOW COLUMNS FROM shop.queue LIKE 'slow'")
     })?;
     abort_elsewhere("a kill")?;
+
+    // The file of an abort brings back later writes, and the triggers of their tables.
+    kill_plugin_when(begin_restore(0)?, "the trigger exists", || {
+        has_row(TRIGGER_QUERY)
+    })?;
+    (stage.cluster).sql(primary, "INSERT INTO shop.queue VALUES (21)")?;
+    let abort = ["operation", "abort", "db", "--yes", LONG_POD_TIMEOUT_FLAG];
+    run_expecting_exit(stage, &abort, 0)?;
+    ensure_every_server_has(stage, &before, "an abort")?;
+    restore(stage, &first_machine.join("saved.2"), &[], 0)?;
+    has_row("SELECT slow FROM shop.queue WHERE slow = 42")?;
+    has_row(TRIGGER_QUERY)?;
 
     drop_databases(stage)?;
     stage.record_message(

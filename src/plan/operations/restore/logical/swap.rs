@@ -57,6 +57,9 @@ pub struct DatabaseSwapRecord {
     /// drops.
     #[serde(rename = "programs")]
     pub replaced_programs: Vec<StoredProgram>,
+    /// The triggers that the restored tables had when an abort began. `None` until then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reverted_triggers: Option<Vec<StoredProgram>>,
 }
 
 /// A view, routine, trigger or event, as `SHOW CREATE` prints it.

@@ -20,6 +20,7 @@ fn swap_orders() -> String {
         restored_objects: database.objects_to_create(inventory),
         replaced_objects: inputs.objects_to_replace_or_drop(database),
         replaced_programs: Vec::new(),
+        reverted_triggers: None,
     }];
     let catalog = SwapCatalog {
         live: state.databases.clone(),

@@ -65,6 +65,7 @@ impl SwapScenario {
             restored_objects: database.objects_to_create(inventory),
             replaced_objects: inputs.objects_to_replace_or_drop(database),
             replaced_programs: Vec::new(),
+            reverted_triggers: None,
         });
         let mut live = state.databases.clone();
         for database in &scope.databases {
