@@ -337,7 +337,7 @@ impl Restorer<'_> {
         inventory: &Arc<DumpInventory>,
         pass: LoadTask,
         route: (&ClientSite, InputEncoding),
-        progress: &Arc<Progress>,
+        progress: Arc<Progress>,
         epilogue: Vec<OutgoingStatement>,
     ) -> Result<(), LoadError> {
         let translator = LoadTaskTranslator::new(self.job, inventory, pass);
@@ -353,7 +353,7 @@ impl Restorer<'_> {
         &self,
         translator: LoadTaskTranslator,
         (site, encoding): (&ClientSite, InputEncoding),
-        progress: &Arc<Progress>,
+        progress: Arc<Progress>,
         epilogue: Vec<OutgoingStatement>,
     ) -> Result<(), LoadError> {
         let statements = read_dump_with(Path::new(&self.job.dump_path), &self.job.read_options)?;

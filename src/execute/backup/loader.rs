@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use api::exec::feed::{ScriptInputError, run_script_with_input};
 use api::exec::in_pod;
 use api::exec::transfer::{TransferError, find_reported_value};
-use api::process::progress::Progress;
+use api::process::progress::{ExpectedSize, Progress};
 use api::{Api, PodRef};
 use sql::dump::{DumpError, DumpLocation, OutgoingStatement};
 use sql::statement::split::CLIENT_DELIMITER;
@@ -125,12 +125,19 @@ pub(crate) async fn measure_sort_folder(api: &Api, pod: &PodRef) -> Option<(u64,
     bytes(total).zip(bytes(available))
 }
 
+/// What a load shows once its counting progress is gone: all is sent, but buffers hold the rest.
+pub(crate) fn await_stored_rows() -> Arc<Progress> {
+    Progress::start(
+        "waiting for the server to store the last rows",
+        ExpectedSize::Unknown,
+    )
+}
+
 /// Adds each statement to `progress` when it is read.
 pub(crate) fn count_bytes<I: Iterator<Item = Result<OutgoingStatement, DumpError>>>(
     statements: I,
-    progress: &Arc<Progress>,
-) -> impl Iterator<Item = I::Item> + use<I> {
-    let progress = Arc::clone(progress);
+    progress: Arc<Progress>,
+) -> impl Iterator<Item = I::Item> {
     statements.inspect(move |it| progress.add_bytes(it.as_ref().map_or(0, |it| it.text.len())))
 }
 

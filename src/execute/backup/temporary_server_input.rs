@@ -68,6 +68,7 @@ impl TemporaryServer {
             let loaded = loader::load_statements(self.api(), &site, encoding, statements).await;
             loaded.map_err(TemporaryServerError::DumpLoadFailed)
         };
+        let storing = loader::await_stored_rows();
         let load_stream = |stream: ByteStream| {
             let progress = Progress::start("loading", ExpectedSize::Approximate(file.size_bytes));
             let open = || read_dump_stream(Box::new(CountedStream(stream, progress)));
@@ -84,10 +85,11 @@ impl TemporaryServer {
                 let progress = Progress::start("loading", ExpectedSize::Unknown);
                 let statements =
                     translated_statements(move || read_dump(&path), Arc::clone(&rehearsal));
-                load(Box::new(loader::count_bytes(statements, &progress))).await?;
+                load(Box::new(loader::count_bytes(statements, progress))).await?;
             }
             BackupInput::MountedPath(path) => self.with_mounted_file(path, load_stream).await?,
         }
+        drop(storing);
 
         let rehearsal =
             std::mem::take(&mut *rehearsal.lock().unwrap_or_else(PoisonError::into_inner));

@@ -1,10 +1,12 @@
 //! Ends the client sessions that are proven to block a restore.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use api::process::progress::{ExpectedSize, Progress};
 use api::writes::ChangeFailure;
 use model::cluster::member_lookup::responding_server;
 use model::cluster::snapshot::Snapshot;
@@ -32,7 +34,8 @@ const CANDIDATES_QUERY: &str = "SELECT CONCAT('session ', km_p.ID, ' (', km_p.US
 /// The state of the attempts to lock tables.
 #[derive(Default)]
 pub(super) struct Blockers {
-    blocked_since: Option<Instant>,
+    /// Exists from the first attempt that has failed.
+    waiting: Option<(Instant, Arc<Progress>)>,
     /// Why the server cannot name the holders of locks.
     missing_proof: Option<String>,
 }
@@ -47,12 +50,14 @@ impl Blockers {
         session: &mut RestoreSession,
         pod: &str,
     ) -> Result<(), ChangeFailure> {
-        if self
-            .blocked_since
-            .get_or_insert_with(Instant::now)
-            .elapsed()
-            < BLOCKED_TIMEOUT
-        {
+        let (since, _) = self.waiting.get_or_insert_with(|| {
+            let subject = format!("clients of {pod} keep the tables locked");
+            (
+                Instant::now(),
+                Progress::start(subject, ExpectedSize::Unknown),
+            )
+        });
+        if since.elapsed() < BLOCKED_TIMEOUT {
             sleep(RETRY_PAUSE).await;
             return Ok(());
         }
@@ -80,10 +85,7 @@ impl Blockers {
         session: &mut RestoreSession,
         tables: &BTreeSet<TableName>,
     ) -> Result<(), ChangeFailure> {
-        if self
-            .blocked_since
-            .is_none_or(|since| since.elapsed() < GRACE_PERIOD)
-        {
+        if (self.waiting.as_ref()).is_none_or(|(since, _)| since.elapsed() < GRACE_PERIOD) {
             return Ok(());
         }
 

@@ -14,7 +14,7 @@ use plan::operations::restore::logical::write_counts::{CountedSessions, WriteCou
 use sql::dump::inventory::{DumpInventory, ObjectKey};
 use sql::quote::quote_name;
 
-use crate::backup::loader::InputEncoding;
+use crate::backup::loader::{InputEncoding, await_stored_rows};
 use crate::client_site::ClientSite;
 use crate::executor::StepExecutor;
 use crate::executor::handover::SavedTables;
@@ -160,8 +160,9 @@ impl Restorer<'_> {
             let translator = LoadTaskTranslator::new(self.job, inventory, LoadTask::InPlace)
                 .over(remaining.live, counts.map(|it| it + own));
             let size = ExpectedSize::Approximate(self.job.bytes_to_stage(inventory));
+            let _storing = await_stored_rows();
             let progress = Progress::start("loading", size);
-            let load = self.load_file(translator, route, &progress, Vec::new());
+            let load = self.load_file(translator, route, progress, Vec::new());
             self.while_others_are_read_only(session, Box::pin(load))
                 .await?;
             drop_programs(session, &remaining.obsolete_routines).await?;

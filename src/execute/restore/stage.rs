@@ -2,6 +2,7 @@
 //! databases.
 
 use std::collections::BTreeMap;
+use std::iter::repeat_n;
 use std::sync::Arc;
 
 use futures::future::try_join_all;
@@ -25,7 +26,7 @@ use sql::dump::inventory::{DumpInventory, ObjectKey, ROUTINE_AND_ACCOUNT_TABLES}
 use sql::dump::meaning::ObjectKind;
 use sql::quote::{quote_name, quote_qualified_name, quote_string};
 
-use crate::backup::loader::{InputEncoding, LoadError};
+use crate::backup::loader::{InputEncoding, LoadError, await_stored_rows};
 use crate::client_site::ClientSite;
 
 use super::blockers::free_tables;
@@ -118,15 +119,19 @@ impl Restorer<'_> {
                     pending =
                         Box::pin(self.defer_indexes(session, indexed_tables, round.len())).await?;
                 }
+                let _storing = await_stored_rows();
                 let progress = if round[0].reads_rows() {
                     let size = ExpectedSize::Approximate(self.job.bytes_to_stage(inventory));
                     Progress::start("loading the rows", size)
                 } else {
                     Progress::start("loading the definitions", ExpectedSize::Unknown)
                 };
-                let load =
-                    |pass| self.load_part_of_dump(inventory, pass, route, &progress, Vec::new());
-                try_join_all(round.iter().copied().map(load)).await?;
+                let loads = round.iter().zip(repeat_n(progress, round.len()));
+                let load = |(pass, progress): (&LoadTask, _)| {
+                    self.load_part_of_dump(inventory, *pass, route, progress, Vec::new())
+                };
+                let loading = try_join_all(loads.map(load));
+                loading.await?;
                 if let Some(pending) = pending {
                     let _progress = Progress::start("building the indexes", ExpectedSize::Unknown);
                     Box::pin(self.build_indexes(session, pending)).await?;
@@ -348,10 +353,11 @@ impl Restorer<'_> {
             ];
             self.with_load_site(&inventory, async |site, encoding| {
                 let task = LoadTask::AppendToExistingTables;
+                let _storing = await_stored_rows();
                 let progress = Progress::start("adding the rows", ExpectedSize::Unknown);
                 let epilogue = epilogue.map(OutgoingStatement::from).into();
                 Ok(self
-                    .load_part_of_dump(&inventory, task, (site, encoding), &progress, epilogue)
+                    .load_part_of_dump(&inventory, task, (site, encoding), progress, epilogue)
                     .await?)
             })
             .await?;
