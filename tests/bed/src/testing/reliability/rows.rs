@@ -243,6 +243,16 @@ pub const ROWS: &[ReliabilityRow] = &[
     },
     ReliabilityRow {
         heading: PLANNED_WORK_HEADING,
+        scenario: "The API server is killed, or the server's container or pod is replaced, while a command keeps a shell in it",
+        plugin_behavior: "`config set` continues with the server that runs afterwards; a write that was running fails, and is not sent again",
+        trials: &[
+            "kept_shells::api_server_killed",
+            "kept_shells::container_restarted",
+            "kept_shells::pod_replaced",
+        ],
+    },
+    ReliabilityRow {
+        heading: PLANNED_WORK_HEADING,
         scenario: "`restart`, or `upgrade` with partition 2, 1, 0",
         plugin_behavior: "replaces one pod at a time, the primary last",
         trials: &[
