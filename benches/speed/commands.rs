@@ -156,7 +156,7 @@ image() { k get statefulset db -o 'jsonpath={.spec.template.spec.containers[0].i
 follow() { echo "CHANGE MASTER TO MASTER_HOST='db-$1.db', MASTER_USER='copier', MASTER_PASSWORD='speed', MASTER_USE_GTID=slave_pos,
   MASTER_CONNECT_RETRY=2, MASTER_SSL_VERIFY_SERVER_CERT=0; START SLAVE"; }
 settle() {
-  for member in 0 1 2; do [ -z "$(on $member 'SHOW SLAVE STATUS')" ] || on $member 'SET GLOBAL read_only = ON'; done
+  for member in 0 1 2; do [ -n "$(on $member 'SHOW SLAVE STATUS')" ] || on $member 'SET GLOBAL read_only = OFF'; done
   "$program" -n "$ns" wait db --for=healthy --timeout=5m
 }
 "#

@@ -26,7 +26,7 @@ spec:
         command:
         - bash
         - -c
-        - exec docker-entrypoint.sh mariadbd --log-basename=db --log-bin --log-slave-updates --binlog-format=ROW --server-id=$((1 + ${HOSTNAME##*-}))
+        - exec docker-entrypoint.sh mariadbd --read-only --log-basename=db --log-bin --log-slave-updates --binlog-format=ROW --server-id=$((1 + ${HOSTNAME##*-}))
         env: [{name: MARIADB_ROOT_PASSWORD, value: speed}, {name: MARIADB_INITDB_SKIP_TZINFO, value: "1"}]
         readinessProbe: {exec: {command: [healthcheck.sh, --connect, --innodb_initialized]}, periodSeconds: 5, timeoutSeconds: 5}
         volumeMounts: [{name: data, mountPath: /var/lib/mysql}]
