@@ -170,7 +170,9 @@ impl<'a> Briefer<'a> {
         let name = &self.snapshot.target.name;
         let (kind, traits) = (self.goal.kind(), self.task.traits());
         let run = |words: String| format!("`kubectl mariadb {words}`");
-        if self.is_aborting {
+        if self.is_aborting && traits.is_undo {
+            run(format!("{} {name} --undo", kind.command))
+        } else if self.is_aborting {
             format!("Repeat the {}.", self.goal.command_name())
         } else if let Some(text) = own_way_back.or(kind.way_back.map(str::to_owned)) {
             text
