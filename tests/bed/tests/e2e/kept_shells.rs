@@ -49,7 +49,11 @@ fn withstand(stage: &TestStage, value: u32, fault: impl Fn() -> Result<()>) -> R
         stage.cluster.wait_healthy(DEFAULT_WAIT_TIMEOUT).map(drop)
     };
     break_idle_shell(stage, value, fault_and_recovery)?;
-    break_running_write(stage, fault_and_recovery)
+    break_running_write(stage, fault_and_recovery)?;
+    stage.record_message(
+        "a kept shell breaks while it is idle, and during a write",
+        "`config set` reached the server, and the write was not sent again",
+    )
 }
 
 /// While the user reads the plan. The change must reach the server that runs afterwards.
